@@ -1,4 +1,11 @@
-/** Tasks that this process has enqueued in a transaction which may still be open. */
+/**
+ * Lets task handles and the dashboard deal with a task that this process has enqueued with `tx`,
+ * inside the user's own PostgreSQL transaction.
+ *
+ * Such an enqueue leaves a *deposit*: a row in the store's `inbox` table, which becomes a task only
+ * if the transaction commits. While the transaction is open, a read of the store does not find the
+ * task. So a caller either waits for the transaction to end, or previews the task from the deposit.
+ */
 
 import { holdProcess, releaseProcess } from "../base/async/hold-process.ts";
 import { within } from "../base/async/within.ts";
@@ -8,8 +15,12 @@ import { taskKey } from "../task/keys/keyspace.ts";
 import { joinTask, type StoredTask } from "../task/read/task-reader.ts";
 
 /**
- * Waits until the task's transaction has ended, if it has one; rejects with the signal's reason.
- * Afterwards a read shows whether the task exists.
+ * Waits until the transaction that enqueued the task has committed or rolled back, and keeps the
+ * process alive meanwhile. Afterwards a read shows whether the task exists. Returns at once if this
+ * process knows of no such transaction. Rejects with the signal's reason when it aborts.
+ *
+ * Pass `isRequested` if the deposit is a *request*: not the task's ready-made records, but an order
+ * that a process still has to carry out. Requests are listed under a different key.
  */
 export async function untilDecided(
   store: Store,
@@ -24,7 +35,11 @@ export async function untilDecided(
   signal?.throwIfAborted();
 }
 
-/** The task as it will be after the commit, if its transaction is open now. */
+/**
+ * Returns the task as it will be after the commit, or `undefined` unless its transaction is open
+ * now. The task is built from its deposited spec (the record of what was enqueued), and its
+ * revisions are 0 because nothing is stored yet.
+ */
 export async function undecidedTask(store: Store, id: string): Promise<StoredTask | undefined> {
   const key = taskKey(id, "spec");
   const pending = store.inbox?.pending(key);

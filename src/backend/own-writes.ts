@@ -1,6 +1,14 @@
 /**
- * Tracks the revisions of an app's own commits. `waiters.ts` uses them to skip a read right after
- * an enqueue, and to distrust a task's end that is older than the app's own change of that task.
+ * Remembers the store revisions at which an app's own commits were applied. The code that waits for
+ * a task's result (`waiters.ts`) uses them in two ways:
+ *
+ * Right after an enqueue, it can skip reading the task, because the caller cannot have heard of any
+ * later change (`isCurrent`). And after the app has changed a task, for example by a manual retry,
+ * it must not trust an older final state that a lagging watch delivers (`changedAt`).
+ *
+ * A `Part` is one conditional transaction: guards (conditions on keys) and writes. An *epoch* is a
+ * period in which the store has lost no writes; a restore or a lossy failover ends it, and makes
+ * the remembered revisions meaningless.
  */
 
 import type { Clock } from "../base/time/clock.ts";
@@ -18,40 +26,47 @@ let writesInProcess = 0;
 
 /** Remembers the app's last write, and its last change of each of 4,096 tasks. */
 export class OwnWrites {
-  #last: Revision = 0;
-  readonly #changed = new Map<string, Revision>();
+  #lastRevision: Revision = 0;
+  readonly #changedAtById = new Map<string, Revision>();
   readonly #clock: Clock;
-  /** The newest revision that was evicted from `#changed`. */
-  #evicted: Revision = 0;
+  /** The newest revision that was evicted from `#changedAtById`. */
+  #newestEvicted: Revision = 0;
   /** The revision at which the store's epoch began, if the store has ever lost writes. */
   #epochSince: Revision | undefined;
-  /** The first write that was answered in this turn of the event loop, after other apps' writes. */
+  /**
+   * The revision of the app's first write that was acknowledged in this turn of the event loop. A
+   * write by another app of the process restarts this; the next turn clears it.
+   */
   #firstOfTurn: Revision | undefined;
   /** {@link writesInProcess} after this app's last write. */
-  #lastCounted = 0;
+  #countAtLastWrite = 0;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
   /**
-   * Whether a revision is at least that of a write whose answer has only just arrived. Then the
-   * caller cannot know of a later write by anybody else.
+   * Whether `revision` is at least that of a write which was acknowledged in this very turn of the
+   * event loop. If so, the caller cannot know of a later write by anybody else.
    */
   isCurrent(revision: Revision): boolean {
-    return this.#isLatest && revision >= (this.#firstOfTurn as Revision);
+    return this.#hasJustWrittenLast && revision >= (this.#firstOfTurn as Revision);
   }
 
-  get #isLatest(): boolean {
-    return this.#firstOfTurn !== undefined && this.#lastCounted === writesInProcess;
+  /** Whether this app has written in this turn of the event loop, and no other app since. */
+  get #hasJustWrittenLast(): boolean {
+    return this.#firstOfTurn !== undefined && this.#countAtLastWrite === writesInProcess;
   }
 
-  /** No write of the app has replaced or removed the task's state after this revision. */
+  /**
+   * Returns a revision after which this app has not replaced or removed the task's state. For a
+   * task that is not in the map, the newest evicted revision is a safe upper bound.
+   */
   changedAt(id: string): Revision {
-    return this.#changed.get(id) ?? this.#evicted;
+    return this.#changedAtById.get(id) ?? this.#newestEvicted;
   }
 
-  /** A view whose commits are remembered. */
+  /** Wraps the store so that each applied transaction is recorded, unless its epoch has ended. */
   through<S extends Store>(store: S): ViewOf<S> {
     const observed = new ObservedStore(store, (parts) => {
       const calledIn = store.epochs?.current;
@@ -66,43 +81,47 @@ export class OwnWrites {
     return sameView(store, observed);
   }
 
+  /** Records a transaction that was applied at `revision`. */
   note({ guards }: Part, revision: Revision): void {
-    this.#last = Math.max(this.#last, revision);
-    if (!this.#isLatest) {
+    this.#lastRevision = Math.max(this.#lastRevision, revision);
+    if (!this.#hasJustWrittenLast) {
       this.#firstOfTurn = revision;
       this.#clock.nextTurn(() => {
         this.#firstOfTurn = undefined;
       });
     }
     writesInProcess += 1;
-    this.#lastCounted = writesInProcess;
+    this.#countAtLastWrite = writesInProcess;
     for (const { is, key } of guards) {
+      // A transaction that changes a task's state is recognized by its guard on the state key.
       const id = is === "unchanged" && key.endsWith("#state") && parseTaskKey(key)?.id;
       if (!id) continue;
-      this.#changed.delete(id);
-      this.#changed.set(id, revision);
+      this.#changedAtById.delete(id);
+      this.#changedAtById.set(id, revision);
     }
-    if (this.#changed.size <= TASKS_MAX) return;
-    for (const [id, oldest] of this.#changed) {
-      if (this.#changed.size <= TASKS_MAX / 2) break;
-      this.#changed.delete(id);
-      this.#evicted = Math.max(this.#evicted, oldest);
+    // When the map is full, evict its older half. A `Map` iterates in the order of insertion.
+    if (this.#changedAtById.size <= TASKS_MAX) return;
+    for (const [id, oldest] of this.#changedAtById) {
+      if (this.#changedAtById.size <= TASKS_MAX / 2) break;
+      this.#changedAtById.delete(id);
+      this.#newestEvicted = Math.max(this.#newestEvicted, oldest);
     }
   }
 
   /** Whether a write of the app at this revision may belong to an epoch that has ended. */
   mayBeLost(revision: Revision): boolean {
     return (
-      this.#epochSince !== undefined && (revision <= this.#epochSince || revision > this.#last)
+      this.#epochSince !== undefined &&
+      (revision <= this.#epochSince || revision > this.#lastRevision)
     );
   }
 
-  /** Call this when a new epoch of the store has begun. */
+  /** Discards all remembered revisions. Call this when a new epoch of the store has begun. */
   forget({ since }: Epoch): void {
     this.#epochSince = since;
     this.#firstOfTurn = undefined;
-    this.#last = 0;
-    this.#evicted = 0;
-    this.#changed.clear();
+    this.#lastRevision = 0;
+    this.#newestEvicted = 0;
+    this.#changedAtById.clear();
   }
 }

@@ -1,3 +1,12 @@
+/**
+ * A cache of the task states that a watch has delivered recently, used by `waiters.ts`. A caller
+ * who starts to wait for a task a moment after it has ended finds the final state here, and need
+ * not read the store.
+ *
+ * A task has several keys, which `key.part` tells apart. Two matter here: `spec` (what was
+ * enqueued), whose deletion means that the task was removed, and `state` (where the task is now).
+ */
+
 import type { Entry, Revision, WatchEvent } from "../store/store.ts";
 import { parseTaskKey } from "../task/keys/keyspace.ts";
 
@@ -11,10 +20,7 @@ export interface RecentState {
   readonly state: Entry | undefined;
 }
 
-/**
- * Remembers what a watch of tasks has delivered recently, so that callers who ask a moment
- * later need not read. Limited to the last 4,096 tasks and 4 MiB.
- */
+/** The latest state of each task, limited to the last 4,096 changed tasks and 4 MiB. */
 export class RecentStates {
   readonly #states = new Map<string, RecentState>();
   #bytes = 0;
@@ -30,18 +36,23 @@ export class RecentStates {
     return this.#since;
   }
 
-  /** The task's latest state or its removal; `undefined` if unknown, or if the state is gone. */
+  /**
+   * Returns the task's latest state or its removal. Returns `undefined` if the cache has seen no
+   * change of the task, or if its latest change wrote the spec or deleted only the state.
+   */
   of(id: string): RecentState | undefined {
     return this.#states.get(id);
   }
 
+  /** Applies one event of the watch to the cache. */
   note(event: WatchEvent): void {
     const key = parseTaskKey(event.key);
     if (key?.part !== "spec" && key?.part !== "state") return;
     const { modRevision: revision } = event;
     const removed = event.type === "delete" && key.part === "spec";
     const state = event.type === "put" && key.part === "state" ? event.entry : undefined;
-    // The removal of a task also deletes its state, which must not hide the removal.
+    // Ignore an event without a new state if the same revision has already been recorded. For
+    // example, removing a task also deletes its state key, and that must not erase the removal.
     if (!removed && !state && this.#states.get(key.id)?.revision === revision) return;
     this.#forget(key.id);
     if (!removed && !state) return;
@@ -50,6 +61,7 @@ export class RecentStates {
     this.#trim();
   }
 
+  /** Evicts the oldest entries until the cache is within its limits, and advances `since`. */
   #trim(): void {
     for (const [id, { revision }] of this.#states) {
       if (this.#states.size <= TASKS_MAX && this.#bytes <= BYTES_MAX) return;

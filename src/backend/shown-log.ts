@@ -1,12 +1,18 @@
 /**
- * A workflow can *show* its children's streams as part of its own (`task/steps/shown-tasks.ts`). It
- * stores a *link* for each such child, so the tasks form a tree. This file is a reader's view of
- * the stream of one task in that tree. `task/steps/stream-records.ts` explains parts and floors.
+ * A workflow can *show* the streams of its child tasks to its own readers, with `ctx.run(…, {
+ * streams: true })`. Children can do the same, so a reader has to merge a tree of streams. A
+ * `ShownLog` is one node of that tree: it buffers the entries of one task's stream, and computes
+ * where each belongs in the merged order. `shown-reading.ts` does the merging.
  *
- * Each event gets a *position*, by which all readers merge the streams in the same order. It is
- * text that sorts: the revision that stored the event, a digest of the links above its task, and
- * its offset. An event that is older than a link above it gets that link's position as a prefix,
- * and so comes right after the link.
+ * A *part* is the chunks that one piece of work has written, such as one try of a step. If the work
+ * is repeated, a *reset* tells readers to drop that part. A *link* is a special part by which a
+ * parent shows one child; resetting the link drops everything below it. An *offset* orders the
+ * events within one stream. Entries below a stream's *floor* offset may have been deleted.
+ *
+ * A *position* orders events across all streams, in the same way for every reader. It is a sortable
+ * string: the revision that stored the event, a digest of the links above its task, and its offset.
+ * A child may write before its parent has stored the link. Such an event gets the link's position
+ * as a prefix, and so sorts right after the link.
  */
 import { digestOf } from "../base/values/digest.ts";
 import type { Entry, Revision } from "../store/store.ts";
@@ -14,24 +20,30 @@ import { LINKS, parseStreamEntryKey, revisionText } from "../task/keys/stream-ke
 import type { ShownTask } from "../task/steps/shown-tasks.ts";
 import { type StoredStreams, streamFloor } from "../task/steps/stream-records.ts";
 
-/** Sorts after every position, and after every continuation of one. */
+/** Sorts after every position. Appended to a position, it sorts after all with that prefix. */
 export const LAST_POSITION = "~";
 
-/** Revision, digest and offset: an event, or one of the links that it comes after. */
-const OWN_POSITION = /.{11}(.{10})(.{19})/gy;
+/**
+ * One segment of a position: revision (11 characters), digest (10) and offset (19). A position has
+ * a segment for its event, preceded by one for each link that serves as its prefix.
+ */
+const POSITION_SEGMENT = /.{11}(.{10})(.{19})/gy;
 
-/** The digest of a log's path, as its positions have it. */
+/** The digest that identifies a log within positions. */
 function pathDigest(path: string): string {
   return digestOf(path).slice(0, 10);
 }
 
-/** The stored events that a position names. */
+/** Splits a position into the stored events that it refers to: each one's log and offset. */
 export function eventsAt(position: string): { digest: string; offset: string }[] {
-  const matches = [...position.matchAll(OWN_POSITION)];
+  const matches = [...position.matchAll(POSITION_SEGMENT)];
   return matches.map(([, digest = "", offset = ""]) => ({ digest, offset }));
 }
 
-/** A stored reset. A reader from `from` to `until` already skips the chunks that it cancels. */
+/**
+ * A stored reset that a reader may not have reached yet. Between the positions `from` (where the
+ * part begins) and `until` (the reset), the reader already skips the part's chunks.
+ */
 export interface Hiding {
   readonly log: ShownLog;
   readonly offset: string;
@@ -41,7 +53,10 @@ export interface Hiding {
   readonly until: string;
 }
 
-/** The reset of a part. Only readers that have got to `begins` may have chunks of that part. */
+/**
+ * A reset event to deliver at `position`. `begins` is the position at which the part began; a
+ * reader that has not got that far has none of its chunks.
+ */
 export interface ShownReset {
   readonly log: ShownLog;
   readonly position: string;
@@ -50,7 +65,10 @@ export interface ShownReset {
   readonly task: string;
 }
 
-/** Deleted entries that a reader between `from` and `until` would need. */
+/**
+ * Deleted entries that a reader between the positions `from` and `until` would need. `what`
+ * identifies the deletion, so that a reader can tell a new gap from one that it began with.
+ */
 export interface Gap {
   readonly log: ShownLog;
   readonly from: string;
@@ -60,73 +78,91 @@ export interface Gap {
 
 /** The entries of a stream that one reader has yet to handle. */
 export class ShownLog {
+  /** The cached records of the task whose stream this is. */
   readonly of: ShownTask;
-  /** The ids of its parts begin with this: the ids of the links above it. */
+  /**
+   * The ids of the links from the root down to this log, each followed by a dot. Readers see part
+   * ids with this prefix.
+   */
   readonly path: string;
   readonly digest: string;
-  /** The step of the reader's task through which it is shown. */
+  /** The name of the root task's step under which this log is shown. */
   readonly step: string;
   /** The position of its link. None of its events comes earlier. */
   readonly begins: string;
   /** Read, but not handled yet. */
   readonly entries: Entry[] = [];
-  /** The offset up to which it was read. */
+  /** The offset of the last entry that was read from the store or skipped. */
   offset = "";
-  /** The offset up to which it was handled. */
+  /** The offset of the last entry that {@link take} returned. */
   taken = "";
-  /** The store may have entries that the watch does not bring. */
+  /**
+   * Whether the store may hold entries that must be read, because the watch will not bring them.
+   */
   hasMore = false;
-  readonly #above: { readonly log: ShownLog; readonly link: string } | undefined;
+  /** The parent's log, and the id of its link to this task. The root has none. */
+  readonly #parent: { readonly log: ShownLog; readonly link: string } | undefined;
+  /** The name of the stream that is being read. */
   readonly #name: string;
   readonly #linkPosition: string;
-  #last = "";
+  #lastTakenPosition = "";
   /** Caches the position of the first entry. */
-  #first: { readonly entry: Entry; readonly position: string } | undefined;
+  #firstEntryCache: { readonly entry: Entry; readonly position: string } | undefined;
+  /** The task's stream records at the last {@link update}, to detect that they were read again. */
   #seenStreams: StoredStreams | undefined;
 
   constructor(of: ShownTask, name: string, above?: { log: ShownLog; link: string }) {
     this.of = of;
     this.#name = name;
-    this.#above = above;
+    this.#parent = above;
     this.path = above ? `${above.log.path}${above.link}.` : "";
     this.digest = pathDigest(this.path);
     const link = above?.log.of.link(above.link);
     this.step = above?.log.step || (link?.as ?? "");
     this.#linkPosition = above
-      ? above.log.#ownPosition(above.log.#created(above.link), link?.last)
+      ? above.log.#ownPosition(above.log.#createRevisionOf(above.link), link?.last)
       : "";
     this.begins = above ? above.log.#afterLinks(this.#linkPosition) : "";
   }
 
-  /** The position of the first reset of a link above it, if there is one. */
+  /** The position at which this log is cancelled: the earliest reset of a link above it, if any. */
   get ends(): string | undefined {
-    if (!this.#above) return undefined;
-    const { log, link } = this.#above;
+    if (!this.#parent) return undefined;
+    const { log, link } = this.#parent;
     const revision = log.of.resets.get(link);
     const own = revision && log.positionOf(revision, log.of.link(link).reset);
     const outer = log.ends;
     return own && (outer === undefined || own < outer) ? own : outer;
   }
 
-  /** The position of its next entry, or a lower one if that is not read yet. */
+  /**
+   * The position of the next entry. If that entry still has to be read, a lower bound for it; if
+   * there is none, {@link LAST_POSITION}.
+   */
   get next(): string {
     const [entry] = this.entries;
-    if (!entry) return this.hasMore ? this.#last || this.begins : LAST_POSITION;
-    if (this.#first?.entry !== entry) {
+    if (!entry) return this.hasMore ? this.#lastTakenPosition || this.begins : LAST_POSITION;
+    if (this.#firstEntryCache?.entry !== entry) {
       const position = this.positionOf(entry.modRevision, parseStreamEntryKey(entry.key).offset);
-      this.#first = { entry, position };
+      this.#firstEntryCache = { entry, position };
     }
-    return this.#first.position;
+    return this.#firstEntryCache.position;
   }
 
+  /** The position of an event of this log that was stored at `revision`. */
   positionOf(revision: Revision, offset?: string): string {
     return this.#afterLinks(this.#ownPosition(revision, offset));
   }
 
-  /** Call this after its task was read again. Skips the parts that lie wholly before `position`. */
+  /**
+   * Call this after the task's records were read again. It empties a log that has nothing to
+   * deliver: the root (whose entries `stream-reader.ts` reads), a cancelled log, or a task without
+   * this stream. Otherwise it notes that the store must be read. The first time, it also skips the
+   * parts that lie wholly before the reader's `position`.
+   */
   update(position: string): void {
     const { streams } = this.of;
-    if (!this.#above || this.ends || streamFloor(streams?.head, this.#name) === undefined) {
+    if (!this.#parent || this.ends || streamFloor(streams?.head, this.#name) === undefined) {
       this.entries.length = 0;
       this.hasMore = false;
     } else if (streams !== this.#seenStreams) {
@@ -140,6 +176,7 @@ export class ShownLog {
     }
   }
 
+  /** Buffers an entry, unless it was read before. */
   add(entry: Entry): void {
     const { offset } = parseStreamEntryKey(entry.key);
     if (offset <= this.offset) return;
@@ -147,58 +184,74 @@ export class ShownLog {
     this.entries.push(entry);
   }
 
+  /** Removes and returns the first buffered entry, which must exist. */
   take(): Entry {
-    this.#last = this.next;
-    this.#first = undefined;
+    this.#lastTakenPosition = this.next;
+    this.#firstEntryCache = undefined;
     const entry = this.entries.shift() as Entry;
     this.taken = parseStreamEntryKey(entry.key).offset;
     return entry;
   }
 
-  /** Whether a part's chunks are still valid: it is not reset, nor from before an `again()`. */
+  /**
+   * Whether a part's chunks are still valid: it is not reset, and does not belong to an earlier
+   * round (a run of the task before it started over, as with `again()`).
+   */
   counts(part: string): boolean {
     const { head, parts } = this.of.streams ?? {};
     const record = parts?.get(part);
     return record !== undefined && !record.reset && record.round >= (head?.firstRound ?? 1);
   }
 
+  /** Builds the reset event for one of this log's parts. */
   reset(part: string, position: string): ShownReset {
-    const begins = this.positionOf(this.#created(part));
+    const begins = this.positionOf(this.#createRevisionOf(part));
     return { log: this, position, begins, part: this.path + part, task: this.of.id };
   }
 
-  /** The resets of its parts that a link's reset implies, unless all lie before `position`. */
+  /**
+   * If a link above this log was reset, returns a reset event for each of the log's parts. Returns
+   * none if the reader at `position` has passed them all.
+   */
   resetsAfter(position: string): ShownReset[] {
     const { ends, begins, path } = this;
-    if (!ends || !this.#above || ends + LAST_POSITION < position) return [];
+    if (!ends || !this.#parent || ends + LAST_POSITION < position) return [];
+    // These resets are not stored, so each gets a position just after the link's reset.
     const positionOf = (part: string) => ends + digestOf(path + part).slice(0, 12);
     const own = [...(this.of.streams?.parts ?? [])].filter(([, { name }]) => name === this.#name);
     if (this.of.task) return own.map(([part]) => this.reset(part, positionOf(part)));
-    const { below = [] } = this.#above.log.of.link(this.#above.link);
+    // The task was removed. Its link lists the parts that it had shown.
+    const { below = [] } = this.#parent.log.of.link(this.#parent.link);
     const inStream = below.filter(({ name }) => name === this.#name);
     return inStream.map(({ part, task }) => {
       return { log: this, position: positionOf(part), begins, part: path + part, task };
     });
   }
 
-  /** The stored resets of these parts and links. The cursor tracks the root task's own parts. */
+  /**
+   * The stored resets of the given parts and links; by default of all. The root's own parts are
+   * left out, because the reader's cursor tracks those.
+   */
   hidings(ids: Iterable<string> = this.of.streams?.parts.keys() ?? []): Hiding[] {
     const { streams, resets } = this.of;
     if (!streams || this.ends) return [];
     return [...ids].flatMap((id) => {
       const { name, reset: offset } = streams.parts.get(id) ?? {};
-      if (!offset || !(name === LINKS || (name === this.#name && this.#above))) return [];
+      if (!offset || !(name === LINKS || (name === this.#name && this.#parent))) return [];
       // The record was written with the reset, or soon after it.
       const revision = resets.get(id) ?? streams.records.get(id)?.modRevision ?? 0;
       const position = this.#ownPosition(revision, offset);
-      const from = this.positionOf(this.#created(id));
+      const from = this.positionOf(this.#createRevisionOf(id));
       return { log: this, offset, position, from, until: this.#afterLinks(position) };
     });
   }
 
-  /** Whether its task was removed, and had parts in the log with this digest, here or below. */
+  /**
+   * For a removed task, whose link lists its former parts: whether one of them was in the log with
+   * this digest, which may be this log or one below it.
+   */
   hadPartsIn(digest: string): boolean {
-    const { below = [] } = this.#above?.log.of.link(this.#above.link) ?? {};
+    const { below = [] } = this.#parent?.log.of.link(this.#parent.link) ?? {};
     const paths = below.flatMap(({ part }) =>
       part.split(".").map((_, depth, ids) => [...ids.slice(0, depth), ""].join(".")),
     );
@@ -210,35 +263,37 @@ export class ShownLog {
     const { ends, begins: from, path } = this;
     const { head } = this.of.streams ?? {};
     const whole = [{ log: this, from, until: (ends ?? "") + LAST_POSITION, what: path }];
-    if (this.#above?.log.of.hasLost(this.#above.link)) return whole;
-    // The cursor has the floor of the reader's own task.
-    const names = this.#above ? [LINKS, this.#name] : [LINKS];
+    if (this.#parent?.log.of.hasLost(this.#parent.link)) return whole;
+    // The floor of the root's own stream is checked by the reader's cursor, not here.
+    const names = this.#parent ? [LINKS, this.#name] : [LINKS];
     const floors = names.map((name) => streamFloor(head, name) ?? "").filter(Boolean);
     if (ends) return floors.length > 0 ? whole : [];
     return floors.map((floor) => {
-      // All that was removed is no younger than the first part above the floor.
+      // Every deleted entry is at most as new as the first part above the floor.
       const until = this.#afterLinks(revisionText(this.#firstCreatedAbove(floor) + 1));
       return { log: this, from: "", until, what: path + floor };
     });
   }
 
   #firstCreatedAbove(floor: string): Revision {
-    for (const id of this.of.streams?.parts.keys() ?? []) if (id > floor) return this.#created(id);
+    for (const id of this.of.streams?.parts.keys() ?? [])
+      if (id > floor) return this.#createRevisionOf(id);
     return this.of.streams?.headRevision ?? 0;
   }
 
-  #created(part: string): Revision {
+  #createRevisionOf(part: string): Revision {
     return this.of.streams?.records.get(part)?.createRevision ?? 0;
   }
 
+  /** A position without the prefixes of links. */
   #ownPosition(revision: Revision, offset = ""): string {
     return revisionText(revision) + this.digest + offset;
   }
 
   /** Prefixes a position with that of each link above it that is newer. */
   #afterLinks(position: string): string {
-    if (!this.#above) return position;
-    return this.#above.log.#afterLinks(
+    if (!this.#parent) return position;
+    return this.#parent.log.#afterLinks(
       position > this.#linkPosition ? position : this.#linkPosition + position,
     );
   }

@@ -1,9 +1,17 @@
 /**
- * Merges the streams of a workflow's children into its own stream, for one reader. `shown-log.ts`
- * explains the terms and the order.
+ * With `ctx.run(…, { streams: true })`, a workflow *shows* a child's stream to its own readers.
+ * This file produces the children's events for one reader. `stream-reader.ts` reads the workflow's
+ * own entries; it calls `before` ahead of each of them, and `rest` once it has caught up.
  *
- * Events are yielded only up to a revision at which all tasks are known, from a read or the watch.
- * So one position says how far the reader has got in any number of children.
+ * Each task in the tree has a *log*, a buffer of its entries. Each event has a *position*, a
+ * sortable string that begins with its revision. The merge repeatedly takes the lowest position
+ * among all logs, and reads a page from the store when that log's buffer is empty. Events are
+ * yielded only up to a revision at which all tasks are known, from a read or from the watch. So a
+ * single position in the reader's cursor says how far it has got in any number of children.
+ *
+ * A *part* is the chunks of one piece of work, such as a step's try, and a *reset* tells the reader
+ * to drop a part. A *link* is the record by which a parent shows a child. A task is *stale* when
+ * its cached records must be read again.
  */
 import { digestOf } from "../base/values/digest.ts";
 import type { Entry, Revision } from "../store/store.ts";
@@ -25,8 +33,8 @@ import { ShownLogs } from "./shown-logs.ts";
 import { wasStored } from "./stored-offset.ts";
 import type { StreamCursor } from "./stream-cursor.ts";
 
-/** The children share this many entries for their pages. */
-const PAGES_MAX = 64;
+/** Divided among the logs to get a page size: the more logs hold entries, the smaller a page. */
+const BUFFERED_ENTRIES_BUDGET = 64;
 
 type Events = AsyncGenerator<StreamEvent, void>;
 
@@ -34,28 +42,34 @@ type Events = AsyncGenerator<StreamEvent, void>;
 export interface ShownDeps {
   readonly withRetry: RetryingRead;
   readonly cursor: StreamCursor;
+  /** Decodes the chunks of an entry. */
   valuesIn(entry: Entry): Promise<readonly unknown[]>;
 }
 
-/** The events of the children, for one loop over a stream. */
+/** The children's events, for one iteration over a stream. */
 export class ShownReading {
   readonly #deps: ShownDeps;
   readonly #name: string;
   readonly #root: ShownLog;
+  /** The position at which the reader began; "" if it reads from the start. */
   readonly #resumedAt: string;
-  /** The parts of which it has yielded chunks. */
-  readonly #yielded = new Set<string>();
+  /** The ids of the parts of which chunks were yielded. */
+  readonly #yieldedParts = new Set<string>();
   readonly #logs: ShownLogs;
   /** The parts whose records the watch has brought since the last refresh. */
-  readonly #changed: { readonly log: ShownLog; readonly part: string }[] = [];
-  /** Latest first. */
+  readonly #changedParts: { readonly log: ShownLog; readonly part: string }[] = [];
+  /** The resets to deliver because a link was reset. Latest first, so `pop` gives the next one. */
   #resets: ShownReset[] = [];
+  /** Ranges of positions ahead in which entries were deleted. */
   #gaps: Gap[] = [];
-  /** Latest first. */
+  /** Stored resets ahead, whose parts' chunks are already being skipped. Latest first. */
   #hidings: Hiding[] = [];
-  /** The positions in the cursor of a resuming reader, until they are found in the store. */
-  readonly #unproven: string[];
-  /** Every change up to here is read, or has made its task stale. */
+  /**
+   * The positions in a resuming reader's cursor. The first refresh checks that the store still has
+   * their events, which a restore may have lost.
+   */
+  readonly #unverifiedPositions: string[];
+  /** Every change up to this revision has been applied, or has marked its task as stale. */
   #knownUpTo: Revision = 0;
 
   constructor(deps: ShownDeps, task: StoredTask, name: string) {
@@ -64,11 +78,12 @@ export class ShownReading {
     this.#logs = new ShownLogs(new ShownTask(task.id, task), name);
     this.#root = this.#logs.root;
     this.#resumedAt = deps.cursor.position;
-    this.#unproven = [deps.cursor.position, deps.cursor.positionAhead];
+    this.#unverifiedPositions = [deps.cursor.position, deps.cursor.positionAhead];
   }
 
   /**
-   * Takes the entries that the watch has brought since the last call; it is gapless after `since`.
+   * Accepts the entries that the watch has delivered since the last call. The watch has missed
+   * nothing after the revision `since`.
    */
   add(entries: readonly Entry[], since: Revision): void {
     if (this.#knownUpTo < since) this.#markMissed(since);
@@ -78,40 +93,45 @@ export class ShownReading {
     }
   }
 
-  /** The events that come before an entry of the reader's own task. */
+  /** Yields the children's events that sort before this entry of the workflow's own stream. */
   async *before({ key, modRevision }: Entry, since: Revision): Events {
     if (this.#knownUpTo < modRevision) this.#markMissed(since);
     yield* this.#eventsUntil(this.#root.positionOf(modRevision, parseStreamEntryKey(key).offset));
   }
 
-  /** The events that are known, once the reader has all of its own up to `since`. */
+  /**
+   * Yields the remaining known events, once the reader has all of the workflow's own entries up to
+   * `since`. If the workflow has ended, `endedAt` is that revision, and later events are left out.
+   */
   async *rest(since: Revision, endedAt: Revision | undefined): Events {
     if (this.#knownUpTo < since || endedAt) this.#markMissed(Math.max(this.#knownUpTo, since));
     yield* this.#eventsUntil(revisionText((endedAt ?? this.#knownUpTo) + 1));
   }
 
+  /** Applies a watched entry, which is either a record about the task's streams or stream data. */
   #addTo(log: ShownLog, entry: Entry): void {
     const { prefix } = log.of;
     if (prefix === undefined) log.of.markStale();
     else if (entry.key.startsWith(streamHeadKey(prefix))) {
       const part = log.of.apply(entry);
-      if (part !== undefined) this.#changed.push({ log, part });
+      if (part !== undefined) this.#changedParts.push({ log, part });
     } else if (log !== this.#root && !log.hasMore && !log.of.isStale && !log.ends) {
       if (entry.key.startsWith(streamEntriesRange(prefix, this.#name).start)) log.add(entry);
       this.#logs.moved(log);
     }
   }
 
-  /** Changes up to this revision may have gone unnoticed. */
+  /** Changes up to `revision` may have been missed, so marks all incomplete tasks as stale. */
   #markMissed(revision: Revision): void {
     this.#knownUpTo = revision;
     for (const { of: task } of this.#logs.all) if (!task.isComplete) task.markStale();
     this.#root.of.markStale();
   }
 
+  /** The merge loop: yields chunks and resets in order, up to the position `end`. */
   async *#eventsUntil(end: string): Events {
     for (;;) {
-      if (this.#root.of.hasStale || this.#changed.length > 0) await this.#refresh();
+      if (this.#root.of.hasStale || this.#changedParts.length > 0) await this.#refresh();
       const reset = this.#resets.at(-1);
       const position = reset && reset.position < end ? reset.position : end;
       const lowest = this.#logs.first;
@@ -123,6 +143,10 @@ export class ShownReading {
     }
   }
 
+  /**
+   * Reads the stale tasks and updates their logs. Throws if the workflow was removed, or if the
+   * cursor cannot go on because entries were deleted or lost.
+   */
   async #refresh(): Promise<void> {
     const { cursor, withRetry } = this.#deps;
     const root = this.#root.of;
@@ -132,9 +156,10 @@ export class ShownReading {
     if (root.isRemoved(this.#knownUpTo)) throw new TaskNotFoundError(root.id);
     this.#updateLogs(read);
     const gaps = this.#gapsAt(cursor.position);
+    // A new gap is harmless only for a reader that has received nothing yet.
     if (gaps !== cursor.gaps && !(cursor.isFresh && this.#isFresh)) throw cursor.tooOld();
     cursor.gaps = gaps;
-    for (const { digest, offset } of this.#unproven.splice(0).flatMap(eventsAt)) {
+    for (const { digest, offset } of this.#unverifiedPositions.splice(0).flatMap(eventsAt)) {
       if (!(await this.#wasStored(digest, offset))) throw cursor.lost();
     }
     cursor.positionAhead = this.#resetAhead(cursor.position);
@@ -149,7 +174,7 @@ export class ShownReading {
       for (const log of logs.ofTask(task.id))
         if (log.of === task) logs.update(log, position, touched);
     }
-    const changes = this.#changed.splice(0);
+    const changes = this.#changedParts.splice(0);
     for (const { log, part } of changes) logs.updateLink(log, part, position, touched);
     const updated = [...touched].filter((log) => logs.has(log));
     const parts = changes.filter(({ log }) => !touched.has(log) && logs.has(log));
@@ -172,6 +197,7 @@ export class ShownReading {
     ].filter(({ until }) => until > position);
   }
 
+  /** Whether the log with this digest has ever had an event at `offset`. */
   async #wasStored(digest: string, offset: string): Promise<boolean> {
     const logs = this.#logs.all;
     const { task, streams } = logs.find((log) => log.digest === digest)?.of ?? {};
@@ -188,16 +214,16 @@ export class ShownReading {
   }
 
   get #isFresh(): boolean {
-    return this.#resumedAt === "" && this.#yielded.size === 0;
+    return this.#resumedAt === "" && this.#yieldedParts.size === 0;
   }
 
   async #readPage(log: ShownLog): Promise<void> {
     const { withRetry } = this.#deps;
     const { prefix = "", streams } = log.of;
     const range = streamEntriesRange(prefix, this.#name, log.offset);
-    const limit = Math.ceil(PAGES_MAX / (4 + this.#logs.filled));
+    const limit = Math.ceil(BUFFERED_ENTRIES_BUDGET / (4 + this.#logs.filled));
     const page = await withRetry((store) => store.range(range, { limit }));
-    // Entries may have been deleted under the page.
+    // If a floor (the offset below which entries are deleted) has moved, the page may have holes.
     const head = await withRetry((store) => readStreamHead(store, prefix));
     if (digestOf(head?.floors) !== digestOf(streams?.head?.floors)) {
       log.of.markStale();
@@ -208,6 +234,7 @@ export class ShownReading {
     this.#logs.moved(log);
   }
 
+  /** Takes the log's next entry, and yields its reset or its chunks that the reader lacks. */
   async *#eventsOf(log: ShownLog): Events {
     const { cursor, valuesIn } = this.#deps;
     const isPast = log.next <= cursor.position;
@@ -220,16 +247,18 @@ export class ShownReading {
     const values = log.counts(own) ? await valuesIn(entry) : [];
     const [part, task, step] = [log.path + own, log.of.id, log.step];
     for (const [index, value] of values.entries()) {
+      // An entry is a batch of chunks, and its key has the offset of the last one.
       const at = shiftedOffset(offset, index + 1 - values.length);
       if (!this.#moveTo(log.positionOf(entry.modRevision, at))) continue;
-      this.#yielded.add(part);
+      this.#yieldedParts.add(part);
       yield { type: "chunk", value, part, task, step, cursor: cursor.text };
     }
   }
 
+  /** Yields a reset, if the reader may have chunks of the part from now or before it resumed. */
   *#reset({ log, position, begins, part, task }: ShownReset): Generator<StreamEvent, void> {
     if (!this.#moveTo(position)) return;
-    if (!this.#yielded.delete(part) && begins > this.#resumedAt) return;
+    if (!this.#yieldedParts.delete(part) && begins > this.#resumedAt) return;
     yield { type: "reset", part, task, step: log.step, cursor: this.#deps.cursor.text };
   }
 

@@ -1,5 +1,6 @@
 /**
- * Checks that a resuming reader's cursor does not point at events that the store has lost.
+ * When a stream reader resumes from a cursor, this checks that the store still has the events that
+ * the reader has already seen. An *offset* identifies an event within a task's streams.
  *
  * A failover or restore loses only the newest writes. So if the last event that a reader has got
  * was stored in this history, all earlier ones were too. Its offset identifies the event, because
@@ -20,21 +21,25 @@ import {
 import type { StoredTask } from "../task/read/task-reader.ts";
 import { readStreams, type StoredStreams, streamFloor } from "../task/steps/stream-records.ts";
 
-/** A stream of a task, with the records that were read of it. */
+/** A stream of a task. `streams` holds the task's stream records, if they were read already. */
 export interface KnownStream {
   readonly task: StoredTask;
   readonly name: string;
   readonly streams: StoredStreams | undefined;
 }
 
-/** Whether the stream, or a link of its task, has had an event at this offset. */
+/**
+ * Whether an event was ever stored at this offset, in the stream or in `LINKS`, the task's internal
+ * stream that lists the children whose streams it shows. Looks at the known records first, then at
+ * the stream's entries, and then at freshly read records.
+ */
 export async function wasStored(
   store: Store,
   { task, name, streams }: KnownStream,
   offset: string,
 ): Promise<boolean> {
-  // compat(data): the offset is of an older worker, or of a reset that readers derive from the
-  // task's end.
+  // compat(data): offsets of older workers do not identify their attempt, nor do those of resets
+  // that readers derive from the task's end. For these, only the revision can be compared.
   if (!hasOwnStart(offset)) {
     return revisionOfOffset(offset) <= (task.state ? task.stateRevision : task.readRevision);
   }
@@ -43,14 +48,19 @@ export async function wasStored(
   const range = streamEntriesRange(prefix, name, shiftedOffset(offset, -1));
   const [next] = (await store.range(range, { limit: 1, keysOnly: true })).entries;
   if (next && isOfSameAttempt(parseStreamEntryKey(next.key).offset, offset)) return true;
-  // The entry may have been deleted meanwhile. The records say so before that happens.
+  // The entry may have been deleted meanwhile, but the records are updated before any deletion.
   return isRecorded(await readStreams(store, prefix), name, offset);
 }
 
+/**
+ * Whether the task's stream records show that `offset` was reached. Each *part* (the chunks of one
+ * piece of work) has a record with the offsets of its last chunk (`last`), of the reset that
+ * cancelled it (`reset`), and of its last chunk in each attempt (`ends`).
+ */
 function isRecorded({ head, parts }: StoredStreams, name: string, offset: string): boolean {
   const proves = (other: string | undefined) =>
     other !== undefined && other >= offset && isOfSameAttempt(other, offset);
-  // Below a floor, the reader's own checks decide whether it may go on.
+  // Entries below the floor may be deleted. There the reader itself checks whether it may go on.
   if (offset <= (streamFloor(head, name) ?? "") || proves(streamFloor(head, LINKS))) return true;
   return [...parts].some(([id, part]) => {
     const { last, reset, ends } = part;

@@ -1,5 +1,12 @@
 /**
- * Reads a stream: from the store until it has caught up, and then from a watch.
+ * Reads one stream of a task for a user's `for await` loop. The reader pages through the store
+ * until it has caught up, then takes new entries from a watch, and stops when the task has ended.
+ *
+ * It yields chunks and resets. A *part* is the chunks of one piece of work, such as a step's try,
+ * and a *reset* tells the user to drop a part because the work was repeated. A workflow may also
+ * *show* its children's streams within its own; it lists those children in the internal stream
+ * `LINKS`, and `shown-reading.ts` merges their events in. A task's stream *head* is the record that
+ * holds for all its streams, with their floors.
  *
  * Entries may be deleted under a reader. So after each page it checks that the floor (the offset
  * below which entries are deleted) has not passed it, and that the task still exists. Chunks are
@@ -49,12 +56,12 @@ import { StreamCursor } from "./stream-cursor.ts";
 import { StreamSubscription, StreamWatch } from "./stream-watch.ts";
 import type { Waiters } from "./waiters.ts";
 
-/** A reader's pages grow while they are smaller than this. */
+/** Pages grow from `PAGE_MIN` to `PAGE_MAX` entries, as long as they have fewer bytes than this. */
 const PAGE_BYTES = 262_144;
 const PAGE_MIN = 16;
 const PAGE_MAX = 256;
 /** A stale read can make a valid cursor look lost, so the check is tried this often. */
-const PROOFS_MAX = 3;
+const CURSOR_CHECKS_MAX = 3;
 
 /** What readers share. */
 export interface StreamReaderDeps {
@@ -63,7 +70,7 @@ export interface StreamReaderDeps {
   readonly coder: Coder;
 }
 
-/** For reading the streams of a task from a view of the store in which it has ended. */
+/** Returns dependencies that read from `past`, a view of the store in which the task has ended. */
 export function readingFrom(
   past: Store,
   { streams, waiters, coder }: StreamReaderDeps,
@@ -74,7 +81,10 @@ export function readingFrom(
 /** The events of a stream, and then how its task has ended. */
 export type StreamEvents = AsyncGenerator<StreamEvent, FinalState | undefined>;
 
-/** A reader. `opened` gets the task before the first event, and may refuse it by throwing. */
+/**
+ * Creates the reader of the stream named `stream` of task `id`. `opened` is called with the task
+ * before the first event, and may refuse the read by throwing.
+ */
 export function streamReader<Value>(
   deps: StreamReaderDeps,
   id: string,
@@ -85,7 +95,10 @@ export function streamReader<Value>(
   return readerOfEvents(stream, options, (name) => streamEvents(deps, id, name, options, opened));
 }
 
-/** Checks the arguments of a reader. Each loop over it calls `read`. */
+/**
+ * Wraps `read` as the public `StreamReader`. Each loop over it validates the arguments and calls
+ * `read` anew. An abort ends the loop without an error.
+ */
 export function readerOfEvents<Value>(
   stream: unknown,
   options: StreamOptions,
@@ -112,7 +125,12 @@ export function readerOfEvents<Value>(
   return reader as StreamReader<Value>;
 }
 
-/** The events for a reader whose arguments are checked. Throws when `signal` aborts. */
+/**
+ * Yields a stream's events; the arguments must be validated already. Throws when `signal` aborts.
+ *
+ * The loop normally runs once. It starts over from the last yielded cursor if the store's epoch (a
+ * period without lost writes) ends, or if the cursor seems lost and may be checked again.
+ */
 export async function* streamEvents(
   deps: StreamReaderDeps,
   id: string,
@@ -123,7 +141,7 @@ export async function* streamEvents(
   const from = { store: deps.streams.store, clock: deps.streams.runtime.clock };
   const last = { cursor: after };
   let created: Revision | undefined;
-  for (let proofs = 1; ; ) {
+  for (let cursorChecks = 1; ; ) {
     let cursor: StreamCursor | undefined;
     const ended = from.store.epochs?.current.ended;
     const stop = new AbortController();
@@ -144,9 +162,9 @@ export async function* streamEvents(
       ended?.throwIfAborted();
       return end;
     } catch (error) {
-      const isInDoubt = cursor?.isRefuted && proofs < PROOFS_MAX;
+      const isInDoubt = cursor?.isRefuted && cursorChecks < CURSOR_CHECKS_MAX;
       if (signal?.aborted || !(ended?.aborted || isInDoubt)) throw error;
-      proofs = ended?.aborted ? 1 : proofs + 1;
+      cursorChecks = ended?.aborted ? 1 : cursorChecks + 1;
     } finally {
       for (const each of forget) each?.();
       stop.abort();
@@ -171,6 +189,7 @@ export async function readStreamNames(deps: LocateDeps, id: string): Promise<str
   return task.names.sort();
 }
 
+/** Repeats `read` while the store is unavailable. Throws as soon as `signal` aborts. */
 async function withRetry<T>(deps: StreamReaderDeps, signal: AbortSignal, read: () => Promise<T>) {
   const answer = untilAnswered(read, deps.streams.runtime, signal);
   const value = await within(answer, { signals: [signal] });
@@ -178,21 +197,23 @@ async function withRetry<T>(deps: StreamReaderDeps, signal: AbortSignal, read: (
   return value as T;
 }
 
-/** One loop over a stream. */
+/** The state of one pass over a stream, within one epoch of the store. */
 class StreamReading {
   readonly #deps: StreamReaderDeps;
   readonly #name: string;
   readonly #prefix: string;
   readonly #cursor: StreamCursor;
   readonly #signal: AbortSignal;
-  readonly #updates = new StreamSubscription();
-  /** As it was last read. */
+  /** Buffers the entries from the watch. While it `isBehind`, the store must be read instead. */
+  readonly #subscription = new StreamSubscription();
+  /** The task as it was last read. */
   #task: StoredTask;
   /** Set once the task has shown a child. */
-  #shown: ShownReading | undefined;
+  #childEvents: ShownReading | undefined;
   #subscribed: Disposable | undefined;
-  #limit = PAGE_MIN;
+  #pageSize = PAGE_MIN;
   #awaitsEnd = false;
+  /** The error with which the wait for the task's end has failed. */
   #failure: unknown;
 
   constructor(
@@ -208,10 +229,14 @@ class StreamReading {
     this.#prefix = streamsPrefix(task.id, task.createRevision);
     this.#cursor = cursor;
     this.#signal = signal;
-    this.#updates.since = task.readRevision;
+    this.#subscription.since = task.readRevision;
   }
 
-  /** Finds out which parts no longer count, and proves the offset of a reader that resumes. */
+  /**
+   * Prepares the cursor: tells it the floor, and which parts to skip because they were reset or
+   * date from before the task started over (an earlier `round`). `unproven` is the offset of a
+   * resuming reader, which must be found in the store.
+   */
   async begin(unproven = ""): Promise<void> {
     const streams = await this.#read((store) => readStreams(store, this.#prefix));
     const { head, parts, revision } = streams;
@@ -223,30 +248,34 @@ class StreamReading {
       if (reset || round < (head?.firstRound ?? 1)) hidden.set(id, reset);
     }
     const floor = streamFloor(head, this.#name) ?? "";
-    this.#updates.skipTo(revision);
+    this.#subscription.skipTo(revision);
     if (head?.shows) this.#showChildren();
     this.#cursor.begin(floor, hidden);
     if (!this.#cursor.isAbove(floor)) throw this.#cursor.tooOld();
   }
 
-  /** Notes in `last` the cursor of each event that it yields. */
+  /**
+   * Yields events until the task has ended or, without `follows`, until the reader has caught up.
+   * Saves each event's cursor in `last`, so that the caller can resume from there.
+   */
   async *events(follows: boolean, last: { cursor: string | undefined }): StreamEvents {
-    const updates = this.#updates;
+    const updates = this.#subscription;
     try {
       for (;;) {
-        if (follows && !this.#end) this.#subscribed ??= this.#subscribe();
+        if (follows && !this.#finalState) this.#subscribed ??= this.#subscribe();
         for await (const event of this.#nextEvents()) {
           this.#signal.throwIfAborted();
           last.cursor = event.cursor;
           yield event;
         }
         if (updates.isBehind) continue;
-        if (this.#end || !follows) break;
+        if (this.#finalState || !follows) break;
         if (this.#subscribed) await this.#untilUpdate();
       }
     } finally {
       this.#subscribed?.[Symbol.dispose]();
     }
+    // Finally, make up the resets that no worker has stored.
     for (const [index, part] of (await this.#unsettledParts()).entries()) {
       const offset = streamOffset(this.#task.stateRevision, index);
       for (const event of this.#cursor.resetAt(offset, part)) {
@@ -254,10 +283,10 @@ class StreamReading {
         yield event;
       }
     }
-    return this.#end;
+    return this.#finalState;
   }
 
-  get #end(): FinalState | undefined {
+  get #finalState(): FinalState | undefined {
     const state = this.#task.state?.state;
     return state && isFinal(state) ? state : undefined;
   }
@@ -265,96 +294,105 @@ class StreamReading {
   #subscribe(): Disposable {
     const { id } = this.#task;
     const own = [this.#name, LINKS].map((name) => streamEntriesRange(this.#prefix, name).start);
-    const source = this.#shown ? { id } : { id, prefixes: own };
-    return this.#deps.streams.subscribe(source, this.#updates);
+    const source = this.#childEvents ? { id } : { id, prefixes: own };
+    return this.#deps.streams.subscribe(source, this.#subscription);
   }
 
   /** Starts to merge in the streams of the task's children. */
   #showChildren(): void {
-    if (this.#shown) return;
+    if (this.#childEvents) return;
     const deps: ShownDeps = {
       withRetry: (read) => this.#read(read),
       cursor: this.#cursor,
       valuesIn: (entry) => this.#valuesIn(entry),
     };
-    this.#shown = new ShownReading(deps, this.#task, this.#name);
+    this.#childEvents = new ShownReading(deps, this.#task, this.#name);
     const before = this.#subscribed;
     this.#subscribed &&= this.#subscribe();
     before?.[Symbol.dispose]();
   }
 
+  /** Yields the events of the next page, or of the entries that the watch has delivered. */
   async *#nextEvents(): AsyncGenerator<StreamEvent, void> {
-    const updates = this.#updates;
+    const updates = this.#subscription;
     const entries = updates.isBehind ? await this.#nextPage() : this.#nextUpdates();
     const { since } = updates;
     for (const entry of entries) {
-      if (this.#shown) yield* this.#shown.before(entry, Math.max(since, entry.modRevision));
+      if (this.#childEvents)
+        yield* this.#childEvents.before(entry, Math.max(since, entry.modRevision));
       yield* this.#cursor.eventsOf(entry, await this.#valuesIn(entry));
     }
     // A child may outlive its parent, but the stream ends with the parent.
-    const last = this.#end && this.#task.stateRevision;
-    if (this.#shown && !updates.isBehind) yield* this.#shown.rest(since, last);
+    const last = this.#finalState && this.#task.stateRevision;
+    if (this.#childEvents && !updates.isBehind) yield* this.#childEvents.rest(since, last);
   }
 
-  /** The entries of its own stream that the watch has brought. */
+  /** Takes the entries that the watch has delivered, and returns those of the task's own stream. */
   #nextUpdates(): readonly Entry[] {
     const { start } = streamEntriesRange(this.#prefix, this.#name);
-    const entries = this.#updates.take();
+    const entries = this.#subscription.take();
     const own = entries.filter(({ key }) => key.startsWith(start));
-    this.#shown?.add(entries, this.#updates.since);
-    if (this.#shown || own.length === entries.length) return own;
-    this.#updates.skipTo(Math.max(...entries.map(({ modRevision }) => modRevision)));
+    this.#childEvents?.add(entries, this.#subscription.since);
+    if (this.#childEvents || own.length === entries.length) return own;
+    // The other entries are in `LINKS`: the task has shown its first child. Go back to paging.
+    this.#subscription.skipTo(Math.max(...entries.map(({ modRevision }) => modRevision)));
     this.#showChildren();
     return [];
   }
 
+  /** Reads the next page, and then checks that the task and the page's entries were not deleted. */
   async #nextPage(): Promise<readonly Entry[]> {
-    const [updates, cursor] = [this.#updates, this.#cursor];
+    const [updates, cursor] = [this.#subscription, this.#cursor];
     const { id, createRevision } = this.#task;
     const range = streamEntriesRange(this.#prefix, this.#name, cursor.offset);
     updates.isBehind = false;
-    const page = await this.#read((store) => store.range(range, { limit: this.#limit }));
+    const page = await this.#read((store) => store.range(range, { limit: this.#pageSize }));
     updates.since = Math.max(updates.since, page.revision);
     const head = await this.#read((store) => readStreamHead(store, this.#prefix));
     const task = await this.#read((store) => readTask(store, id));
     if (task?.createRevision !== createRevision) throw new TaskNotFoundError(id);
     this.#task = task;
-    const isNewlyShown = head?.shows === 1 && !this.#shown;
+    const isNewlyShown = head?.shows === 1 && !this.#childEvents;
     if (isNewlyShown || !cursor.isAbove(streamFloor(head, this.#name) ?? "")) {
       await this.begin();
       return [];
     }
     const bytes = page.entries.reduce((sum, { value }) => sum + value.length, 0);
-    this.#limit = bytes < PAGE_BYTES && page.more ? Math.min(PAGE_MAX, 4 * this.#limit) : PAGE_MIN;
-    if (page.more || (this.#end && task.stateRevision > page.revision)) {
+    this.#pageSize =
+      bytes < PAGE_BYTES && page.more ? Math.min(PAGE_MAX, 4 * this.#pageSize) : PAGE_MIN;
+    // Keep paging if there is more, or if the task ended after the page was read.
+    if (page.more || (this.#finalState && task.stateRevision > page.revision)) {
       updates.skipTo(task.readRevision);
     }
     return page.entries;
   }
 
+  /** Waits until the watch delivers something or the task ends. */
   async #untilUpdate(): Promise<void> {
     if (!this.#awaitsEnd) void this.#awaitEnd();
-    await this.#updates.wakeup.wait(this.#signal);
+    await this.#subscription.wakeup.wait(this.#signal);
     this.#signal.throwIfAborted();
     if (this.#failure) throw this.#failure;
   }
 
+  /** Waits in the background for the task's end, and then makes the reader read the store again. */
   async #awaitEnd(): Promise<void> {
     const { id, readRevision } = this.#task;
     this.#awaitsEnd = true;
     try {
       await this.#deps.waiters.wait(id, readRevision, this.#signal);
       this.#awaitsEnd = false;
-      this.#updates.isBehind = true;
+      this.#subscription.isBehind = true;
     } catch (error) {
       this.#failure = error;
     }
-    this.#updates.wakeup.wake();
+    this.#subscription.wakeup.wake();
   }
 
   /**
-   * The parts whose resets are missing, because the task was resolved manually, or succeeded on an
-   * older version; compat(data).
+   * Returns the parts of a succeeded task that should have been reset but were not. Normally the
+   * succeeding attempt resets all invalid parts and records that in `settledBy`. That is missing if
+   * the task was resolved manually, or succeeded on an older version; compat(data).
    */
   async #unsettledParts(): Promise<string[]> {
     const { id, spec, state, stateRevision } = this.#task;
@@ -368,6 +406,8 @@ class StreamReading {
       if ((await readTask(store, id))?.stateRevision !== stateRevision) return [];
       return [...parts].flatMap(([part, { name, round, reset, step, fence, once, input }]) => {
         if (name !== this.#name || reset || round !== roundOf(spec)) return [];
+        // A part written outside of a step is invalid if no replay continues it (`once`). A step's
+        // part is valid only if its try succeeded and did not lose a race.
         if (step === undefined) return once && input === "" ? part : [];
         const { is, hasLost } = fateOf(step, fence);
         return is === "succeeded" && !hasLost ? [] : part;

@@ -1,10 +1,14 @@
 /**
- * The watches for all readers of streams in a process. Each reader is fed by a single watch, so it
- * gets chunks and links to children in the order of their revisions.
+ * Delivers newly written stream entries to all stream readers of a process, over shared watches of
+ * the store.
  *
- * A subscription holds every entry of its stream after the revision `since`. Whenever that would
- * no longer be true, because its reader is too slow or the history is lost, it drops what it holds
- * and is `behind`: its reader must then read the store.
+ * A reader creates a `StreamSubscription`, passes it to `StreamWatch.subscribe`, and takes the
+ * buffered entries whenever it is woken. Each reader is fed by a single watch, so it gets the
+ * entries in the order of their revisions, even if it also follows the streams of child tasks.
+ *
+ * A subscription receives every entry after the revision `since`. If it cannot keep that promise,
+ * because its reader is too slow or the watch has missed changes, it empties its buffer and sets
+ * `isBehind`. The reader must then catch up by reading the store.
  */
 
 import type { Runtime } from "../base/async/loop.ts";
@@ -15,7 +19,7 @@ import type { Entry, KeyRange, Revision, Store } from "../store/store.ts";
 import { streamsRange, streamsTreeRange, taskOfStreamKey } from "../task/keys/stream-keys.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
 
-const HELD_BYTES_MAX = 524_288;
+const BUFFERED_BYTES_MAX = 524_288;
 /** Approximate size of an entry besides its value. */
 const ENTRY_BYTES = 300;
 
@@ -30,10 +34,11 @@ export class StreamSubscription {
   add(entry: Entry): void {
     this.#entries.push(entry);
     this.#bytes += entry.value.length + ENTRY_BYTES;
-    if (this.#bytes > HELD_BYTES_MAX) this.skipTo(entry.modRevision);
+    if (this.#bytes > BUFFERED_BYTES_MAX) this.skipTo(entry.modRevision);
     this.wakeup.wake();
   }
 
+  /** Drops the buffer, and tells the reader to get everything up to `revision` from the store. */
   skipTo(revision: Revision): void {
     this.take();
     this.since = Math.max(this.since, revision);
@@ -52,13 +57,19 @@ export class StreamSubscription {
 export interface StreamSource {
   /** The task. */
   readonly id: string;
-  /** Prefixes of some of its streams. Default: all keys of its streams and of those below it. */
+  /**
+   * The key prefixes of the wanted streams. Default: all streams of the task and its descendants.
+   */
   readonly prefixes?: readonly string[];
 }
 
 type Listener = Pick<StreamSubscription, "add" | "skipTo">;
 
-/** The topic `{id}#` stands for one task, and `{id}` also for those below it. */
+/**
+ * Returns the *topics* (the names under which listeners register) that a key belongs to. The topic
+ * `{id}#` stands for one task, and `{id}` for a task with its descendants. So a key of the task
+ * `a/b` belongs to `a/b#`, `a` and `a/b`.
+ */
 function topicsOf(key: string): string[] {
   const id = taskOfStreamKey(key);
   const path = id.split("/");
@@ -73,7 +84,7 @@ function skipAll({ topics }: Pick<SharedWatch<Listener>, "topics">, revision: Re
   for (const all of topics.values()) for (const one of all) one.skipTo(revision);
 }
 
-/** Runs while there are subscriptions. */
+/** Routes watch events to subscriptions. It watches the store only while there are any. */
 export class StreamWatch {
   /** The raw store. Each reader decodes its own stream. */
   readonly store: Store;
@@ -97,6 +108,7 @@ export class StreamWatch {
           }
         }
       },
+      // In both cases the watch may have missed changes, so its readers must read the store.
       skipped: (revision, watch) => void skipAll(watch, revision),
       catchUp: (revision, watch) => {
         skipAll(watch, revision);
@@ -118,6 +130,7 @@ export class StreamWatch {
     this.#watches.add(topic, listener);
     const watch = this.#watches.of(topic);
     watch?.start(subscription.since);
+    // A shared watch may be further ahead already; the reader gets the difference from the store.
     subscription.skipTo(watch?.position ?? 0);
     return { [Symbol.dispose]: () => this.#watches.delete(topic, listener) };
   }

@@ -1,4 +1,8 @@
-/** Reconstructs the earlier states of a task from the store's history. */
+/**
+ * Reconstructs the past of a task from the store's revision history, for the dashboard:
+ * `replayTask` lists how a task has changed, and `endOfRemoved` finds a task that was already
+ * removed. Both reach back only as far as the history has not been compacted.
+ */
 import type { Clock } from "../base/time/clock.ts";
 import { PastStore } from "../store/past-store.ts";
 import { keyRange } from "../store/range.ts";
@@ -12,8 +16,9 @@ import { type TaskView, viewOf } from "../task/read/view.ts";
 import { isFinal } from "../task/records/state.ts";
 import { ERASED_KEY, wasErased } from "../task/removal/erasures.ts";
 
-/** A store may have to look through all changes of this time to find those of one task. */
+/** How many revisions to look back. A store may have to scan all of them to find one task's. */
 const REVISIONS_MAX = 200_000;
+/** If no event marks the end of a replay, a silence of this length does. */
 const SILENCE_MS = 1_000;
 
 /** The recent changes of a task. */
@@ -26,7 +31,7 @@ export interface TaskHistory {
   readonly complete: boolean;
 }
 
-/** Replays the changes of a task; `undefined` when there is none of this id. */
+/** Returns the recent changes of a task, or `undefined` if no task has this id. */
 export async function replayTask(
   store: Store,
   clock: Clock,
@@ -34,8 +39,8 @@ export async function replayTask(
 ): Promise<TaskHistory | undefined> {
   const task = await readTask(store, id);
   if (!task) return undefined;
-  const wanted = Math.max(0, task.revision - REVISIONS_MAX);
-  const span = { after: wanted, until: task.revision, silenceMs: SILENCE_MS };
+  const earliestRevision = Math.max(0, task.revision - REVISIONS_MAX);
+  const span = { after: earliestRevision, until: task.revision, silenceMs: SILENCE_MS };
   const { after, events } = await replay(store, clock, taskRange(id), span);
   const entries = new Map<string, Entry>();
   if (after > 0) {
@@ -55,13 +60,17 @@ export interface PastEnd {
   readonly store: Store;
 }
 
-/** The last removed task with this id, if it had ended, is in the history and was not erased. */
+/**
+ * Finds the most recently removed task with this id, as it was when it ended. Returns `undefined`
+ * if it had not ended, is no longer in the history, or was *erased*: all tasks with one of its
+ * tags, such as a customer's, were removed and must not be shown again.
+ */
 export async function endOfRemoved(
   present: Store,
   clock: Clock,
   id: string,
 ): Promise<PastEnd | undefined> {
-  const at = (revision: Revision) => new PastStore(present, async () => revision);
+  const storeAt = (revision: Revision) => new PastStore(present, async () => revision);
   const until = await currentRevision(present);
   const span = { after: Math.max(0, until - REVISIONS_MAX), until, silenceMs: SILENCE_MS };
   const changes = async (key: string) => (await replay(present, clock, keyRange(key), span)).events;
@@ -69,11 +78,11 @@ export async function endOfRemoved(
     const [specs, markers] = await Promise.all([changes(taskKey(id, "spec")), changes(ERASED_KEY)]);
     const removal = specs.findLast(({ type }) => type === "delete");
     if (!removal) return undefined;
-    const last = await readTask(at(removal.modRevision - 1), id);
+    const last = await readTask(storeAt(removal.modRevision - 1), id);
     if (!last?.state || !isFinal(last.state.state)) return undefined;
     if (wasErased(markers, last.spec.tags ?? [], removal.modRevision)) return undefined;
     // A removal may take several commits, and the first ones delete what belongs to the task.
-    const store = at(last.stateRevision);
+    const store = storeAt(last.stateRevision);
     const task = await readTask(store, id);
     return task && { task, store };
   } catch (error) {
@@ -82,7 +91,10 @@ export async function endOfRemoved(
   }
 }
 
-/** Lazy, because a handler may have reported its progress a hundred thousand times. */
+/**
+ * Applies the events to `entries`, and yields the task after each revision. It is lazy, because a
+ * handler may have reported its progress a hundred thousand times.
+ */
 function* changesOf(entries: Map<string, Entry>, events: readonly WatchEvent[]) {
   for (const [index, event] of events.entries()) {
     if (event.type === "put") entries.set(event.key, event.entry);

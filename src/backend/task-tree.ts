@@ -1,5 +1,8 @@
 /**
- * A task with its steps and their steps, all as of one revision.
+ * Builds the tree that shows a workflow to people: a task, its steps, the tasks of those steps, and
+ * so on, all as of one revision. `readTree` reads the descendant tasks and each workflow's step
+ * records into `Node`s, and `treeOf` turns those into views. An *undo* is the compensation that a
+ * step has registered; it is shown as a step of its own.
  *
  * Steps that are tasks have records of their own; the results of other steps are stored with their
  * task. A function that runs for the first time has left no trace yet and is not shown. If one step
@@ -48,9 +51,10 @@ import { hasSkippedUndos, isUndoInDoubt, isUndoOwed, undosIn } from "../task/ste
 const TASKS_MAX = 20_000;
 /** Most tasks that are shown for one step. */
 const SHOWN_MAX = 10;
+/** Most unread signals that are listed for one task. */
 const UNREAD_MAX = 100;
-/** Larger tasks are dropped, and read again if they are shown. */
-const KEPT_BYTES_MAX = 4_096;
+/** Larger tasks are held without input and result, and read again only if they are shown. */
+const SMALL_TASK_BYTES_MAX = 4_096;
 
 /** A task with its steps. */
 export interface TaskTree {
@@ -105,16 +109,18 @@ export interface StepView {
   readonly instead: string | undefined;
   /** Number of its tasks by state, if the step is one task or several. */
   readonly counts: Readonly<Partial<Record<TaskState, number>>> | undefined;
-  /** The same as the dashboard names the states; absent if that makes no difference. */
+  /** Like `counts`, by the dashboard's names for the states; absent if there is no difference. */
   readonly shownCounts?: Readonly<Partial<Record<ShownState, number>>>;
   /** The task, or some of many: failed ones first, then active ones, then others. */
   readonly tasks: readonly TaskTree[];
 }
 
+/** A task with its child tasks (`below`) and its step records by key. */
 interface Node {
   readonly stored: StoredTask;
   readonly below: Node[];
   steps: ReadonlyMap<string, StoredStep>;
+  /** The recorded steps that the handler no longer asks for, because its code has changed. */
   passed: PassedSteps["steps"];
   unread: readonly string[];
   /** The records of its races and undos. */
@@ -133,7 +139,7 @@ export async function readTree(store: Store, id: string): Promise<WholeTree | un
   const large = new Map<string, number>();
   for await (const { task: whole, entries } of below) {
     if (nodes.size > TASKS_MAX) break;
-    const isLarge = sizeOf(entries) > KEPT_BYTES_MAX;
+    const isLarge = sizeOf(entries) > SMALL_TASK_BYTES_MAX;
     if (isLarge) large.set(whole.id, sizeOf(entries));
     const stored = isLarge ? withoutPayloads(whole) : whole;
     const node: Node = { stored, below: [], steps: new Map(), passed: {}, unread: [] };
@@ -145,10 +151,11 @@ export async function readTree(store: Store, id: string): Promise<WholeTree | un
     const { id } = node.stored;
     const [{ steps, passed }, unread, raced] = await Promise.all([
       readJournal(store, id, revision),
-      unreadOf(store, node.stored.spec, revision),
+      unreadSignalsOf(store, node.stored.spec, revision),
       readRaces(store, id, revision),
     ]);
     const [own, special] = [new Map(steps), new Map(raced.steps)];
+    // Leave out "forgotten" steps, which were discarded so that they run again, and their tasks.
     const forgotten = new Map(takeForgotten(node.stored.spec, own));
     takeForgotten(node.stored.spec, special);
     const isKept = ({ stored }: Node) =>
@@ -160,7 +167,10 @@ export async function readTree(store: Store, id: string): Promise<WholeTree | un
   return { ...tree, ...(nodes.size > TASKS_MAX && { partial: true }) };
 }
 
-/** Reads the shown tasks again that are among the `large` ones, as far as they fit. */
+/**
+ * Restores the inputs and results of the large tasks that appear in the tree, up to
+ * `LISTED_BYTES_MAX` in total. `large` has the size of each such task by id.
+ */
 async function withLargeValues(
   store: Store,
   outline: TaskTree,
@@ -184,14 +194,14 @@ export async function readStepResult(
   endedAt: number,
 ): Promise<unknown> {
   for (const [key, { record }] of (await readJournal(store, id)).steps) {
-    // A seed gives its callback's token.
+    // The result of this internal step would reveal the secret token of a callback.
     if (isCallbackSeed(record)) continue;
     if ((record.name ?? key) === name && record.at === endedAt) return shownPayload(record.result);
   }
   return undefined;
 }
 
-async function unreadOf(
+async function unreadSignalsOf(
   store: Store,
   { id, signalsAfter }: SpecRecord,
   revision: Revision,
@@ -207,6 +217,7 @@ function withoutPayloads({ spec, state, ...task }: StoredTask): StoredTask {
   return { ...task, spec: restOfSpec, state: summary };
 }
 
+/** Copies the tree, with each task replaced by what `view` returns for it. */
 async function withPayloads(
   { task, steps, ...rest }: TaskTree,
   view: (task: TaskView) => TaskView | Promise<TaskView>,
@@ -221,7 +232,7 @@ async function withPayloads(
   };
 }
 
-/** A task with its input and result, unless that revision has been compacted by now. */
+/** Reads a task with its input and result. Returns `shown` if the revision was compacted. */
 async function readView(store: Store, shown: TaskView, revision: Revision): Promise<TaskView> {
   try {
     const task = await readTask(new PastStore(store, () => Promise.resolve(revision)), shown.id);
@@ -236,6 +247,7 @@ function parentOf({ spec }: TaskBelow["task"]): string {
   return spec.parent?.id ?? "";
 }
 
+/** Builds the view of a task. Its steps come from its step records and from its child tasks. */
 function treeOf(node: Node): TaskTree {
   const { stored, below, steps, special = new Map() } = node;
   const races = racesIn(special);
@@ -257,21 +269,22 @@ function treeOf(node: Node): TaskTree {
     (a, b) => revisionOf(a) - revisionOf(b) || sequenceOf(a).localeCompare(sequenceOf(b), "en"),
   );
   const views = names.map((name) => ({
-    ...stepOf(name, steps.get(name), byName.get(name) ?? []),
+    ...stepViewOf(name, steps.get(name), byName.get(name) ?? []),
     instead: node.passed[name]?.instead,
     ...(lost.has(name) && { lost: true as const }),
   }));
   const task = viewOf(stored);
   return {
     task,
-    ...startOf(node, task),
+    ...startTimesOf(node, task),
     unread: node.unread,
     ...(races.some(({ continues }) => continues) && { loserContinues: true }),
     steps: [...views, ...undoViews(node)].sort((a, b) => a.at.getTime() - b.at.getTime()),
   };
 }
 
-function startOf({ stored: { spec }, steps }: Node, task: TaskView) {
+/** When the task entered its queue, and when it first started. */
+function startTimesOf({ stored: { spec }, steps }: Node, task: TaskView) {
   // compat(data): of a workflow that 0.3.0 has run, only the steps know the first start.
   const first = [...steps.values()].reduce(
     (ms, { record }) => Math.min(ms, record.began ?? ms),
@@ -298,7 +311,10 @@ const IN_DOUBT: TaskFailure = {
   message: "The undo had begun when the task was cancelled. Check manually what it has done.",
 };
 
-/** The undo steps that have run or are still owed, in the order in which they run. */
+/**
+ * Returns the undos that have run, are due or were skipped, in the order in which they run. An undo
+ * that was only registered, or turned out to be needless, is left out.
+ */
 function undoViews({ stored: { spec, state }, special = new Map(), steps }: Node): StepView[] {
   const isSkipped = hasSkippedUndos(state);
   const undos = [...undosIn(special)]
@@ -307,6 +323,7 @@ function undoViews({ stored: { spec, state }, special = new Map(), steps }: Node
         !isSkipped || record.done || isUndoOwed(record, steps.get(key)?.record),
     )
     .map(([, stored]) => stored);
+  // Finished undos come first, as they ended. The others follow, the last registered one first.
   const rank = ({ record, revision, created }: StoredStep) =>
     record.done ? revision : Number.MAX_SAFE_INTEGER - created;
   const lastAt = Math.max(spec.ending?.at ?? 0, ...undos.map(({ record }) => record.at));
@@ -319,14 +336,17 @@ function undoViews({ stored: { spec, state }, special = new Map(), steps }: Node
       const { name: undoes = "", done, result } = stored.record;
       const isInDoubt = isUndoInDoubt(stored.record, state);
       const error = isInDoubt ? IN_DOUBT : SKIPPED;
+      // For display, a skipped or interrupted undo becomes a failed step, and an undo that is still
+      // to run becomes an open step.
       const open = state && isSkipped ? { done: 1, at: state.at, error } : { since: lastAt };
       const more = done && !isInDoubt ? result === "cut-off" && { error: CUT_OFF } : open;
       const record = { ...stored.record, name: `undo of ${undoes}`, ...more };
-      return { ...stepOf(undoes, { ...stored, record }, []), instead: undefined, undoes };
+      return { ...stepViewOf(undoes, { ...stored, record }, []), instead: undefined, undoes };
     });
 }
 
-function stepOf(
+/** Builds the view of one step from its record, if it has one, and from its tasks (`nodes`). */
+function stepViewOf(
   name: string,
   storedSteps: StoredStep | undefined,
   nodes: readonly Node[],
@@ -339,6 +359,7 @@ function stepOf(
   const shownCounts = countsOf(nodes.map(({ stored }) => shownStateOf(stored)));
   const [first] = nodes;
   const tries = kind === "function" ? tryViews(record) : [];
+  // For a step that is a single task, the task's state decides instead of the step's record.
   const own = kind === "task" && first ? currentState(first.stored.spec, first.stored.state) : null;
   const hasEnded = own ? isFinal(own.state) : done === 1;
   const succeeded = !own || own.state === "succeeded";
@@ -363,7 +384,10 @@ function stepOf(
   };
 }
 
-/** The error of a step. That of a map with chunks names its input, which no task shows. */
+/**
+ * The error of a step. If a map runs several inputs per task, the failed input is added to the
+ * message, because no task of its own shows it.
+ */
 function errorOf({ error, failedInput }: Partial<StepRecord>): TaskFailure | undefined {
   if (!error || failedInput === undefined) return error;
   return { ...error, message: `${error.message} (input ${failedInput})`.trimStart() };

@@ -1,3 +1,12 @@
+/**
+ * Records progress for a task that the caller has taken by hand, with `app.broker.dequeue`.
+ *
+ * It reads the task, computes the new progress, and commits it on the condition that neither the
+ * task's state nor its progress has changed; after a conflict it starts again. The attempt's
+ * `fence` is the revision at which it took the task, so the attempt still holds the task exactly
+ * while the task's state has that revision.
+ */
+
 import { InvalidOptionsError } from "../base/errors.ts";
 import type { Clock } from "../base/time/clock.ts";
 import { requireKnownKeys } from "../base/values/options.ts";
@@ -55,11 +64,12 @@ export async function updateProgress(
     const task = await readTask(store, id);
     if (!task) throw new TaskNotFoundError(id);
     const { state, stateRevision, progressRevision } = task;
-    if (stateRevision !== attempt.fence || state?.state !== "running") throw stale(id);
+    if (stateRevision !== attempt.fence || state?.state !== "running") throw staleError(id);
     // Progress reported before this attempt was taken belongs to an earlier attempt.
-    const own = progressRevision > attempt.fence ? task.progress : undefined;
-    const next = progressAfter(own, update, state.attempt);
+    const previous = progressRevision > attempt.fence ? task.progress : undefined;
+    const next = progressAfter(previous, update, state.attempt);
     if (!next) return undefined;
+    // A part is one conditional transaction. The added guard detects a concurrent report.
     const part = progressPart(attempt, { ...next, at: clock.now() });
     const unchanged = keyUnchanged(taskKey(id, "progress"), progressRevision);
     const guarded = { ...part, guards: [...part.guards, unchanged] };
@@ -72,19 +82,19 @@ export async function updateProgress(
 
 /** The new progress of an attempt; `undefined` if nothing changes. */
 function progressAfter(
-  own: ProgressRecord | undefined,
+  previous: ProgressRecord | undefined,
   { percent, advance, detail }: ProgressUpdate,
   attempt: number,
 ): Omit<ProgressRecord, "at"> | undefined {
-  const base = percent ?? own?.percent ?? 0;
+  const base = percent ?? previous?.percent ?? 0;
   const next = clampPercent(percentIn(base + (advance ?? 0)) ?? base);
-  const asked = percent !== undefined || advance !== undefined;
-  const same = own ? next === own.percent : !asked;
-  if (detail === undefined && same) return undefined;
-  const shownDetail = detail ?? own?.detail;
+  const setsPercent = percent !== undefined || advance !== undefined;
+  const isPercentUnchanged = previous ? next === previous.percent : !setsPercent;
+  if (detail === undefined && isPercentUnchanged) return undefined;
+  const shownDetail = detail ?? previous?.detail;
   return { percent: next, ...(shownDetail === undefined ? {} : { detail: shownDetail }), attempt };
 }
 
-function stale(id: string): AttemptStaleError {
+function staleError(id: string): AttemptStaleError {
   return new AttemptStaleError(`The attempt no longer holds task ${id}; nothing was written.`);
 }

@@ -1,6 +1,11 @@
 /**
- * Waits for tasks to end. Each awaited task has a watch, unless there are so many that they share a
- * watch of all tasks; see `coordination/topic-watches.ts`.
+ * Waits for tasks to end, for example when a user awaits a result. A *waiter* is one such wait.
+ * Normally it is registered with a watch of the store, the task's state is read once, and the
+ * waiter resolves when the read or the watch shows a final state (an *end*) or the task's removal.
+ * A task that has not ended is *open*.
+ *
+ * Each awaited task has a *narrow* watch of its own, unless there are so many that they share one
+ * *wide* watch of all tasks. `TopicWatches` switches between the two; its topics are task ids here.
  *
  * A waiter cannot miss the end. It is registered first, and then the task's state is read. The read
  * shows an end up to its own revision, and the watch, which began no later, delivers any later one.
@@ -49,23 +54,26 @@ import { RecentStates } from "./recent-states.ts";
 
 const KEEP_IDLE_MS = 10_000;
 const READS_AT_ONCE = 16;
-/** How many revisions the shared watch may replay for each read that this saves. */
+/**
+ * A new wide watch may start in the past, which saves its waiters their reads. It goes back by at
+ * most this many revisions per waiter, and `REPLAYED_MAX` in all.
+ */
 const REPLAYED_PER_WAITER = 10;
 const REPLAYED_MAX = 4_000;
-/** The same for the watch of one task, which receives nothing of the others. */
+/** How many revisions a narrow watch may go back. It receives no events of other tasks. */
 const REPLAYED_NARROW = 100;
 
 /** The result of a wait: the final state, or `undefined` if the task was removed. */
 export type LastState = StateRecord | undefined;
 
 interface Waiter extends Deferred<LastState> {
-  /** A revision at which the task had not ended, as far as is known. */
+  /** A revision at which the task is known to have been open; 0 if none is known. */
   openAt: Revision;
-  /** An earlier end may have been replaced before the wait began. */
+  /** An end from before this revision may have been undone by a retry, so it must be confirmed. */
   since: Revision;
   /** Whether the wait was given up. */
   left: boolean;
-  /** The watch that was opened by a read of the task's state, which serves this waiter too. */
+  /** The watch that began with a read of the task's state. Under it the waiter needs no read. */
   readFor?: Watch | undefined;
   /** Aborts the read that serves only this waiter. */
   reading?: AbortController;
@@ -74,8 +82,11 @@ interface Waiter extends Deferred<LastState> {
 type Watch = SharedWatch<Waiter>;
 
 /** What is known of the changes that a watch has passed. */
-interface Past {
-  /** A task that ended up to this revision may have been reopened, so it has to be read. */
+interface WatchHistory {
+  /**
+   * The store's revision when the watch was opened. An end that the watch replays up to here may
+   * have been undone by a retry since, so the task has to be read.
+   */
   readonly openedAt: Revision;
   readonly recent: RecentStates;
 }
@@ -84,18 +95,18 @@ interface Past {
 export class Waiters {
   readonly #store: Store;
   readonly #runtime: Runtime;
-  readonly #writes: OwnWrites | undefined;
+  readonly #ownWrites: OwnWrites | undefined;
   readonly #closing = new AbortController();
   readonly #watches: TopicWatches<Waiter>;
   readonly #stopListening: (() => void) | undefined;
-  #pasts = new WeakMap<Watch, Past>();
+  #histories = new WeakMap<Watch, WatchHistory>();
   /**
    * `openedAt` of the watch of all tasks. The watches of single tasks that replace it inherit it.
    */
   #wideOpenedAt: Revision = 0;
 
   constructor(store: Store, runtime: Runtime, writes?: OwnWrites) {
-    this.#writes = writes;
+    this.#ownWrites = writes;
     this.#store = store;
     this.#runtime = runtime;
     this.#stopListening = store.epochs?.onLoss(() => this.#forgetRevisions());
@@ -107,9 +118,10 @@ export class Waiters {
       idleMs: KEEP_IDLE_MS,
       currentRevision: () => currentRevision(store),
       apply: (events, watch) => this.#readEach(this.#apply(watch, events)),
+      // The watch has jumped to `revision` without delivering the changes in between.
       skipped: (revision, watch) => {
         // From now on new waiters make their own read, unless they know of a later revision.
-        this.#resetPast(watch, revision, revision);
+        this.#resetHistory(watch, revision, revision);
         return this.#readEach(watch.topics);
       },
       catchUp: (revision, { topics }) => this.#catchUp(topics, revision),
@@ -153,7 +165,7 @@ export class Waiters {
   ): Promise<LastState> {
     signal?.throwIfAborted();
     if (this.#closing.signal.aborted) throw new StoreClosedError();
-    const waiter = waiterOf(openAt ?? 0, Math.max(seenAt, this.#writes?.changedAt(id) ?? 0));
+    const waiter = waiterOf(openAt ?? 0, Math.max(seenAt, this.#ownWrites?.changedAt(id) ?? 0));
     const forget = signal && onAbort(signal, waiter.reject);
     if (this.#holdsProcess(signal)) holdProcess();
     this.#watches.add(id, waiter);
@@ -177,7 +189,10 @@ export class Waiters {
     await this.#watches.close();
   }
 
-  /** With a store in memory, an idle process can never end the task, so it may exit. */
+  /**
+   * Whether a wait keeps the process alive: only if a signal or another process can end it. With a
+   * store in memory, an idle process can never end the task, so it may exit.
+   */
   #holdsProcess(signal: AbortSignal | undefined): boolean {
     return signal !== undefined || this.#isShared;
   }
@@ -187,9 +202,12 @@ export class Waiters {
     return this.#store.url !== undefined;
   }
 
-  /** The watches start anew by themselves, and then have the tasks of their waiters read. */
+  /**
+   * Called when the store has lost writes, which makes all known revisions meaningless. The watches
+   * restart by themselves, and then the awaited tasks are read again.
+   */
   #forgetRevisions(): void {
-    this.#pasts = new WeakMap();
+    this.#histories = new WeakMap();
     this.#wideOpenedAt = 0;
     for (const [, waiters] of this.#watches.topics()) {
       for (const waiter of waiters) {
@@ -206,7 +224,10 @@ export class Waiters {
     }
   }
 
-  /** Makes sure that the task's end is delivered, now or later. */
+  /**
+   * Starts the task's watch if necessary, and then reads the task unless the watch is certain to
+   * deliver its end.
+   */
   async #ensureDelivery(id: string, waiter: Waiter): Promise<void> {
     while (!this.#watches.of(id)?.isRunning) {
       await this.#watches.open(id, (watch) => this.#findStart(watch, id));
@@ -214,21 +235,23 @@ export class Waiters {
     }
     const watch = this.#watches.of(id);
     if (!watch || watch === waiter.readFor) return;
-    if (waiter.openAt > 0 && isCoveredByWatch(this.#pastOf(watch), id, waiter)) return;
+    if (waiter.openAt > 0 && isCoveredByWatch(this.#historyOf(watch), id, waiter)) return;
     waiter.reading = new AbortController();
     await untilAnswered(() => this.#read(id, [waiter]), this.#runtime, waiter.reading.signal);
   }
 
+  /** Reads the task's state, and resolves the waiters if the task has ended or was removed. */
   async #read(id: string, all: Iterable<Waiter>): Promise<void> {
     // Waiters that arrive during the read may know of a later revision and make their own.
     const waiters = [...all];
     if (!this.#watches.of(id)) return;
-    // A receipt may come from another process.
-    const since = Math.max(0, ...knownOpen(waiters));
+    // `openAt` may come from an enqueue in another process, so the read must be at least that new.
+    const since = Math.max(0, ...openRevisionsOf(waiters));
     const ended = this.#store.epochs?.current.ended;
     const entry = await getSince(this.#store, taskKey(id, "state"), since);
+    // The store lost writes during the read.
     if (ended?.aborted) return this.#read(id, waiters);
-    const state = entry && finalIn(entry);
+    const state = entry && finalStateIn(entry);
     if (entry && state) deliver(waiters, state, entry.modRevision);
     else if (entry) {
       for (const waiter of waiters) waiter.openAt = Math.max(waiter.openAt, entry.modRevision);
@@ -239,14 +262,15 @@ export class Waiters {
   }
 
   /**
-   * Whether the task is still open after the changes that its watch has skipped or lost. If it
-   * is gone, only a replay shows whether it had ended first, as with `retention: 0`.
+   * Reads tasks whose watch may have missed changes, and returns whether all are still open. It
+   * delivers an end that it finds. It does not report a removal: only a replay shows whether the
+   * task had ended first, as with `retention: 0`.
    */
   async #catchUp(tasks: Watch["topics"], revision: Revision): Promise<boolean> {
     for (const [id, all] of tasks) {
       const waiters = [...all];
       const entry = await this.#store.get(taskKey(id, "state"));
-      const state = entry && finalIn(entry);
+      const state = entry && finalStateIn(entry);
       if (entry && state) {
         deliver(waiters, state, entry.modRevision, Math.max(revision, entry.modRevision));
         return false;
@@ -256,11 +280,11 @@ export class Waiters {
     return true;
   }
 
-  /** Where a watch starts. Tries until the store answers or the watch is no longer needed. */
+  /** Returns the revision after which a new watch starts. Retries until the store answers. */
   #findStart(watch: Watch, id: string): Promise<Revision> {
     const find = async () => {
       if (this.#watches.isWide(watch)) return this.#findWideStart(watch);
-      // Otherwise the watch is closed, and does not start.
+      // If the task has another watch by now, this one is closed and its start does not matter.
       return this.#watches.of(id) === watch ? this.#findNarrowStart(watch, id) : 0;
     };
     return untilAnswered(find, this.#runtime, this.#closing.signal);
@@ -270,15 +294,16 @@ export class Waiters {
     const openedAt = await currentRevision(this.#store);
     const replayed = Math.min(REPLAYED_MAX, REPLAYED_PER_WAITER * this.size);
     const position = earliestOpen(watch, openedAt, replayed);
-    this.#resetPast(watch, openedAt, position);
+    this.#resetHistory(watch, openedAt, position);
     return position;
   }
 
   async #findNarrowStart(watch: Watch, id: string): Promise<Revision> {
     const waiters = [...(watch.topics.get(id) ?? [])];
-    const openAt = Math.max(0, ...knownOpen(waiters));
-    if (this.#writes?.isCurrent(openAt)) {
-      this.#resetPast(watch, openAt, openAt);
+    const openAt = Math.max(0, ...openRevisionsOf(waiters));
+    // The enqueue has only just returned, so the watch can start there without a read.
+    if (this.#ownWrites?.isCurrent(openAt)) {
+      this.#resetHistory(watch, openAt, openAt);
       return openAt;
     }
     const ended = this.#store.epochs?.current.ended;
@@ -287,41 +312,44 @@ export class Waiters {
     if (ended?.aborted) return this.#findNarrowStart(watch, id);
     requireSince(openAt, revision);
     const [entry] = entries;
-    const state = entry && finalIn(entry);
+    const state = entry && finalStateIn(entry);
     if (entry && state) deliver(waiters, state, entry.modRevision, revision);
     else if (entry) for (const waiter of waiters) waiter.readFor = watch;
     // A task without a state may have been removed. A replay shows that without reading its input.
     const position = entry ? revision : earliestOpen(watch, revision, REPLAYED_NARROW);
-    this.#resetPast(watch, revision, position);
+    this.#resetHistory(watch, revision, position);
     return position;
   }
 
-  #pastOf(watch: Watch): Past {
-    return this.#pasts.get(watch) ?? this.#resetPast(watch, this.#wideOpenedAt, watch.position);
+  #historyOf(watch: Watch): WatchHistory {
+    return (
+      this.#histories.get(watch) ?? this.#resetHistory(watch, this.#wideOpenedAt, watch.position)
+    );
   }
 
-  #resetPast(watch: Watch, openedAt: Revision, position: Revision): Past {
+  #resetHistory(watch: Watch, openedAt: Revision, position: Revision): WatchHistory {
     const past = { openedAt, recent: new RecentStates(position) };
-    this.#pasts.set(watch, past);
+    this.#histories.set(watch, past);
     if (this.#watches.isWide(watch)) this.#wideOpenedAt = openedAt;
     return past;
   }
 
   /** Delivers the ends among the events. Returns the waiters whose tasks must be read instead. */
   #apply(watch: Watch, events: readonly WatchEvent[]): Map<string, ReadonlySet<Waiter>> {
-    const { openedAt, recent } = this.#pastOf(watch);
-    const unsure = new Map<string, ReadonlySet<Waiter>>();
+    const { openedAt, recent } = this.#historyOf(watch);
+    const needRead = new Map<string, ReadonlySet<Waiter>>();
     for (const event of events) {
       recent.note(event);
       const key = parseTaskKey(event.key);
       const waiters = key && watch.topics.get(key.id);
       if (!key || !waiters) continue;
-      const state = event.type === "put" && key.part === "state" ? finalIn(event.entry) : undefined;
+      const state =
+        event.type === "put" && key.part === "state" ? finalStateIn(event.entry) : undefined;
       if (!state && !(event.type === "delete" && key.part === "spec")) continue;
       const at = event.modRevision;
-      if (at <= openedAt || !deliver(waiters, state, at, at)) unsure.set(key.id, waiters);
+      if (at <= openedAt || !deliver(waiters, state, at, at)) needRead.set(key.id, waiters);
     }
-    return unsure;
+    return needRead;
   }
 
   #readEach(tasks: ReadonlyMap<string, ReadonlySet<Waiter>>): Promise<unknown> | undefined {
@@ -335,45 +363,50 @@ export class Waiters {
 }
 
 /**
- * Whether the watch covers the end of the waiter's task. If it was delivered recently, the waiter
- * gets it here.
+ * Whether the waiter needs no read, because the watch has seen every change since the task was
+ * known to be open. If the watch has delivered the end already, this resolves the waiter.
  */
-function isCoveredByWatch({ recent, openedAt }: Past, id: string, waiter: Waiter): boolean {
+function isCoveredByWatch({ recent, openedAt }: WatchHistory, id: string, waiter: Waiter): boolean {
   if (waiter.openAt < recent.since) return false;
   const last = recent.of(id);
   if (!last || last.revision <= waiter.openAt) return true;
   if (last.revision <= openedAt || last.revision < waiter.since) return false;
-  const state = last.state && finalIn(last.state);
+  const state = last.state && finalStateIn(last.state);
   if (state || !last.state) waiter.resolve(state);
   return true;
 }
 
-/** The first of the last `replayed` revisions at which a waiter knows its task to be open. */
+/**
+ * The lowest `openAt` of the watch's waiters that is at most `replayed` revisions before `newest`;
+ * otherwise `newest`.
+ */
 function earliestOpen(watch: Watch, newest: Revision, replayed: number): Revision {
-  return Array.from(watch.topics.values(), knownOpen)
+  return Array.from(watch.topics.values(), openRevisionsOf)
     .flat()
     .filter((openAt) => openAt > 0 && openAt >= newest - replayed)
     .reduce((first, openAt) => Math.min(first, openAt), newest);
 }
 
-/** One literal, because fields that follow a spread take more memory. */
+/** Creates a waiter. It avoids a spread, because fields that follow one take more memory. */
 function waiterOf(openAt: Revision, since: Revision): Waiter {
   const { promise, resolve, reject } = createDeferred<LastState>();
   return { promise, resolve, reject, openAt, since, left: false };
 }
 
-function finalIn(entry: Entry): StateRecord | undefined {
+function finalStateIn(entry: Entry): StateRecord | undefined {
   const state = readOr(entry, decodeState);
   return state && isFinal(state.state) ? state : undefined;
 }
 
-function knownOpen(waiters: Iterable<Waiter>): Revision[] {
+function openRevisionsOf(waiters: Iterable<Waiter>): Revision[] {
   return Array.from(waiters, ({ openAt }) => openAt);
 }
 
 /**
- * Delivers an end to all waiters that know of nothing later. `heldAt` is a revision at which it
- * held; returns false if that is too early for one of them.
+ * Resolves waiters with an end that was written at `revision` and still stood at `heldAt`.
+ *
+ * A waiter that knows the task to be open at or after `revision` keeps waiting. So does one whose
+ * `since` is later than `heldAt`; then the result is false, and the task must be read.
  */
 function deliver(
   waiters: Iterable<Waiter>,

@@ -1,4 +1,13 @@
-/** Follows the records of one task. */
+/**
+ * Follows one task for a task handle, and yields the whole task after each change.
+ *
+ * A task is stored as several keys. They are read once, kept up to date from a watch, and joined
+ * into a task after each revision. If the watch loses its history, everything starts again, and the
+ * changes in between are recovered by reads at past revisions.
+ *
+ * An *epoch* is a period in which the store has lost no writes. Its signal `ended` aborts after a
+ * restore or a lossy failover.
+ */
 
 import { isDeepStrictEqual } from "node:util";
 import { ignoreLostHistory } from "../coordination/until-keys.ts";
@@ -49,12 +58,19 @@ export async function* watchTask(
   }
 }
 
-/** A deleted record leaves no revision, and a restore may use one again. */
+/**
+ * Whether a task is the same as the one yielded before. Equal revisions do not prove that: deleting
+ * a key does not raise the task's revision, and a restored store may reuse revisions.
+ */
 function isUnchanged(before: StoredTask, now: StoredTask): boolean {
   if (before.revision !== now.revision) return false;
   return isDeepStrictEqual({ ...before, readRevision: 0 }, { ...now, readRevision: 0 });
 }
 
+/**
+ * Yields the changes missed since `position`, the current task, and then each change from one
+ * watch. Advances `position` as it goes. Throws `HistoryLostError` when it must be called again.
+ */
 async function* watchOnce(
   store: Store,
   id: string,
@@ -65,16 +81,17 @@ async function* watchOnce(
   const ended = store.epochs?.current.ended;
   const read = () => store.range(range, { limit: TASK_KEYS_MAX });
   const { entries, revision: after } = await readAfterLoss(store, read);
-  // The store has gone back in time.
+  // If the store has gone back in time, the old position is meaningless.
   if (position.ended?.aborted || after < (position.revision ?? 0)) position.revision = undefined;
   position.ended = ended;
-  function* taskAt(revision: Revision, records: readonly Entry[]): Generator<StoredTask> {
+  function* yieldTaskAt(revision: Revision, records: readonly Entry[]): Generator<StoredTask> {
     ended?.throwIfAborted();
     position.revision = revision;
     const task = joinTask(records, after);
     const isGone = !task || isBeingRemoved(task);
     const hasEnded = isGone || (task.state && isFinal(task.state.state));
-    // `openAt` may be another process's. The watch then delivers the creation or the retry.
+    // `openAt` may come from another process and be ahead of this read. Then "missing" or "ended"
+    // is outdated, and the watch will deliver the task's creation or retry.
     if (hasEnded && revision < (openAt() ?? 0)) return;
     if (isGone) throw new TaskNotFoundError(id);
     yield task;
@@ -82,9 +99,9 @@ async function* watchOnce(
   for (const revision of await missedRevisions(store, range, entries, position.revision)) {
     const options = { limit: TASK_KEYS_MAX, revision };
     const past = await store.range(range, options).catch(ignoreLostHistory);
-    if (past) yield* taskAt(revision, past.entries);
+    if (past) yield* yieldTaskAt(revision, past.entries);
   }
-  yield* taskAt(after, entries);
+  yield* yieldTaskAt(after, entries);
   ended?.throwIfAborted();
   const known = new Map<string, Entry>(entries.map((entry) => [entry.key, entry]));
   for await (const { events } of store.watch(range, { after, signal })) {
@@ -92,13 +109,16 @@ async function* watchOnce(
       if (event.type === "put") known.set(event.key, event.entry);
       else known.delete(event.key);
       const isLast = events[index + 1]?.modRevision !== event.modRevision;
-      if (isLast) yield* taskAt(event.modRevision, [...known.values()]);
+      if (isLast) yield* yieldTaskAt(event.modRevision, [...known.values()]);
       ended?.throwIfAborted();
     }
   }
 }
 
-/** The revisions after `since` that wrote in a range before its `present` entries, oldest first. */
+/**
+ * Returns the revisions after `since` that wrote to the range, oldest first, except the newest,
+ * which `present` already shows. It walks backwards, reading the range just before each write.
+ */
 async function missedRevisions(
   store: Store,
   range: KeyRange,

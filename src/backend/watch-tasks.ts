@@ -1,5 +1,7 @@
 /**
- * Follows the tasks whose id starts with a prefix, change by change.
+ * Reports the changes of all tasks whose id starts with a prefix: as an endless iterator
+ * (`watchTasks`), or one page per call (`pollChanges`). A task is stored as several *records*, each
+ * under its own key: its spec (what was enqueued), its state, its progress and others.
  *
  * The store's events concern single records, but readers want tasks. Everything that one revision
  * did to one task is one change, so an outcome and the last progress written with it stay together.
@@ -36,6 +38,7 @@ import { type TaskView, viewOf } from "../task/read/view.ts";
 import { decodeProgress } from "../task/records/entry-records.ts";
 
 const CACHED_MAX = 1_000;
+/** A task whose records are larger than this is not cached. */
 const CACHED_BYTES_MAX = 4_096;
 /** Once a page has this many changes, it ends after the last change of the current revision. */
 const POLLED_MAX = 200;
@@ -62,8 +65,9 @@ export interface TaskChange {
   readonly valuesOmitted?: true;
 }
 
-type Wanted = (task: TaskView) => boolean;
+type TaskFilter = (task: TaskView) => boolean;
 
+/** The records of one task, by key. */
 type Records = Map<string, Entry>;
 
 /** What one revision did to the records of one task. */
@@ -74,13 +78,17 @@ interface RecordChange {
   kind: ChangeKind;
 }
 
-/** @throws HistoryLostError (`HISTORY_LOST`) when changes after `after` are no longer known. */
+/**
+ * Yields each change after the revision `after`, of the tasks that pass the filter `wanted`.
+ *
+ * @throws HistoryLostError (`HISTORY_LOST`) when changes after `after` are no longer known.
+ */
 export async function* watchTasks(
   store: Store,
   prefix: string,
   after: Revision,
   signal: AbortSignal | undefined,
-  wanted?: Wanted,
+  wanted?: TaskFilter,
 ): AsyncGenerator<TaskChange, void> {
   const cache = new Map<string, Records>();
   const options = { after, check: { isHuge: prefix === "" }, ...(signal && { signal }) };
@@ -93,7 +101,8 @@ export async function* watchTasks(
       }
     }
   } catch (error) {
-    // A read as of a lost revision fails in other ways.
+    // After the store has lost writes, a read at a lost revision may fail with any error. Report
+    // the loss instead.
     throw ended?.aborted ? ended.reason : error;
   }
 }
@@ -141,7 +150,10 @@ export async function pollChanges(
   return { changes, after };
 }
 
-/** A page cannot end within a revision, which may change a hundred large tasks. */
+/**
+ * Drops a large input and result, for a page that is already full. Such a page must still take the
+ * rest of its last revision, which may change a hundred large tasks.
+ */
 function withoutLargeValues(change: TaskChange): TaskChange {
   if (!change.task || !isLarge(change.task)) return change;
   const task = { ...change.task, input: undefined, result: undefined };
@@ -173,14 +185,16 @@ export async function watchStart(store: Store, given: unknown): Promise<Revision
   throw new HistoryLostError(text, 0);
 }
 
+/** Turns the watch events of whole revisions into task changes, and applies the filter. */
 async function* taskChanges(
   store: Store,
   cache: Map<string, Records>,
   events: readonly WatchEvent[],
-  wanted: Wanted | undefined,
+  wanted: TaskFilter | undefined,
 ): AsyncGenerator<TaskChange, void> {
-  // A match is held until it is known whether another one of its revision follows.
-  let held: TaskChange | undefined;
+  // Each change is held back until the next is known, because only the last one yielded for a
+  // revision may have that revision as `resumeAfter`.
+  let pendingChange: TaskChange | undefined;
   const changes = changesIn(events);
   for (const [index, change] of changes.entries()) {
     const { id, kind, revision } = change;
@@ -188,14 +202,14 @@ async function* taskChanges(
     const before = wanted && kind === "removed" && (await taskBefore(store, cache, change));
     if (kind === "removed") cache.delete(id);
     const task = kind === "removed" ? undefined : await taskAfter(store, cache, change);
-    const judged = before || task;
-    if (!wanted || (judged && wanted(judged))) {
-      if (held) yield held;
-      held = { revision, resumeAfter: revision - 1, id, kind, task };
+    const taskToFilter = before || task;
+    if (!wanted || (taskToFilter && wanted(taskToFilter))) {
+      if (pendingChange) yield pendingChange;
+      pendingChange = { revision, resumeAfter: revision - 1, id, kind, task };
     }
-    if (!last || !held) continue;
-    yield { ...held, resumeAfter: revision };
-    held = undefined;
+    if (!last || !pendingChange) continue;
+    yield { ...pendingChange, resumeAfter: revision };
+    pendingChange = undefined;
   }
 }
 
@@ -224,26 +238,35 @@ function changesIn(events: readonly WatchEvent[]): RecordChange[] {
       changes.push(first);
     } else {
       change.events.push(event);
-      if (KINDS.indexOf(kind) < KINDS.indexOf(change.kind)) change.kind = kind;
+      if (KINDS_BY_PRECEDENCE.indexOf(kind) < KINDS_BY_PRECEDENCE.indexOf(change.kind))
+        change.kind = kind;
     }
   }
   return changes;
 }
 
-const KINDS: readonly ChangeKind[] = ["removed", "enqueued", "state", "edited", "progress"];
+const KINDS_BY_PRECEDENCE: readonly ChangeKind[] = [
+  "removed",
+  "enqueued",
+  "state",
+  "edited",
+  "progress",
+];
 
+/** Classifies an event by the record (`part`) that it concerns; `undefined` to ignore it. */
 function kindOf(event: WatchEvent, part: TaskKeySuffix | "attempt"): ChangeKind | undefined {
-  // Other records are deleted together with a change of state.
+  // Deleting the spec removes the task. Other records are deleted together with a change of state,
+  // so they get the lowest kind, "progress", and the other event decides.
   if (event.type === "delete") return part === "spec" ? "removed" : "progress";
   switch (part) {
     case "spec":
       return event.entry.version === 1 ? "enqueued" : "edited";
     case "cancel":
       return "edited";
-    // The marker of a removal is reported when the task is gone.
+    // A progress record with `removing` only marks the start of a removal, which is reported later.
     case "progress":
       return readOr(event.entry, decodeProgress)?.removing ? undefined : part;
-    // Written together with a state.
+    // This record is written together with a state, whose kind takes precedence.
     case "attempt":
       return "progress";
     default:
@@ -251,6 +274,9 @@ function kindOf(event: WatchEvent, part: TaskKeySuffix | "attempt"): ChangeKind 
   }
 }
 
+/**
+ * Returns the task after a change, by applying the events to its cached or freshly read records.
+ */
 async function taskAfter(
   store: Store,
   cache: Map<string, Records>,

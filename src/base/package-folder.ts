@@ -19,7 +19,7 @@ import { VERSION } from "./version.ts";
 
 const MANIFEST = "etask/package.json";
 /** Files by which our folder is recognized: this module, as source or as declarations. */
-const OWN = ["base/package-folder.ts", "base/package-folder.d.ts"];
+const MARKER_FILES = ["base/package-folder.ts", "base/package-folder.d.ts"];
 
 /** Thrown when etask was bundled and cannot find a file that it needs. */
 export class PackageBundledError extends EtaskError {
@@ -31,7 +31,10 @@ export class PackageReplacedError extends EtaskError {
   readonly code = "PACKAGE_REPLACED";
 }
 
-/** Looked up at load time, because a folder that a deploy removes would look like a bundle. */
+/**
+ * The package's folder, or `undefined` in a bundle. It is looked up at load time, because later a
+ * folder that a deploy has removed would look like a bundle.
+ */
 const OWN_FOLDER = findOwnFolder();
 let folder = OWN_FOLDER;
 const libraries = new Map<string, unknown>();
@@ -42,7 +45,7 @@ const libraries = new Map<string, unknown>();
  * @throws PackageBundledError (`PACKAGE_BUNDLED`) saying which setting of the bundler helps.
  */
 export function packageFolder(): URL {
-  folder ??= installed();
+  folder ??= findInstalledFolder();
   return folder;
 }
 
@@ -55,7 +58,7 @@ export function packageRequire(): NodeJS.Require {
   return nodeModule.createRequire(packageFolder());
 }
 
-/** A library by {@link packageRequire}. Only the first call needs its files. */
+/** Loads a dependency with {@link packageRequire} and caches it, so later calls need no files. */
 export function library(name: string): unknown {
   if (!libraries.has(name)) libraries.set(name, packageRequire()(name));
   return libraries.get(name);
@@ -90,21 +93,25 @@ function thisModule(): string | undefined {
  */
 function findOwnFolder(): URL | undefined {
   const [above] = /^file:.*\/(?=[^/]+\/[^/]+$)/.exec(thisModule() ?? "") ?? [];
-  return OWN.some((name) => above && existsSync(new URL(name, above)))
+  return MARKER_FILES.some((name) => above && existsSync(new URL(name, above)))
     ? new URL(above as string)
     : undefined;
 }
 
-function installed(): URL {
+/**
+ * For bundled code: finds the installed etask from the bundle, the main script or the working
+ * directory. It must have the same version as the bundled one.
+ */
+function findInstalledFolder(): URL {
   const locations = [thisModule(), process.argv[1], join(process.cwd(), "program.js")];
   for (const location of locations) {
     const found = location === undefined ? undefined : installedFor(location);
     if (found === undefined) continue;
     if (found.version === VERSION) return new URL("dist/", found.manifest);
     const versions = `version ${found.version} is installed and the bundle has ${VERSION}`;
-    throw bundled(`also needs the installed package, but ${versions}.`);
+    throw bundledError(`also needs the installed package, but ${versions}.`);
   }
-  throw bundled("also needs the installed package, which was not found.");
+  throw bundledError("also needs the installed package, which was not found.");
 }
 
 /** The package that an import from a module at `location` would find. */
@@ -150,10 +157,10 @@ export function missingFile(detail: string, cause?: unknown): PackageReplacedErr
  */
 export function unloadable(error: unknown): unknown {
   if (error instanceof EtaskError || OWN_FOLDER !== undefined) return error;
-  return bundled(`cannot load a library from it: ${String(error)}.`, error);
+  return bundledError(`cannot load a library from it: ${String(error)}.`, error);
 }
 
-function bundled(what: string, cause?: unknown): PackageBundledError {
+function bundledError(what: string, cause?: unknown): PackageBundledError {
   return new PackageBundledError(
     `etask is part of a bundle and ${what} Leave it out of the bundle (esbuild: ` +
       "--external:etask; webpack: externals; Next: serverExternalPackages; Nitro: traceDeps), and " +

@@ -1,3 +1,9 @@
+/**
+ * Starts etask's own worker threads, and finds the entry files of its threads and child processes.
+ * Normally an entry is a compiled `.js` file in the package. When etask runs from its source, it is
+ * a `.ts` file, which needs the loader tsx.
+ */
+
 import { existsSync } from "node:fs";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { SHARE_ENV, Worker, type WorkerOptions } from "node:worker_threads";
@@ -28,9 +34,10 @@ export function threadEntryOf(name: string): ThreadEntry {
   if (existsSync(compiled)) return { url: compiled, execArgv: [] };
   const source = new URL(`${name}.ts`, folder);
   if (!existsSync(source)) throw missingFile(`Cannot find ${fileURLToPath(compiled)}.`);
-  // `--import tsx` has no effect in a thread, and would resolve tsx from the working directory. The
-  // module that tsx offers to `require` does not find its other files, and a bundler would follow
-  // an import.
+  // From source, tsx is registered by a tiny `data:` module. A plain `--import tsx` has no effect
+  // in a thread, and would resolve tsx from the working directory. The path is changed to tsx's ES
+  // module, because its CommonJS one does not find its other files. It is looked up with `require`,
+  // because a bundler would follow an import.
   const path = packageRequire().resolve("tsx/esm/api").replace(/cjs$/, "mjs");
   const tsx = JSON.stringify(pathToFileURL(path));
   const loader = `data:text/javascript,import{register}from${tsx};register()`;

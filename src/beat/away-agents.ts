@@ -1,10 +1,14 @@
 /**
- * Records since when agents have been away, so that `why` can say it: `away/{name}` exists from the
- * moment an agent's key goes until the agent is back, for {@link KEPT_MS} at most.
+ * A loop of the leading Beat that records since when each agent has been offline, so that `etask
+ * tasks why` can tell it.
+ *
+ * A live agent has a key in the store. When that key disappears, this loop writes `away/{name}`
+ * with the time; when the agent is back, it deletes the record. At its start it also removes
+ * records that are too old or too many.
  *
  * Only changes during a Beat's leadership are seen; the next leader corrects the records as far as
- * possible. They serve explanations. compat(api): they also keep nodes with older or foreign
- * agents known.
+ * possible. compat(api): the records also keep a node (a machine with an agent) known if its agent
+ * is an older or third-party one.
  */
 import { Wakeup } from "../base/async/wakeup.ts";
 import { listAll } from "../coordination/follower.ts";
@@ -20,9 +24,9 @@ import { encodeRecord } from "../task/records/records.ts";
 import { type ActingSink, followAndAct } from "./follow-and-act.ts";
 import type { BeatDeps } from "./leadership.ts";
 
-const KEPT_MS = 30 * 86_400_000;
-/** Agents that use a new name for each start would fill the store. */
-const KEPT_MAX = 10_000;
+const RECORD_AGE_MS_MAX = 30 * 86_400_000;
+/** Without this limit, agents that use a new name for each start would fill the store. */
+const RECORDS_MAX = 10_000;
 
 /** Keeps the records until `signal` aborts; throws what the store throws. */
 export function runAwayAgents(beat: BeatDeps, signal: AbortSignal): Promise<void> {
@@ -33,42 +37,45 @@ class AwayAgents implements ActingSink {
   readonly #beat: BeatDeps;
   /** Host, labels and methods by name of each live agent. */
   readonly #liveAgents = new Map<string, Omit<AwayRecord, "since">>();
-  /** Changes that are not recorded yet: an agent went away, or came back. */
+  /** The writes still to be made, by agent name: a record to put, or `undefined` to delete it. */
   readonly #changes = new Map<string, AwayRecord | undefined>();
-  #isNew = true;
+  #needsTidying = true;
   readonly #wakeup = new Wakeup();
 
   constructor(beat: BeatDeps) {
     this.#beat = beat;
   }
 
+  /** Called with the keys of all live agents: at the start, and when the watch lists them again. */
   reset(entries: readonly Entry[]): void {
     const seen = new Set(entries.map(({ key }) => nameOfKey(key)));
-    for (const name of [...this.#liveAgents.keys()]) if (!seen.has(name)) this.#left(name);
-    for (const entry of entries) this.#came(entry);
-    this.#isNew = true;
+    for (const name of [...this.#liveAgents.keys()]) if (!seen.has(name)) this.#noteGone(name);
+    for (const entry of entries) this.#noteAlive(entry);
+    this.#needsTidying = true;
     this.#wakeup.wake();
   }
 
+  /** Called with each batch of changes to the agents' keys. */
   apply({ events }: WatchBatch): void {
     for (const event of events) {
-      if (event.type === "put") this.#came(event.entry);
-      else this.#left(nameOfKey(event.key));
+      if (event.type === "put") this.#noteAlive(event.entry);
+      else this.#noteGone(nameOfKey(event.key));
     }
     if (this.#changes.size > 0) this.#wakeup.wake();
   }
 
+  /** Writes the collected changes to the store whenever there are some. */
   async run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       await this.#wakeup.wait(signal);
       if (signal.aborted) return;
-      if (this.#isNew)
+      if (this.#needsTidying)
         await Promise.all([
           this.#tidy(),
           this.#tidyNodes(NODES_RANGE),
           this.#tidyNodes(FORGOTTEN_NODES_RANGE),
         ]);
-      this.#isNew = false;
+      this.#needsTidying = false;
       const changes = [...this.#changes];
       this.#changes.clear();
       for (const [name, away] of changes) {
@@ -77,24 +84,24 @@ class AwayAgents implements ActingSink {
     }
   }
 
-  #came(entry: Entry): void {
+  #noteAlive(entry: Entry): void {
     const name = nameOfKey(entry.key);
-    // Nothing has changed for agents that were alive already.
+    // Only an agent that was not alive before can have an `away/` record to delete.
     if (!this.#liveAgents.has(name)) this.#changes.set(name, undefined);
     const { host = "", labels = {}, methods } = readOr(entry, decodeAgent) ?? {};
     this.#liveAgents.set(name, { host, labels, ...(methods && { methods }) });
   }
 
-  #left(name: string): void {
+  #noteGone(name: string): void {
     const host = this.#liveAgents.get(name);
     this.#liveAgents.delete(name);
     if (host !== undefined) this.#changes.set(name, { since: this.#beat.clock.now(), ...host });
   }
 
-  /** Removes old and surplus records, and drops changes that are recorded already. */
+  /** Removes old and surplus records, and drops queued deletions of records that do not exist. */
   async #tidy(): Promise<void> {
     const { entries } = await listAll(this.#beat.store, AWAY_RANGE);
-    const oldest = this.#beat.clock.now() - KEPT_MS;
+    const oldest = this.#beat.clock.now() - RECORD_AGE_MS_MAX;
     // The age of an unreadable record is unknown, so it goes only if there are too many.
     const records = entries.map((entry) => ({
       name: nameOfKey(entry.key),
@@ -106,7 +113,7 @@ class AwayAgents implements ActingSink {
     }
     const newestFirst = records.toSorted((a, b) => b.since - a.since);
     for (const [index, { name, since }] of newestFirst.entries()) {
-      if (since < oldest || index >= KEPT_MAX) await this.#write(del(awayKey(name)));
+      if (since < oldest || index >= RECORDS_MAX) await this.#write(del(awayKey(name)));
     }
   }
 
@@ -115,7 +122,7 @@ class AwayAgents implements ActingSink {
     const { entries } = await listAll(this.#beat.store, range);
     const off = entries.filter(({ key }) => !this.#liveAgents.has(nameOfKey(key)));
     const newestFirst = off.toSorted((a, b) => b.modRevision - a.modRevision);
-    for (const { key } of newestFirst.slice(KEPT_MAX)) await this.#write(del(key));
+    for (const { key } of newestFirst.slice(RECORDS_MAX)) await this.#write(del(key));
   }
 
   async #write(write: Write): Promise<void> {

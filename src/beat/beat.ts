@@ -40,15 +40,20 @@ export class Beat implements AsyncDisposable {
   readonly #runtime: Runtime;
   readonly #options: ResolvedBeatOptions;
   readonly #middleware: readonly Middleware[];
+  /** Loops that the app adds to the standard ones. */
   readonly #moreLoops: Loops;
+  /** Watches the store's layout version. The Beat stops if a newer etask upgrades the store. */
   readonly #layout: LayoutMonitor | undefined;
-  readonly #declared: readonly Compare[];
-  readonly #ending = new AbortController();
+  /** Compare what the app's code declares, such as schedules, with what the store has. */
+  readonly #declarations: readonly Compare[];
+  readonly #stopping = new AbortController();
   /** The modules that `#moreLoops` need. */
   readonly #modules: readonly OnDemand<unknown>[];
-  #replaced: PackageReplacedError | undefined;
+  /** Set if the Beat has stopped because a deploy removed its code; `run()` throws it. */
+  #packageReplacedError: PackageReplacedError | undefined;
   #running: Promise<void> | undefined;
-  #leader: string | undefined;
+  /** The random id of the current leadership; `undefined` while this Beat does not lead. */
+  #leadershipId: string | undefined;
 
   /**
    * @internal Use `app.createBeat()`.
@@ -70,18 +75,18 @@ export class Beat implements AsyncDisposable {
     this.#middleware = middleware;
     this.#moreLoops = moreLoops;
     this.#layout = layout;
-    this.#declared = declared;
+    this.#declarations = declared;
     this.#modules = modules;
   }
 
   /** @internal */
   get isStopped(): boolean {
-    return this.#ending.signal.aborted;
+    return this.#stopping.signal.aborted;
   }
 
   /** Whether this Beat leads now, as far as it knows. */
   get leading(): boolean {
-    return this.#leader !== undefined;
+    return this.#leadershipId !== undefined;
   }
 
   /**
@@ -91,7 +96,7 @@ export class Beat implements AsyncDisposable {
    */
   start(...extra: []): void {
     requireNoOptions("beat.start", extra);
-    if (this.#ending.signal.aborted) {
+    if (this.#stopping.signal.aborted) {
       throw new InvalidOptionsError("A stopped Beat cannot be started again; create a new one.");
     }
     this.#running ??= this.#runUntilStopped();
@@ -100,7 +105,7 @@ export class Beat implements AsyncDisposable {
   /** Stops, and lets another Beat lead immediately. Idempotent. */
   async stop(...extra: []): Promise<void> {
     requireNoOptions("beat.stop", extra);
-    this.#ending.abort();
+    this.#stopping.abort();
     await this.#running;
   }
 
@@ -113,11 +118,11 @@ export class Beat implements AsyncDisposable {
    */
   async run(options: { readonly signal?: AbortSignal } = {}): Promise<void> {
     requireKnownKeys("beat.run", options, ["signal"]);
-    const stop = () => this.#ending.abort();
+    const stop = () => this.#stopping.abort();
     await stoppedBySignals(this.#runtime.clock, stop, options.signal, async () => {
-      if (!this.#ending.signal.aborted) this.start();
+      if (!this.#stopping.signal.aborted) this.start();
       await this.#running;
-      const error = this.#replaced ?? this.#layout?.error;
+      const error = this.#packageReplacedError ?? this.#layout?.error;
       if (error) throw error;
     });
   }
@@ -126,19 +131,27 @@ export class Beat implements AsyncDisposable {
     return this.stop();
   }
 
+  /**
+   * Stands for election until the Beat stops. It starts anew after an error, and in each epoch of
+   * the store (a period without lost writes).
+   */
   async #runUntilStopped(): Promise<void> {
-    const stopWatching = this.#layout?.onNewer(() => this.#ending.abort());
+    const stopWatching = this.#layout?.onNewer(() => this.#stopping.abort());
     const deps = { ...this.#runtime, store: this.#store };
     const declaring =
-      this.#declared.length > 0 &&
-      runDeclaring(deps, this.#declared, this.#options.leaseTtlMs, this.#ending.signal);
-    await runLoop("beat", this.#runtime, this.#ending.signal, (signal) =>
+      this.#declarations.length > 0 &&
+      runDeclaring(deps, this.#declarations, this.#options.leaseTtlMs, this.#stopping.signal);
+    await runLoop("beat", this.#runtime, this.#stopping.signal, (signal) =>
       inEachEpoch(this.#store, signal, (store, ends) => this.#runForElection(store, ends)),
     );
     if (declaring) await declaring;
     stopWatching?.();
   }
 
+  /**
+   * Stands for election. When elected, the Beat checks its clock and then leads. If the clock seems
+   * to be ahead, then or later, `doubted` aborts: the Beat resigns, rests, and stands again.
+   */
   async #runForElection(store: Store, signal: AbortSignal): Promise<void> {
     // Before the election, so that a Beat which cannot load its loops never leads.
     const loading = loadAll([LEADER, ...this.#modules]);
@@ -154,51 +167,64 @@ export class Beat implements AsyncDisposable {
     const election = { key: LEADER_KEY, value, ttlMs: this.#options.leaseTtlMs };
     for (let restedAt = Number.NEGATIVE_INFINITY; !signal.aborted; restedAt = clock.monotonic()) {
       const doubted = new AbortController();
-      const either = AbortSignal.any([signal, doubted.signal]);
-      await standForElection(store, this.#runtime, election, either, async (session, ends) => {
-        const rested = clock.monotonic() < restedAt + DOUBT_MS;
-        const aheadMs = await aheadOfOthers(store, this.#runtime, rested);
-        if (aheadMs > 0) this.#doubt(id, aheadMs, doubted);
-        else await this.#lead({ store, leader: id, session }, ends, doubted);
-      });
+      const stoppedOrDoubted = AbortSignal.any([signal, doubted.signal]);
+      await standForElection(
+        store,
+        this.#runtime,
+        election,
+        stoppedOrDoubted,
+        async (session, ends) => {
+          const wasDoubtedRecently = clock.monotonic() < restedAt + DOUBT_MS;
+          const aheadMs = await aheadOfOthers(store, this.#runtime, wasDoubtedRecently);
+          if (aheadMs > 0) this.#stepDownForClock(id, aheadMs, doubted);
+          else await this.#lead({ store, leader: id, session }, ends, doubted);
+        },
+      );
       if (doubted.signal.aborted) await rest(this.#runtime, signal);
     }
   }
 
+  /**
+   * Runs the leader's loops until `signal` aborts. They get a clock that does not follow a sudden
+   * leap of the wall clock; such a leap ends the leadership.
+   */
   async #lead(
     { store, leader, session }: { store: Store; leader: string; session: Session },
     signal: AbortSignal,
     doubted: AbortController,
   ): Promise<void> {
     const { LOOPS, runLeader } = LEADER.loaded ?? (await LEADER.load());
-    this.#leader = leader;
+    this.#leadershipId = leader;
     OWN_LEADERS.add(leader);
     publish("etask:beat:elected", { leader });
     const [options, middleware] = [this.#options, this.#middleware];
-    const clock = steadyClock(this.#runtime.clock, (ms) => this.#doubt(leader, ms, doubted));
+    const clock = steadyClock(this.#runtime.clock, (ms) =>
+      this.#stepDownForClock(leader, ms, doubted),
+    );
     const sinceOutageMs = () => session.sinceOutageMs();
     await runLeader(
       { ...this.#runtime, clock, store, leader, options, middleware, sinceOutageMs },
       signal,
       { ...LOOPS, ...this.#moreLoops },
     );
-    this.#leader = undefined;
+    this.#leadershipId = undefined;
     OWN_LEADERS.delete(leader);
-    const lost = !this.#ending.signal.aborted && !doubted.signal.aborted;
+    const lost = !this.#stopping.signal.aborted && !doubted.signal.aborted;
     publish("etask:beat:resigned", { leader, lost });
   }
 
   /** @throws `error`, after stopping the Beat if only a restart can help. */
   #endIfReplaced(error: unknown): never {
     if (error instanceof PackageReplacedError) {
-      this.#replaced = error;
-      this.#ending.abort();
+      this.#packageReplacedError = error;
+      this.#stopping.abort();
       publish("etask:package:replaced", { error });
     }
     throw error;
   }
 
-  #doubt(leader: string, aheadMs: number, doubted: AbortController): void {
+  /** Gives up the leadership because this host's clock seems to be ahead, and reports that. */
+  #stepDownForClock(leader: string, aheadMs: number, doubted: AbortController): void {
     if (doubted.signal.aborted) return;
     doubted.abort();
     publish("etask:beat:clock-ahead", { leader, aheadMs });

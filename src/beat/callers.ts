@@ -1,26 +1,31 @@
 /**
- * Releases tasks that wait for an agent.
+ * A loop of the leading Beat that releases tasks which wait for an agent, that is, puts them back
+ * into their queues so that a worker calls the agent again.
  *
- * A task whose agent is absent or has no free slot is listed under `call/`, by that agent's name or
- * by a selector (`task/nodes/node-selector.ts`). It was only put there if the agent's key was
- * unchanged since the worker had read it, so whatever happens to the agent later changes its key
- * and is seen here. Then as many tasks are released as the agent accepts, in one order across all
- * its waitlists. While more are waiting and it still has capacity, others follow every
- * {@link PACE_MS}. If it has few free slots, one is reserved for each task with labels, so that a
- * later task cannot take it meanwhile. If its key has not changed after {@link STUCK_ROUNDS}
- * rounds, the released tasks are waiting for something else, such as a limit. Then the waitlists
- * are emptied, so that those behind them can start.
+ * When an agent is absent or has no free slot, a worker puts the task on a *waitlist* under
+ * `call/`. The waitlist's *callee* is the agent's name, or a selector of labels that several agents
+ * may match. The worker does so only if the agent's key is unchanged since it read it, so this
+ * loop, which watches those keys, sees every later change of the agent.
  *
- * An agent that workers cannot reach (`unreachable/`) gets one task every {@link PROBE_MS}, so that
- * some worker tries again. If none repeats its report, the record goes, and the others follow.
+ * When an agent's key changes, the loop releases as many tasks as the agent has free slots, in one
+ * order across all its waitlists. While more are waiting, another group follows every
+ * {@link PACE_MS}. If the agent has few free slots, one is reserved for each task with labels, so
+ * that a later task cannot take it meanwhile.
  *
- * A drained agent gets only the tasks that have `whileDrained`.
+ * If the agent's key has not changed after {@link STUCK_ROUNDS} groups, the released tasks must be
+ * waiting for something else, such as a limit. Then the waitlists are emptied, so that the tasks
+ * behind them can start.
  *
- * A task with labels can be guarded by only one of its agents, so the others are checked every
- * {@link PROBE_MS}. Each task also wakes by itself, rarely, in case something was lost.
+ * Workers report an agent that they cannot reach under `unreachable/`. That agent gets one task
+ * every {@link PROBE_MS}, so that some worker tries again. If no worker repeats the report, it is
+ * deleted, and the other tasks follow. A drained agent gets only tasks with `whileDrained`.
  *
- * Each step is guarded by the entry and the task as they were read, so any number of these loops is
- * harmless. If the process dies, the next leader checks all agents.
+ * For a task with labels, the worker can check the key of only one matching agent, so a change of
+ * the others may be missed. They are therefore checked every {@link PROBE_MS}. Each task also wakes
+ * by itself, rarely, in case something was lost.
+ *
+ * Each release commits only if the waitlist entry and the task are unchanged, so several of these
+ * loops at once are harmless. If the process dies, the next leader checks all agents.
  */
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { Wakeup } from "../base/async/wakeup.ts";
@@ -61,7 +66,7 @@ const STUCK_ROUNDS = 5;
 const READS_AT_ONCE = 32;
 const PROBE_MS = 2_000;
 /** How long the report that an agent is unreachable counts. */
-const REPORTED_MS = 4_500;
+const REPORT_VALID_MS = 4_500;
 /** How often all agents are listed and checked afresh, in case an event was lost. */
 const RELIST_MS = 3_600_000;
 
@@ -85,6 +90,7 @@ interface LiveAgent {
   rounds: number;
 }
 
+/** A report that an agent is unreachable. `incarnation` identifies the agent's process. */
 interface Report {
   readonly incarnation: string | undefined;
 }
@@ -93,32 +99,36 @@ class Callers implements ActingSink {
   readonly #beat: BeatDeps;
   readonly #agents = new Map<string, LiveAgent>();
   /** The agents to check, and when, in monotonic time. */
-  readonly #due = new Map<string, number>();
+  readonly #checkAt = new Map<string, number>();
   readonly #wakeup = new Wakeup();
   /** By name, the agent processes (`incarnation`) that workers have reported as unreachable. */
   #reports = new Map<string, Report>();
   #probeAt = 0;
   /** The ages of the reports, by their revisions. */
-  readonly #waits: LeaderWaits;
+  readonly #reportAges: LeaderWaits;
 
   constructor(beat: BeatDeps, waits: LeaderWaits) {
-    this.#waits = waits;
+    this.#reportAges = waits;
     this.#beat = beat;
   }
 
+  /** Called with the keys of all live agents, at the start and after each new listing. */
   reset(entries: readonly Entry[]): void {
     this.#agents.clear();
-    this.#due.clear();
-    for (const entry of entries) this.#see(entry);
+    this.#checkAt.clear();
+    for (const entry of entries) this.#noteAgent(entry);
   }
 
   apply({ events }: WatchBatch): void {
     for (const event of events) {
-      if (event.type === "put") this.#see(event.entry);
+      if (event.type === "put") this.#noteAgent(event.entry);
       else this.#forget(nameOfKey(event.key));
     }
   }
 
+  /**
+   * Releases tasks for the agents whose check is due, and sleeps until the next check or change.
+   */
   async run(signal: AbortSignal): Promise<void> {
     const { clock } = this.#beat;
     while (!signal.aborted) {
@@ -126,11 +136,11 @@ class Callers implements ActingSink {
         this.#probeAt = clock.monotonic() + PROBE_MS;
       else if (this.#probeAt <= clock.monotonic()) await this.#probe();
       const now = clock.monotonic();
-      const due = [...this.#due].filter(([, at]) => at <= now).map(([name]) => name);
-      for (const name of due) this.#due.delete(name);
+      const due = [...this.#checkAt].filter(([, at]) => at <= now).map(([name]) => name);
+      for (const name of due) this.#checkAt.delete(name);
       if (due.length > 0) await this.#releaseFor(due);
       const probes = this.#agents.size + this.#reports.size > 0 ? [this.#probeAt] : [];
-      const next = Math.min(...this.#due.values(), ...probes);
+      const next = Math.min(...this.#checkAt.values(), ...probes);
       await this.#wakeup.waitFor(Math.max(0, next - clock.monotonic()), clock, signal);
     }
   }
@@ -144,8 +154,8 @@ class Callers implements ActingSink {
     ]);
     const now = clock.monotonic();
     for (const [name, agent] of this.#agents) {
-      if (!this.#due.has(name) && waitlistsOf(agent, waitlists).length > 0)
-        this.#due.set(name, now);
+      if (!this.#checkAt.has(name) && waitlistsOf(agent, waitlists).length > 0)
+        this.#checkAt.set(name, now);
     }
     const reports = new Map<string, Report>();
     for (const entry of entries) {
@@ -153,33 +163,36 @@ class Callers implements ActingSink {
       const name = nameOfKey(key);
       const incarnation = readOr(entry, decodeUnreachable)?.incarnation;
       const gone = { guards: [keyUnchanged(key, revision)], writes: [del(key)] };
-      if (this.#waits.waitedMs(String(revision)) < REPORTED_MS) reports.set(name, { incarnation });
+      if (this.#reportAges.waitedMs(String(revision)) < REPORT_VALID_MS)
+        reports.set(name, { incarnation });
       else await store.commit([gone]);
-      this.#due.set(name, now);
+      this.#checkAt.set(name, now);
     }
     const revisions = new Set(entries.map(({ modRevision }) => String(modRevision)));
-    this.#waits.keep((revision) => revisions.has(revision));
+    this.#reportAges.keep((revision) => revisions.has(revision));
     this.#reports = reports;
     this.#probeAt = now + PROBE_MS;
   }
 
-  #see(entry: Entry): void {
+  /** Schedules an immediate check of a new or changed agent, unless it accepts no calls. */
+  #noteAgent(entry: Entry): void {
     const name = nameOfKey(entry.key);
     const record = readOr(entry, decodeAgent);
     if (!record || record.leaving || (record.free === 0 && !record.freeWhileDrained)) {
       this.#forget(name);
       return;
     }
+    // Having free slots only for `whileDrained` tasks means that the agent is drained.
     const drained =
       record.free === 0 ? (this.#agents.get(name)?.drained ?? new DrainedWaitlist()) : undefined;
     this.#agents.set(name, { name, record, drained, rounds: 0 });
-    this.#due.set(name, this.#beat.clock.monotonic());
+    this.#checkAt.set(name, this.#beat.clock.monotonic());
     this.#wakeup.wake();
   }
 
   #forget(name: string): void {
     this.#agents.delete(name);
-    this.#due.delete(name);
+    this.#checkAt.delete(name);
   }
 
   /** Releases tasks that wait for these agents, by name or by labels. */
@@ -194,20 +207,29 @@ class Callers implements ActingSink {
       const free = agent.rounds >= STUCK_ROUNDS ? RELEASE_MAX : (reported ?? RELEASE_MAX);
       const most = isUnreachable ? 1 : Math.min(free, RELEASE_MAX);
       const callees = [name, ...waitlistsOf(agent, waitlists).map(({ callee }) => callee)];
+      // Idle tasks are left out if the agent's host reports no headroom (`room`) for them.
       const ranges = callees.map((callee) => callRange(callee, record.room?.idle !== false));
       const reserved = free < CONTESTED_SLOTS && !isUnreachable ? name : undefined;
       const hasMore = (await this.#release(agent, ranges, most, reserved)) >= most;
       agent.rounds = hasMore && !isUnreachable ? agent.rounds + 1 : 0;
       // If the agent has changed meanwhile, it is checked again because of that.
-      if (hasMore && !isUnreachable && this.#agents.get(name) === agent && !this.#due.has(name)) {
-        this.#due.set(name, this.#beat.clock.monotonic() + PACE_MS);
+      if (
+        hasMore &&
+        !isUnreachable &&
+        this.#agents.get(name) === agent &&
+        !this.#checkAt.has(name)
+      ) {
+        this.#checkAt.set(name, this.#beat.clock.monotonic() + PACE_MS);
       }
     }
   }
 
   /**
-   * Releases up to `most` tasks of these waitlists in their order. The first is the agent's own.
-   * Returns their number; if some had changed meanwhile, `most`, so that others follow.
+   * Releases up to `most` tasks of these waitlists in their order. The first waitlist is the one
+   * under the agent's own name. `reserved` names the agent if it is to keep slots for the tasks.
+   *
+   * Returns how many entries were handled. If a commit met a conflict, it returns `most`, so that
+   * the caller schedules another group.
    */
   async #release(
     agent: LiveAgent,
@@ -234,7 +256,7 @@ class Callers implements ActingSink {
     if (changed) return most;
     const released = entries.length - skipped;
     if (skipped === 0 || entries.length < most || drained) return released;
-    // Entries that stay must not block the tasks behind them.
+    // Skipped entries stay on their waitlists, so continue behind them to fill the group.
     const rest = waitlists.map(({ start, end }) => {
       const last = entries.findLast(({ key }) => key >= start && key < end);
       return { start: last ? afterKey(last.key) : start, end };
@@ -253,13 +275,17 @@ function waitlistsOf(
   );
 }
 
-/** Compares the parts of two keys that follow the callee. */
+/** Orders entries of different waitlists by what follows the callee in their keys. */
 function byOrder(one: Entry, other: Entry): number {
   const orderOf = ({ key }: Entry) => key.slice(key.indexOf("/", PREFIX.call.length));
   return orderOf(one) < orderOf(other) ? -1 : 1;
 }
 
-/** Releases the task of an entry, or drops an outdated entry. Skips an unreadable task. */
+/**
+ * Builds the conditional transaction (`Part`) for a waitlist entry: it releases the task, or
+ * deletes the entry if the task no longer waits there. Returns `undefined` to leave the entry
+ * alone, if its key or its task cannot be read.
+ */
 async function releasePart(
   store: Store,
   entry: Entry,

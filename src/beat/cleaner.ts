@@ -1,11 +1,15 @@
 /**
- * Deletes what removed tasks have left behind (`task/indexes/cleanup.ts`).
+ * A loop of the leading Beat that deletes the keys which removed tasks have left behind, such as
+ * their tag entries and streams. Whoever writes such keys lists them in an entry of the *cleanup
+ * index* (`task/indexes/cleanup.ts`).
  *
- * While the cleanup index is empty, this costs nothing. From its first entry on, a watch shows
- * every removal of a task, by any process. Removals from before the watch are found by one slow
- * pass over the index. Both continue where they were after an outage, so that pass is repeated only
- * by a new leader, or if the watch has lost its history.
- * If the last leader has not finished its pass, the next one begins there and wraps around.
+ * While that index is empty, the loop only waits for its first entry. From then on it does two
+ * things at once: it watches all tasks and cleans up after each removal, and it makes one slow pass
+ * over the index to find tasks that were removed before the watch began.
+ *
+ * Both continue where they were after an outage. So the pass is repeated only by a new leader, or
+ * if the watch has lost its history. A new leader begins where the last one's unfinished pass
+ * stopped, which the *handover* record tells it, and wraps around.
  */
 import { pause, runLoop } from "../base/async/loop.ts";
 import { within } from "../base/async/within.ts";
@@ -20,6 +24,7 @@ import { parseTaskKey, tasksRange } from "../task/keys/keyspace.ts";
 import { handoverOf } from "./handover.ts";
 import type { BeatDeps } from "./leadership.ts";
 
+/** The pause before the loop looks at the index again. */
 const RESTART_MS = 30_000;
 /** The pass reads this many tasks, and then pauses. */
 const PAGE = 100;
@@ -33,10 +38,10 @@ export async function runCleaner(beat: BeatDeps, signal: AbortSignal): Promise<v
     });
     if (!first) return;
     if (first.entries.length > 0) {
-      const lost = new AbortController();
+      const watchEnded = new AbortController();
       await Promise.all([
-        followRemovals(beat, first.revision, signal).then(() => lost.abort()),
-        checkEntries(beat, first.revision, AbortSignal.any([signal, lost.signal])),
+        followRemovals(beat, first.revision, signal).then(() => watchEnded.abort()),
+        checkEntries(beat, first.revision, AbortSignal.any([signal, watchEnded.signal])),
       ]);
     } else {
       const wait = { after: first.revision, signal };
@@ -46,7 +51,10 @@ export async function runCleaner(beat: BeatDeps, signal: AbortSignal): Promise<v
   }
 }
 
-/** Also ends when the history is lost. */
+/**
+ * Cleans up after each task that is removed after revision `start`; a removal shows as the deletion
+ * of the task's spec. Returns when `signal` aborts or the watch loses its history.
+ */
 function followRemovals(beat: BeatDeps, start: Revision, signal: AbortSignal): Promise<void> {
   const { store } = beat;
   let after = start;
@@ -54,12 +62,12 @@ function followRemovals(beat: BeatDeps, start: Revision, signal: AbortSignal): P
     try {
       const options = { after, signal, check: { isHuge: true } };
       for await (const batch of store.watch(tasksRange(""), options)) {
-        const gone = new Map<string, Revision>();
+        const removedAt = new Map<string, Revision>();
         for (const { type, key, modRevision } of batch.events) {
           const deleted = type === "delete" ? parseTaskKey(key) : undefined;
-          if (deleted?.part === "spec") gone.set(deleted.id, modRevision);
+          if (deleted?.part === "spec") removedAt.set(deleted.id, modRevision);
         }
-        if (gone.size > 0) await cleanUpAfter(store, gone);
+        if (removedAt.size > 0) await cleanUpAfter(store, removedAt);
         after = batch.revision;
       }
     } catch (error) {
@@ -68,7 +76,10 @@ function followRemovals(beat: BeatDeps, start: Revision, signal: AbortSignal): P
   });
 }
 
-/** Checks the entries that existed at `until`. The watch sees the removal of all later tasks. */
+/**
+ * The slow pass: cleans up the index entries whose tasks are gone. It skips entries written after
+ * the revision `until`, because the watch sees the removal of their tasks.
+ */
 function checkEntries(beat: BeatDeps, until: Revision, signal: AbortSignal): Promise<void> {
   const { store } = beat;
   const reader = new PageReader(store);
@@ -90,7 +101,7 @@ function checkEntries(beat: BeatDeps, until: Revision, signal: AbortSignal): Pro
   });
 }
 
-/** The whole index, beginning at `start` if that is within it. */
+/** The whole index as ranges that begin at `start` and wrap around, if `start` is a key in it. */
 function rangesFrom(start: unknown): KeyRange[] {
   const all = cleanupRange();
   if (typeof start !== "string" || start <= all.start || start >= all.end) return [all];

@@ -30,7 +30,7 @@ import { LEAP_MS } from "./steady-clock.ts";
 
 /** How long a Beat whose clock may be ahead does not lead. */
 export const DOUBT_MS = 60_000;
-const ASKED_MAX = 9;
+const WORKERS_ASKED_MAX = 9;
 const POLL_MS = 1_000;
 
 /** Identifies the boot of a host, and how long ago it was. */
@@ -46,7 +46,11 @@ export function bootTime(clock: Clock): BootTime {
   return boot ? { boot, upMs: Math.round(uptimeMs(clock)) } : {};
 }
 
-/** How far the clock seems to be ahead; 0 if it can be trusted. `rested`: it was doubted before. */
+/**
+ * Returns by how many milliseconds this clock seems to be ahead, or 0 if it can be trusted. A newly
+ * elected Beat calls this. `rested` means that the Beat has just sat out a period of doubt; then it
+ * takes stronger evidence to doubt it again. `LEAP_MS` is the tolerated difference.
+ */
 export async function aheadOfOthers(
   store: Store,
   runtime: Runtime,
@@ -57,21 +61,25 @@ export async function aheadOfOthers(
   const { at, boot, upMs = 0 }: BootTime & { at?: number } = fieldsIn(last?.value);
   const gapMs = at === undefined ? 0 : clock.now() - at;
   if (gapMs <= LEAP_MS) return 0;
-  const here = bootTime(clock);
-  if (boot !== undefined && boot === here.boot) {
-    const leaptMs = gapMs - ((here.upMs ?? 0) - upMs);
+  const ownBoot = bootTime(clock);
+  // The last heartbeat came from this boot of this host, so the uptime shows the real gap.
+  if (boot !== undefined && boot === ownBoot.boot) {
+    const leaptMs = gapMs - ((ownBoot.upMs ?? 0) - upMs);
     if (leaptMs <= LEAP_MS) return 0;
     if (!rested) return leaptMs;
   }
   const workers = (await readWorkers(store)).map((worker) => ({ worker, rank: random.next() }));
-  const sample = workers.sort((a, b) => a.rank - b.rank).slice(0, ASKED_MAX);
+  const sample = workers.sort((a, b) => a.rank - b.rank).slice(0, WORKERS_ASKED_MAX);
   const asked = sample.map(({ worker }) => worker);
   const answers = await askAhead(store, runtime, asked);
-  // They are cut off or frozen: is it the clock, or was everybody away?
+  // No worker answers, so an outage cannot be told from a wrong clock. Be cautious the first time.
   if (answers.length === 0 && sample.length > 0 && !rested) return gapMs;
-  const possible = answers.filter((ms) => ms < gapMs + CLOCKS_APART_MS).sort((a, b) => a - b);
-  const middle = possible[Math.floor((possible.length - (rested ? 1 : 0)) / 2)] ?? 0;
-  return middle > LEAP_MS ? middle : 0;
+  // Each answer is how far this clock is ahead of a worker's. Ignore workers whose time lies before
+  // the last heartbeat, because their own clocks are behind.
+  const plausible = answers.filter((ms) => ms < gapMs + CLOCKS_APART_MS).sort((a, b) => a - b);
+  // Of an even number of answers, take the upper median at first, and the lower after a rest.
+  const medianMs = plausible[Math.floor((plausible.length - (rested ? 1 : 0)) / 2)] ?? 0;
+  return medianMs > LEAP_MS ? medianMs : 0;
 }
 
 /**
@@ -88,7 +96,7 @@ export async function rest(runtime: Runtime, signal: AbortSignal): Promise<void>
   }
 }
 
-/** Records for `etask doctor` that this process does not lead, for as long as that lasts. */
+/** Tells `etask doctor` about the doubt, in a leased key that expires after {@link DOUBT_MS}. */
 export async function noteDoubt(store: Store, aheadMs: number): Promise<void> {
   const { id } = await store.grant(DOUBT_MS);
   const value = encodeRecord({ host: hostname(), pid: process.pid, aheadMs });

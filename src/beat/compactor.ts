@@ -6,10 +6,11 @@
  * `compactionMs` old. A reader or watch that was cut off for less resumes without a gap; one that
  * was away for longer lists again.
  *
- * If more than {@link HURRY_SHARE} of the store is used, history may be the cause, and
+ * If more than {@link PRESSURE_SHARE} of the store is used, history may be the cause, and
  * `compactionMs` may be too long for its quota (1,000 tasks a second make 2 to 3 MB of history a
- * second). Then every sample compacts what is older than {@link HURRY_MS}, until enough is free.
- * That is still three periods of the heartbeat, and many times the interval at which readers poll.
+ * second). Then every sample compacts what is older than {@link PRESSURE_KEEP_MS}, until enough is
+ * free. That is still three periods of the heartbeat, and many times the interval at which readers
+ * poll.
  *
  * In an etcd that other programs may use, it compacts only under that pressure, unless `compaction`
  * is set; see `shared-history.ts`. Until then the leader only asks whether it may compact, so that
@@ -37,12 +38,13 @@ import type { BeatDeps } from "./leadership.ts";
 import { noteChoice, noteKept, whyHistoryIsKept } from "./shared-history.ts";
 
 const SAMPLE_MS = 10_000;
-const HURRY_MS = 30_000;
-/** Above this share of the quota, history is kept for {@link HURRY_MS} only. */
-const HURRY_SHARE = 0.5;
+const PRESSURE_KEEP_MS = 30_000;
+/** Above this share of the quota, history is kept for {@link PRESSURE_KEEP_MS} only. */
+const PRESSURE_SHARE = 0.5;
 /** The embedded store trims its own history after five minutes. */
-const EMBEDDED_MS = 300_000 + SAMPLE_MS;
+const EMBEDDED_HISTORY_MS = 300_000 + SAMPLE_MS;
 
+/** The store's revision at one moment. */
 interface Sample {
   readonly revision: Revision;
   /** Monotonic time. */
@@ -59,8 +61,9 @@ export async function runCompactor(
   const { upkeep } = store;
   await noteChoice(store, isCompactionSet);
   if (!upkeep || compactionMs === undefined) return;
-  // A restart with the missing right ends the warning at once. A full store may refuse that write,
-  // and must still be compacted.
+  // `COMPACTION_KEY` records that compaction was denied. If the right has been granted since,
+  // delete the key now to end the warning. A full store may refuse that, and must still be
+  // compacted.
   if (upkeep.mayCompact && (await store.get(COMPACTION_KEY)) && (await upkeep.mayCompact())) {
     await noteAllowed(store).catch(() => {});
   }
@@ -69,25 +72,27 @@ export async function runCompactor(
   for (let compactedAt = samples[0]?.at ?? clock.monotonic(); !signal.aborted; ) {
     const revision = await currentRevision(store);
     const now = clock.monotonic();
+    // For the next leader. `ledMs` is a clock that runs on across leaders, and so gives the age.
     const note = { revision, ledMs: handover.ledMs };
     if (samples.length === 0) handover.notes.compactor = note;
     samples.push({ revision, at: now });
     const usage = await upkeep.usage();
-    const hurried = usage !== undefined && usedShare(usage) > HURRY_SHARE;
-    const keptMs = hurried ? Math.min(HURRY_MS, compactionMs) : compactionMs;
-    const old = samples.findLast(({ at }) => at <= now - keptMs);
-    if (old && (hurried || now - compactedAt >= compactionMs)) {
+    const hurried = usage !== undefined && usedShare(usage) > PRESSURE_SHARE;
+    const keptMs = hurried ? Math.min(PRESSURE_KEEP_MS, compactionMs) : compactionMs;
+    const target = samples.findLast(({ at }) => at <= now - keptMs);
+    if (target && (hurried || now - compactedAt >= compactionMs)) {
+      // Set if other programs may use this etcd; then its history is left alone.
       const otherKeys = hurried || isCompactionSet ? undefined : await whyHistoryIsKept(store);
       // Before the attempt, so that one which fails is not repeated at each restart of the loop.
       handover.notes.compactor = note;
-      if (!otherKeys) await compactTo(beat, upkeep, old, hurried);
-      else if ((await upkeep.mayCompact?.()) === false) await noteRefusal(beat, old, hurried);
+      if (!otherKeys) await compactTo(beat, upkeep, target, hurried);
+      else if ((await upkeep.mayCompact?.()) === false) await noteRefusal(beat, target, hurried);
       else {
         await noteAllowed(store);
         await noteKept(store, otherKeys);
       }
       compactedAt = now;
-      samples = samples.filter(({ at }) => at > old.at);
+      samples = samples.filter(({ at }) => at > target.at);
     }
     // Without a quota the store cannot be half full, so one sample for each compaction is enough.
     const restMs = usage ? 0 : compactedAt + compactionMs - clock.monotonic();
@@ -95,6 +100,7 @@ export async function runCompactor(
   }
 }
 
+/** The sample that the previous leader has passed on, if it is valid, dated on our own clock. */
 function inheritedSamples(handover: Handover, clock: Clock): Sample[] {
   const { revision, ledMs } = handover.notes.compactor ?? {};
   if (!Number.isSafeInteger(revision) || typeof ledMs !== "number") return [];
@@ -107,7 +113,7 @@ export async function historyMsMax(
   store: Store,
   options?: BeatOptions,
 ): Promise<number | undefined> {
-  if (!store.upkeep) return store.url?.startsWith("embedded:") ? EMBEDDED_MS : undefined;
+  if (!store.upkeep) return store.url?.startsWith("embedded:") ? EMBEDDED_HISTORY_MS : undefined;
   const { compactionMs, isCompactionSet } = resolveBeatOptions(options);
   if (compactionMs === undefined || (await store.get(COMPACTION_KEY))) return undefined;
   if (!isCompactionSet && (await whyHistoryIsKept(store))) return undefined;
@@ -130,6 +136,7 @@ async function compactTo(
   }
 }
 
+/** Records that compacting to `sample` is not allowed, with the sample's wall-clock time. */
 function noteRefusal({ store, clock }: BeatDeps, sample: Sample, hurried: boolean): Promise<void> {
   const { revision, at } = sample;
   const now = clock.now();

@@ -1,11 +1,15 @@
 /**
- * Searches all tasks for damage that no index shows: running tasks that no worker lists
- * (`orphaned-tasks.ts`), and workflows that have missed their wake-up
- * (`broker/moves/forgotten.ts`). It reads keys and states, and the input of no healthy task.
+ * A loop of the leading Beat that searches all tasks for two kinds of damage that no index shows,
+ * and repairs them. An *orphan* is a running task that no worker lists as its own, so nobody would
+ * rescue it; it is listed again. A sleeping workflow may have missed its wake-up; it is woken. The
+ * scan reads keys and states, but never the input of a healthy task.
  *
- * Usually the scan keeps to a small budget. But a process that finds the store's history lost or
- * unproven writes `beat/scan`. Then whichever Beat leads makes one fast pass, and deletes the key
- * unless it was written again meanwhile. A new leader continues either pass (`handover.ts`).
+ * Normally the scan is very slow: 20 keys a minute. But a process that finds that the store has
+ * lost writes, or may have, requests a fast (*prompt*) pass by writing `beat/scan`. The leader
+ * makes that pass, and deletes the key unless it was written again meanwhile.
+ *
+ * Both passes save their progress in the *handover*, the record that a leader leaves for the next
+ * one. Its clock `ledMs` runs on across leaders.
  */
 import { pause, runLoop } from "../base/async/loop.ts";
 import type { Clock } from "../base/time/clock.ts";
@@ -25,12 +29,14 @@ import { handoverOf } from "./handover.ts";
 import type { BeatDeps } from "./leadership.ts";
 import { searchRanges } from "./orphaned-tasks.ts";
 
+/** The slow scan makes one step of `STEP_KEYS` keys at this interval. */
 const STEP_MS = 60_000;
 const STEP_KEYS = 20;
 /** A step that has read more bytes than this delays the next one in proportion. */
 const STEP_BYTES = 2_000;
 /** The pause if a single step covers the whole store. */
 const SMALL_STORE_MS = 300_000;
+/** The keys per step of a fast pass. */
 const PROMPT_KEYS = 500;
 const PROMPT_PAUSE_MS = 50;
 const YEAR_MS = 365 * 86_400_000;
@@ -55,7 +61,7 @@ export class DamagePass {
     return this.#ranges.length === 0;
   }
 
-  /** What it has not searched yet. */
+  /** The key ranges that are still to be searched. */
   get rest(): KeyRange[] {
     return [...this.#ranges];
   }
@@ -81,17 +87,21 @@ export class DamagePass {
     return bytes;
   }
 
+  /**
+   * Checks a task if this is its state key: wakes it if it has missed its wake-up, or adds its id
+   * to `unlisted` if it is an orphan. Returns the number of bytes that were read.
+   */
   async #check({ key, value }: Entry, store: Store, unlisted: string[]): Promise<number> {
-    const listed = key.length + value.byteLength;
+    const keyBytes = key.length + value.byteLength;
     const { id = "", part } = parseTaskKey(key) ?? {};
     const entry = part === "state" ? await store.get(key) : undefined;
-    if (!entry) return listed;
+    if (!entry) return keyBytes;
     const state = readOr(entry, decodeState);
     if (state?.asleep) await wakeIfForgotten(store, id, state.asleep, this.#clock.now());
     if (state?.state === "running" && (await isUnlisted(store, id, state, entry.modRevision))) {
       unlisted.push(id);
     }
-    return listed + entry.value.byteLength;
+    return keyBytes + entry.value.byteLength;
   }
 }
 
@@ -103,6 +113,7 @@ export async function runDamageScan(beat: BeatDeps, signal: AbortSignal): Promis
   ]);
 }
 
+/** Makes one slow pass after another, beginning where the previous leader stopped. */
 async function scanSlowly(beat: BeatDeps, signal: AbortSignal): Promise<void> {
   const { store, clock } = beat;
   const handover = await handoverOf(beat);
@@ -128,13 +139,17 @@ function rangesIn(noted: unknown): KeyRange[] | undefined {
   return Array.isArray(noted) && noted.every(isRange) ? [...noted] : undefined;
 }
 
-/** Leaves out the ids that will be generated, or a slow pass would never get past them. */
+/**
+ * The ranges of all tasks, without the ids that will be generated in the next year. Ids sort by
+ * time, so new tasks would otherwise arrive faster than a slow pass gets past them.
+ */
 function withoutFutureIds(now: number): KeyRange[] {
   const [recent, older] = searchRanges(now);
   const keyAt = (time: number) => tasksRange(idPrefixAt(time)).start;
   return [{ ...recent, end: keyAt(now) }, { ...recent, start: keyAt(now + YEAR_MS) }, older];
 }
 
+/** Waits for `beat/scan` to exist, and makes a fast pass each time. */
 async function scanOnRequest(beat: BeatDeps, signal: AbortSignal): Promise<void> {
   const { store } = beat;
   const range = keyRange(SCAN_KEY);
@@ -148,6 +163,7 @@ async function scanOnRequest(beat: BeatDeps, signal: AbortSignal): Promise<void>
 
 async function scanPromptly(beat: BeatDeps, request: Entry, signal: AbortSignal): Promise<void> {
   const { notes } = await handoverOf(beat);
+  // Resume the previous leader's pass only if it served this same request.
   const rest = notes.promptScan?.request === request.modRevision && notes.promptScan.rest;
   const pass = new DamagePass(beat.store, beat.clock, rangesIn(rest));
   return runLoop("damage scan", beat, signal, async () => {

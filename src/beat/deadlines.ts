@@ -1,22 +1,24 @@
 /**
- * Checks tasks that should have started, ended or obeyed a cancel by now.
+ * A loop of the leading Beat that ends tasks which should have started, ended or obeyed a cancel by
+ * now.
  *
- * An entry under `deadline/` says when to check which task; the task itself says what must have
- * happened (`broker/moves/overdue.ts`). Outdated entries are dropped, so code that starts or ends a
- * task need not know of them. If the task is still running, the entry is postponed by the time in
- * which its worker should end it. Each change is guarded by the entry and the task as they were
- * read, so any number of these loops is harmless.
+ * An entry under `deadline/` only says when to check which task. When it is due, the loop reads the
+ * task, and ends it if it is overdue (`broker/moves/overdue.ts`). If the task is still running and
+ * has a deadline ahead, the entry is moved to a later time. Otherwise the entry is outdated and is
+ * dropped, so code that starts or ends a task need not know of these entries.
  *
- * compat(data): releases up to 0.6.0 have written an entry with the time of a task's end if some of
- * its steps could still be active. It stays until `leftovers.ts` has cancelled them. The oldest
- * releases wrote no `over/{id}` with it, so that key is written here.
+ * The index also schedules checks of a task's signals (its *mail*), and of expired *claims*. A
+ * claim is the key that a task holds for `unique`, `throttle` or `debounce`. An entry whose check
+ * is pointless until its task changes is *parked*: it stays in the index, and is checked again when
+ * a watch shows a change of the task.
  *
- * An entry may also name an expired claim (the key that a task holds for `unique`, `throttle` or
- * `debounce`). A throttle's claim is removed. A debounce's is removed once its task no longer
- * waits, and parked until then (`parked-checks.ts`). A claim whose time has changed has another
- * entry. The claim of a task with `replace` is left to `replaced-claims.ts`.
+ * Each commit applies only if the entry and the task are unchanged since they were read, so several
+ * of these loops at once are harmless. Without a leader, the entries simply wait.
  *
- * If the process dies, the next leader continues; without any, entries wait.
+ * compat(data): releases up to 0.6.0 wrote an entry with the time of a task's end if some of its
+ * steps could still be active. It stays until `leftovers.ts` has cancelled them. The oldest
+ * releases did not also write `over/{id}`, the key that keeps those steps from starting, so that
+ * key is written here.
  */
 
 import { runLoop } from "../base/async/loop.ts";
@@ -60,59 +62,73 @@ export async function runDeadlines(beat: BeatDeps, signal: AbortSignal): Promise
     name: "deadlines",
     range: deadlineRange,
     timeOf: (key: string) => parseDeadlineKey(key)?.at,
+    // Old entries that will probably be parked again must not delay the others.
     priorityOf: ({ key }: Entry) => (looksParked(key, beat.clock.now()) ? 0 : 1),
     rescanFrom: (now: number) => parked.rescanFrom(now),
     handle: async (entries: readonly Entry[], now: number) => {
-      const find = publishedOnce(beat.store);
-      const open = entries.filter((entry) => !parked.has(entry));
-      const handled = await readBounded(beat.store, open, (entry, store) => {
+      const findDefinition = publishedOnce(beat.store);
+      const unparked = entries.filter((entry) => !parked.has(entry));
+      const handled = await readBounded(beat.store, unparked, (entry, store) => {
         const park: Park = (keys, after) => parked.park(entry, keys, after);
-        return judge({ ...beat, store }, entry, now, find, park);
+        return checkEntry({ ...beat, store }, entry, now, findDefinition, park);
       });
       return handled.every(Boolean);
     },
   };
-  // Each restarts by itself, so that an outage does not make the Beat read all parked tasks again.
+  // One loop handles due entries, the other parked ones whose tasks have changed. Each restarts by
+  // itself, so that an outage does not make the Beat read all parked tasks again.
   await Promise.all([
     runLoop(index.name, beat, signal, () => runTimedIndex(beat.store, beat, index, signal)),
-    runLoop(index.name, beat, signal, () => parked.run(signal, (keys) => judgeWoken(beat, keys))),
+    runLoop(index.name, beat, signal, () =>
+      parked.run(signal, (keys) => checkWokenEntries(beat, keys)),
+    ),
   ]);
 }
 
-/** These entries are postponed and not parked, because their tasks may keep changing. */
-function judgeWoken(beat: BeatDeps, keys: readonly string[]): Promise<boolean[]> {
-  const find = publishedOnce(beat.store);
+/**
+ * Checks parked entries whose tasks have changed. If one still has to wait, it is postponed instead
+ * of parked again, because its task may keep changing.
+ */
+function checkWokenEntries(beat: BeatDeps, keys: readonly string[]): Promise<boolean[]> {
+  const findDefinition = publishedOnce(beat.store);
   return readBounded(beat.store, keys, async (key, store) => {
     const entry = await store.get(key);
-    return !entry || judge({ ...beat, store }, entry, beat.clock.now(), find, () => false);
+    return (
+      !entry || checkEntry({ ...beat, store }, entry, beat.clock.now(), findDefinition, () => false)
+    );
   });
 }
 
-/** Returns whether the entry was handled; false if the task has just changed. */
-async function judge(
+/**
+ * Handles one due entry of any kind. Returns false if a concurrent change got in the way, so that
+ * the entry must be tried again. `park` returns whether it has parked the entry.
+ */
+async function checkEntry(
   beat: BeatDeps,
   entry: Entry,
   now: number,
-  find: FindPublished,
+  findDefinition: FindPublished,
   park: Park,
 ): Promise<boolean> {
   const { store } = beat;
   const claim = parseClaimDeadlineKey(entry.key);
   if (claim && parseClaimKey(claim.claim)?.kind === "unique") {
-    return judgeReplaced(store, entry, claim, now, find, park);
+    return judgeReplaced(store, entry, claim, now, findDefinition, park);
   }
-  if (claim) return judgeClaim(store, entry, claim, now, park);
+  if (claim) return checkClaim(store, entry, claim, now, park);
   const signalled = idOfSignalCheckKey(entry.key);
   if (signalled !== undefined) return checkSignals(beat, entry, signalled, park);
   const { id, at = 0 } = parseDeadlineKey(entry.key) ?? {};
   if (!isId(id)) return true;
   const read = await readRecords(store, id);
+  // The task cannot be read, and may still need its entry.
   if (mustKeepEntries(read)) return true;
   const { task } = read;
   const overdue = task && overdueState(task, now);
-  // Another entry for the same time must not pass for that of the end.
+  // Date the end after this entry's time. An entry with exactly the time of the end would be
+  // mistaken for one of the old kind that the next lines handle.
   const endsAt = Math.max(now, at + 1);
-  if (overdue) return endOverdue(store, task, overdue, endsAt, find, [del(entry.key)]);
+  if (overdue) return endOverdue(store, task, overdue, endsAt, findDefinition, [del(entry.key)]);
   const ended = hasSteps(task?.state) && isFinal(task.state.state) && task.state.at === at;
   if (ended) return noteEnd(store, entry, read, at);
   const mailAt = mayHaveSteps(entry.key) ? await wakeForMail(store, read, now) : undefined;
@@ -122,7 +138,7 @@ async function judge(
   return result?.applied === true;
 }
 
-/** Records that the steps of a task must not start any more, unless that was done with its end. */
+/** Writes `over/{id}` for an ended task, unless it exists, so that its steps no longer start. */
 async function noteEnd(
   store: Store,
   { key, modRevision }: Entry,
@@ -136,8 +152,12 @@ async function noteEnd(
   return true;
 }
 
-/** Like {@link judge}, for an entry that names the claim of a throttle or debounce. */
-async function judgeClaim(
+/**
+ * Handles the entry of a throttle's or debounce's claim. If nobody holds the expired claim any
+ * more, it is deleted. If a debounced task still waits, the entry is parked, or else the claim is
+ * extended. If the claim's time has changed, it has another entry, and this one is just dropped.
+ */
+async function checkClaim(
   store: Store,
   entry: Entry,
   { at, claim }: { readonly at: number; readonly claim: string },
@@ -162,7 +182,10 @@ async function judgeClaim(
   return result?.applied === true;
 }
 
-/** Drops an outdated entry, or moves it to a later time. */
+/**
+ * Builds the conditional transaction (`Part`) that deletes an entry. It writes a later entry if the
+ * task is running with a deadline ahead, or if its signals need another check at `mailAt`.
+ */
 function dropOrPostponePart(
   entry: Entry,
   read: TaskRecords,

@@ -1,6 +1,12 @@
 /**
- * Publishes the declarations in a Beat's code, such as schedules, and compares them with the stored
- * ones, whether the Beat leads or not. They are kept in a session: a key on a lease.
+ * An app's code *declares* things such as schedules, and the store has its own copy of them, which
+ * may differ, for example during a deploy. Every Beat with declarations runs this loop, whether it
+ * leads or not.
+ *
+ * The loop publishes what this process declares in a *session*, a leased key that exists while the
+ * process is alive. While the session lasts, it compares the declarations with the stored ones:
+ * once at the start, and then repeatedly. If the session is lost, or the store loses writes (which
+ * ends its *epoch*), it opens a new session.
  */
 import { hostname } from "node:os";
 import { runLoop } from "../base/async/loop.ts";
@@ -18,7 +24,10 @@ import type { DeclaringBeatRecord } from "../task/records/declarations.ts";
 import { encodeRecord } from "../task/records/records.ts";
 import type { BeatDeps } from "./leadership.ts";
 
-/** Runs until `signal` aborts. Never rejects. */
+/**
+ * Runs until `signal` aborts, and never rejects. `declared` has the functions that compare the
+ * declarations with the store; `ttlMs` is the lifetime of the session's lease.
+ */
 export function runDeclaring(
   beat: BeatDeps,
   declared: readonly Compare[],
@@ -35,6 +44,7 @@ export function runDeclaring(
   );
 }
 
+/** Opens one session, and runs the comparisons until it is lost or `signal` aborts. */
 async function checkInSession(
   beat: BeatDeps,
   check: DeclarationCheck,

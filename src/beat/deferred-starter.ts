@@ -1,9 +1,12 @@
 /**
- * Starts "deferred" runs: those that wait for the tasks and `onFailed` hooks of an earlier run to
- * end (`broker/retry/deferral.ts`).
+ * Starts *deferred* runs for the Beat's loop in `leftovers.ts`. A retried workflow is deferred
+ * while child tasks or `onFailed` hooks of its earlier run have not ended
+ * (`broker/retry/deferral.ts`). That loop calls `tryStart` for the workflow's entry under `over/`,
+ * the key which records that the earlier run has ended.
  *
- * A run stops waiting for a hook that no worker has had for a while (`missing-hooks.ts` there). So
- * this file follows the workers, and tells the next leader how long each hook has been missing.
+ * A run does not wait for ever for a hook that no live worker can execute. So this class measures
+ * how long each hook has been without a worker, in a way that survives a change of leader, and
+ * watches the workers in order to try again when one comes or goes.
  */
 
 import { runLoop } from "../base/async/loop.ts";
@@ -20,8 +23,13 @@ import type { BeatDeps } from "./leadership.ts";
 /** The deferred runs of one loop, by their entries under `over/`. */
 export class DeferredStarter implements AsyncDisposable {
   readonly #beat: BeatDeps;
-  readonly #waits: LeaderWaits;
-  readonly #changed: (key: string) => void;
+  /** The same waits as they are passed on to the next leader, named `{entry key}\n{hook}`. */
+  readonly #hookWaits: LeaderWaits;
+  readonly #onWorkersChanged: (key: string) => void;
+  /**
+   * For each run that was tried: since when each of its hooks has had no worker, and whether a
+   * change of the workers matters to it.
+   */
   readonly #runs = new Map<Entry, { readonly missingSince: MissingSince; needsWorkers: boolean }>();
   readonly #ending = new AbortController();
   #following: Promise<void> | undefined;
@@ -29,11 +37,14 @@ export class DeferredStarter implements AsyncDisposable {
   /** When a worker comes or goes, `changed` gets the key of each run that waits for hooks. */
   constructor(beat: BeatDeps, handover: Handover, changed: (key: string) => void) {
     this.#beat = beat;
-    this.#waits = handover.waitsOf("hooks");
-    this.#changed = changed;
+    this.#hookWaits = handover.waitsOf("hooks");
+    this.#onWorkersChanged = changed;
   }
 
-  /** Starts a run, unless it waits for `steps` or for something else. */
+  /**
+   * Starts the run if nothing holds it back, or returns what it still waits for. `steps` lists the
+   * steps of the earlier run that are still active.
+   */
   async tryStart(
     store: Store,
     entry: Entry,
@@ -48,20 +59,24 @@ export class DeferredStarter implements AsyncDisposable {
     const result: StillDeferred | "started" =
       steps.length > 0 ? { steps } : await startDeferred(store, clock, task, missingSince);
     if (result === "started") return result;
+    // Backdate each wait by what counts of its time under earlier leaders.
     for (const hook of missingSince.keys()) {
-      missingSince.set(hook, clock.monotonic() - this.#waits.waitedMs(`${entry.key}\n${hook}`));
+      missingSince.set(hook, clock.monotonic() - this.#hookWaits.waitedMs(`${entry.key}\n${hook}`));
     }
     run.needsWorkers = result.needsWorkers ?? false;
     if (run.needsWorkers) this.#following ??= this.#followWorkers();
     return result;
   }
 
-  /** Forgets all runs but those of `jobs`, and the waits for hooks that are no longer missing. */
+  /**
+   * Discards the runs that are not among the loop's current `jobs`, and the waits for hooks that
+   * are no longer missing.
+   */
   keep(jobs: ReadonlyMap<string, { readonly entry: Entry }>): void {
     for (const entry of this.#runs.keys()) {
       if (jobs.get(entry.key)?.entry !== entry) this.#runs.delete(entry);
     }
-    this.#waits.keep((name) => {
+    this.#hookWaits.keep((name) => {
       const [key = "", hook = ""] = name.split("\n");
       const job = jobs.get(key);
       // A run that has not been tried yet keeps the waits of earlier leaders.
@@ -76,9 +91,11 @@ export class DeferredStarter implements AsyncDisposable {
 
   #followWorkers(): Promise<void> {
     const reset = () => {
-      for (const [{ key }, { needsWorkers }] of this.#runs) if (needsWorkers) this.#changed(key);
+      for (const [{ key }, { needsWorkers }] of this.#runs)
+        if (needsWorkers) this.#onWorkersChanged(key);
     };
     const apply = ({ events }: WatchBatch) => {
+      // A key's first version is a new worker. Later versions are only updates of its record.
       if (events.some((event) => event.type === "delete" || event.entry.version === 1)) reset();
     };
     return runLoop("leftovers", this.#beat, this.#ending.signal, (signal) =>

@@ -7,11 +7,11 @@
  * exists.
  *
  * So `beat/compaction` names a revision that the Beat would have compacted. As long as its history
- * exists, nobody else has compacted either, and after {@link WAIT_MS}, or soon in a store that is
- * half full, a warning is published. If it is gone, others take care of it, and the record names
- * the next revision with a longer deadline: they may compact once a day, or somebody did it once by
- * hand. This record is the only state: a new leader continues where the last one stopped, and each
- * message appears once, not once per process. A leader that may compact removes it.
+ * exists, nobody else has compacted either, and after {@link WARN_AFTER_MS}, or soon in a store
+ * that is half full, a warning is published. If it is gone, others take care of it, and the record
+ * names the next revision with a longer deadline: they may compact once a day, or somebody did it
+ * once by hand. This record is the only state: a new leader continues where the last one stopped,
+ * and each message appears once, not once per process. A leader that may compact removes it.
  */
 import { RecordMalformedError } from "../base/errors.ts";
 import { publish } from "../base/events/events.ts";
@@ -24,8 +24,8 @@ import { COMPACTION_KEY } from "../task/keys/diagnosis-keys.ts";
 import { readOr } from "../task/read/task-reader.ts";
 import { encodeRecord } from "../task/records/records.ts";
 
-/** An etcd that is set to keep 5 minutes compacts history that is up to 10 minutes old. */
-const WAIT_MS = 15 * 60_000;
+/** Long enough for an etcd that keeps 5 minutes, whose history gets up to 10 minutes old. */
+const WARN_AFTER_MS = 15 * 60_000;
 /** The longest interval at which others can be expected to compact. */
 const OTHERS_WAIT_MS = 86_400_000;
 
@@ -38,7 +38,10 @@ export interface Milestone {
 
 /** `beat/compaction`: what the Beat could not compact. */
 export interface CompactionRecord extends Milestone {
-  /** Who compacts: `others`, or `nobody` as far as is known; `told` once that was reported. */
+  /**
+   * `others`: somebody else was seen to compact. `nobody`: no compaction was seen so far. `told`:
+   * none was seen in time, and the warning has been published.
+   */
   readonly by: "nobody" | "told" | "others";
 }
 
@@ -49,7 +52,11 @@ export interface Situation {
   readonly hurried: boolean;
 }
 
-/** Records that `old` could not be compacted, and publishes the consequences. */
+/**
+ * Called each time the Beat was not allowed to compact to `old`. If the recorded revision is gone,
+ * others compact, and `old` is recorded in its place. Otherwise the first denial is recorded and
+ * announced, and a later one publishes the warning once the record is overdue.
+ */
 export async function noteDenied(
   store: Store,
   old: Milestone,
@@ -57,7 +64,7 @@ export async function noteDenied(
 ): Promise<void> {
   const entry = await store.get(COMPACTION_KEY);
   const record = entry && readOr(entry, decodeCompaction);
-  if (!(await isKept(store, record ?? old))) {
+  if (!(await historyExists(store, record ?? old))) {
     await write(store, entry, { ...old, by: "others" });
   } else if (!record) {
     const noted = await write(store, entry, { ...old, by: "nobody" });
@@ -71,8 +78,8 @@ export async function noteDenied(
 /** Whether somebody should have compacted a piece of history that still exists. */
 export function isOverdue({ by, at }: CompactionRecord, { now, hurried }: Situation): boolean {
   const age = now - at;
-  if (by === "others") return age >= (hurried ? WAIT_MS : OTHERS_WAIT_MS);
-  return hurried || age >= WAIT_MS;
+  if (by === "others") return age >= (hurried ? WARN_AFTER_MS : OTHERS_WAIT_MS);
+  return hurried || age >= WARN_AFTER_MS;
 }
 
 /** Removes the record, because the Beat may compact. */
@@ -88,7 +95,7 @@ export async function readDenied(
 ): Promise<(CompactionRecord & { readonly kept: boolean }) | undefined> {
   const entry = await store.get(COMPACTION_KEY);
   const record = entry && readOr(entry, decodeCompaction);
-  return record && { ...record, kept: await isKept(store, record) };
+  return record && { ...record, kept: await historyExists(store, record) };
 }
 
 /** Resolves to false if somebody else has written in between. */
@@ -100,11 +107,13 @@ async function write(
   const key = COMPACTION_KEY;
   const guards = [before ? keyUnchanged(key, before.modRevision) : keyAbsent(key)];
   const writes = [put(key, encodeRecord(record))];
+  // If the response is lost, the value of the `witness` key shows whether the commit was applied.
   const [result] = await store.commit([{ guards, writes, witness: key }]);
   return result?.applied === true;
 }
 
-async function isKept(store: Store, { revision }: Milestone): Promise<boolean> {
+/** Whether the revision can still be read, which means that nobody has compacted past it. */
+async function historyExists(store: Store, { revision }: Milestone): Promise<boolean> {
   try {
     await store.range(keyRange(COMPACTION_KEY), { revision, limit: 1 });
     return true;

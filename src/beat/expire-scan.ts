@@ -1,3 +1,12 @@
+/**
+ * Reads the index `expire/`, which lists ended tasks by the minute in which their retention runs
+ * out. The Beat's loops use it to remove expired tasks and to count the retained ones.
+ *
+ * On etcd, a read costs as much as its whole key range, whatever its limit, and writes wait
+ * meanwhile. So the scan reads one minute at a time where there are entries. Over empty stretches
+ * it doubles its step, and only probes each range for its first entry.
+ */
+
 import { MINUTE_MS } from "../base/time/minute.ts";
 import { PageReader } from "../store/page-reader.ts";
 import { type KeyRange, pagesOf } from "../store/range.ts";
@@ -5,12 +14,11 @@ import type { Entry, Store } from "../store/store.ts";
 import { expireBetween, expireOf, expireRange, expireTime } from "../task/keys/keyspace.ts";
 
 /**
- * Reads the index of ended tasks (`expire/`) for the minutes in [`fromMs`, `untilMs`), in pages.
+ * Yields pages of the entries for the minutes in [`fromMs`, `untilMs`). Without `fromMs`, it first
+ * searches the whole index before `untilMs` for the earliest entry.
  *
- * On etcd a read costs its whole interval, whatever its limit, and other writes wait meanwhile. So
- * an interval is one minute where there are entries, and doubles where there are none; only without
- * `fromMs` is the first one everything before `untilMs`. Keys that are not ours are passed over.
- * `withSteps`: only those of tasks with steps are read, or only all others.
+ * If `withSteps` is true, it reads only the entries of tasks with steps; if false, only the others;
+ * by default both.
  */
 export async function* scanExpire(
   store: Store,
@@ -18,18 +26,18 @@ export async function* scanExpire(
   untilMs: number,
   withSteps?: boolean,
 ): AsyncGenerator<readonly Entry[], void> {
-  let at = fromMs ?? (await firstMinute(store, expireRange(untilMs)));
-  for (let stepMs = MINUTE_MS; at !== undefined && at < untilMs; ) {
-    const toMs = Math.min(untilMs, at + stepMs);
-    const range = expireBetween(at, toMs);
-    if (toMs - at > MINUTE_MS) {
+  let cursorMs = fromMs ?? (await firstMinute(store, expireRange(untilMs)));
+  for (let stepMs = MINUTE_MS; cursorMs !== undefined && cursorMs < untilMs; ) {
+    const toMs = Math.min(untilMs, cursorMs + stepMs);
+    const range = expireBetween(cursorMs, toMs);
+    if (toMs - cursorMs > MINUTE_MS) {
       const found = await firstMinute(store, range);
       stepMs = found === undefined ? stepMs * 2 : MINUTE_MS;
-      at = found ?? toMs;
+      cursorMs = found ?? toMs;
       continue;
     }
     let empty = true;
-    for (const each of withSteps === undefined ? [range] : expireOf(at, withSteps)) {
+    for (const each of withSteps === undefined ? [range] : expireOf(cursorMs, withSteps)) {
       for await (const { entries } of pagesOf(new PageReader(store), each)) {
         if (entries.length === 0) break;
         empty = false;
@@ -37,10 +45,11 @@ export async function* scanExpire(
       }
     }
     stepMs = empty ? stepMs * 2 : MINUTE_MS;
-    at = toMs;
+    cursorMs = toMs;
   }
 }
 
+/** The minute of the first entry in the range. Keys that are not ours are passed over. */
 async function firstMinute(store: Store, range: KeyRange): Promise<number | undefined> {
   for await (const { entries } of pagesOf(new PageReader(store), range)) {
     for (const { key } of entries) {

@@ -28,31 +28,41 @@ const SHORT_TERM_MS = 30_000;
 const SHORT_IN_A_ROW = 2;
 
 type Fields = Readonly<Record<string, unknown>>;
+/** The duties that save how far they have got. */
 type NotingDuty = "compactor" | "scan" | "promptScan" | "cleaner";
+/** The duties that measure how long something has lasted, such as an agent's absence. */
 type WaitingDuty = "agents" | "workers" | "hooks" | "permits" | "reports";
 
 /** The progress of the duties during one leadership. */
 export class Handover {
-  /** Where each duty is. Notes come from the store, so their readers check them. */
+  /**
+   * Each duty's saved progress, which the duty reads and overwrites directly. The initial values
+   * come from the store, so a duty must validate them.
+   */
   readonly notes: { [Duty in NotingDuty]?: Fields | undefined };
   readonly #clock: Clock;
   readonly #electedAt: number;
   readonly #ledBeforeMs: number;
-  readonly #shortBefore: number;
+  /** How many leaderships in a row before this one were short; stored as `brief`. */
+  readonly #shortTermsBefore: number;
   readonly #waits = new Map<string, LeaderWaits>();
-  #created: Revision | undefined;
+  /** The revision that created the record's key; stored as `created`, to detect a copied record. */
+  #keyCreateRevision: Revision | undefined;
 
-  /** `keepsWaits`: no other leader has come after the one that wrote `entry`. */
+  /**
+   * `entry` is the previous leader's record. Its waits are continued only with `keepsWaits`, which
+   * means that no other leader has come after the one that wrote it.
+   */
   constructor(clock: Clock, entry?: Entry, keepsWaits = false) {
     const stored: Fields = fieldsIn(entry?.value);
-    const isOriginal = entry && entry.version > 1 && stored.created === entry.createRevision;
-    const record: Fields = isOriginal && Number.isSafeInteger(stored.ledMs) ? stored : {};
+    const isFromThisStore = entry && entry.version > 1 && stored.created === entry.createRevision;
+    const record: Fields = isFromThisStore && Number.isSafeInteger(stored.ledMs) ? stored : {};
     this.notes = { ...Object(record.notes) };
     this.#clock = clock;
     this.#electedAt = clock.monotonic();
     this.#ledBeforeMs = Number(record.ledMs ?? 0);
-    this.#shortBefore = typeof stored.brief === "number" ? stored.brief : 0;
-    this.#created = entry?.createRevision;
+    this.#shortTermsBefore = typeof stored.brief === "number" ? stored.brief : 0;
+    this.#keyCreateRevision = entry?.createRevision;
     for (const [duty, waits] of Object.entries(keepsWaits ? Object(record.waits) : {})) {
       this.#waits.set(duty, new LeaderWaits(clock, waits));
     }
@@ -70,9 +80,10 @@ export class Handover {
 
   /** Whether this leadership may be as short as the last ones, so that loops must start at once. */
   get mayBeShort(): boolean {
-    return this.#shortBefore >= SHORT_IN_A_ROW && this.ownMs < SHORT_TERM_MS;
+    return this.#shortTermsBefore >= SHORT_IN_A_ROW && this.ownMs < SHORT_TERM_MS;
   }
 
+  /** Returns the running time measurements of a duty, including those of earlier leaders. */
   waitsOf(duty: WaitingDuty): LeaderWaits {
     const waits = this.#waits.get(duty) ?? new LeaderWaits(this.#clock);
     this.#waits.set(duty, waits);
@@ -85,21 +96,22 @@ export class Handover {
       .map(([duty, each]) => [duty, each.toStored()] as const)
       .filter(([, stored]) => stored.length > 0);
     const record = {
-      created: this.#created,
+      created: this.#keyCreateRevision,
       ledMs: this.ledMs,
-      brief: this.ownMs < SHORT_TERM_MS ? this.#shortBefore + 1 : undefined,
+      brief: this.ownMs < SHORT_TERM_MS ? this.#shortTermsBefore + 1 : undefined,
       notes: this.notes,
       waits: waits.length > 0 ? Object.fromEntries(waits) : undefined,
     };
     return put(HANDOVER_KEY, encodeRecord(record));
   }
 
+  /** Call this after each commit of {@link toWrite}. The first one may have created the key. */
   written(revision: Revision): void {
-    this.#created ??= revision;
+    this.#keyCreateRevision ??= revision;
   }
 }
 
-/** The handover of a loop's leadership. A loop that runs on its own starts afresh. */
+/** Returns the handover of the current leadership, or an empty one for a loop that runs alone. */
 export async function handoverOf(beat: {
   readonly clock: Clock;
   readonly handover?: () => Promise<Handover>;
@@ -122,7 +134,8 @@ export function createHandoverReader(store: Store, clock: Clock): () => Promise<
 async function readHandover(store: Store, clock: Clock): Promise<Handover> {
   const entry = await store.get(HANDOVER_KEY);
   const { waits }: Fields = fieldsIn(entry?.value);
-  // compat(data): a wait may have ended under a leader of 0.7.0, which wrote only the heartbeat.
+  // compat(data): a leader of 0.7.0 writes heartbeats but no handover, and a wait may have ended
+  // under it. So the waits count only if the last heartbeat was committed with this record.
   const heartbeat = waits ? await store.get(heartbeatKey(PREFIX.task)) : undefined;
   return new Handover(clock, entry, heartbeat?.modRevision === entry?.modRevision);
 }

@@ -1,5 +1,6 @@
 /**
- * Gives watches a sign of life.
+ * A loop of the leading Beat that writes regular heartbeats. A watch of the store that delivers
+ * nothing may be idle or broken, and the heartbeats let its owner tell which.
  *
  * One commit every {@link HEARTBEAT_MS} puts the key `~` into each range that is watched for a long
  * time, so that a silent watch can be told from a dead one without a read (`coordination/checks/`).
@@ -27,7 +28,10 @@ import type { Leadership } from "./leadership.ts";
 
 /** Interval of the heartbeats. */
 export const HEARTBEAT_MS = 10_000;
-/** The first interval of a leader that may not last until its second regular heartbeat. */
+/**
+ * The shortest interval. It is used at first if recent leaderships were short, so that this
+ * leader's progress gets stored before it may be replaced, too.
+ */
 const EARLY_MS = 250;
 
 /** The ranges that are watched as a whole. */
@@ -64,7 +68,8 @@ export async function runHeartbeat(
     if (handover) writes.push(handover.toWrite());
     const [result] = await store.commit([{ guards: [], writes }]);
     if (result) handover?.written(result.revision);
-    // Growing intervals record at least two thirds of a short leadership.
+    // While the leadership may be short, wait half of its length so far. So whenever it ends, at
+    // least two thirds of it are recorded.
     const ms = handover?.mayBeShort ? Math.max(EARLY_MS, handover.ownMs / 2) : HEARTBEAT_MS;
     await pause(beat, Math.min(ms, HEARTBEAT_MS), signal);
   }

@@ -1,22 +1,21 @@
 /**
- * Removes ended tasks early if their queue may keep only a limited number, or a limited size.
+ * A loop of the leading Beat that enforces the queue setting `keep`, a limit on the number or total
+ * size of a queue's ended tasks. A queue above its limit loses the tasks that would expire first,
+ * until it is within the limit.
  *
- * As long as no queue has such a limit (`keep` in its settings), the keeper only follows the
- * settings. Otherwise it follows the entries under `expire/`, which name the queue and the
- * approximate size of each ended task, and sums them up (see `keep-ledger.ts`). A queue above its
- * limit loses the tasks that expire first until it is within the limit, by the same guarded,
- * delete-only parts in the same chunks as the sweeper's. Entries of past minutes belong to the
- * sweeper and are not counted.
+ * While no queue has such a limit, the loop only watches the queues' settings. Otherwise it reads
+ * and watches the index `expire/`, whose entries name the queue and approximate size of each ended
+ * task. A `KeepLedger` sums them up, and once a second a `Trimmer` removes any excess. Entries of
+ * past minutes are not counted, because another loop, the sweeper, removes expired tasks.
  *
- * The watch begins before the entries are read, and the revision of an entry decides where it
- * counts: in the read up to the beginning, in the watch after it. So none is missed or counted
- * twice, however long the read takes. If a limit changes or history is lost, everything starts
- * again.
+ * The watch begins at a fixed revision, before the entries are read. Entries up to that revision
+ * are counted by the read, and later ones by the watch. So none is missed or counted twice, however
+ * long the read takes. If a limit changes or the watch loses its history, counting starts again.
  *
- * With two keepers each entry is still deleted once, because of the guards. The other one's
- * deletions make the sums too high, which is noticed before anything more is removed. When the
- * store is away the loop is restarted. When the process dies, the next leader counts again; until
- * then a queue may exceed its limit, and nothing else is wrong.
+ * Deletions are conditional, so with two leaders each entry is still deleted once. The other
+ * leader's deletions make the sums too high, which is noticed before anything more is removed. When
+ * the store is unavailable, the loop is restarted. When the process dies, the next leader counts
+ * again; until then a queue may exceed its limit, and nothing else is wrong.
  */
 
 import { aborted } from "../base/async/aborted.ts";
@@ -44,8 +43,8 @@ const RECOUNT_MS = 10_000;
 /** Keeps queues within their limits until `signal` aborts; throws what the store throws. */
 export async function runKeeper(beat: BeatDeps, signal: AbortSignal): Promise<void> {
   const { store } = beat;
-  const limits = new KeptQueues();
-  await together(signal, [
+  const limits = new QueueLimits();
+  await runTogether(signal, [
     (ends) => follow(store, QUEUES_RANGE, limits, ends),
     async (ends) => {
       while (!ends.aborted) {
@@ -57,14 +56,17 @@ export async function runKeeper(beat: BeatDeps, signal: AbortSignal): Promise<vo
   ]);
 }
 
-/** The limits of all queues that have some. */
-class KeptQueues implements FollowerSink {
+/**
+ * The current `keep` limits by queue. `follow` calls `reset` with the settings of all queues, and
+ * `apply` with their changes.
+ */
+class QueueLimits implements FollowerSink {
   byQueue: ReadonlyMap<string, Keep> = new Map();
-  #round = new AbortController();
+  #replaced = new AbortController();
 
   /** Aborts when `byQueue` is replaced. */
   get unchanged(): AbortSignal {
-    return this.#round.signal;
+    return this.#replaced.signal;
   }
 
   reset(entries: readonly Entry[]): void {
@@ -83,23 +85,25 @@ class KeptQueues implements FollowerSink {
   }
 
   #set(byQueue: ReadonlyMap<string, Keep>): void {
-    if (shape(byQueue) === shape(this.byQueue)) return;
+    if (comparableText(byQueue) === comparableText(this.byQueue)) return;
     this.byQueue = byQueue;
-    this.#round.abort();
-    this.#round = new AbortController();
+    this.#replaced.abort();
+    this.#replaced = new AbortController();
   }
 }
 
+/** The queue's name and limit as a list of one pair, or an empty list if it has no limit. */
 function limitOf(entry: Entry): [string, Keep][] {
   const keep = readOr(entry, decodeQueue)?.keep;
   return keep ? [[nameOfKey(entry.key), keep]] : [];
 }
 
-function shape(limits: ReadonlyMap<string, Keep>): string {
+function comparableText(limits: ReadonlyMap<string, Keep>): string {
   const lines = [...limits].map(([queue, { count, bytes }]) => `${queue} ${count} ${bytes}`);
   return lines.sort().join("\n");
 }
 
+/** Counts the ended tasks, and then keeps trimming the queues, for one fixed set of limits. */
 async function keepWithin(
   store: Store,
   runtime: Runtime,
@@ -108,8 +112,8 @@ async function keepWithin(
 ): Promise<void> {
   const ledger = new KeepLedger(limits);
   const revision = await currentRevision(store);
-  await together(signal, [
-    (ends) => listen(store, ledger, revision, ends),
+  await runTogether(signal, [
+    (ends) => watchEntries(store, ledger, revision, ends),
     async (ends) => {
       await count(store, runtime, ledger, revision, ends);
       const trimmer = new Trimmer(store, runtime, ledger);
@@ -125,7 +129,7 @@ async function keepWithin(
   ]);
 }
 
-async function listen(
+async function watchEntries(
   store: Store,
   ledger: KeepLedger,
   after: Revision,
@@ -141,6 +145,7 @@ async function listen(
   }
 }
 
+/** Adds to the ledger the entries that existed at `revision`. */
 async function count(
   store: Store,
   { clock }: Runtime,
@@ -155,7 +160,7 @@ async function count(
 }
 
 /** Runs all bodies until `signal` aborts. If one throws, stops the others and rethrows. */
-async function together(
+async function runTogether(
   signal: AbortSignal,
   bodies: readonly ((ends: AbortSignal) => Promise<void>)[],
 ): Promise<void> {

@@ -1,21 +1,25 @@
 import type { Clock } from "../base/time/clock.ts";
 
-/** The most waits of one duty that are handed over. The others follow when these have ended. */
+/** The most waits that are passed on to the next leader. The oldest ones go first. */
 const STORED_MAX = 100;
 
+/** One condition that is being timed. */
 interface Wait {
-  /** Its length under earlier leaders. */
+  /** How long the condition lasted under earlier leaders. */
   readonly beforeMs: number;
-  /** When this leader first saw its reason, on the monotonic clock. */
+  /** When this leader first saw the condition, on the monotonic clock. */
   seenAt?: number;
 }
 
 /**
- * Measures how long a condition has lasted, such as an agent's absence, across changes of leader.
+ * Stopwatches for the Beat's loops that act once a condition has lasted long enough, such as an
+ * agent's absence. A loop calls `waitedMs(name)` whenever it sees the condition, and `keep` to drop
+ * the waits whose conditions have ended. The waits are passed on to the next leader, so that they
+ * end even if leaders change often.
  *
- * An outage may be the reason for an election, and whoever is awaited then needs the full time
- * again. So a wait is over after its time under one leader, or after twice that under several. A
- * single change of the leader therefore never shortens it.
+ * A change of leader may be due to an outage, after which the agent needs the full time to come
+ * back. So a timeout of 30 s is reached after 30 s under one leader, or after 60 s in total under
+ * several. A single change of leader therefore never shortens a wait.
  */
 export class LeaderWaits {
   readonly #clock: Clock;
@@ -30,7 +34,10 @@ export class LeaderWaits {
     }
   }
 
-  /** Begins or continues a wait, and returns how much of it counts. */
+  /**
+   * Starts or continues a wait. Returns its time under this leader, or half of its time under all
+   * leaders, whichever is more.
+   */
   waitedMs(name: string): number {
     const now = this.#clock.monotonic();
     const wait: Wait = this.#waits.get(name) ?? { beforeMs: 0 };

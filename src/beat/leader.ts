@@ -1,3 +1,10 @@
+/**
+ * Lists the background loops that a Beat runs while it is the elected leader, and runs them side by
+ * side. Each loop is described in its own file. `runLoop` restarts one that throws, without
+ * affecting the others. The loops share a *handover*: the progress that the previous leader has
+ * stored.
+ */
+
 import { runLoop } from "../base/async/loop.ts";
 import { runAwayAgents } from "./away-agents.ts";
 import { runCallers } from "./callers.ts";
@@ -26,7 +33,8 @@ export type Loops = Readonly<
   Record<string, (beat: Leadership, signal: AbortSignal) => Promise<void>>
 >;
 
-// For an app, which runs the ticker on another store and must not load it in a producer.
+// Re-exported for the app, which runs the ticker (the loop that fires schedules) on another store.
+// It gets it from this lazily loaded module, so that a process that only enqueues never loads it.
 export { runTicker };
 
 /** The loops of the leading Beat. */

@@ -4,12 +4,15 @@ import type { Middleware } from "../task/define/middleware.ts";
 import type { ResolvedBeatOptions } from "./beat-options.ts";
 import type { Handover } from "./handover.ts";
 
-/** The store to look after, and what its loops need. */
+/** What each background loop of the Beat needs: the store, a clock and randomness. */
 export interface BeatDeps extends Runtime {
   readonly store: Store;
   /** Wraps the enqueues of schedules. */
   readonly middleware?: readonly Middleware[];
-  /** Shared by the loops of one leadership. */
+  /**
+   * Returns the progress that the previous leader has stored, which this leadership's loops share
+   * and update. Absent if a loop runs on its own.
+   */
   readonly handover?: () => Promise<Handover>;
 }
 

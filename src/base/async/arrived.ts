@@ -1,11 +1,21 @@
 /**
+ * Types that describe what JSON does to a value. Inputs and results are stored as JSON, so a
+ * handler that returns `{ at: Date }` gives its caller `{ at: string }`. `Arrived<T>` computes that
+ * type, and most other types here are its cases. `OnlyIfChanged`, `ArrivesSo` and `InputMistake`
+ * let the overloads that define a task detect such a change. This file has no runtime code.
+ */
+
+/**
  * The type of a value after its round trip through the store as JSON. A value with a `toJSON`
  * method becomes what that returns, so a `Date` arrives as text, as a `bigint` does. An instance of
  * a class arrives without its methods. The results of `ctx.map` arrive as a list.
  */
 export type Arrived<T> = unknown extends T ? T : ArrivedCase<T, JsonValue | Alternatives<T>>;
 
-/** Converts each case of a union. `Kept` stays as it is, which also ends a recursive JSON type. */
+/**
+ * Converts each member of a union. Members that are assignable to `Kept` stay as they are, which
+ * also stops the recursion on a type that is itself recursive JSON.
+ */
 type ArrivedCase<T, Kept> = T extends Kept
   ? T
   : T extends { toJSON(key?: never): infer Written }
@@ -22,7 +32,10 @@ type ArrivedCase<T, Kept> = T extends Kept
               ? string
               : T;
 
-/** A class or an interface loses its methods. In a literal, a function becomes `undefined`. */
+/**
+ * Converts an object. A class or an interface loses its methods. In the type of an object literal,
+ * a function-valued field stays and becomes `undefined`.
+ */
 type ArrivedFields<T> =
   T extends Record<string, unknown>
     ? { [Field in keyof T]: Arrived<T[Field]> }
@@ -47,7 +60,11 @@ type DataField<Field, Value> = { is: [Value] extends [Method] ? true : false } e
 
 type Copied<Value> = { [Field in keyof Value]: Value[Field] };
 
-/** The compiler expands a mapped array at once, but `X[]` lazily, as a recursive type needs. */
+/**
+ * Converts a plain array, a tuple, or an array with further fields, in this order. A plain array is
+ * written as `X[]`, which the compiler expands lazily, as a recursive type needs; it would expand a
+ * mapped type at once.
+ */
 type ArrivedList<T extends readonly unknown[]> = T[number][] extends T
   ? T extends unknown[]
     ? Arrived<T[number]>[]
@@ -56,7 +73,10 @@ type ArrivedList<T extends readonly unknown[]> = T[number][] extends T
     ? { [Index in keyof T]: Arrived<T[Index]> }
     : Arrived<T[number]>[] & UnlessEmpty<Brands<T>> & UnlessEmpty<Positions<T>>;
 
-/** A mapped tuple is a tuple. Mapping a list with further fields also replaces its methods. */
+/**
+ * Tells a tuple from an array with further fields: mapping over a tuple gives a tuple, while
+ * mapping over the other also replaces its methods, so the result is no array.
+ */
 type IsTuple<T> = { [Index in keyof T]: null } extends readonly unknown[] ? true : false;
 
 type UnlessEmpty<Fields> = keyof Fields extends never ? unknown : Fields;
@@ -93,7 +113,11 @@ type JsonValue =
   | readonly JsonValue[]
   | { readonly [key: string]: JsonValue };
 
-/** `number | bigint`, as SQLite's drivers type an id, is a number by default. */
+/**
+ * Members of a union that keep their types although they are not JSON: file contents, and the
+ * `bigint` in `number | bigint`. SQLite's drivers type an id like that, but return a number by
+ * default.
+ */
 type Alternatives<Union> = FileContent<Union> | (number extends Union ? bigint : never);
 
 /**
@@ -125,7 +149,10 @@ export type OnlyIfChanged<Out, Progress> = [
 /** Whether an input arrives as its type says; a `Date` does not, it is text by then. */
 export type ArrivesSo<In> = [Arrived<In>] extends [In | BigIntsAsText<In>] ? true : false;
 
-/** An input with a `bigint` is refused, not changed, so its type is no mistake. */
+/**
+ * `T` with each `bigint` widened to `bigint | string`, so that `ArrivesSo` tolerates it. An input
+ * with a `bigint` is refused at run time, so a handler never gets a string in its place.
+ */
 type BigIntsAsText<T> = T extends JsonValue | Method
   ? T
   : T extends bigint

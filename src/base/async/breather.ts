@@ -1,22 +1,25 @@
 import { type Clock, nextTurn } from "../time/clock.ts";
 
 /** How long a piece of long work may block the event loop, unless its caller wants less. */
-const HELD_MS = 10;
+const BLOCK_MS_DEFAULT = 10;
 
-/** Yields to the event loop during long synchronous work: check `isDue` after each piece. */
+/**
+ * Keeps long synchronous work from blocking the event loop. After each piece of the work, write `if
+ * (breather.isDue) await breather.breathe()`.
+ */
 export class Breather {
   readonly #clock: Pick<Clock, "monotonic" | "nextTurn">;
-  readonly #heldMs: number;
+  readonly #blockMs: number;
   #since: number;
 
-  constructor(clock: Pick<Clock, "monotonic" | "nextTurn">, heldMs: number = HELD_MS) {
+  constructor(clock: Pick<Clock, "monotonic" | "nextTurn">, blockMs: number = BLOCK_MS_DEFAULT) {
     this.#clock = clock;
-    this.#heldMs = heldMs;
+    this.#blockMs = blockMs;
     this.#since = clock.monotonic();
   }
 
   get isDue(): boolean {
-    return this.#clock.monotonic() - this.#since >= this.#heldMs;
+    return this.#clock.monotonic() - this.#since >= this.#blockMs;
   }
 
   /** Resolves after timers, sockets and streams could run. */

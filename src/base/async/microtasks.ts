@@ -1,6 +1,12 @@
-/** Tells whether the microtask queue has emptied since some moment, so that I/O could have run. */
+/**
+ * Tells whether the microtask queue has emptied since some moment, so that I/O could have run.
+ *
+ * A *run* is the current synchronous code plus all microtasks that follow from it. Save
+ * `currentMicrotasks()` now and check its `isOver` later: while it is false, the code has awaited
+ * only promises that needed no timer or I/O.
+ */
 
-// Taken now, because a test's fake timers would never end the run that all callers share.
+// Captured at load time. If a test's fake timers replaced them, the current run would never end.
 const { queueMicrotask } = globalThis;
 const { nextTick } = process;
 
@@ -11,7 +17,7 @@ export interface MicrotaskRun {
 
 let current: MicrotaskRun | undefined;
 
-/** The run of which the calling code is a part. */
+/** Returns the run to which the calling code belongs. All callers within a run share one object. */
 export function currentMicrotasks(): MicrotaskRun {
   if (current) return current;
   const run = { isOver: false };

@@ -1,11 +1,12 @@
 import { throwReplaced } from "../package-folder.ts";
 
 /**
- * A module that is loaded when it is first needed, so that a producer starts without it.
+ * A module that is loaded when it is first needed, so that a process which only enqueues tasks
+ * starts without it. Write `MODULE.loaded ?? (await MODULE.load())`, which awaits only if it must.
  *
- * Write `MODULE.loaded ?? (await MODULE.load())`. Loading takes real time, so a virtual clock has
- * all such modules loaded beforehand; add yours to `app/preload.ts`. What a worker or
- * Beat needs only later must still be loaded at its start: a deploy may remove the file.
+ * Add each such module to `app/preload.ts`: loading takes real time, so code that runs on a virtual
+ * clock loads them all beforehand. A worker or Beat must load at its start even the modules that it
+ * needs only later, because a deploy may remove their files.
  */
 export class OnDemand<Module> {
   loaded: Module | undefined;

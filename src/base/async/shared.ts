@@ -1,6 +1,9 @@
 /**
- * Lets callers share runs of `act`, one run at a time. Each caller gets a run that begins after its
- * call, so the result is as fresh as that of a run of its own.
+ * Wraps `act` so that concurrent callers share its runs, and only one run is active at a time.
+ *
+ * A caller never joins a run that has already begun, because its result could be stale. All callers
+ * that arrive during a run share the next one, which starts when the current one has settled. So a
+ * hundred calls during one slow read cause just one more read.
  */
 export function shared<T>(act: () => Promise<T>): () => Promise<T> {
   let last: Promise<unknown> = Promise.resolve();

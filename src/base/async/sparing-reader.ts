@@ -3,7 +3,7 @@ import { within } from "./within.ts";
 
 const PAUSE_MS_MIN = 2_000;
 const PAUSE_FACTOR = 50;
-/** Pages refresh every 15 s or less often, and should show new values each time. */
+/** Web pages that show these values refresh every 15 s or less often, and should get new ones. */
 const PAUSE_MS_MAX = 15_000;
 /** Older values are not returned. */
 const AGE_MS_MAX = 120_000;
@@ -11,9 +11,11 @@ const AGE_MS_MAX = 120_000;
 type Outcome<T> = { readonly value: T } | { readonly error: unknown };
 
 /**
- * Caches an expensive read that users may request at any rate. After each read it pauses for 50
- * times as long as that took, at least 2 s and at most 15 s. During a slow read, callers get the
- * previous value.
+ * Caches an expensive read, such as that behind a metric, which users may request at any rate.
+ *
+ * The result is reused for 50 times as long as the read took, but at least 2 s and at most 15 s.
+ * The first request after that starts a new read. If that read takes longer than the caller wants
+ * to wait, the caller gets the previous value.
  */
 export class SparingReader<T> {
   readonly #read: () => Promise<T>;

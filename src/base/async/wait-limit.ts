@@ -1,3 +1,9 @@
+/**
+ * Helpers for the public calls that wait, such as for a task's result, with an optional `timeout`
+ * and `signal`. They validate the timeout, combine it with the signal, and keep the process alive
+ * during the wait.
+ */
+
 import { holdProcess, releaseProcess } from "../async/hold-process.ts";
 import { InvalidOptionsError, WaitTimeoutError } from "../errors.ts";
 import type { Clock } from "../time/clock.ts";
@@ -30,8 +36,9 @@ export interface WaitLimit extends Disposable {
 }
 
 /**
- * Limits a wait and keeps the process alive meanwhile; with a store in memory, nothing else may do
- * so. Not made with `AbortSignal.any`, which leaks memory on long-lived signals.
+ * Returns one signal that aborts at the timeout or with the caller's signal. Until the result is
+ * disposed, it keeps the process alive, because a store in memory has no socket that would. It
+ * avoids `AbortSignal.any`, which leaks memory on long-lived signals.
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) when `signal` is not an `AbortSignal`.
  */
@@ -55,8 +62,8 @@ export function limitWait({ clock, ms, signal, late }: WaitLimits): WaitLimit {
 }
 
 /**
- * Passes the same values on. If a signal can end the wait for the next value, the process is kept
- * alive during it; an endless wait does not keep it.
+ * Yields the same values, and keeps the process alive while it waits for the next one. Without a
+ * `signal` the wait might never end, so then it lets the process exit.
  */
 export async function* awaited<T>(
   values: AsyncIterable<T>,

@@ -14,11 +14,12 @@ export interface Bounds {
 }
 
 /**
- * Resolves to the value of `act`, or to `undefined` when the bounds end the wait first. Rejects
- * when `act` does. Leaves no timer and no listener behind.
+ * Waits for `promise`, but no longer than `ms`, and only until one of the `signals` aborts.
+ * Resolves to its value, or to `undefined` if the wait ends first; rejects if `promise` does. The
+ * work behind the promise is not cancelled. Leaves no timer and no listener behind.
  */
 export async function within<T>(
-  act: Promise<T>,
+  promise: Promise<T>,
   { ms, clock, signals = [] }: Bounds,
 ): Promise<T | undefined> {
   const limit = createDeferred<undefined>();
@@ -26,13 +27,13 @@ export async function within<T>(
   const settled = ms === undefined ? undefined : new AbortController();
   // A sleep keeps the process alive, as callers expect while they await this.
   if (ms !== undefined) clock?.sleep(ms, settled?.signal).then(end, () => {});
-  const forget = signals.map((signal) => onAbort(signal, end));
+  const removeListeners = signals.map((signal) => onAbort(signal, end));
   try {
-    return await Promise.race([act, limit.promise]);
+    return await Promise.race([promise, limit.promise]);
   } finally {
-    // A given reason saves Node from creating an error, which would cost more than all the rest.
+    // Cancels the sleep. Passing a reason saves Node from creating an error, which is expensive.
     settled?.abort(SETTLED);
-    for (const each of forget) each();
+    for (const each of removeListeners) each();
   }
 }
 

@@ -5,8 +5,9 @@ export interface CauseGroup<Item> {
 }
 
 /**
- * Puts each item under the one that its `causedBy` names. An item whose cause is not in the list
- * stands alone. A group takes the position of its first member.
+ * Groups items, such as the findings of a diagnosis, under their root causes. An item's `causedBy`
+ * holds the key (`keyOf`) of the item that caused it. An item without a cause, or whose cause is
+ * not in the list, heads a group of its own. Groups are ordered by their first member in `items`.
  */
 export function byCause<Item extends { readonly causedBy?: string | undefined }>(
   items: readonly Item[],

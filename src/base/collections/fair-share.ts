@@ -8,7 +8,10 @@ export function interleave<Item>(lists: Iterable<readonly Item[]>): Item[] {
     .map(([, item]) => item);
 }
 
-/** Up to `most` items at even distances. Consecutive values of `iteration` cover all items. */
+/**
+ * Picks up to `most` evenly spaced items. `iteration` shifts the selection, so that repeated calls
+ * cover all items: of six items, `most` = 2 picks indexes 0 and 3, then 1 and 4, then 2 and 5.
+ */
 export function spreadOver<Item>(items: readonly Item[], most: number, iteration = 0): Item[] {
   if (most < 1) return [];
   const stride = Math.ceil(items.length / most);

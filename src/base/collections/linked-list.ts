@@ -1,18 +1,19 @@
-interface Link<Item> {
+interface ListNode<Item> {
   readonly item: Item;
-  before: Link<Item> | undefined;
-  after: Link<Item> | undefined;
+  before: ListNode<Item> | undefined;
+  after: ListNode<Item> | undefined;
   isIn: boolean;
 }
 
 /**
  * A doubly linked list, for items that are added and removed thousands of times a second.
  *
- * A `Set` keeps replacing its table then, and old tables keep what they held alive until the next
- * full garbage collection: each minor one would copy items that were removed long ago.
+ * A `Set` would be simpler, but under such churn V8 keeps replacing its hash table. The old tables
+ * keep their items alive until the next full garbage collection, so each minor collection would
+ * copy items that were removed long ago.
  */
 export class LinkedList<Item> {
-  #last: Link<Item> | undefined;
+  #last: ListNode<Item> | undefined;
   #size = 0;
 
   get size(): number {
@@ -28,14 +29,14 @@ export class LinkedList<Item> {
 
   /** Adds an item. The returned function removes it, and may be called more than once. */
   add(item: Item): () => void {
-    const link: Link<Item> = { item, before: this.#last, after: undefined, isIn: true };
+    const link: ListNode<Item> = { item, before: this.#last, after: undefined, isIn: true };
     if (this.#last) this.#last.after = link;
     this.#last = link;
     this.#size += 1;
     return () => this.#remove(link);
   }
 
-  #remove(link: Link<Item>): void {
+  #remove(link: ListNode<Item>): void {
     if (!link.isIn) return;
     const { before, after } = link;
     if (before) before.after = after;

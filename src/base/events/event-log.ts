@@ -1,5 +1,7 @@
 /**
- * Turns the events of this process into log messages.
+ * Turns the events that etask publishes in this process into log messages. `logEvents` subscribes a
+ * logger to all of them, and `LOG_LINES` gives each event's level and text. The event's fields are
+ * passed along as the message's details (`facts`). `logText` formats both for a terminal.
  *
  * A logger gets the events of all apps in the process, and each one only once, however many apps it
  * was given to. Events hold no inputs and no results, so neither does the log; errors of handlers
@@ -25,10 +27,11 @@ export type Logger = {
   readonly [Level in LogLevel | "log"]?: (message: string, facts: LogFacts) => void;
 };
 
+/** A value of `LOG_LINES`: a fixed level and text, a function that makes them, or no message. */
 type LogEntry = EventLogLine | ((event: unknown) => EventLogLine) | undefined;
 
 const FRAMES_MAX = 4;
-const NOT_THE_USERS = /node:internal|[\\/]node_modules[\\/]etask[\\/]/;
+const LIBRARY_FRAME = /node:internal|[\\/]node_modules[\\/]etask[\\/]/;
 
 /** Logs warnings and errors to stderr as plain text. */
 export const consoleLogger: Logger = {
@@ -36,13 +39,14 @@ export const consoleLogger: Logger = {
   error: (message, facts) => console.error(`etask: ${logText(message, facts)}`),
 };
 
-const logged = new Map<Logger, { users: number; readonly end: () => void }>();
+/** For each logger: how many callers of `logEvents` use it, and how to unsubscribe it. */
+const subscriptions = new Map<Logger, { users: number; readonly end: () => void }>();
 
 /** Logs every event to `logger` until the returned function is called. */
 export function logEvents(logger: Logger): () => void {
-  const log = logged.get(logger) ?? { users: 0, end: subscribe(logger) };
+  const log = subscriptions.get(logger) ?? { users: 0, end: subscribe(logger) };
   log.users += 1;
-  logged.set(logger, log);
+  subscriptions.set(logger, log);
   let isEnded = false;
   return () => {
     if (isEnded) return;
@@ -50,20 +54,21 @@ export function logEvents(logger: Logger): () => void {
     log.users -= 1;
     if (log.users > 0) return;
     log.end();
-    logged.delete(logger);
+    subscriptions.delete(logger);
   };
 }
 
 /** Logs one event to the console, unless this process has a logger, which gets it anyway. */
 export function logWithoutLogger<Name extends keyof Events>(name: Name, event: Events[Name]): void {
   const entry = LOG_LINES[name] as LogEntry;
-  if (!entry || logged.size > 0) return;
+  if (!entry || subscriptions.size > 0) return;
   const [level, message] = typeof entry === "function" ? entry(event) : entry;
   consoleLogger[level]?.(message, factsOf(name, event));
 }
 
 function subscribe(logger: Logger): () => void {
   const methodFor = (level: LogLevel) => (level === "info" && !logger.info ? "log" : level);
+  // While the store is down, every background loop keeps failing. An `Outage` throttles those logs.
   const outage = new Outage();
   // Tracked separately, so that an outage does not hide a permanent refusal by the store.
   const refusal = new Outage();
@@ -94,7 +99,7 @@ function codeOf(event: unknown): string | undefined {
   return isEtaskError(error) ? error.code : undefined;
 }
 
-/** Turns errors into text; their code and stack become details of their own. */
+/** Builds a message's details from an event. Errors become text, with `code` and `stack` apart. */
 function factsOf(event: keyof Events, given: unknown): LogFacts {
   const { error, failure, ...facts } = given as {
     readonly error?: unknown;
@@ -118,21 +123,25 @@ export function failureFacts({ code, ...failure }: Failure): LogFacts {
   const frames = framesIn(failure);
   return {
     ...(code === undefined ? undefined : { code }),
-    error: headOf(failure),
+    error: nameAndMessage(failure),
     ...(frames.length === 0 ? undefined : { stack: frames.join("\n") }),
   };
 }
 
-function headOf({ name, message }: Failure): string {
+function nameAndMessage({ name, message }: Failure): string {
   return `${name}: ${message}`;
 }
 
 /** The first stack lines in the user's code, followed by those of causes and nested errors. */
 function framesIn({ stack = "", cause, errors = [] }: Failure): readonly string[] {
   const frames = stack.split("\n").filter((line) => /^\s+at /.test(line));
-  const own = frames.filter((line) => !NOT_THE_USERS.test(line));
-  const caused = cause === undefined ? [] : [`caused by ${headOf(cause)}`, ...framesIn(cause)];
-  const parts = errors.flatMap((each) => [`inner error: ${headOf(each)}`, ...framesIn(each)]);
+  const own = frames.filter((line) => !LIBRARY_FRAME.test(line));
+  const caused =
+    cause === undefined ? [] : [`caused by ${nameAndMessage(cause)}`, ...framesIn(cause)];
+  const parts = errors.flatMap((each) => [
+    `inner error: ${nameAndMessage(each)}`,
+    ...framesIn(each),
+  ]);
   return [...own.slice(0, FRAMES_MAX).map((line) => line.trim()), ...parts, ...caused];
 }
 

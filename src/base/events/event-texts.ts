@@ -1,3 +1,9 @@
+/**
+ * The log level and message of each event that etask publishes. `event-log.ts` looks an event up
+ * here, and passes the event's fields to the logger as details. `event-payloads.ts` describes the
+ * events and their fields.
+ */
+
 import { firstFew } from "../text/first-few.ts";
 import { lostWritesText } from "../text/lost-writes.ts";
 import { ageText } from "../time/duration.ts";
@@ -7,6 +13,7 @@ import type { Events } from "./event-payloads.ts";
 /** The level and the text of a log message. */
 export type EventLogLine = readonly [LogLevel, string];
 
+/** The messages for the end of an attempt, by its outcome. Other outcomes are logged as "info". */
 const FINISHED: Readonly<Record<string, EventLogLine>> = {
   failed: ["error", "task failed"],
   retry: ["warn", "attempt failed, the task will be retried"],

@@ -1,12 +1,18 @@
+/**
+ * Publishes and subscribes to etask's events, with types. Each event name is a channel of
+ * `node:diagnostics_channel`; `event-payloads.ts` lists the names and their fields.
+ */
+
 import { type Channel, channel } from "node:diagnostics_channel";
 import type { Events } from "./event-payloads.ts";
 import { LOG_LINES } from "./event-texts.ts";
 import { outside } from "./outside.ts";
 
 /**
- * The channels of all events, held for good. Node 20 forgets a channel without references when its
- * last subscriber leaves; the finalizer then removes it by name, and with it a channel that a new
- * subscriber may have made meanwhile.
+ * The channels of all events (`LOG_LINES` has a key for each), referenced for the life of the
+ * process. That avoids a bug of Node 20: it garbage-collects an unreferenced channel after its last
+ * subscriber leaves, and the finalizer then removes the channel by name, even if a new subscriber
+ * has created another one with that name meanwhile.
  */
 const CHANNELS: ReadonlyMap<string, Channel> = new Map(
   Object.keys(LOG_LINES).map((name) => [name, channel(name)]),

@@ -1,6 +1,10 @@
 /**
- * Warns of getters that a stored value lacks, although its type still has them. They are never
- * called, because a getter may run a query or reveal a secret.
+ * Warns when a class instance is stored as JSON and loses its getters. For example, a handler
+ * returns a `User` with `get fullName()`. The caller's type still has `fullName`, but the value is
+ * `undefined`, because only the instance's enumerable fields were stored.
+ *
+ * The getters are found by inspecting the prototypes. They are never called, because a getter may
+ * run a query or reveal a secret.
  */
 
 import { remember } from "../collections/remember.ts";
@@ -11,6 +15,7 @@ import { hasListeners, publish } from "./events.ts";
 /** The getters of a class, and the value that was stored without them. */
 export type LostGetters = Events["etask:task:getters-lost"];
 
+/** Names the stored value, as in "result (`what`) of step load (`of`)", and its task type. */
 type Source = Pick<PayloadRules, "what" | "of" | "task">;
 
 const GETTERS_MAX = 50;

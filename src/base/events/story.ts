@@ -1,5 +1,7 @@
 /**
- * What happens to each task in this process, for the terminal of `etask worker --watch`.
+ * A live feed of what each task in this process does, called its *story*: it started, ran a step,
+ * logged a line, failed. The worker adds entries with `tell`, and `etask worker --watch` prints
+ * them with `followStory`.
  *
  * The entries are not public events, because they hold the text of `ctx.log`. They still use a
  * diagnostics channel, since the app may use another copy of the package than the command does.
@@ -26,6 +28,7 @@ export type Happening =
 /** A {@link Happening} with its task. */
 export type StoryEntry = Happening & { readonly id: string; readonly name: string };
 
+/** What `tell` needs of an attempt: the task's id, and its name from its queue entry (`ready`). */
 interface StoryAttempt {
   readonly id: string;
   readonly ready: { readonly name: string };

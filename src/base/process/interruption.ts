@@ -1,5 +1,6 @@
 /**
- * Tells a worker's attempts that it is stopping for a signal.
+ * Decides whether a handler's error may be due to a stop signal such as SIGTERM. A worker asks
+ * `covers(error)` after a handler has thrown; if so, the task is requeued instead of failed.
  *
  * A signal often ends what a handler depends on: Ctrl-C reaches child programs, and Playwright
  * closes its browser at SIGTERM. The handler then throws, through no fault of its task.
@@ -13,17 +14,18 @@ import { publish } from "../events/events.ts";
 import { type Clock, isSystemClock, nextTurn } from "../time/clock.ts";
 import { STOP_SIGNALS, type StopSignalName, TOGETHER_MS, whenAskedToStop } from "./stop-signals.ts";
 
-/** Most errors in a chain of causes that are searched for the end of a program. */
+/** How deep a chain of `cause`s is searched for a child process that a signal has ended. */
 const CAUSES_MAX = 5;
-/** How long after SIGTERM a program may take to stop its workers, as to end its requests. */
+/** How long after SIGTERM a program may take to stop its workers, say to finish HTTP requests. */
 const SIGTERM_TIMEOUT_MS = 20_000;
 
 /** Whether a stop signal has arrived and the worker has begun to stop, in either order. */
 export class Interruption {
   readonly #clock: Clock;
   readonly #stop: AbortSignal;
-  readonly #begun = sharedAbort();
-  #forget: (() => void) | undefined;
+  /** Aborts once a signal has arrived and the worker is stopping. */
+  readonly #interrupted = sharedAbort();
+  #unsubscribe: (() => void) | undefined;
   /** When each signal first arrived. */
   readonly #heardAt = new Map<StopSignalName, number>();
   #hasWarned = false;
@@ -37,20 +39,23 @@ export class Interruption {
   /** Follows this process's signals until {@link close}. A simulated process has none. */
   open(): void {
     if (!isSystemClock(this.#clock)) return;
-    this.#forget ??= whenAskedToStop((name) => this.noteSignal(name));
+    this.#unsubscribe ??= whenAskedToStop((name) => this.noteSignal(name));
   }
 
   close(): void {
-    this.#forget?.();
+    this.#unsubscribe?.();
   }
 
   noteSignal(name: StopSignalName = "SIGTERM"): void {
     if (this.#heardAt.has(name)) return;
     this.#heardAt.set(name, this.#clock.monotonic());
-    onAbort(this.#stop, () => this.#begun.abort());
+    onAbort(this.#stop, () => this.#interrupted.abort());
   }
 
-  /** Warns once if the worker takes a task long after SIGTERM: nobody is going to stop it. */
+  /**
+   * Called when the worker takes a task. Warns once if that happens long after SIGTERM, which
+   * suggests that the program handles the signal but never stops the worker.
+   */
   noteTake(worker: string): void {
     const heardAt = this.#heardAt.get("SIGTERM");
     if (heardAt === undefined || this.#hasWarned) return;
@@ -62,24 +67,28 @@ export class Interruption {
 
   /** Whether the worker is stopping for a signal, which may have caused this error. */
   async covers(thrown: unknown): Promise<boolean> {
-    const { signal } = this.#begun;
+    const { signal } = this.#interrupted;
     if (signal.aborted || !isSystemClock(this.#clock)) return signal.aborted;
-    if (isEndBySignal(thrown)) await this.#clock.sleep(TOGETHER_MS, signal).catch(() => {});
-    // The first turn of the event loop may end before it polls for I/O again.
+    // A child process died of a signal, so ours may be about to arrive. Wait briefly for it.
+    if (reportsDeathBySignal(thrown)) await this.#clock.sleep(TOGETHER_MS, signal).catch(() => {});
+    // Let Node deliver a pending signal. One turn of the event loop may end before it polls again.
     await nextTurn(this.#clock);
     await nextTurn(this.#clock);
     return signal.aborted;
   }
 }
 
-/** Reads the fields by which Node, execa and command tasks report how a program has ended. */
-function isEndBySignal(thrown: unknown): boolean {
-  const ends: readonly unknown[] = Object.entries(STOP_SIGNALS).flat();
+/**
+ * Whether the error says that a child process was ended by a stop signal. It looks for the signal's
+ * name or exit code in the fields that Node, execa and command tasks use.
+ */
+function reportsDeathBySignal(thrown: unknown): boolean {
+  const namesAndCodes: readonly unknown[] = Object.entries(STOP_SIGNALS).flat();
   try {
     let error = thrown;
     for (let depth = 0; error && depth < CAUSES_MAX; depth += 1) {
       const { signal, code, status, exitCode, cause } = Object(error);
-      if ([signal, code, status, exitCode].some((end) => ends.includes(end))) return true;
+      if ([signal, code, status, exitCode].some((end) => namesAndCodes.includes(end))) return true;
       error = cause;
     }
   } catch {

@@ -1,10 +1,19 @@
-/** Exit hooks. The event loop has stopped by then, so they block on work in other threads. */
+/**
+ * Exit hooks, called *last acts*, for work that must happen just before the process ends.
+ *
+ * The event loop has stopped by then, so a hook cannot await anything. Instead it hands its work to
+ * another thread, and returns functions that block until that work is done. All hooks are started
+ * first, and then they get one second in total to finish.
+ */
 import { systemClock } from "../time/clock.ts";
 
 /** Blocks until something that another thread does is done, but for `ms` at most. */
 export type LastWait = (ms: number) => void;
 
-/** Gets the exit code, which a signal lacks. It must not block, and returns what to wait for. */
+/**
+ * A hook. `code` is the exit code, or `undefined` if a signal ends the process. The hook must not
+ * block; it returns what to wait for.
+ */
 type LastAct = (code: number | undefined) => readonly LastWait[];
 
 /** Longest delay of the end of the process, by all last acts together. */
@@ -25,7 +34,7 @@ export function beforeProcessEnds(act: LastAct): () => void {
   };
 }
 
-/** Begins all acts before it waits for one, so that a silent store delays no other. */
+/** Runs the hooks. It starts all before it waits for any, so a hanging one delays no other. */
 export function runLastActs(code?: number): void {
   const until = systemClock.monotonic() + LAST_ACTS_MS;
   const waits = [...lastActs].flatMap((act) => act(code));

@@ -24,61 +24,69 @@ import {
   TOGETHER_MS,
 } from "./stop-signals.ts";
 
-type Leave = (signal: StopSignalName) => Promise<void>;
+type StopCallback = (signal: StopSignalName) => Promise<void>;
 
 /** How long a program may continue after a `run()` that SIGUSR2 has ended. */
 const RESTART_GRACE_MS = 2_000;
 
-const leaving = new Set<Leave>();
+/** The callbacks that stop the running workers and other components. */
+const leaving = new Set<StopCallback>();
 const listen = createSignalListeners("leaving");
 let forgetSignals: (() => void) | undefined;
 /** The arrival time of the signal that the `leaving` callbacks are handling. */
 let heardAt: number | undefined;
 /** When each signal was last handled by the program's own listener. */
-const passedAt = new Map<StopSignalName, number>();
+const handledByProgramAt = new Map<StopSignalName, number>();
 
 /**
  * Calls `leave` at the first stop signal, and ends the process once all such callbacks are done; a
  * later signal ends it at once. Returns a function that unregisters `leave`. On a simulated clock
  * nothing would ever finish, so signals keep their usual effect there.
  */
-export function leaveAtSignals(clock: Clock, leave: Leave): () => void {
+export function leaveAtSignals(clock: Clock, leave: StopCallback): () => void {
   if (!isSystemClock(clock)) return () => {};
   forgetSignals ??= listen((name) => void onSignal(name));
   leaving.add(leave);
   return () => {
-    if (leaving.delete(leave) && leaving.size === 0 && heardAt === undefined) forget();
+    if (leaving.delete(leave) && leaving.size === 0 && heardAt === undefined) stopListening();
   };
 }
 
+/**
+ * At the first signal, runs all callbacks and then ends the process. Signals within `TOGETHER_MS`
+ * of the first count as the same one; a later one ends the process without waiting. `isAwaited`
+ * tells whether the program awaits a `run()` of ours.
+ */
 async function onSignal(name: StopSignalName): Promise<void> {
   const now = systemClock.monotonic();
-  if (hasOtherListeners(name)) return void passedAt.set(name, now);
-  const isSecond = now - (heardAt ?? passedAt.get(name) ?? now) > TOGETHER_MS;
+  if (hasOtherListeners(name)) return void handledByProgramAt.set(name, now);
+  const isSecond = now - (heardAt ?? handledByProgramAt.get(name) ?? now) > TOGETHER_MS;
   // The CLI handles a second signal itself, so that it can exit with an exit code.
-  if (isSecond) return isAwaited(name) ? undefined : end(name);
+  if (isSecond) return isAwaited(name) ? undefined : endProcess(name);
   if (heardAt !== undefined) return;
   heardAt = now;
   const awaited = isAwaited(name);
   await Promise.allSettled([...leaving].map((leave) => leave(name)));
-  forget();
+  stopListening();
   heardAt = undefined;
   // Another copy of etask in this process may still be busy: the last one to finish ends it.
   const endIfLast = () => {
-    if (!isLeaving(name)) end(name);
+    if (!isLeaving(name)) endProcess(name);
   };
   if (!awaited) endIfLast();
   else if (name === "SIGUSR2") systemClock.after(RESTART_GRACE_MS, endIfLast);
 }
 
-function forget(): void {
+function stopListening(): void {
   forgetSignals?.();
   forgetSignals = undefined;
-  passedAt.clear();
+  handledByProgramAt.clear();
 }
 
-/** Gives the signal its default effect. */
-function end(name: StopSignalName): void {
+/**
+ * Removes our listeners, runs the exit hooks, and sends the signal again for its default effect.
+ */
+function endProcess(name: StopSignalName): void {
   forgetOurs(name);
   if (!hasOtherListeners(name)) runLastActs();
   process.kill(process.pid, name);

@@ -19,8 +19,9 @@ export function requireApp(what: string, app: unknown): void {
 }
 
 /**
- * For functions that also take the promise of an app. Returns how to get the app, which opens it if
- * need be; after a failure the next call tries again.
+ * For entry points that accept an app or the promise of one. Returns a function that awaits the app
+ * and checks it. The promise of `createApp()` opens the app when it is awaited, and tries again
+ * after a failure. `what` names the entry point in errors.
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `app` is an app or a promise.
  */

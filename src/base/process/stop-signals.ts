@@ -4,6 +4,9 @@
  * The first one asks the program to stop, a later one ends the process at once. Signals within
  * {@link TOGETHER_MS} count as one: a terminal sends SIGINT to the whole process group, and `npm`,
  * `npx` and `timeout` forward what we have received already.
+ *
+ * This file registers etask's listeners for them, and tells those from the program's own listeners,
+ * so that etask does not interfere with a program that handles a signal itself.
  */
 import { onAbort } from "../async/aborted.ts";
 import type { Clock } from "../time/clock.ts";
@@ -21,11 +24,14 @@ export type StopSignalName = keyof typeof STOP_SIGNALS;
 const NAMES = Object.keys(STOP_SIGNALS) as StopSignalName[];
 /** Signals that are closer together count as one. */
 export const TOGETHER_MS = 500;
-/** Marks our listeners, also across copies of etask. */
-const OURS = Symbol.for("etask.stopSignalListener");
+/** The property that marks a listener as ours and holds its purpose, across copies of etask. */
+const PURPOSE_TAG = Symbol.for("etask.stopSignalListener");
 
 type Listener = (name: StopSignalName) => void;
-/** Why we listen: for a `run()` that the program waits for, or for `leaving`. */
+/**
+ * Why a listener exists. `true`: the program awaits a `run()`, which returns at the signal.
+ * `"leaving"`: it does not, so `leave-at-signals.ts` stops the workers and ends the process.
+ */
 type Purpose = true | "leaving";
 
 const observers = new Set<Listener>();
@@ -40,12 +46,13 @@ export function whenAskedToStop(observe: Listener): () => void {
 }
 
 /**
- * Returns a function that adds a listener for all stop signals, and returns how to remove it. The
- * listeners share one on the process, because Node warns of a leak at the eleventh.
+ * Creates a group of listeners for all stop signals. The returned function adds a listener, and
+ * returns a function that removes it. The group uses a single listener on `process`, because Node
+ * warns of a leak at the eleventh.
  */
 export function createSignalListeners(purpose: Purpose): (listener: Listener) => () => void {
   const listeners = new Set<Listener>();
-  const all: Listener = (name) => {
+  const dispatch: Listener = (name) => {
     // A program that listens to SIGUSR2 has given it another meaning, so it is no signal of ours.
     if (name === "SIGUSR2" && hasOtherListeners(name)) return;
     if (!isReload(name)) {
@@ -54,10 +61,10 @@ export function createSignalListeners(purpose: Purpose): (listener: Listener) =>
     }
     for (const listener of [...listeners]) listener(name);
   };
-  Object.defineProperty(all, OURS, { value: purpose });
+  Object.defineProperty(dispatch, PURPOSE_TAG, { value: purpose });
   let forgets: readonly (() => void)[] = [];
   return (listener) => {
-    if (listeners.size === 0) forgets = NAMES.map((name) => listenFirst(name, all));
+    if (listeners.size === 0) forgets = NAMES.map((name) => listenFirst(name, dispatch));
     listeners.add(listener);
     return () => {
       if (listeners.delete(listener) && listeners.size === 0) for (const each of forgets) each();
@@ -115,6 +122,7 @@ export async function stoppedBySignals(
   }
 }
 
+/** Whether the signal is a SIGHUP that the program handles itself, as to reload its settings. */
 function isReload(name: StopSignalName): boolean {
   return name === "SIGHUP" && hasOtherListeners(name);
 }
@@ -132,7 +140,9 @@ function releaseClusterChannel(): void {
 
 /** Whether the program itself listens to the signal. */
 export function hasOtherListeners(name: StopSignalName): boolean {
-  return purposesOf(name).filter((purpose) => purpose === undefined).length > exitHooks();
+  return (
+    purposesOf(name).filter((purpose) => purpose === undefined).length > countSignalExitListeners()
+  );
 }
 
 /** Whether the program waits for something of ours that ends at the signal. */
@@ -147,11 +157,14 @@ export function isLeaving(name: StopSignalName): boolean {
 
 /** Removes all our listeners for the signal. */
 export function forgetOurs(name: StopSignalName): void {
-  for (const listener of process.listeners(name)) if (OURS in listener) process.off(name, listener);
+  for (const listener of process.listeners(name))
+    if (PURPOSE_TAG in listener) process.off(name, listener);
 }
 
 function purposesOf(name: StopSignalName): readonly (Purpose | undefined)[] {
-  return process.listeners(name).map((listener) => (listener as { [OURS]?: Purpose })[OURS]);
+  return process
+    .listeners(name)
+    .map((listener) => (listener as { [PURPOSE_TAG]?: Purpose })[PURPOSE_TAG]);
 }
 
 /**
@@ -159,7 +172,7 @@ function purposesOf(name: StopSignalName): readonly (Purpose | undefined)[] {
  * do not keep a process alive: if nobody else listens, they send the signal again. Each version
  * keeps its own counter where the other versions can see it.
  */
-function exitHooks(): number {
+function countSignalExitListeners(): number {
   const { __signal_exit_emitter__: version3 } = process as { __signal_exit_emitter__?: Counted };
   const version4 = (globalThis as Record<symbol, Counted | undefined>)[EXIT_HOOKS];
   return (version3?.count ?? 0) + (version4?.count ?? 0);

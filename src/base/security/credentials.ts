@@ -1,13 +1,19 @@
 /**
- * Masks the credentials that libraries attach to their errors: the passwords of URLs, and headers
- * for authorization and cookies. Everything else stays, because handlers decide by it. Every search
- * takes linear time.
+ * Masks credentials in errors before they are stored. HTTP and database libraries attach whole
+ * requests to their errors, with passwords in URLs and headers for authorization and cookies. Only
+ * those are replaced by `***`; all other fields stay, because handlers make decisions by them.
+ *
+ * `maskedJson` walks a value. It masks a field that is named like such a header, and searches every
+ * other string for credentials within its text. Every search takes linear time.
  */
 import { MASK, withoutUrlPasswords } from "./url-passwords.ts";
 
-/** Without a hyphen only known prefixes count, because `card_authorization` is no header. */
-const PREFIX = "(?:(?:http|proxy|set)_?|(?:[a-z]{1,20}-){0,3})";
-const HEADER = `${PREFIX}(?:authorization|cookie|api-key|(?:auth|access|security|private)-token)`;
+/**
+ * What may precede a header's name, as in `x-api-key` or `HTTP_COOKIE`. Without a hyphen only known
+ * prefixes count, because a field such as `card_authorization` is no header.
+ */
+const HEADER_PREFIX = "(?:(?:http|proxy|set)_?|(?:[a-z]{1,20}-){0,3})";
+const HEADER = `${HEADER_PREFIX}(?:authorization|cookie|api-key|(?:auth|access|security|private)-token)`;
 const HEADER_NAME = new RegExp(`^${HEADER}$`, "i");
 
 /** Names that are also those of ordinary fields, such as a payment's `authorization`. */
@@ -23,7 +29,7 @@ const SCHEMES: readonly RegExp[] = [
 ];
 
 /** Headers within a text. The first group is what precedes the secret. */
-const IN_TEXT: readonly RegExp[] = [
+const HEADERS_IN_TEXT: readonly RegExp[] = [
   // A line of a request, or an argument of curl or git.
   new RegExp(String.raw`((?:^[> \t]*|-H ?|header[ =])${HEADER}: *)[^\s"'].*`, "gim"),
   // The same in quotes.
@@ -31,8 +37,9 @@ const IN_TEXT: readonly RegExp[] = [
   /(\bauthorization[:=] *)(?:Bearer|Basic) [^\s"']+/gi,
 ];
 
-/** A member of JSON or of an inspected object, and an object of headers, within a text. */
+/** A quoted header field within a text, as JSON or `util.inspect` prints it: `cookie: 'a=b'`. */
 const MEMBER = new RegExp(String.raw`(\b(${HEADER})["']?: *(["']))((?:\\.|(?!\3).)+)`, "gi");
+/** A printed object of headers within a text: `headers: { … }`. */
 const HEADERS_OBJECT = /headers?\b[^{},\n]{0,40}\{(?:\{[^{}]*\}|[^}])*/gi;
 
 /** In valid JSON, a string or, as the first group, a number. */
@@ -43,11 +50,12 @@ const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|(-?\d[\d.e+-]*)/gi;
  * `lengthMax`, which bounds the time of the search.
  */
 export function maskedJson(value: unknown, lengthMax: number, isHeaders = false): string {
+  // For each visited object: whether it lies within a field whose name contains "header".
   const holdsHeaders = new Map<unknown, boolean>();
   return JSON.stringify(value, function (this: object, key: string, member: unknown) {
     const inHeaders = (holdsHeaders.get(this) ?? isHeaders) || /header/i.test(key);
     const name = headerNameOf(this, key);
-    // Lists of headers keep the spelling of HTTP.
+    // In a list of names and values, the HTTP spelling "Authorization" also shows a real header.
     const isHeader = inHeaders || (name !== key && name === "Authorization");
     const isMasked = (each: unknown) =>
       name !== undefined && typeof each === "string" && isSecret(name, each, isHeader);
@@ -66,7 +74,10 @@ export function maskedJson(value: unknown, lengthMax: number, isHeaders = false)
   });
 }
 
-/** Whether the value of a member that is named like a header is a credential. */
+/**
+ * Whether the value of a field that is named like a header is a credential. It is, unless the name
+ * is ambiguous, the field is not known to be a header, and the value has no scheme like `Bearer`.
+ */
 function isSecret(name: string, value: string, isHeader: boolean): boolean {
   return isHeader || !ORDINARY_NAME.test(name) || SCHEMES.some((scheme) => scheme.test(value));
 }
@@ -84,7 +95,10 @@ function withMaskedKeys(value: object, lengthMax: number): object {
   return Object.fromEntries(Object.entries(value).map(([key, member]) => [mask(key), member]));
 }
 
-/** Headers come as an object, as `{ name, value }`, or as alternating names and values. */
+/**
+ * Returns the name of the sensitive header whose value `holder[key]` is, if any. Headers come as an
+ * object, as `{ name, value }`, or as a list of alternating names and values.
+ */
 function headerNameOf(holder: { name?: unknown; key?: unknown }, key: string): string | undefined {
   if (!Array.isArray(holder)) {
     return asHeaderName(key === "value" ? (holder.name ?? holder.key) : key);
@@ -117,6 +131,7 @@ function isJsonObject(text: string): boolean {
   }
 }
 
+/** Replaces each number in a JSON text, leaving digits within strings alone. */
 function withNumbers(json: string, replace: (number: string) => unknown): string {
   return json.replace(STRING_OR_NUMBER, (token, number?: string) =>
     number === undefined ? token : String(replace(number)),
@@ -125,7 +140,7 @@ function withNumbers(json: string, replace: (number: string) => unknown): string
 
 function maskedPlainText(text: string, inHeaders: boolean): string {
   let masked = withoutUrlPasswords(text);
-  for (const pattern of IN_TEXT) masked = masked.replace(pattern, `$1${MASK}`);
+  for (const pattern of HEADERS_IN_TEXT) masked = masked.replace(pattern, `$1${MASK}`);
   masked = masked.replace(HEADERS_OBJECT, (headers) => maskedMembers(headers, true));
   return maskedMembers(masked, inHeaders);
 }

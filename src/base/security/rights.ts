@@ -1,3 +1,5 @@
+/** The permissions that a user of the dashboard can be given. Each view and action requires one. */
+
 /** All rights. */
 export const RIGHTS: readonly Right[] = [
   ...(["read", "payloads", "enqueue", "cancel", "retry", "edit", "remove"] as const),

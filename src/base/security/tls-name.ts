@@ -3,19 +3,21 @@ import { checkServerIdentity, type PeerCertificate } from "node:tls";
 
 /** The name that a TLS client sends to the server, and the name that the certificate must have. */
 export interface TlsName {
-  /** `undefined`: that of its address. */
+  /** The server name to send (SNI); `undefined` to use the host of the address. */
   readonly name: string | undefined;
+  /** TLS options that replace the check of the certificate's name; empty for the default check. */
   readonly verify: {
     checkServerIdentity?(name: string, certificate: PeerCertificate): Error | undefined;
   };
 }
 
 /**
- * The name for a server at `HOST:PORT`; `given` overrides that of the host.
+ * Chooses the TLS server name for a connection to `HOST:PORT`. Normally that is `given`, or else
+ * the host.
  *
- * TLS does not allow IP addresses as server names (RFC 6066), and Node prints a warning when one is
- * sent, as grpc-js does by default. So for a server with only an address, a name that nobody has is
- * sent, while the certificate is still checked against the address.
+ * TLS does not allow an IP address as a server name (RFC 6066), and Node prints a warning when one
+ * is sent, as grpc-js does by default. So for an IP address a dummy name is sent, while the
+ * certificate is still checked against the address.
  */
 export function tlsNameOf(address: string, given: string | undefined): TlsName {
   const host = address.replace(/:\d+$/, "").replace(/^\[|\]$/g, "");

@@ -1,6 +1,11 @@
 /**
- * Finds the passwords of URLs in a text. URLs often get into errors because their passwords are not
- * encoded, so a URL may be invalid, and its password may have any character.
+ * Masks the passwords of URLs in a text such as an error message: `postgres://bob:secret@db/app`
+ * becomes `postgres://bob:***@db/app`.
+ *
+ * A URL parser does not help: URLs often get into errors because their passwords are not encoded,
+ * so the password may contain any character, even `@` or `/`. Instead, each `scheme://something:`
+ * is found, and heuristics decide whether a password follows the colon, or something harmless such
+ * as a port.
  */
 
 /** What stands in place of a credential. */
@@ -9,8 +14,8 @@ export const MASK = "***";
 /** `scheme://user:` and the rest of its line, up to the next URL. */
 const URL_WITH_COLON = /([\w+]{0,24}:\/\/[^\s:/?"[]*:)(?!\s)((?:(?![\w+]{0,24}:\/\/).)+)/g;
 
-/** A quote that ends the value is not part of it, even if it is escaped. */
-const PARAMETER = /([?&;](?:ssl)?password=)[^\s&"]*[^\s&"'\\]/gi;
+/** Matches `?password=…`. A quote after the value, even an escaped one, is left out. */
+const PASSWORD_PARAMETER = /([?&;](?:ssl)?password=)[^\s&"]*[^\s&"'\\]/gi;
 
 /** URLs whose colon precedes a path or an image's tag, or is part of an IPv6 address. */
 const WITHOUT_PASSWORD: readonly RegExp[] = [
@@ -19,24 +24,37 @@ const WITHOUT_PASSWORD: readonly RegExp[] = [
   /^[^@]*@sha256:/,
 ];
 
-/** A path, string or XML element that ends before the next `@`, which is thus not in the URL. */
+/**
+ * Matches if the URL ends before the next `@`, which then belongs to other text: at a space after a
+ * path, at the end of a quoted string, or at a closing XML tag.
+ */
 const ENDED_URL = /^[^\s@/]*\/[^\s@]*\s|^[^@]*(?:["'][}\]]*, ?["'{]|<\/\w+>)/;
 
-/** Further words and then an email address, which unlike a host has neither a port nor a path. */
+/**
+ * Matches if the next `@` is that of an email address some words later. Unlike a host, an email
+ * address is followed by neither a port nor a path.
+ */
 const BEFORE_EMAIL = /^(?:[^\s@]+\s+){2,}[^\s@]+@[\w.-]+\.[a-z]+(?![\w/?@-]|[.:,]\w)/i;
 
-/** Schemes whose path is at most a name, so a `/` before an `@` is likely part of the password. */
-const CONNECTION = new RegExp(
+/**
+ * Schemes of databases and brokers. Their path is at most a name, so a `/` before an `@` is
+ * probably part of the password.
+ */
+const CONNECTION_SCHEME = new RegExp(
   "^(?:postgres|cockroach|redshift|mysql|maria|mssql|sqlserver|oracle|db2|clickhouse|snowflake|" +
     "mongo|cassandra|couchbase|neo4j|bolt|redis|valkey|memcache|etcd|amqp|nats|kafka|smtp|ldap)",
   "i",
 );
 
-/** For the text after the colon: whether it begins with a port, and otherwise its password. */
+/**
+ * Patterns for the text after the colon in such a URL. `port` matches if the text begins with a
+ * port; otherwise `password` matches the password.
+ */
 const IN_CONNECTION = {
   port: /^\d{1,5}\b[^@]*(?:[\s"]|[?;]\w+=)/,
   password: /^[^@]*(?:@(?:(?!\?\w+=|:\d{1,5}\/)[^\s"])*)?(?=@)/,
 };
+/** The same two patterns for all other schemes, where a path may contain an `@`. */
 const IN_OTHER_URL = {
   port: /^(?:\d{1,5}|undefined|null|NaN)(?:[/?]|#\/|\b[^@]*[\s"])/,
   password: /^[^@]*(?:@[^\s"/?]*)?(?=@)/,
@@ -48,15 +66,18 @@ export function withoutUrlPasswords(text: string): string {
     const length = passwordLength(start, rest);
     return length > 0 ? start + MASK + rest.slice(length) : url;
   });
-  return masked.replace(PARAMETER, `$1${MASK}`);
+  return masked.replace(PASSWORD_PARAMETER, `$1${MASK}`);
 }
 
-/** The length of the password with which `rest` begins; 0 if it begins with a port or a path. */
+/**
+ * Returns the length of the password at the start of `rest`, or 0 if there is none. `start` is the
+ * URL up to and including the colon, and `rest` is what follows.
+ */
 function passwordLength(start: string, rest: string): number {
   if (WITHOUT_PASSWORD.some((pattern) => pattern.test(start + rest))) return 0;
   if (ENDED_URL.test(rest) || BEFORE_EMAIL.test(rest)) return 0;
   const isAfterHost = start.includes("@") && /^\d{1,5}\//.test(rest);
-  const { port, password } = CONNECTION.test(start) ? IN_CONNECTION : IN_OTHER_URL;
+  const { port, password } = CONNECTION_SCHEME.test(start) ? IN_CONNECTION : IN_OTHER_URL;
   if (isAfterHost || port.test(rest)) return 0;
   return password.exec(rest)?.[0].length ?? 0;
 }

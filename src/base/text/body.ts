@@ -1,6 +1,7 @@
 /**
- * Reads an HTTP body from outside, whether of a request or of a response: first its bytes, up to a
- * bound, then its `Content-Encoding`, then its charset.
+ * Reads the body of an HTTP request or response that another program has sent. `readBytes` reads it
+ * up to a size limit and decompresses it, and `bodyText` decodes the bytes to text. Real senders
+ * often mislabel the compression or the charset, so both tolerate the common mistakes.
  */
 import { isUtf8 } from "node:buffer";
 import { promisify } from "node:util";
@@ -11,15 +12,19 @@ import { PayloadTooLargeError } from "../values/payload.ts";
 import { type Chunks, readBeyond } from "./body-chunks.ts";
 import { markedCharset } from "./byte-order-mark.ts";
 
+/** The most layers of compression that a body may have. */
 const ENCODINGS_MAX = 2;
 const EXCERPT_BYTES = 4_096;
-/** Some senders put their charset into `Content-Encoding`, and S3 keeps an upload's there. */
+/**
+ * Values of `Content-Encoding` that need no decompression. Some senders put their charset there,
+ * and S3 leaves `aws-chunked` from the upload.
+ */
 const UNCOMPRESSED = /^(identity|none|utf-?8|aws-chunked|)$/;
 /** How far into a document its own declaration of a charset is looked for. */
 const HEAD_BYTES = 1_024;
 const XML_CHARSET = /^\s*<\?xml\s[^>]*?\bencoding\s*=\s*["']([\w.:-]+)/;
 const HTML_CHARSET = /<meta\s[^>]*?\bcharset\s*=\s*["']?([\w.:-]+)/i;
-const WIDE = /^(utf-?16|ucs-2|unicode)/i;
+const UTF16_LABEL = /^(utf-?16|ucs-2|unicode)/i;
 
 /** The `charset` parameter of a `Content-Type`. */
 export const CHARSET: RegExp = /;\s*charset\s*=\s*["']?([^\s"';,]+)["']?/i;
@@ -66,13 +71,13 @@ async function decompress(body: Buffer, header: string, bytesMax: number): Promi
   const encodings = named.map((name) => name.trim()).filter((name) => !UNCOMPRESSED.test(name));
   let bytes = body;
   for (const encoding of body.length === 0 ? [] : encodings.reverse()) {
-    const undo = decompressorOf(encoding, bytes);
-    if (!undo || encodings.length > ENCODINGS_MAX) {
+    const decompressor = decompressorOf(encoding, bytes);
+    if (!decompressor || encodings.length > ENCODINGS_MAX) {
       throw new UnsupportedBodyError(
         `The body's Content-Encoding must be gzip, deflate or br; got ${shown(header)}.`,
       );
     }
-    bytes = await promisify(undo)(bytes, { maxOutputLength: bytesMax }).catch((cause) => {
+    bytes = await promisify(decompressor)(bytes, { maxOutputLength: bytesMax }).catch((cause) => {
       throw cause.code === "ERR_BUFFER_TOO_LARGE"
         ? new PayloadTooLargeError(`The body has more than ${bytesMax} bytes once decompressed.`)
         : new InvalidOptionsError(`The body is not valid ${encoding}: ${messageOf(cause)}.`);
@@ -102,13 +107,14 @@ export function bodyText(body: Uint8Array, type: string, fatal = true): string {
 /** The charset of a `Content-Type`, unless the body shows that a label of UTF-16 is wrong. */
 export function headerCharset(body: Uint8Array, type: string): string | undefined {
   const declared = CHARSET.exec(type)?.[1];
-  if (!WIDE.test(declared ?? "")) return declared;
+  if (!UTF16_LABEL.test(declared ?? "")) return declared;
   if (body[0] === 0 && /^utf-16$/i.test(declared ?? "")) return "utf-16be";
   // In UTF-16, the punctuation of any format has NUL bytes. Chinese prose may have none.
   const isProse = /^text\/plain/i.test(type) && !(isUtf8(body) && /^\s*[{["<]/.test(headOf(body)));
   return isProse || body.includes(0) ? declared : undefined;
 }
 
+/** The charset that an XML or HTML document declares in its first bytes. */
 function documentCharset(body: Uint8Array, type: string): string | undefined {
   const head = headOf(body);
   if (head.startsWith("<\0?\0")) return "utf-16le";
@@ -116,7 +122,7 @@ function documentCharset(body: Uint8Array, type: string): string | undefined {
   const ofHtml = /^text\/html/i.test(type) ? HTML_CHARSET.exec(head) : undefined;
   const declared = (XML_CHARSET.exec(head) ?? ofHtml)?.[1];
   // A declaration that could be read as ASCII is not in UTF-16, whatever it says.
-  return WIDE.test(declared ?? "") ? undefined : declared;
+  return UTF16_LABEL.test(declared ?? "") ? undefined : declared;
 }
 
 function headOf(body: Uint8Array): string {

@@ -1,4 +1,11 @@
-/** Reduces an error message to its constant parts, so that similar failures can be grouped. */
+/**
+ * Reduces an error message to its constant parts, so that similar failures can be grouped. For
+ * example, `User 4711 not found (status 404)` becomes `User … not found (status 404)`.
+ *
+ * Email addresses and URLs are replaced first. The rest is split at *causes*: codes, such as an
+ * HTTP status, that tell different failures apart and so must stay. In the text between them,
+ * everything that looks variable is replaced.
+ */
 
 /** Addresses of people, and URLs. They are taken out first, because they may contain anything. */
 const ADDRESSES: readonly RegExp[] = [
@@ -18,16 +25,20 @@ const CAUSES: readonly RegExp[] = [
   /["']E(?:CONN|TIMED|NO|ACCES|PERM|PIPE|HOST|NET|ADDR|AI_)[a-z]*["']/,
 ];
 
-let cause: RegExp | undefined;
+let cachedCausePattern: RegExp | undefined;
 
-/** Splitting by this puts the causes at the odd indexes. Loads `node:http` on its first use. */
+/**
+ * Returns one pattern for all causes, including a status before its phrase, as in `404 Not Found`.
+ * It has one capture group, so `split` puts the causes at the odd indexes. It is built on first
+ * use, because it needs `node:http`.
+ */
 function causePattern(): RegExp {
-  if (cause) return cause;
+  if (cachedCausePattern) return cachedCausePattern;
   const phrases = Object.values(process.getBuiltinModule("node:http").STATUS_CODES).join("|");
   const beforePhrase = `\\b[1-5]\\d\\d(?=:? (?:${phrases}))`;
   const sources = [...CAUSES.map(({ source }) => source), beforePhrase];
-  cause = new RegExp(`(${sources.join("|")})(?![\\w-]|[.:]\\d)`, "i");
-  return cause;
+  cachedCausePattern = new RegExp(`(${sources.join("|")})(?![\\w-]|[.:]\\d)`, "i");
+  return cachedCausePattern;
 }
 
 /** The variable parts of a message, in the order in which they are removed. */

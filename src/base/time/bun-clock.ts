@@ -6,15 +6,18 @@ interface Ffi {
   ): { readonly symbols: { clock_gettime(clock: number, time: BigInt64Array): number } };
 }
 
-/** By platform: the library, and the number of the clock that Node reads. */
+/** By platform: the C library, and the id of the clock that Node's `process.hrtime` reads. */
 const CLOCKS: Readonly<Record<string, readonly [library: string, clock: number]>> = {
   linux: ["libc.so.6", 1],
   darwin: ["libSystem.B.dylib", 4],
 };
 
 /**
- * The system's monotonic clock, if this is Bun. Its `process.hrtime` starts with the process, while
- * all processes of an embedded store compare their times. `undefined` elsewhere.
+ * On Bun, returns a function that reads the system's monotonic clock in milliseconds, by calling
+ * `clock_gettime` in the C library. Returns `undefined` on other runtimes, or if that fails.
+ *
+ * All processes that share an embedded store compare their monotonic times. Node's `process.hrtime`
+ * is system-wide and allows that, but Bun's starts at zero in each process.
  */
 export function openBunClock(): (() => number) | undefined {
   const [library, clock] = CLOCKS[process.platform] ?? [];

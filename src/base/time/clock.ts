@@ -32,15 +32,16 @@ export interface Clock {
 export const CLOCKS_APART_MS = 10_000;
 
 /**
- * Whether `at`, the stored time of something that has already happened, lies so far in the future
- * that a clock must be wrong. That may be the writer's or this one, so it is never a reason to move
- * a stored time. The start of a task may be reported up to 10 s early.
+ * Whether `at`, the stored time of a past event, lies so far in the future that a clock must be
+ * wrong. The wrong clock may be the writer's or ours, so this is never a reason to change a stored
+ * time. The tolerance is 20 s: 10 s for the skew of healthy clocks, and 10 s because a task's start
+ * may be dated ahead.
  */
 export function isFromAhead(at: number, now: number): boolean {
   return at > now + 2 * CLOCKS_APART_MS;
 }
 
-/** Without `bigint`, which would be allocated and converted for each call. */
+/** Monotonic milliseconds. Avoids `hrtime.bigint()`, which would allocate a `bigint` per call. */
 function highResolutionMs(): number {
   const time = process.hrtime();
   return time[0] * 1e3 + time[1] / 1e6;
@@ -100,7 +101,10 @@ export function keepAlive(): CancelTimer {
   return () => clearInterval(timer);
 }
 
-/** Shared by all copies of etask: a CommonJS program that tsx compiles loads two. */
+/**
+ * The property that marks a clock as real. It is a global symbol, because a process may load two
+ * copies of etask, as a CommonJS program under tsx does.
+ */
 const REAL = Symbol.for("etask.realClock");
 Object.defineProperty(systemClock, REAL, { value: true });
 

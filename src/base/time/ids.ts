@@ -3,14 +3,16 @@ import type { Random } from "../values/random.ts";
 import { CLOCKS_APART_MS, type Clock } from "./clock.ts";
 
 /**
- * Makes ids of 26 characters that sort by time; ids of one source sort in creation order. Ids for
- * which `isWanted` returns false are skipped; it gets an id as its last character and the rest.
+ * Makes ids of 26 characters that sort by time; ids of one source sort in creation order.
+ *
+ * If `isWanted` is given, the source counts up until it accepts an id. It gets each candidate in
+ * two pieces: the first 25 characters (`stem`), and the last one.
  */
 export type IdSource = (isWanted?: (stem: string, last: string) => boolean) => string;
 
 const DIGITS = "0123456789ABCDEFGHJKMNPQRSTVWXYZ";
 
-/** How the ids that are generated at a time begin. */
+/** The first 10 characters of every id that is generated at the time `ms`. */
 export function idPrefixAt(ms: number): string {
   return encodeTime(Math.max(0, Math.floor(ms)), 10);
 }

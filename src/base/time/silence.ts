@@ -1,8 +1,18 @@
+/**
+ * Timeouts for connections to a server that do not fire just because this process was busy.
+ *
+ * Node runs timers before it reads sockets. So after a handler has blocked the event loop for
+ * seconds, a plain timer would give up on an answer that arrived long ago. The timeouts here let
+ * pending data be read first, and start over if the event loop was blocked.
+ */
+
 import type { CancelTimer, Clock } from "./clock.ts";
 
 /** A timer that fires this late means that the event loop was blocked and read no socket. */
 const BLOCKED_MS = 250;
-/** Most restarts of a wait for that reason: a busy process must notice a silent server, too. */
+/**
+ * How often a wait may start over for that reason. A busy process must notice a dead server, too.
+ */
 const RESTARTS_MAX = 3;
 
 /** How long a connection may be silent. */
@@ -14,15 +24,9 @@ export interface SilenceLimit {
   readonly mostMs?: number;
 }
 
-/**
- * Calls `expire` after `ms` of silence.
- *
- * Node runs timers before it reads sockets. So after a handler has blocked the event loop for
- * seconds, a plain timer would give up on an answer that arrived long ago. This one lets pending
- * data be read first, and waits once more if the loop was blocked.
- */
+/** Calls `expire` after `limit.ms` without a sign of life, unless it is cancelled first. */
 export function limitSilence(clock: Clock, limit: SilenceLimit, expire: () => void): CancelTimer {
-  return limitSince(clock, { limit, expire, since: clock.monotonic() });
+  return startTimer(clock, { limit, expire, since: clock.monotonic() });
 }
 
 interface Wait {
@@ -39,7 +43,7 @@ interface Wait {
  */
 export class SilenceLimits {
   readonly #clock: Clock;
-  readonly #sharing = new Set<Wait>();
+  readonly #waitsOnSharedTimer = new Set<Wait>();
   /** When the shared timer fires: no later than any of those waits can be over. */
   #dueAt = Number.NEGATIVE_INFINITY;
   #cancelShared: CancelTimer | undefined;
@@ -48,32 +52,35 @@ export class SilenceLimits {
     this.#clock = clock;
   }
 
+  /** Like {@link limitSilence}, on the shared timer. */
   limit(limit: SilenceLimit, expire: () => void): CancelTimer {
     const since = this.#clock.monotonic();
     const ms = Math.min(limit.ms, limit.mostMs ?? limit.ms);
-    // A timer that is overdue may never fire: the user's test may have reset its fake timers.
+    // Start a new shared timer if there is none, if it would fire too late for this wait, or if it
+    // is overdue. An overdue timer may never fire: a user's test may have reset its fake timers.
     if (since >= this.#dueAt || since + ms < this.#dueAt) {
-      this.#stopSharing();
+      this.#giveOwnTimers();
       this.#dueAt = since + ms;
-      this.#cancelShared = this.#clock.after(ms, this.#stopSharing);
+      this.#cancelShared = this.#clock.after(ms, this.#giveOwnTimers);
     }
     const wait: Wait = { limit, expire, since };
-    this.#sharing.add(wait);
+    this.#waitsOnSharedTimer.add(wait);
     return () => {
-      this.#sharing.delete(wait);
+      this.#waitsOnSharedTimer.delete(wait);
       wait.cancel?.();
     };
   }
 
-  readonly #stopSharing = (): void => {
+  readonly #giveOwnTimers = (): void => {
     this.#cancelShared?.();
     this.#dueAt = Number.NEGATIVE_INFINITY;
-    for (const wait of this.#sharing) wait.cancel = limitSince(this.#clock, wait);
-    this.#sharing.clear();
+    for (const wait of this.#waitsOnSharedTimer) wait.cancel = startTimer(this.#clock, wait);
+    this.#waitsOnSharedTimer.clear();
   };
 }
 
-function limitSince(clock: Clock, { limit, expire, since }: Wait): CancelTimer {
+/** Runs one wait on a timer of its own. The wait may have begun earlier, at `since`. */
+function startTimer(clock: Clock, { limit, expire, since }: Wait): CancelTimer {
   const { ms, heardAt, mostMs = Number.POSITIVE_INFINITY } = limit;
   const endsAt = since + mostMs;
   let restarts = 0;
@@ -84,11 +91,12 @@ function limitSince(clock: Clock, { limit, expire, since }: Wait): CancelTimer {
     cancelTimer = clock.after(Math.max(0, waitMs), () => {
       if (clock.monotonic() - dueAt > BLOCKED_MS && restarts < RESTARTS_MAX) {
         restarts += 1;
-        clock.nextTurn(() => look(ms));
-      } else clock.nextTurn(() => look(0));
+        clock.nextTurn(() => expireOrWait(ms));
+      } else clock.nextTurn(() => expireOrWait(0));
     });
   };
-  const look = (moreMs: number) => {
+  // Runs after pending data was read. `moreMs` is extra time, granted after a blocked event loop.
+  const expireOrWait = (moreMs: number) => {
     if (cancelled) return;
     const now = clock.monotonic();
     const quietUntil = heardAt === undefined ? now : heardAt() + ms;

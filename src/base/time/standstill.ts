@@ -1,17 +1,19 @@
 import type { Clock } from "./clock.ts";
 
 const TICK_MS = 250;
-const AWAY_MS = 1_500;
+/** A longer gap between two ticks counts as a standstill. */
+const STANDSTILL_MS = 1_500;
 const LATELY_MS = 1_000;
 
 /**
- * Detects that this process stood still because it was frozen, swapped out or blocked: messages
- * that arrived meanwhile have not been read yet.
+ * Detects that this process has just stood still, because it was frozen, swapped out or blocked. An
+ * agent needs to know, because messages that arrived meanwhile have not been read yet. A timer
+ * ticks four times a second, and a long gap between two ticks reveals the standstill.
  */
 export class Standstill {
   readonly #clock: Clock;
   #tickedAt: number;
-  #backAt = Number.NEGATIVE_INFINITY;
+  #resumedAt = Number.NEGATIVE_INFINITY;
   readonly #stop: () => void;
 
   constructor(clock: Clock) {
@@ -26,10 +28,10 @@ export class Standstill {
     this.#stop = () => cancel();
   }
 
-  /** Whether it stood still within the last second. */
+  /** Whether a standstill has ended within the last second. */
   get lately(): boolean {
     this.#check();
-    return this.#clock.monotonic() - this.#backAt < LATELY_MS;
+    return this.#clock.monotonic() - this.#resumedAt < LATELY_MS;
   }
 
   stop(): void {
@@ -38,7 +40,7 @@ export class Standstill {
 
   #check(): void {
     const now = this.#clock.monotonic();
-    if (now - this.#tickedAt > AWAY_MS) this.#backAt = now;
+    if (now - this.#tickedAt > STANDSTILL_MS) this.#resumedAt = now;
     this.#tickedAt = now;
   }
 }

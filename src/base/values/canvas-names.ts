@@ -1,14 +1,21 @@
+/**
+ * A *canvas* is a composition of tasks, such as a chain or a group. It runs as a built-in task
+ * named `etask.canvas`, which every worker can run. A canvas that starts a single task is named
+ * `etask.canvas.{task}` instead, a *stand-in* for that task. This file builds these names, and
+ * tells which *kind* (the name of a task definition) a worker must have to run them.
+ */
+
 /** The name of all tasks that run the plan of a canvas, see `canvas/`. */
 export const CANVAS = "etask.canvas";
 
-const STAND_IN = `${CANVAS}.`;
+const STAND_IN_PREFIX = `${CANVAS}.`;
 
 /**
  * The task name for a canvas that starts a single task. Only workers that know `task` take it, so
  * it goes to the same workers as the task itself would.
  */
 export function standInOf(task: string): string {
-  return `${STAND_IN}${task}`;
+  return `${STAND_IN_PREFIX}${task}`;
 }
 
 /**
@@ -17,7 +24,7 @@ export function standInOf(task: string): string {
  */
 export function kindOf(name: string): string | undefined {
   if (name === CANVAS) return undefined;
-  return name.startsWith(STAND_IN) ? name.slice(STAND_IN.length) : name;
+  return name.startsWith(STAND_IN_PREFIX) ? name.slice(STAND_IN_PREFIX.length) : name;
 }
 
 /** Whether a worker that knows these kinds of tasks can run one of this name. */

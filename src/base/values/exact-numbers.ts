@@ -2,12 +2,14 @@ import { InvalidOptionsError } from "../errors.ts";
 import { replaceLargeNumbers } from "./large-numbers.ts";
 
 /**
- * Checks valid JSON that somebody typed or sent.
+ * Refuses JSON from a user if parsing it would silently round a number. `json` must be valid JSON,
+ * and `what` names it in the error.
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the position of a number that
  *   `JSON.parse` would change, such as a 64-bit id.
  */
 export function requireExactNumbers(what: string, json: string): void {
+  // Used only to visit the numbers that are too large; the resulting text is not needed.
   replaceLargeNumbers(json, (digits, offset) => {
     // JavaScript prints this number with the same digits, so it is read back unchanged.
     if (String(Number(digits)) === digits) return digits;

@@ -27,8 +27,9 @@ export function decodeJson(bytes: Uint8Array): unknown {
 }
 
 /**
- * Parses the answer of a server or a program that has already done its work: a number that
- * JavaScript cannot hold is kept as text, digit by digit, instead of being rounded.
+ * Like {@link decodeJson}, for the response of a server or the output of a program. Its work is
+ * already done, so a number that JavaScript cannot hold is neither refused nor rounded: it becomes
+ * a string with the same digits.
  *
  * @throws RecordMalformedError (`RECORD_MALFORMED`) likewise.
  */

@@ -5,6 +5,7 @@
 
 /** A quick test: text without a match contains no such number. */
 const SUSPICIOUS = /[\d.]{16}|\d[eE]\+?\d{3}/;
+/** An escape sequence, a quote or a number: enough to tell numbers from digits within strings. */
 const TOKENS = /\\.|"|-?\d[\d.eE+-]*/gs;
 
 /** Replaces each number in a valid JSON text that JavaScript cannot hold by what `by` returns. */
@@ -25,11 +26,14 @@ function isLarge(token: string): boolean {
   if (/^-?\d+$/.test(token)) return !Number.isSafeInteger(value);
   const size = Math.abs(value);
   if (size <= Number.MAX_SAFE_INTEGER || size >= 1e21) return size === Number.POSITIVE_INFINITY;
-  // An id with an exponent or with ".0". A double that was printed this way keeps its digits.
+  // What remains is beyond 2^53, and has an exponent or a fraction. It may be an id that would be
+  // rounded, or a printed floating-point number, which is harmless. It counts as an id if it has no
+  // more digits than the parsed value, and parsing changes them.
   const written = significantDigits(token);
   return written.length <= String(size).length && written !== significantDigits(String(size));
 }
 
+/** The digits without sign, point, exponent and outer zeros: `-1.250e20` gives `125`. */
 function significantDigits(number: string): string {
   return /[1-9](\d*[1-9])?/.exec(number.replace(/\.|e.*/gi, ""))?.[0] ?? "";
 }

@@ -1,4 +1,9 @@
-/** Tells instances whose content is in their fields from those that JSON would store empty. */
+/**
+ * Decides whether a class instance in a task's result can be stored as JSON. An ORM entity can,
+ * because its data is in public fields. A `Map` or a `Response` cannot: JSON would silently store
+ * `{}`, so `payload.ts` refuses it. Known built-in types are recognized directly; for other
+ * classes, heuristics look for signs of state that JSON cannot see.
+ */
 
 import { types } from "node:util";
 import { isError } from "./thrown.ts";
@@ -11,8 +16,9 @@ export function losesContent(instance: object): boolean {
   if (isOpaque(instance) || isPending(instance)) return true;
   const isTagged = Symbol.toStringTag in instance;
   if (!Object.values(instance).some(isData)) {
-    // It may really be empty, as the interval 0 of pg is.
-    const hasMembers = Reflect.ownKeys(instance).some((key) => isSet(instance, key));
+    // JSON would store `{}`. That is right only for an instance that really is empty, such as a
+    // zero interval of the package `pg`, and shows no sign of hidden content.
+    const hasMembers = Reflect.ownKeys(instance).some((key) => hasValueOrGetter(instance, key));
     return isTagged || hasMembers || hidesState(instance);
   }
   // The public fields of a collection, or of a polyfill of `Response`, only describe its content.
@@ -50,7 +56,7 @@ function isData(value: unknown): boolean {
   return value !== undefined && typeof value !== "function" && typeof value !== "symbol";
 }
 
-function isSet(instance: object, key: PropertyKey): boolean {
+function hasValueOrGetter(instance: object, key: PropertyKey): boolean {
   const { value, get } = Object.getOwnPropertyDescriptor(instance, key) ?? {};
   return value !== undefined || get !== undefined;
 }

@@ -1,4 +1,7 @@
-/** Calls `make` now; the returned function gives its result, or throws its error, on each call. */
+/**
+ * Computes a value now, but defers any error until the value is used. Calls `make` at once, and
+ * returns a function that returns its result, or throws its error, on every call.
+ */
 export function madeNow<T>(make: () => T): () => T {
   try {
     const made = make();

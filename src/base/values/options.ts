@@ -1,3 +1,9 @@
+/**
+ * Validates the options that users pass to the public API. The `require…` functions throw an
+ * `InvalidOptionsError` that names the option, what is allowed and what was given. For an unknown
+ * option that another task queue has, the error also says what to write in etask.
+ */
+
 import { InvalidOptionsError } from "../errors.ts";
 
 /** A value as shown in error messages: on one line of at most 80 characters. */
@@ -63,7 +69,9 @@ export function requireKnownKeys(what: string, given: object, known: readonly st
   for (const key of Object.keys(given)) {
     if (known.includes(key)) continue;
     const fits = (needed: readonly string[]) => needed.every((each) => known.includes(each));
-    const advice = FOREIGN.find(([names, needed]) => names.includes(key) && fits(needed))?.[2];
+    const advice = OTHER_QUEUES_OPTIONS.find(
+      ([names, needed]) => names.includes(key) && fits(needed),
+    )?.[2];
     const hint = advice === undefined ? "" : ` ${advice}`;
     throw new InvalidOptionsError(
       `${what} has no option ${shown(key)}; known options: ${known.join(", ")}.${hint}`,
@@ -89,10 +97,16 @@ const RECURRING = ["cron", "every", "repeat", "schedule", "interval", "pattern"]
 const DEDUPLICATING = ["deduplication", "singleton", "singletonKey", "jobKey", "idempotencyKey"];
 
 /**
- * Options of other queues. The first advice applies whose `needed` options the call has. The texts
- * are plain literals, so that bundlers can leave the table out of the dashboard's page.
+ * Advice for users who pass an option of another task queue. A row applies if the unknown option is
+ * among its `names`, and the called function accepts all its `needed` options; the first such row
+ * wins. The texts are plain literals, so that bundlers can drop the table from the dashboard's
+ * browser code.
  */
-const FOREIGN: readonly (readonly [names: string[], needed: string[], advice: string])[] = [
+const OTHER_QUEUES_OPTIONS: readonly (readonly [
+  names: string[],
+  needed: string[],
+  advice: string,
+])[] = [
   [["delay", "countdown", "startAfter"], ["in"], 'To start later, write in: "5s".'],
   [["eta", "runAt"], ["at", "idPrefix"], "Use at."],
   [["jobId"], ["id"], "Use id."],

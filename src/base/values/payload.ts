@@ -30,7 +30,10 @@ export const PAYLOAD_BYTES_MAX = 8_388_608;
 /** The most for a signal, a callback, a chunk of a map, a call from SQL and a call of an agent. */
 export const MESSAGE_PAYLOAD_BYTES_MAX = 1_048_576;
 
-/** An app's `payloadBytesMax`, with the most that it could be raised to; or a fixed bound. */
+/**
+ * A size limit: either a fixed number, or an app's `payloadBytesMax` (`bytes`) together with the
+ * highest value to which the user could raise that setting (`ceiling`).
+ */
 export type BytesMax = number | { readonly bytes: number; readonly ceiling: number };
 
 /** The number of bytes that are allowed. */
@@ -62,8 +65,8 @@ export class PayloadTooLargeError extends EtaskError {
 }
 
 /**
- * The largest size of a payload, and its name in errors, as in `input[3].disks[2].size` and `The
- * input[3] of disk.format`.
+ * A payload's size limit, and how errors name it: in `The input[3] of disk.format`, `what` is
+ * `input`, `at` is `[3]`, and `of` is `disk.format`.
  */
 export interface PayloadRules {
   /** Such as `input` or `result`. */
@@ -75,7 +78,10 @@ export interface PayloadRules {
   readonly task?: string;
   /** Size as JSON in UTF-8. */
   readonly bytesMax: BytesMax;
-  /** Its kind, such as `signals`, if that has {@link MESSAGE_PAYLOAD_BYTES_MAX} as a bound. */
+  /**
+   * Set for payloads that never may exceed {@link MESSAGE_PAYLOAD_BYTES_MAX}, whatever the app
+   * allows. The value names them in the error, as in `signals`.
+   */
   readonly bounded?: string | undefined;
 }
 
@@ -91,12 +97,12 @@ export function payloadOf(value: unknown, rules: PayloadRules): unknown {
 /** Gets one instance of each class that was converted to its fields. */
 type InstanceCheck = (instance: object, rules: PayloadRules) => void;
 
-/** The same for a value that work has produced, which is converted where that is possible. */
+/** Like {@link payloadOf} for an output, which is converted instead of refused where possible. */
 export function outputOf(value: unknown, rules: PayloadRules, check?: InstanceCheck): unknown {
   return copyOf(value, rules, true, check);
 }
 
-/** The same for a result. The work is done, so a getter or `toJSON` that throws refuses it, too. */
+/** Like {@link outputOf}, but an error from a getter or `toJSON` becomes a `NotJsonError`, too. */
 export function copyResult(value: unknown, rules: PayloadRules, check?: InstanceCheck): unknown {
   try {
     return outputOf(value, rules, check);
@@ -113,11 +119,11 @@ export function copyResult(value: unknown, rules: PayloadRules, check?: Instance
 function copyOf(
   value: unknown,
   rules: PayloadRules,
-  converts: boolean,
+  isOutput: boolean,
   check?: InstanceCheck,
 ): unknown {
   if (value === undefined) return undefined;
-  const copier = new Copier(rules, converts);
+  const copier = new Copier(rules, isOutput);
   const copy = copier.copy(value);
   if (copy === undefined) throw copier.notJson("undefined", "use null");
   if (copier.bytesAtMost > copier.bytesMax) {
@@ -129,7 +135,8 @@ function copyOf(
 }
 
 /**
- * The same as bytes and without a limit, for a server or a program instead of the store.
+ * Checks a value like {@link payloadOf}, without a size limit, and returns its JSON as bytes. For
+ * values that are sent to a server or a program instead of the store.
  *
  * @throws NotJsonError (`NOT_JSON`) naming the field by its path.
  */
@@ -141,7 +148,7 @@ function cappedBytes({ bounded }: PayloadRules, bytes: number): number {
   return bounded === undefined ? bytes : Math.min(bytes, MESSAGE_PAYLOAD_BYTES_MAX);
 }
 
-/** Names the setting only if raising it would admit this value. */
+/** Builds the error. It suggests raising `payloadBytesMax` only if that would admit the value. */
 function tooLarge(rules: PayloadRules, bytes: number, size = `${bytes}`): PayloadTooLargeError {
   const { what, at = "", of, bytesMax, bounded } = rules;
   const ceiling = cappedBytes(rules, ceilingOf(bytesMax));
@@ -165,26 +172,31 @@ const MEASURED_FACTOR = 4;
 const CHARACTER_BYTES_MAX = 6;
 const NUMBER_BYTES_MAX = 25;
 
+/**
+ * Copies one value recursively. On the way it tracks the path for errors, and a lower and an upper
+ * bound of the size as JSON. The lower bound stops the copy of a huge value early. The upper bound
+ * usually shows that the value fits, so that it need not be serialized to be measured.
+ */
 class Copier {
   readonly #rules: PayloadRules;
   /** Whether the value is an output. */
-  readonly #converts: boolean;
+  readonly #isOutput: boolean;
   /** The objects being copied, from the outermost to the innermost. */
   readonly #ancestors: object[] = [];
   /** Path of the current value. */
   readonly #path: (string | number)[] = [];
   #bytesAtLeast = 0;
-  readonly #measuredBytes: number;
+  readonly #giveUpAtBytes: number;
   readonly bytesMax: number;
   bytesAtMost = 0;
   /** One converted instance of each class, by its prototype. */
   instances: Map<object, object> | undefined;
 
-  constructor(rules: PayloadRules, converts: boolean) {
+  constructor(rules: PayloadRules, isOutput: boolean) {
     this.#rules = rules;
-    this.#converts = converts;
+    this.#isOutput = isOutput;
     this.bytesMax = cappedBytes(rules, allowedBytes(rules.bytesMax));
-    this.#measuredBytes = Math.max(MEASURED_FACTOR * this.bytesMax, ceilingOf(rules.bytesMax));
+    this.#giveUpAtBytes = Math.max(MEASURED_FACTOR * this.bytesMax, ceilingOf(rules.bytesMax));
   }
 
   /** Returns `undefined` when the value is left out. */
@@ -197,7 +209,7 @@ class Copier {
         this.#count(1, NUMBER_BYTES_MAX);
         // JSON writes -0 as 0.
         if (Number.isFinite(value)) return value === 0 ? 0 : value;
-        if (this.#converts) return null;
+        if (this.#isOutput) return null;
         throw this.notJson(String(value), "JSON has no such number");
       case "boolean":
         this.#count(4, 5);
@@ -211,25 +223,27 @@ class Copier {
         return null;
       }
       case "bigint":
-        if (!this.#converts) throw this.notJson("a BigInt", "pass it as a string");
+        if (!this.#isOutput) throw this.notJson("a BigInt", "pass it as a string");
         return this.copy(this.#bigIntAsJson(value));
       default:
         return this.#leaveOut(value);
     }
   }
 
-  /** Users of Prisma often give `BigInt.prototype` a `toJSON`, and its type then follows that. */
+  /**
+   * Converts a BigInt to its digits, or by `BigInt.prototype.toJSON`, which Prisma users often add.
+   */
   #bigIntAsJson(value: bigint): unknown {
     const written = hasToJson(Object(value)) ? this.#callToJson(value as bigint & ToJson) : value;
     return typeof written === "bigint" ? String(written) : written;
   }
 
-  /** A function or a symbol. As the whole value, it would leave nothing. */
+  /** Handles a function or a symbol: drops it from within an output, and refuses it elsewhere. */
   #leaveOut(value: unknown): undefined {
     const holder = this.#ancestors.at(-1);
-    if (!this.#converts || !holder) throw this.notJson(`a ${typeof value}`, "pass data only");
+    if (!this.#isOutput || !holder) throw this.notJson(`a ${typeof value}`, "pass data only");
     if (!isThenable(holder)) return undefined;
-    // A query of Prisma is a plain object.
+    // The holder has a `then`: a promise that is a plain object, as a query of Prisma is.
     this.#path.pop();
     throw this.notJson("a promise", "await it first");
   }
@@ -263,8 +277,9 @@ class Copier {
     return copy;
   }
 
+  /** Refuses a class instance, unless this is an output and its fields hold its content. */
   #admitInstance(value: object): void {
-    if (!this.#converts || losesContent(value)) {
+    if (!this.#isOutput || losesContent(value)) {
       if (!types.isGeneratorObject(value)) throw this.notJson(shown(value), adviceFor(value));
       throw this.notJson("a generator", "use a function without * that returns an array");
     }
@@ -291,7 +306,7 @@ class Copier {
   }
 
   #callToJson(value: ToJson): unknown {
-    if (!this.#converts && value instanceof Date && Number.isNaN(value.getTime())) {
+    if (!this.#isOutput && value instanceof Date && Number.isNaN(value.getTime())) {
       throw this.notJson("an invalid Date", "pass a valid one, or null");
     }
     // A Buffer is written as one number per byte, so it is refused before that happens.
@@ -317,8 +332,9 @@ class Copier {
     this.#requireSpace(0);
   }
 
+  /** Throws if the value, with `bytes` more, is too large to be worth reading any further. */
   #requireSpace(bytes: number): void {
-    const enough = this.#measuredBytes;
+    const enough = this.#giveUpAtBytes;
     if (this.#bytesAtLeast + bytes > enough)
       throw tooLarge(this.#rules, enough + 1, `more than ${enough}`);
   }

@@ -9,12 +9,13 @@ export interface Random {
 }
 
 const POOL_BYTES = 4096;
+/** Random bytes from the operating system, of which the first `used` have been handed out. */
 const pool = Buffer.alloc(POOL_BYTES);
 const view = new DataView(pool.buffer, pool.byteOffset, POOL_BYTES);
 let used = POOL_BYTES;
 
-/** Where in the pool the next unused bytes are. */
-function take(length: number): number {
+/** Reserves `length` unused bytes of the pool, refilling it if needed, and returns their index. */
+function reserveBytes(length: number): number {
   if (used + length > POOL_BYTES) {
     randomFillSync(pool);
     used = 0;
@@ -26,23 +27,23 @@ function take(length: number): number {
 /** The operating system's randomness, read in blocks because a system call per number is slow. */
 export const systemRandom: Random = {
   next: () => {
-    const start = take(6);
+    const start = reserveBytes(6);
     return (view.getUint32(start) * 2 ** 16 + view.getUint16(start + 4)) / 2 ** 48;
   },
   hex: (length) => {
-    const start = take(length);
+    const start = reserveBytes(length);
     return pool.toString("hex", start, start + length);
   },
 };
 
 /** Up to 4,096 bytes for nonces and tokens, which must not come from a seeded source. */
 export function secureBytes(length: number): Buffer {
-  const start = take(length);
+  const start = reserveBytes(length);
   return Buffer.from(pool.subarray(start, start + length));
 }
 
-/** The same, as the first bytes of `target`. */
+/** Like {@link secureBytes}, but writes the bytes to the start of `target`. */
 export function fillSecurely(target: Uint8Array, length: number): void {
-  const start = take(length);
+  const start = reserveBytes(length);
   for (let at = 0; at < length; at += 1) target[at] = pool[start + at] as number;
 }

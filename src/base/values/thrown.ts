@@ -1,9 +1,9 @@
 import { types } from "node:util";
 
 /**
- * Whether a value is an error, also of another realm, as in Jest and `node:vm`. There a
- * DOMException, such as that of an aborted `fetch`, is recognised by its fields only. A proxy may
- * throw when read.
+ * Whether a value is an error, even one from another realm, as in Jest and `node:vm`, where
+ * `instanceof` fails. A DOMException from there, such as that of an aborted `fetch`, is recognized
+ * only by its fields. Never throws, even for a proxy that throws when it is read.
  */
 export function isError(thrown: unknown): thrown is Error {
   try {
