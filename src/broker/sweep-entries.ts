@@ -1,4 +1,15 @@
-/** Removes ended tasks whose retention is over, given their entries under `expire/`. */
+/**
+ * Deletes ended tasks from the store. Every ended task has an index entry under `expire/`. The Beat
+ * passes in the entries whose retention is over, or that exceed a queue's `keep` setting.
+ *
+ * A task without steps is deleted from its entry alone. A workflow also has "belongings": its step
+ * records and all its descendant tasks. A small workflow is deleted with them in one transaction. A
+ * large one loses its belongings first and its entry last, so that a later sweep can finish an
+ * interrupted removal.
+ *
+ * A `Part` is one conditional transaction: guards and writes. Parts are committed in chunks of
+ * bounded size, with a pause after each, so that other writers are not held up.
+ */
 
 import { pause, type Runtime } from "../base/async/loop.ts";
 import { isEtaskError } from "../base/errors.ts";
@@ -33,9 +44,9 @@ const WORKFLOWS_TOGETHER = 16;
 const READS_AT_ONCE = 4;
 
 /**
- * Removes the tasks of these expire entries in chunks. By default one chunk follows the other, so
- * that a busy store spends little of its time on sweeping. Tasks without steps go first. Returns
- * the entries that still existed; throws what the store throws.
+ * Removes the tasks of these expire entries, those without steps first. `atOnce` chunks are in
+ * flight at a time; the default of 1 lets a busy store spend little of its time on sweeping.
+ * Returns the entries that this call has deleted, and throws what the store throws.
  */
 export async function sweepEntries(
   store: Store,
@@ -54,7 +65,8 @@ export async function sweepEntries(
     }
     await pause(runtime, PAUSE_MS, signal);
   };
-  const each = async <T>(items: Generator<T>, work: (item: T) => Promise<void>) => {
+  // The `atOnce` loops share one generator, so each item is handled once.
+  const forEachConcurrently = async <T>(items: Generator<T>, work: (item: T) => Promise<void>) => {
     const loop = async () => {
       for (const item of items) {
         if (signal.aborted) return;
@@ -76,14 +88,14 @@ export async function sweepEntries(
   };
   const plain = entries.filter(({ key }) => !mayHaveSteps(key));
   const workflows = entries.filter(({ key }) => mayHaveSteps(key));
-  await each(chunksOf(plain.map(removal)), remove);
-  await each(groupsOf(workflows, WORKFLOWS_TOGETHER), sweepWorkflows);
+  await forEachConcurrently(chunksOf(plain.map(removal)), remove);
+  await forEachConcurrently(groupsOf(workflows, WORKFLOWS_TOGETHER), sweepWorkflows);
   return [...swept];
 }
 
 /**
- * Removes the top-level workflow of a task, if that has ended with a retention of 0. It stays while
- * a task below it has not ended.
+ * Called by a worker after task `id` has ended. Removes the task's top-level workflow at once, if
+ * that has ended with a retention of 0. The workflow stays while any descendant has not ended.
  */
 export async function sweepUnkept(
   store: Store,
@@ -108,16 +120,18 @@ export async function sweepUnkept(
 async function wholeRemoval(store: Store, entry: Entry): Promise<Removal | null> {
   const { key, modRevision } = entry;
   const id = idOfExpireKey(key);
-  const [own] = sweepParts(entry);
-  if (!isId(id) || !own) return null;
+  const [ownPart] = sweepParts(entry);
+  if (!isId(id) || !ownPart) return null;
   const belongings = await readBelongings(store, id, PART_OPS_MAX);
   if (!belongings?.ended) return null;
+  // With `unique.replace`, a successor may need to know whether this workflow did its work.
+  // `keepDoubt` stores that before the child tasks, which show it, are deleted.
   const keep = () => keepDoubt(store, id).catch(stayIfFull);
   if (belongings.hasClaim && !(await keep())) return null;
   const hasStartSignals = belongings.keys.includes(startKey(id));
   if (hasStartSignals && (await awaitsRestart(store, id))) return null;
-  const guards = [...own.guards, keyUnchanged(taskKey(id, "state"), modRevision)];
-  const whole = withBelongings({ ...own, guards }, belongings);
+  const guards = [...ownPart.guards, keyUnchanged(taskKey(id, "state"), modRevision)];
+  const whole = withBelongings({ ...ownPart, guards }, belongings);
   return whole ? { entry, parts: [whole] } : null;
 }
 
@@ -141,15 +155,19 @@ async function removeBelongings(store: Store, entry: Entry): Promise<Removal | n
   }
   if (state?.state === "succeeded" && (await awaitsRestart(store, id))) return null;
   guards.push(keyUnchanged(stateKey, found?.modRevision ?? 0));
-  // The entry is the intent: the next sweep finishes the removal.
   const task = await readTask(store, id);
+  // These writes hide the task from readers while it is half deleted. The expire entry stays until
+  // the end, so the next sweep finishes an interrupted removal.
   const intent = task && task.stateRevision === found?.modRevision ? hidingWrites(task) : [];
   if (task?.spec.replace && !(await keepDoubt(store, id))) return null;
   if (!(await removeTree(store, { id, guards, intent })).isEmpty) return null;
   return { entry, parts: sweepParts(entry).map((part) => ({ ...part, guards })) };
 }
 
-/** A large tree stays for a later sweep, so that the smaller ones behind it can free space. */
+/**
+ * Skips a workflow if the store is too full for the writes that its removal needs. It stays for a
+ * later sweep, and the smaller ones behind it can free space first.
+ */
 function stayIfFull(error: unknown): null {
   if (isEtaskError(error) && error.code === "STORE_FULL") return null;
   throw error;
@@ -179,6 +197,7 @@ function* groupsOf<T>(items: readonly T[], size: number): Generator<readonly T[]
   for (let from = 0; from < items.length; from += size) yield items.slice(from, from + size);
 }
 
+/** Packs removals into chunks that each fit into one commit, and skips the `null` ones. */
 function* chunksOf(removals: Iterable<Removal | null>): Generator<readonly Removal[], void> {
   let chunk: Removal[] = [];
   let parts = 0;

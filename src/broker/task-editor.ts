@@ -1,3 +1,15 @@
+/**
+ * Changes a single task: edit, reschedule, cancel, signal and retry. `app.tasks` and task handles
+ * both call this class.
+ *
+ * A method validates its arguments, reads the task, and builds a `Part`: a transaction that applies
+ * only if the task is unchanged. After a conflict, the task is read and the part is built again.
+ *
+ * With the option `tx`, a cancel or signal may be only recorded in the user's PostgreSQL
+ * transaction, as a "request" that is carried out after the commit. A later direct call must not
+ * overtake such a request, so direct calls go through `#order`, which first carries out those for
+ * the same task.
+ */
 import type { Runtime } from "../base/async/loop.ts";
 import { publish } from "../base/events/events.ts";
 import type { IdSource } from "../base/time/ids.ts";
@@ -51,6 +63,7 @@ export class TaskEditor implements TaskControl {
   readonly #runtime: Runtime;
   readonly #payloadBytesMax: BytesMax;
   readonly #registry: Registry;
+  /** Makes ids that sort in order of creation, for positions in a queue and for signals. */
   readonly #nextSequence: IdSource;
   readonly #order: RequestOrder;
   readonly #layout: LayoutMonitor | undefined;
@@ -74,7 +87,7 @@ export class TaskEditor implements TaskControl {
     this.#nextSequence = nextSequence;
   }
 
-  /** The same editor for one of many tasks. */
+  /** A copy of this editor for one task of a bulk operation. `view` bounds that task's reads. */
   through(view: ItemView): TaskEditor {
     return new TaskEditor(
       view(this.#store),
@@ -87,6 +100,7 @@ export class TaskEditor implements TaskControl {
     );
   }
 
+  /** Changes a waiting task. `method` is the caller's name for error messages. */
   async update(id: string, change: EditOptions, method = "update"): Promise<Revision> {
     const edit = resolveEdit(method, change, this.#runtime.clock.now());
     return this.#edit(id, edit);
@@ -96,10 +110,12 @@ export class TaskEditor implements TaskControl {
     return this.#edit(id, resolveReschedule(when, this.#runtime.clock.now()));
   }
 
+  /** Replaces the input of a waiting task. */
   async edit(id: string, input: unknown): Promise<Revision> {
     return this.#edit(id, { input: { value: input } });
   }
 
+  /** Cancels a task. With `isMeant`, the task is cancelled only if it passes that test. */
   async cancel(
     id: string,
     options: CancelOptions = {},
@@ -113,7 +129,8 @@ export class TaskEditor implements TaskControl {
       const request = { op: "cancel", id: requireId(id), at: clock.now(), options: own } as const;
       return { id, outcome: "requested", ...(await requestChange(inbox, tx, request)) };
     }
-    // A request that stays would start the task after the cancel. `isMeant` cannot judge one.
+    // A request to enqueue the task that cannot be carried out now would start it after the cancel,
+    // so it is deleted. Not with `isMeant`, which can test only a stored task.
     let hasDeleted = false;
     const deleteRequests = async () => {
       hasDeleted = !isMeant && (await removeRequests(this.#store, id));
@@ -124,6 +141,8 @@ export class TaskEditor implements TaskControl {
       return await this.#order.change(this.#store, id, cancel, deleteRequests);
     } catch (error) {
       if (!(error instanceof TaskNotFoundError)) throw error;
+      // The task is gone, but one that replaces it may still wait for its hanging handler. A cancel
+      // with `undo: false` ends that wait.
       const mayRelease = own.undo === false && !isMeant;
       const hasReleased = mayRelease && (await releaseSuccessorOfGone(this.#store, id));
       if (!hasDeleted && !hasReleased) throw error;
@@ -147,6 +166,7 @@ export class TaskEditor implements TaskControl {
     );
   }
 
+  /** Sends a signal whose sender awaits an answer. Returns the key and revision of its record. */
   async sendAsking(
     ...[id, signal, value, options = {}]: SignalArguments
   ): ReturnType<TaskControl["sendAsking"]> {
@@ -158,6 +178,7 @@ export class TaskEditor implements TaskControl {
     });
   }
 
+  /** Retries a task. With `dryRun`, only returns the plan of what would run again. */
   retry(id: string, options: RetryPlanOptions & { dryRun: true }): Promise<RetryPlan>;
   retry(id: string, options?: ManualRetryOptions & { dryRun?: false }): Promise<ManualRetryReceipt>;
   retry(id: string, options?: RetryPlanOptions): Promise<ManualRetryReceipt | RetryPlan>;
@@ -179,10 +200,12 @@ export class TaskEditor implements TaskControl {
       ...(divergence && { divergence }),
     };
     if (given.dryRun) return { reruns, keeps, warnings, ...details };
+    // `others` are further tasks whose backoffs this retry ends, in separate commits.
     await endBackoffs(this.#store, others, clock.now());
     const { spec, state } = answer.task;
     for (const warning of warnings)
       publish("etask:task:retry-warning", { id, name: spec.name, warning });
+    // The generation counts manual retries, and grows only if the task had ended.
     const generation = generationOf(state) + (state && isFinal(state.state) ? 1 : 0);
     return { id, revision, generation, warnings };
   }
@@ -205,6 +228,7 @@ export class TaskEditor implements TaskControl {
     return revision;
   }
 
+  /** Reads the task, commits what `decide` returns, and records who has made the change. */
   #act<T>(
     action: "retry" | "edit",
     id: string,
@@ -225,6 +249,7 @@ export class TaskEditor implements TaskControl {
     return { ...edit, input: { value } };
   }
 
+  /** Validates a new input with the task's definition, and adds what depends on the input. */
   async #withNewInput({ spec }: StoredTask, edit: Edit, way: "edit" | "retry"): Promise<Edit> {
     if (!edit.input) return edit;
     const definition = this.#registry.find(spec.name);
@@ -241,7 +266,10 @@ async function hasRunSteps(store: Store, task: StoredTask): Promise<boolean> {
   return (await readEndedRun(store, task)).records.size > 0;
 }
 
-/** A rescued task waits although a node has had its call. Another input would be a second call. */
+/**
+ * Refuses a new input for an `atMostOnce` task whose call an agent has already begun. Such a task
+ * can be waiting again after its worker was lost, and another input would mean a second call.
+ */
 async function requireNotBegun(store: Store, task: StoredTask): Promise<void> {
   const { id, spec, state } = task;
   if (!spec.atMostOnce || !state || !mayHaveCalls(state)) return;

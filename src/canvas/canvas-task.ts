@@ -1,3 +1,11 @@
+/**
+ * The task that `chain`, `group` and `each` return. Such a combination is called a canvas, and the
+ * tasks in it are its "parts".
+ *
+ * All canvases share one task name, so workers need no definition of them. When a canvas is
+ * enqueued, `wrap` stores its "plan", a JSON description of the combination, together with the
+ * input. Any worker can then execute that plan as a workflow (`play` in `plan.ts`).
+ */
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { CANVAS } from "../base/values/canvas-names.ts";
@@ -20,7 +28,10 @@ export interface Canvas {
   readonly parts: readonly RegisteredTask[];
   /** The schema of its input. */
   readonly input: StandardSchemaV1 | undefined;
-  /** Its plan. Made for each task, because only then it is known which parts an app lists. */
+  /**
+   * Builds the plan. `shared` has the options of the canvas that its parts inherit. This is done
+   * for each enqueue, because only then is it known which of the parts an app lists.
+   */
   plan(shared: SharedOptions): Plan;
 }
 
@@ -34,10 +45,14 @@ export class CanvasTask<In, Out> extends BaseTask<In, Out> {
     super();
     this.#canvas = canvas;
     this.input = canvas.input;
+    // The canvas is enqueued through the app that its parts belong to.
     bindLike(this, canvas.parts);
   }
 
-  /** Two canvases are different tasks, although they share a name. */
+  /**
+   * Separates the `unique`, `throttle` and `debounce` keys of different canvases. They all share a
+   * task name, so a hash of the plan tells them apart.
+   */
   get claimScope(): string {
     return hash(claimText(this.#canvas.plan({}))).toString(36);
   }
@@ -48,7 +63,7 @@ export class CanvasTask<In, Out> extends BaseTask<In, Out> {
     return canvasInput(plan, input, options);
   }
 
-  /** Runs it as the handler of a derived task that has a name. */
+  /** The handler of a canvas that was derived with its own name, and so stores no plan. */
   run(input: In, ctx: TaskContext): Promise<never> {
     const plan = this.#canvas.plan(sharedIn(this));
     return play(plan, input, ctx, definitionOf) as Promise<never>;
@@ -60,22 +75,22 @@ export class CanvasTask<In, Out> extends BaseTask<In, Out> {
    */
   override derive(extension: TaskOptions & { readonly name?: string }): never {
     const derived = super.derive(extension) as BaseTask<In, Out>;
-    const own = new CanvasTask<In, Out>(this.#canvas);
+    const copy = new CanvasTask<In, Out>(this.#canvas);
     for (const member of ["input", ...TASK_OPTIONS] as (keyof TaskOptions)[]) {
-      if (derived[member] !== undefined) Object.assign(own, { [member]: derived[member] });
+      if (derived[member] !== undefined) Object.assign(copy, { [member]: derived[member] });
     }
     if ((derived.isolate ?? "inline") !== "inline") throw refused("cannot run isolated");
-    // Its parts get it with their plan.
+    // Validates that the retry policy can be stored, because the parts get it through the plan.
     if (derived.retry) resolveStoredRetry(derived.retry as StoredRetryOptions);
     if (derived.name !== CANVAS)
-      return BaseTask.prototype.derive.call(own, extension as object) as never;
+      return BaseTask.prototype.derive.call(copy, extension as object) as never;
     for (const member of ["run", "mapError", "onFailed"]) {
       if (member in extension)
         throw refused(
           `with its own ${member} needs a name and must be listed in createApp({ tasks })`,
         );
     }
-    return Object.assign(own, {
+    return Object.assign(copy, {
       methods: (handle: TaskHandle<Out>) => derived.methods?.(handle),
     }) as never;
   }

@@ -1,10 +1,14 @@
-/** `group` takes no options, but JavaScript lets a caller pass some. */
+/**
+ * Warns a caller who passes options to `group()`. It takes none, but plain JavaScript does not
+ * prevent a second argument, which would otherwise be ignored silently.
+ */
 import { remember } from "../base/collections/remember.ts";
 import { logWithoutLogger } from "../base/events/event-log.ts";
 import { publish } from "../base/events/events.ts";
 import { CANVAS } from "../base/values/canvas-names.ts";
 
 const WARNED_MAX = 100;
+/** The names of the options that this process has already warned of. */
 const WARNED = new Map<string, true>();
 
 /** Warns of each option, once in a process. */

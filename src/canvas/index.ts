@@ -35,8 +35,8 @@ export interface EachOptions {
 }
 
 /**
- * A task, without its types: with them, the compiler would look for those of a derived task here
- * instead of in its base.
+ * Any task that can be combined. It omits the input and result types on purpose: with them, the
+ * compiler would infer the types of a derived task from here instead of from its base.
  */
 export interface CanvasPart {
   readonly name: string;
@@ -46,8 +46,10 @@ export interface CanvasPart {
 type ResultOf<Task> = Task extends BaseTask<never, infer Out> ? Out : never;
 
 /**
- * Nothing if a task that takes `In` can get `Given`, and otherwise a type that no task has.
- * TypeScript compares methods bivariantly, so a task that needs more than it gets would pass.
+ * A compile-time check that a task with the input type `In` accepts a value of type `Given`. It is
+ * intersected with the task's type: `unknown` changes nothing, and `Misfit` causes an error. The
+ * check is needed because TypeScript compares methods bivariantly, so a task that needs more than
+ * it gets would pass.
  */
 type Fits<Given, In> = [Given] extends [In] ? unknown : Misfit<Given>;
 
@@ -59,10 +61,10 @@ export interface Misfit<Given> {
   readonly "this task does not accept the input it would receive here": Given;
 }
 
-/** The input type of a task; nothing fits what is none. */
+/** The input type of a task; `never` for anything that is not a task. */
 type InputOf<Task> = Task extends BaseTask<infer In, unknown> ? In : never;
 
-/** The input type that fits all of several tasks. */
+/** The intersection of several tasks' input types, inferred from a union of functions. */
 type InputOfAll<Parts> = {
   readonly [Name in keyof Parts]: Parts[Name] extends BaseTask<infer In, unknown>
     ? (input: In) => void
@@ -169,6 +171,10 @@ export function each<In, Out>(
   });
 }
 
+/**
+ * Checks that a value is a task. A nested canvas is merged into the outer one's plan, so it may
+ * have only those options that its parts inherit.
+ */
 function requirePart(task: unknown): RegisteredTask {
   if (!isTask(task)) {
     throw new InvalidOptionsError(`Each part of a canvas must be a task; got ${shown(task)}.`);

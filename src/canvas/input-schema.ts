@@ -1,4 +1,7 @@
-/** Schemas of canvases: an input must fit the tasks that get it, or it is not enqueued. */
+/**
+ * Builds the input schema of a `group` or `each` from the schemas of its tasks, so that an input
+ * which one of them would reject is refused when it is enqueued.
+ */
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 
 type Schema = StandardSchemaV1 | undefined;
@@ -26,7 +29,10 @@ export function schemaOfEach(schema: Schema): StandardSchemaV1 {
   });
 }
 
-/** The value stays as it is: each task makes of it what its own schema says. */
+/**
+ * Makes a schema from a function that lists issues. The schema only validates, and returns the
+ * value unchanged, because each task later transforms it with its own schema.
+ */
 function schemaBy(
   issuesIn: (value: unknown) => Promise<readonly StandardSchemaV1.Issue[]>,
 ): StandardSchemaV1 {

@@ -1,6 +1,11 @@
 /**
- * Converts between a task of a canvas (a "part") and its entry in the stored plan (`plan.ts`). The
- * entry has the task's name and options, so a worker without its definition can start it.
+ * A canvas (`chain`, `group`, `each`) is stored as a JSON "plan", and each task in it is a "part".
+ * This file converts a task to its entry in the plan (`taskPlan`) when the canvas is enqueued, and
+ * back to something that `ctx.run` accepts (`stepOf`) when a worker executes the plan.
+ *
+ * The entry has the task's name and options, such as `{ task: "resize", queue: "images" }`, so that
+ * a worker without the task's definition can start it. Which options are stored is selected from
+ * the table of all task options in `enqueue-options.ts`.
  */
 import {
   type DelayOptions,
@@ -15,7 +20,9 @@ import type { BaseTask, RegisteredTask } from "../task/define/task.ts";
 import { changesOf, isListed, needsName } from "../task/define/variant.ts";
 import { tagsFollowInput } from "../task/tags.ts";
 
+/** The names in `PLANNED`, as a type. */
 type Planned = OptionWith<{ given: { delay: 1 }; steps: { part: "yes" | "late" } }>;
+/** The names in `SHARED`, as a type. */
 type Shared = OptionWith<{ reaches: { parts: true }; defined: object }>;
 
 /** The options that apply to a part and can be stored. */
@@ -37,12 +44,12 @@ const SHARED = optionsWhere(({ reaches, steps }) => reaches.parts && steps) as r
 /** See {@link SHARED}. */
 export type SharedOptions = Pick<DelayOptions, Shared>;
 
-/** The {@link SharedOptions} among others. */
+/** Picks from `options` those that the parts of a canvas inherit. */
 export function sharedIn(options: TaskOptions): SharedOptions {
-  return defined(SHARED.map((option) => [option, options[option]]));
+  return withoutUndefined(SHARED.map((option) => [option, options[option]]));
 }
 
-/** The first option of a canvas that holds for it as a whole; `undefined` if it has none. */
+/** The name of the first option that is set, and that parts do not inherit; else `undefined`. */
 export function ownIn(options: TaskOptions): string | undefined {
   const shared: readonly string[] = SHARED;
   return TASK_OPTIONS.find(
@@ -58,7 +65,11 @@ export function definitionOf(plan: TaskPlan): RegisteredTask | undefined {
 }
 
 /**
- * The plan of a single task.
+ * The plan entry of a single task. `shared` has the options that it inherits from its canvas.
+ *
+ * A task may be a variant, made with `derive`, of one that an app lists. Workers know only the
+ * listed task, so the variant's `changes` must be stored in the entry, which is impossible for a
+ * function.
  *
  * @throws TaskUnboundError (`TASK_UNBOUND`) if it was derived in a way that workers cannot know.
  */
@@ -70,7 +81,8 @@ export function taskPlan(task: RegisteredTask, shared: SharedOptions): TaskPlan 
     throw needsName(task, `function in ${hasBudget(limit) ? "limit" : "limit.key"}`);
   const tagged = tagsFollowInput(tags);
   if (tagged && changes?.tags && isListed(task)) throw needsName(task, "function in tags");
-  // Workers take the policy and time limit of a listed task from their own definition.
+  // Workers take `retry` and `timeout` from their own definition. So store only a variant's change,
+  // or the canvas's value if the task has none.
   const policy = (option: "retry" | "timeout") =>
     changes?.[option] ?? (task[option] === undefined ? shared[option] : undefined);
   const planned = (option: Planned): readonly [string, unknown] => {
@@ -79,17 +91,23 @@ export function taskPlan(task: RegisteredTask, shared: SharedOptions): TaskPlan 
     if (option === "limit" ? keyed : option === "tags" && tagged) return ["keyed", true];
     return [option, task[option] ?? shared[option as Shared]];
   };
-  const plan: TaskPlan = defined([["task", name], ...PLANNED.map(planned)]);
-  // The worker that plays the canvas may not have the definition.
+  const plan: TaskPlan = withoutUndefined([["task", name], ...PLANNED.map(planned)]);
+  // Warn now of options that a part ignores: the executing worker may lack the definition.
   warnOfStep(task, "part");
   DEFINITIONS.set(plan, task);
   return plan;
 }
 
-/** compat(data): the fields that older versions know. Only these decide the keys of claims. */
+/**
+ * compat(data): the fields of an entry that older versions know. Only these go into `claimText`, so
+ * that all versions compute the same keys.
+ */
 const CLAIMED = ["task", "queue", "priority", "totalTimeout", "expiresIn"];
 
-/** The text by which canvases with the same claim are told apart. */
+/**
+ * A text that identifies a plan. Its hash separates the `unique`, `throttle` and `debounce` keys of
+ * different canvases.
+ */
 export function claimText(plan: unknown): string {
   return JSON.stringify(plan, (_key, value: unknown) => {
     if (typeof (Object(value) as Partial<TaskPlan>).task !== "string") return value;
@@ -112,7 +130,7 @@ export function stepOf(plan: TaskPlan, known: RegisteredTask | undefined): BaseT
     run: notRunnable,
     bind: notRunnable,
   };
-  // Every part of a canvas passes here whenever it is played.
+  // A plain loop, because this runs for every part each time a canvas is replayed.
   for (const option of TASK_OPTIONS as (keyof TaskOptions)[]) {
     const value = (plan as TaskOptions)[option] ?? known?.[option];
     if (value !== undefined) step[option] = value;
@@ -125,6 +143,6 @@ function notRunnable(): never {
   throw new Error("A part of a canvas can only run as a step.");
 }
 
-function defined<Made>(members: readonly (readonly [string, unknown])[]): Made {
+function withoutUndefined<Made>(members: readonly (readonly [string, unknown])[]): Made {
   return Object.fromEntries(members.filter(([, value]) => value !== undefined)) as Made;
 }

@@ -1,4 +1,13 @@
-/** A canvas (`chain`, `group`, `each`) is stored as a plan, and run as a workflow by `play`. */
+/**
+ * Executes a canvas: a combination of tasks made with `chain`, `group` or `each`.
+ *
+ * A canvas is stored with its input as a "plan", a JSON tree whose leaves, the "parts", name tasks.
+ * For example, `chain(a, group({ b, c }))` has the plan `{ chain: [{ task: "a" }, { group: { b: {
+ * task: "b" }, c: { task: "c" } } }] }`.
+ *
+ * Every worker has a built-in workflow, `CanvasPlayer`, whose handler calls `play`. That walks the
+ * plan, and calls `ctx.run` for a task, `ctx.all` for a group, and `ctx.map` for `each`.
+ */
 import { CANVAS, kindOf, standInOf } from "../base/values/canvas-names.ts";
 import type { TaskContext } from "../task/define/context.ts";
 import type { DelayOptions } from "../task/define/enqueue-options.ts";
@@ -21,7 +30,7 @@ interface EachPlan {
   readonly open?: number;
 }
 
-/** The definition of a part, if this process has it. */
+/** Looks up the definition of a part; returns `undefined` if this process does not have it. */
 export type Find = (plan: TaskPlan) => RegisteredTask | undefined;
 
 /** The stored input of a canvas: the plan, and the input of the whole. */
@@ -69,8 +78,8 @@ export function partsOf(plan: Plan): { readonly tasks: number; readonly lists: n
 }
 
 /**
- * Executes a plan; each of its tasks is a step of the current one. `at` is the position in the
- * plan, which names the steps.
+ * Executes a plan, with each of its tasks as a step of the current workflow. `at` is the path to
+ * this node of the plan, from which steps get names such as `2.b.resize`.
  */
 export function play(
   plan: Plan,
@@ -95,14 +104,15 @@ export function play(
   return playEach(plan, input, ctx, find, at);
 }
 
-/** The name of a step, which begins with a letter or digit; the name of a part may not. */
+/** Joins a path into a step name. That must begin with a letter or digit, so `_` gets a prefix. */
 function nameAt(at: readonly string[]): string {
   return at.join(".").replace(/^_/, "0_");
 }
 
 /**
- * A part as a step. If its limit depends on its input, and this worker lacks its definition, it is
- * wrapped in a canvas of its own, which is queued for the workers that have the definition.
+ * The task to pass to `ctx.run` for a part. If the part's limit or tags depend on its input
+ * (`keyed`), only its definition can compute them. A worker that lacks the definition therefore
+ * wraps the part in a canvas of its own, under a name that only workers with the definition take.
  */
 function partOf(plan: TaskPlan, find: Find): BaseTask {
   const known = find(plan);
@@ -112,14 +122,15 @@ function partOf(plan: TaskPlan, find: Find): BaseTask {
   return Object.assign(canvas, { name: standInOf(task), queue, priority, tags });
 }
 
-/** What workers take from their own definition, unless the call says otherwise. */
+/** The `retry` and `timeout` of a plan entry, as step options that override the definition. */
 function policyOf({ retry, timeout }: TaskPlan): Pick<TaskPlan, "retry" | "timeout"> {
   return { ...(retry && { retry }), ...(timeout !== undefined && { timeout }) };
 }
 
 /**
- * Runs one part after the other. Tasks are all requested at once, so that each can start when the
- * one before has ended, without calling the handler in between.
+ * Runs the parts of a chain, from the index `done` on. Where possible, a part gets the promise of
+ * the previous result as its input. The steps are then all requested at once, and each starts when
+ * the previous one has ended, without running the workflow's handler in between.
  */
 function inSequence(
   parts: readonly Plan[],
@@ -131,17 +142,21 @@ function inSequence(
   const result = play(part, input, String(done + 1));
   if (done + 1 === parts.length) return result;
   const goOn = (given: unknown) => inSequence(parts, given, play, done + 1);
-  return isInput(part) ? goOn(result) : result.then(goOn);
+  return canPassAsPromise(part) ? goOn(result) : result.then(goOn);
 }
 
-/** Whether the promise of a part can be the input of the next one. */
-function isInput(plan: Plan): boolean {
+/**
+ * Whether the promise of this plan's result can be passed unresolved as the next part's input. That
+ * works for the promise of a task, and for a group of such promises, but not for `each`.
+ */
+function canPassAsPromise(plan: Plan): boolean {
   if ("group" in plan) return Object.values(plan.group).every(endsInTask);
   return endsInTask(plan);
 }
 
 function endsInTask(plan: Plan): boolean {
-  if ("chain" in plan) return plan.chain.every(isInput) && endsInTask(plan.chain.at(-1) as Plan);
+  if ("chain" in plan)
+    return plan.chain.every(canPassAsPromise) && endsInTask(plan.chain.at(-1) as Plan);
   return "task" in plan;
 }
 
@@ -187,6 +202,7 @@ class CanvasPlayer extends BaseTask {
   }
 }
 
+/** Wraps a context so that every task that it starts gets these headers. */
 function withHeaders(ctx: Steps, headers: TaskHeaders): Steps {
   return {
     run: (task: BaseTask, input?: unknown, options?: object) =>
@@ -196,10 +212,12 @@ function withHeaders(ctx: Steps, headers: TaskHeaders): Steps {
   };
 }
 
-/** The tasks that a worker can run: its own, and the one that executes plans. */
+/** Extends a worker's registry with the built-in workflow that executes plans. */
 export function withCanvas(registry: Pick<Registry, "find">): Pick<Registry, "find"> {
   const canvas = new CanvasPlayer((plan) => registry.find(plan.task));
   const find = (name: string) => {
+    // `kind` is the task that a worker must know for this name: none for a canvas, the wrapped task
+    // for a wrapper from `partOf`, and otherwise the name itself.
     const kind = kindOf(name);
     const known = kind === undefined ? canvas : registry.find(kind);
     return known && kind !== name ? canvas : known;

@@ -1,4 +1,11 @@
-/** `etask tasks retry --accept-code` with a filter. */
+/**
+ * Implements `etask tasks retry --accept-code` with a filter. It resumes the matching workflows
+ * that are paused by a "divergence": a replay in which the deployed code did not match the recorded
+ * steps.
+ *
+ * A dry run first collects the divergences and prints them. After a confirmation, each workflow is
+ * retried on the condition that its divergence is still the one that was shown.
+ */
 import { counted } from "../base/text/counted.ts";
 import { firstFew } from "../base/text/first-few.ts";
 import { byDivergence, type DivergedWorkflow } from "../client/divergence-groups.ts";
@@ -30,6 +37,7 @@ export async function acceptMatching(run: CommandRun): Promise<void> {
       ...warnings.map((text) => `Warning: ${text}`),
       ...cautions.map((text) => `Caution: ${text}`),
     ];
+    // The plan is the result of a dry run, and otherwise only a note before the result.
     for (const line of lines) output[dryRun ? "line" : "note"](line);
   }
   if (!dryRun && divergences.length > 0 && asksFirst(run) && !(await agrees(cli))) {

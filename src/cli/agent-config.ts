@@ -1,4 +1,8 @@
-/** Reads the configuration file of `etask agent`. */
+/**
+ * Reads and validates the JSON file of `etask agent --config`. Paths in the file are relative to
+ * its folder. Checks run inside `file.within(path, fn)`, which adds the file name and the field's
+ * line to any error. `agent-sources.ts` then merges the result with the flags.
+ */
 import { dirname, resolve } from "node:path";
 import { InvalidOptionsError, isEtaskError, messageOf } from "../base/errors.ts";
 import { expandHome } from "../base/process/home-path.ts";
@@ -26,7 +30,7 @@ export interface MethodSetting {
   readonly folder: string;
 }
 
-/** What the flags or the file set. `serveAgent` validates the options that it shares. */
+/** What the flags or the file set. Options that go to `serveAgent` are validated there. */
 export interface AgentSettings
   extends Partial<
     Omit<AgentOptions, "store" | "address" | "methods" | "codec" | "clock" | "random">
@@ -130,6 +134,7 @@ function parseConfig(name: string, bytes: Uint8Array) {
   try {
     const text = decodeText(what, bytes);
     const given = parseJson(what, text) as Record<string, unknown>;
+    // Every key is allowed here, so this only checks that the value is an object.
     requireKnownKeys(what, given, Object.keys(given ?? {}));
     return { text, given };
   } catch (cause) {
@@ -150,6 +155,7 @@ function settingsOf(given: Record<string, unknown>, folder: string): AgentSettin
   };
 }
 
+/** Resolves the directory of a relative `embedded:` URL against the file's folder. */
 function storeOf(given: unknown, folder: string): string {
   const url = requireText("store", given, PATH_LENGTH_MAX);
   return url.replace(/^embedded:(?=[^/~?])/, (scheme) => `${scheme}${folder}/`);
@@ -168,6 +174,7 @@ function pathOf(field: string, given: unknown, folder: string): string {
   return resolve(folder, expandHome(requireText(field, given, PATH_LENGTH_MAX)));
 }
 
+/** Reads the methods. Each is an object of options, or just its command as a string or array. */
 function methodsOf(given: object, folder: string): Record<string, MethodSetting> {
   requireKnownKeys("methods", given, Object.keys(given));
   const methods = Object.entries(given).map(([name, value]) => {

@@ -1,10 +1,17 @@
-/** Merges the flags of `etask agent` with its file, and names the flag or line in each error. */
+/**
+ * The settings of `etask agent` come from two sources: its flags and its configuration file. This
+ * file merges them, and remembers the source of each setting, so that an error can point to the
+ * flag or to the line of the file that the user must fix.
+ */
 import { InvalidOptionsError, messageOf } from "../base/errors.ts";
 import { shown } from "../base/values/options.ts";
 import { type AgentConfig, type AgentSettings, settingError, unitNotes } from "./agent-config.ts";
 import type { FieldPath } from "./config-file.ts";
 
-/** Errors of `serveAgent` that do not begin with a field of the file, and the fields they mean. */
+/**
+ * Most errors of `serveAgent` begin with the name of the wrong field. For those that do not, this
+ * table maps the message to the fields of the file that may have caused it.
+ */
 const FIELDS_BY_MESSAGE: readonly (readonly [message: RegExp, ...fields: string[]])[] = [
   [/^address must .*EADDRNOTAVAIL|^address must .*resolution/s, "host"],
   [/^address must /, "port", "host"],
@@ -34,6 +41,7 @@ export class AgentSources {
 
   /** Whether the file sets a field, and no flag overrides it. */
   isInFile(path: FieldPath): boolean {
+    // Flags override at most two levels deep: a field, or one member such as `methods.format`.
     const setting = path.slice(0, 2);
     return has(this.#config?.settings, setting) && !has(this.#flags, setting);
   }
@@ -53,7 +61,7 @@ export class AgentSources {
     const path = ["methods", name];
     if (!this.#config || !this.isInFile(path)) return settingError(`--method ${name}`, error);
     const { file } = this.#config;
-    // Errors of the file system name a path, not a field.
+    // An error of the file system names a path and no field, so infer the field from the message.
     const field = messageOf(error).startsWith("The working directory") ? "cwd" : "command";
     const isOfField = !(error instanceof InvalidOptionsError) && file.has([...path, field]);
     return file.error(error, isOfField ? [...path, field] : path, `, method ${shown(name)}`);
@@ -69,7 +77,7 @@ export class AgentSources {
     const paths = [...fields.map((field) => [field]), ...(named ? [named] : [])];
     const path = paths.find((each) => this.isInFile(each));
     if (path === undefined) return error;
-    // The file has no field `address`.
+    // `serveAgent` calls it `address`, but the file has `host` and `port`.
     const own = message.replace(/^address /, `${path[0]} `);
     return file.error(new InvalidOptionsError(own, { cause: error }), path.slice(0, 1));
   }

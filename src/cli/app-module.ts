@@ -4,6 +4,10 @@
  * An app module is an ES module that exports its app: the result of `createApp`, awaited or not.
  * Instead or besides, it may export tasks and schedules, by themselves or in lists, and `telemetry`
  * and `middleware` if they have the right shape. All other exports are ignored.
+ *
+ * `loadApp` imports the module that `--app` names, and returns the options of its app, extended by
+ * those other exports. The command's flags must override the module's own options. So during the
+ * import, the global hook `APP_OVERRIDE` lets them change the options of every `createApp` call.
  */
 
 import { isUtf8 } from "node:buffer";
@@ -29,7 +33,7 @@ export type AppTask = NonNullable<AppOptions["tasks"]>[number];
 export interface AppModule {
   readonly options: AppOptions;
   readonly app?: App | Promise<App> | undefined;
-  /** Whether no other export adds to the options of `app`. */
+  /** True if no other export adds to the options of `app`, so that `app` can be used as it is. */
   readonly isWhole?: boolean;
   /** Says that the module's store is probably not the intended one. */
   readonly warning?: string | undefined;
@@ -50,17 +54,20 @@ export interface StoreChoice {
   readonly recordedIn?: string;
 }
 
-/** The URL of a command's store, unless its app names one and `--store` does not. */
+/**
+ * The store URL from `--store`, or else `ETASK_STORE`, or else the default folder. An app's own
+ * `store` option, which ranks just below `--store`, is not considered here.
+ */
 export function usualStore({ store, app }: StoreChoice, env: NodeJS.Dict<string>): string {
   return store ?? (env.ETASK_STORE || (app === undefined ? DEFAULT_STORE : defaultStoreFor(app)));
 }
 
 /**
- * Loads an app module. The flags apply to every app that it creates meanwhile, because one that it
- * awaits opens before its exports are known.
+ * Imports an app module. The flags are applied to every app that the module creates during the
+ * import, because an app that it awaits opens its store before the exports are known.
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) when the module does not exist, cannot be loaded,
- *   or exports neither an app nor a task.
+ * or exports neither an app nor a task.
  */
 export async function loadApp(
   file: string,
@@ -82,6 +89,7 @@ export async function loadApp(
   const exported = await loadModule(path);
   const app = appIn(exported);
   const own = appDefinitionOf(app) ?? change({});
+  // Skip an exported task declaration if the app already lists its implementation.
   const isImplemented = (task: AppTask) => own.tasks?.some((each) => each.declaration === task);
   const tasks = Object.entries(exported)
     .flatMap(([name, value]) => tasksIn(name, value))
@@ -110,7 +118,10 @@ export async function loadApp(
   return { options, app, isWhole, warning };
 }
 
-/** Resolves a relative store against the `package.json` that names the app, not the subfolder. */
+/**
+ * If a `package.json` names the app, resolves a relative embedded store against that file's folder,
+ * so that a command finds the same store from any subfolder.
+ */
 function inPackage(
   store: AppOptions["store"],
   recordedIn: string | undefined,
@@ -158,6 +169,7 @@ async function loadModule(path: string): Promise<Record<string, unknown>> {
   }
 }
 
+/** The tasks in one export, which may be a task, a list of tasks, or something unrelated. */
 function tasksIn(name: string, value: unknown): readonly AppTask[] {
   if (isTask(value)) return [value];
   if (!Array.isArray(value)) return [];
@@ -172,7 +184,10 @@ function tasksIn(name: string, value: unknown): readonly AppTask[] {
   return [];
 }
 
-/** Ignores unrelated exports with these names, such as a web framework's middleware. */
+/**
+ * Picks the exports `telemetry` and `middleware` if they have etask's shape. Unrelated exports with
+ * these names, such as a web framework's middleware, are ignored.
+ */
 function middlewareOptionsIn({
   telemetry,
   middleware,

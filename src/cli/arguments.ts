@@ -1,3 +1,8 @@
+/**
+ * Parses the values of command-line flags that several commands share: headers, a task's JSON
+ * input, and the list of inputs for `--each`. Errors try to name the likely mistake, such as a CSV
+ * file or quotes that the shell has removed.
+ */
 import { open, stat } from "node:fs/promises";
 import { resolve } from "node:path";
 import { InvalidOptionsError, messageOf } from "../base/errors.ts";
@@ -9,6 +14,7 @@ import { parseJson } from "./json-text.ts";
 
 /** Most bytes read of an input; the largest payload that can be stored is smaller. */
 const INPUT_BYTES_MAX = 32 * 1_048_576;
+/** Most bytes read for `--each`. */
 const LINES_BYTES_MAX = 256 * 1_048_576;
 const HEADER = /^([^=]+)=(.*)$/s;
 
@@ -74,12 +80,13 @@ export async function readEach(
   const bytes = await (file === "-"
     ? readAll("stdin", stdin, LINES_BYTES_MAX)
     : readFlagFile(file, "--each", LINES_BYTES_MAX));
-  // Files that were joined each bring their byte-order mark.
+  // Concatenated files may each begin with a byte-order mark, so remove those at line starts.
   const whole = decodeText("The --each input", bytes).replace(/([\r\n])\ufeff/g, "$1");
   const lines = valueTexts(whole);
   const head = lines.slice(0, 10).map(({ text }) => text.trim());
   const [first = ""] = head;
-  // A complete array with more lines after it is the first input of JSON Lines.
+  // A leading `[` means one array of all inputs. But if the first line is a complete array and more
+  // lines follow, this is JSON Lines whose first input is an array.
   if (first.startsWith("[") && (lines.length === 1 || !isJson(first))) {
     const items = parseJson("The --each input", whole) as unknown[];
     return { unit: "item", inputs: items.map((value, index) => ({ number: index + 1, value })) };
@@ -94,7 +101,10 @@ export async function readEach(
   return { unit: "line", inputs };
 }
 
-/** The lines that are not empty. An object goes on until a brace begins a line. */
+/**
+ * Splits the text into JSON values, each with its line number. Normally each non-empty line is one
+ * value. A pretty-printed object, as from `jq`, continues until a line begins with a brace.
+ */
 function valueTexts(whole: string): { number: number; text: string }[] {
   const values: { number: number; text: string }[] = [];
   let open: { text: string } | undefined;
@@ -115,7 +125,7 @@ function parseLine(number: number, text: string): unknown {
   try {
     return parseJson(what, text);
   } catch {
-    // Throws again, now with the position in the file.
+    // Parse again behind blank lines, so that the error has the line number within the file.
     return parseJson(what, "\n".repeat(number - 1) + text.trimEnd());
   }
 }

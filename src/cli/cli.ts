@@ -1,3 +1,15 @@
+/**
+ * What all commands of the `etask` program share: their environment (`Cli`), and the ways to open a
+ * store or an app.
+ *
+ * `withStore` opens only the store. `withApp` opens an app for a short command, and `openApp` opens
+ * one for a long-running process such as a worker. The app comes from the "app module", the user's
+ * file that `--app` names. Without that flag, `package.json` may name the module; it is then the
+ * "recorded" app, and `recordedIn` is the path of that `package.json`.
+ *
+ * The store is the first of `--store`, the app's `store` option, `ETASK_STORE` and the project's
+ * `.etask` folder. Several warnings here tell the user when that is probably not the intended one.
+ */
 import { readdirSync } from "node:fs";
 import { type App, type AppOptions, createApp } from "../app/app.ts";
 import { FOR_COMMAND } from "../app/app-options.ts";
@@ -31,6 +43,7 @@ import type { RecordedApp } from "./recorded-app.ts";
 export const MISSING_STORE_ADVICE =
   "The first worker or task creates it. If you expected data, check --store or ETASK_STORE.";
 
+/** The warning events that a short command prints as notes. */
 const NOTED_EVENTS = [
   "etask:task:unattended",
   "etask:task:input-ignored",
@@ -57,8 +70,8 @@ export interface GlobalOptions extends StoreChoice {
 }
 
 /**
- * The options of a command that needs only the store and codec of `--app`. Opening the app would
- * store its schedules and limits, which a read-only command must not do.
+ * Replaces `app` in a command's options with that app's store and codec. A read-only command uses
+ * this, because opening the real app would store its schedules and limits.
  */
 export async function storeAlone<T extends StoreChoice>(cli: Cli, given: T): Promise<T> {
   const { app: file, ...others } = given;
@@ -169,7 +182,10 @@ export function isMissing(url: string): boolean {
   }
 }
 
-/** Whether an empty store in memory takes the place of a missing one. If so, prints a note. */
+/**
+ * Whether the store does not exist and the command should not create it. If so, prints a note, and
+ * the caller uses an empty store in memory instead.
+ */
 function staysMissing({ output }: Cli, { addsNothing }: StoreUse, url: string): boolean {
   if (!addsNothing || !isMissing(url)) return false;
   output.note(`The store ${url} does not exist yet. ${MISSING_STORE_ADVICE}`);
@@ -183,9 +199,9 @@ export async function withStore<T>(
   use: (store: Store) => Promise<T>,
 ): Promise<T> {
   const url = storeUrlOf(cli, options);
-  const isUnnamed = options.store === undefined;
+  const isImplicitStore = options.store === undefined;
   const warning =
-    storeWarningOf(url, options) ?? (isUnnamed ? otherAppWarning(url, cli.env) : undefined);
+    storeWarningOf(url, options) ?? (isImplicitStore ? otherAppWarning(url, cli.env) : undefined);
   if (warning !== undefined) cli.output.note(warning);
   const target = staysMissing(cli, options, url) ? "memory:" : (options.storeConfig ?? url);
   // No separate thread for writes: it takes time to start, and a command waits for them anyway.
@@ -214,6 +230,7 @@ export async function openApp(
   return openLoaded(cli, choice, module, warn);
 }
 
+/** Returns the module's exported app if it can be used as it is, and otherwise creates one. */
 async function openLoaded(
   cli: Cli,
   choice: StoreUse,
@@ -226,8 +243,8 @@ async function openLoaded(
   const url = storeUrlOf(cli, { store });
   const warning = storeWarningOf(url, choice);
   if (warning !== undefined) warn(warning);
-  const isUnnamed = choice.store === undefined && url === usualStore(choice, cli.env);
-  const fallback = isUnnamed ? fallbackWarning(url, cli.env) : undefined;
+  const isImplicitStore = choice.store === undefined && url === usualStore(choice, cli.env);
+  const fallback = isImplicitStore ? fallbackWarning(url, cli.env) : undefined;
   if (fallback !== undefined) warn(fallback);
   if (staysMissing(cli, choice, url)) return createApp({ ...options, store: "memory:" });
   return exported ?? createApp({ ...options, store: url });
@@ -240,7 +257,8 @@ export async function withApp<T>(
   use: (app: App) => Promise<T>,
 ): Promise<T> {
   const note = (text: string) => cli.output.note(text);
-  // The local code may not be the deployed one, so only `--app` stores its limits and schedules.
+  // With `FOR_COMMAND`, an app does not store its limits and schedules. The local code may not be
+  // the deployed code, so they are stored only if the user has passed `--app` explicitly.
   const flags: AppFlags = (own) => ({ ...own, [FOR_COMMAND]: options.recordedIn !== undefined });
   const module =
     options.app === undefined ? undefined : await loadForCommand(cli, options.app, options, flags);

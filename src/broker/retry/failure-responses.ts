@@ -1,36 +1,51 @@
 /**
- * Finds the steps by which a handler responded to failures that a manual retry runs again.
+ * Detects a danger in the manual retry of a workflow, so that the retry's plan can warn of it.
  *
- * Such a step may have reversed an earlier one, as a refund reverses a charge. If the charge then
- * stays, the order ships unpaid, whether the retry keeps the refund or forgets it.
+ * Suppose that `charge` succeeds, `ship` fails, and the handler's `catch` runs `refund`. A retry
+ * runs `ship` again and keeps the result of `charge`, so the order ships unpaid. That is so whether
+ * the retry keeps or discards the refund.
+ *
+ * A "response" is a step such as `refund`, which the handler ran after a failure. The history does
+ * not show what a response did, so every other kept step that has done work counts as possibly
+ * reversed. A step's key identifies it within its workflow.
  */
 import { type EndedRun, endOfStep, hasDoneWork, type StepEnd, startedAfter } from "./ended-run.ts";
 
-/** All lists have the keys of steps. */
+/** The steps that the warning names, by their keys. */
 export interface FailureResponses {
+  /** The failed steps and timed-out waits that the retry runs again. */
   readonly failures: readonly string[];
+  /** The steps that have done work after one of those failures. */
   readonly responses: readonly string[];
   /** The steps that the retry keeps, and that a response may have reversed. */
   readonly reversible: readonly string[];
 }
 
-/** `undefined` if no step may have been reversed. */
+/**
+ * Finds the responses in the history of `run`, given the steps that the retry runs again, those
+ * that it keeps, and those that were undone. Returns `undefined` if no step may have been reversed.
+ */
 export function failureResponses(
   run: EndedRun,
   { reruns, keeps, undone }: Record<"reruns" | "keeps" | "undone", readonly string[]>,
 ): FailureResponses | undefined {
   const respondsTo = (key: string, failure: string) => {
+    // `handles` lists the failed steps in response to which the handler requested this step.
     const { handles = [] } = run.records.get(key)?.record ?? {};
     return handles.includes(failure) || startedAfter(run, key, endOfStep(run, failure) as StepEnd);
   };
   const failures = reruns.filter(
     (key) => endOfStep(run, key)?.hasSucceeded === false || hasTimedOut(run, key),
   );
-  const worked = [...keeps, ...reruns].filter(
+  const stepsWithEffects = [...keeps, ...reruns].filter(
     (key) => hasDoneWork(run, key) && !undone.includes(key),
   );
-  const responses = worked.filter((key) => failures.some((failure) => respondsTo(key, failure)));
-  const reversible = worked.filter((key) => keeps.includes(key) && !responses.includes(key));
+  const responses = stepsWithEffects.filter((key) =>
+    failures.some((failure) => respondsTo(key, failure)),
+  );
+  const reversible = stepsWithEffects.filter(
+    (key) => keeps.includes(key) && !responses.includes(key),
+  );
   if (responses.length === 0 || reversible.length === 0) return undefined;
   return { failures, responses, reversible };
 }

@@ -1,12 +1,15 @@
 /**
- * Finds the `onFailed` hooks of child tasks whose steps a new run discards and starts afresh.
+ * Makes the next run of a workflow wait for the `onFailed` hooks of its old child tasks.
  *
- * Such a hook must not run beside the new step, so the run waits for it (`deferral.ts`). After a
- * retry the failure no longer counts, and the hook is cancelled. After `again` or a restart for a
- * signal the failure stands, and the hook runs to its end.
+ * When a workflow runs again, it may "forget" steps: it discards their records and runs them as new
+ * steps. If the child task of such a step had failed, its `onFailed` hook, which is a task too, may
+ * still be open. The hook must not run beside the new step, so the run is deferred: it stays
+ * scheduled until the hook has ended (`deferral.ts`). After a manual retry the old failure no
+ * longer counts, so the hook is cancelled. After `again()` or a restart for a signal the failure
+ * stands, so the hook runs to its end.
  *
- * No record lists these hooks, because a map may have thousands. They follow from the run's spec
- * and the states of the failed tasks, which stay until the run removes them.
+ * No record lists these hooks, because a map may have thousands. They are found by scanning the
+ * workflow's descendants, whose states stay in the store until the new run removes them.
  */
 
 import type { Store } from "../../store/store.ts";
@@ -22,11 +25,11 @@ import { isForgotten, isForgottenByRetry, stepOfTask } from "../../task/steps/fo
 import { type LastRun, type NextRun, type NextRunFacts, nextRun, type Way } from "./next-run.ts";
 import { awaitedHooks } from "./stop-hooks.ts";
 
-/** A task of a forgotten step, with the hooks of it that the run waits for. */
+/** A failed task of a forgotten step, with those of its hooks that the new run waits for. */
 export interface ForgottenFailure {
   readonly task: StoredTask;
   readonly hooks: readonly StoredTask[];
-  /** A retry has forgotten the step, so the hooks are to be cancelled. */
+  /** True if a manual retry has forgotten the step, so that the hooks must be cancelled. */
   readonly isTakenBack: boolean;
 }
 
@@ -37,7 +40,10 @@ export interface ForgottenWork {
   readonly open?: StoredTask;
 }
 
-/** The next run of a workflow, deferred if it has to wait for such a hook. */
+/**
+ * Builds the next run of a workflow with `nextRun`. If a forgotten step still has an open task or
+ * hook, builds the run a second time as a deferred one.
+ */
 export async function nextRunAfterHooks(
   store: Store,
   last: LastRun,
@@ -52,14 +58,18 @@ export async function nextRunAfterHooks(
   return failure ? nextRun(last, way, { ...facts, hookedStep: failure.task.id }) : run;
 }
 
-/** Up to `most` failures for whose hooks the run with this spec waits. */
+/**
+ * Scans the descendants of the workflow whose new spec is `run`, for failed tasks of forgotten
+ * steps with open hooks. Stops after `maxFailures` of them, or at the first task of a forgotten
+ * step that has not ended.
+ */
 export async function forgottenWork(
   store: Store,
   run: SpecRecord,
-  most: number,
+  maxFailures: number,
 ): Promise<ForgottenWork> {
   const failures: ForgottenFailure[] = [];
-  // A task without a round has forgotten nothing.
+  // A spec gets its `round` when steps are first forgotten, so without one there are none.
   if (run.round === undefined) return { failures };
   for await (const below of tasksBelow(store, run.id)) {
     const { task } = below;
@@ -70,15 +80,17 @@ export async function forgottenWork(
     if (!hasEnded) return { failures, open: outlineOf(task) };
     const hooks = await awaitedHooks(store, task, run.byHook);
     const failure = { task: outlineOf(task), hooks, isTakenBack: isForgottenByRetry(run, key) };
-    if (hooks.length > 0 && failures.push(failure) >= most) break;
+    if (hooks.length > 0 && failures.push(failure) >= maxFailures) break;
   }
   return { failures };
 }
 
-/** The key of the step of workflow `id` that has started this task, or a task above it. */
+/** The key of the step of workflow `id` that has started `task` or one of its ancestors. */
 async function stepAbove(store: Store, id: string, task: StoredTask): Promise<string> {
+  // A child's id is `{workflow id}/{suffix}`. The suffix is the step's key if a step record has
+  // that key. Otherwise the child is a task of a map, and `stepOfTask` finds the map's key.
   const [child = task.id] = tasksBetween(id, task.id);
-  const own = child.slice(id.length + 1);
-  const record = await store.get(recordKey(id, own));
-  return stepOfTask(own, new Set(record ? [own] : []));
+  const idSuffix = child.slice(id.length + 1);
+  const record = await store.get(recordKey(id, idSuffix));
+  return stepOfTask(idSuffix, new Set(record ? [idSuffix] : []));
 }

@@ -1,10 +1,17 @@
 /**
- * A call to an agent may outlast its task. A manual retry then takes its result instead of calling
- * again (`docs/guides/agents.md`).
+ * Lets a manual retry reuse the result of a call to an agent that has outlasted its task.
  *
- * The retry's commit writes the id of the new run (its edition) into the call's record, as
- * `retriedAs`. If the Beat has already moved the result to the task, the record is restored. So a
- * worker reads only the record, and deletes it with the outcome that has used it.
+ * A task may end, for example by a timeout, while its method still runs on an agent's node. The
+ * method's result is then "late". A retry takes that result instead of calling the agent again
+ * (`docs/guides/agents.md`).
+ *
+ * Each accepted call has a record in the store, its `Acceptance`, which names the run that made the
+ * call by its "edition", a string that identifies one run of a task. The retry writes the new run's
+ * edition into that record, as `retriedAs`. If the Beat has already moved the result into the
+ * task's progress record, the retry restores the call's record. So a worker reads only the call's
+ * record, and deletes it with the outcome that has used it.
+ *
+ * A `Part` is one conditional transaction: guards and writes.
  */
 
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
@@ -29,23 +36,28 @@ import { editionOf, mayHaveCalls } from "../../task/records/current.ts";
 import { decodeProgress } from "../../task/records/decode.ts";
 import { encodeRecord } from "../../task/records/records.ts";
 
-const NOTHING: Part = { guards: [], writes: [] };
+const EMPTY_PART: Part = { guards: [], writes: [] };
 
-/** The calls whose results a retry would take, and what removes the late result from the task. */
+/**
+ * Returns `calls`, the calls whose results a retry would take, and `clear`, the transaction that
+ * removes a late result from the task's progress record.
+ */
 async function readLateCalls(
   store: Store,
   { id, spec, state }: StoredTask,
 ): Promise<{ readonly calls: readonly Acceptance[]; readonly clear: Part }> {
-  if (!state || !mayHaveCalls(state)) return { calls: [], clear: NOTHING };
+  if (!state || !mayHaveCalls(state)) return { calls: [], clear: EMPTY_PART };
   const { entries } = await listAll(store, acceptancesRange());
   const all = entries.flatMap((entry) => acceptanceIn(entry) ?? []).filter((it) => it.id === id);
-  // Read after the calls, because the Beat moves a result from the call to the progress.
+  // The Beat moves a result from the call's record to the progress. Reading in that same order
+  // cannot miss a result that is moved meanwhile.
   const entry = await store.get(taskKey(id, "progress"));
   const stored = entry && readOr(entry, decodeProgress);
-  let clear = NOTHING;
+  let clear = EMPTY_PART;
   if (entry && stored) {
     const { late: { agent, result } = {}, lateCall, ...progress } = stored;
     if (lateCall && agent !== undefined && !all.some((call) => call.agent === agent)) {
+      // The call's record is gone, so rebuild it from the progress. Revision 0 means "absent".
       all.push({ agent, id, record: { ...lateCall, end: { is: "result", result } }, revision: 0 });
       const guards = [keyUnchanged(entry.key, entry.modRevision)];
       clear = { guards, writes: [progressWrite(id, progress)] };
@@ -60,12 +72,16 @@ async function readLateCalls(
 export interface LateCalls {
   /** The tasks that would take a late result, or wait for one. */
   readonly lateResults: NonNullable<RetryPlan["lateResults"]>;
-  /** By task: its result is there or comes with its node, or its method may yet leave none. */
+  /**
+   * By task id. `result`: a result is stored, or will come once the node is back. `runs`: the
+   * method is still running, and may yet end without a result.
+   */
   readonly prospects: ReadonlyMap<string, "result" | "runs">;
 }
 
 /** Reads the late calls of these tasks. */
 export async function lateCallsOf(store: Store, tasks: readonly StoredTask[]): Promise<LateCalls> {
+  // A call that has rebooted its node has a restart record, and does not count as running.
   const runs = async (call: Acceptance) =>
     isUnderWay(call) &&
     (await readRestart(store, call.agent, call.id))?.edition !== call.record.edition;
@@ -83,7 +99,10 @@ export async function lateCallsOf(store: Store, tasks: readonly StoredTask[]): P
   };
 }
 
-/** What a retry adds to its commit. Without `retriedAs`, it takes no late result. */
+/**
+ * The guards and writes that hand a task's late calls to its new run, whose edition is `retriedAs`.
+ * Without `retriedAs`, the new run takes no late result, and a stored one is only cleared.
+ */
 export async function lateCallsPart(
   store: Store,
   task: StoredTask,

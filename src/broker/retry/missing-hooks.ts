@@ -1,9 +1,14 @@
 /**
- * Ends a new run's wait for `onFailed` hooks that a deploy has removed from the code.
+ * Stops a retried task from waiting forever for an `onFailed` hook that a deploy has removed.
  *
- * A hook is missing if live workers serve its queue, and none of them has it. A queue without
- * workers may be scaled to zero, so the wait for its hooks goes on. The finding `hook-missing` is
- * also the record that no run waits for the hook any more. The hook itself stays in its queue.
+ * The new run of a task waits until the hooks of its earlier failures have ended. A hook is a task
+ * itself, so it never ends if no worker has its code. While a run waits, `deferral.ts` calls this
+ * file repeatedly. Once a hook has been missing for 20 seconds, the finding `hook-missing` is
+ * stored. That finding tells the operator, and is also the record that no run waits for the hook
+ * any more. The hook itself stays in its queue.
+ *
+ * A hook is "missing" if live workers serve its queue, and none of them knows its task type. A
+ * queue without any workers may be scaled to zero, so the wait for its hooks goes on.
  */
 import type { Clock } from "../../base/time/clock.ts";
 import { commitEach } from "../../coordination/commit-bulk.ts";
@@ -18,10 +23,13 @@ import { currentState } from "../../task/records/current.ts";
 /** Long enough for the restart of the only worker that has the hook. */
 const MISSING_MS = 20_000;
 
-/** Since when each hook that one run waits for has been missing, on the monotonic clock. */
+/** By hook id: when the hook was first seen to be missing, on the monotonic clock. */
 export type MissingSince = Map<string, number>;
 
-/** Records a finding for each hook that has been missing for {@link MISSING_MS}. */
+/**
+ * Records a finding for each hook that has been missing for {@link MISSING_MS}. The caller keeps
+ * `missingSince` between calls, and this function updates it.
+ */
 export async function giveUpMissing(
   store: Store,
   clock: Clock,

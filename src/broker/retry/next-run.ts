@@ -11,6 +11,11 @@
  * (`task/steps/forgotten-steps.ts`), and its next attempt removes them. Attempts and lost workers
  * count afresh, while attempt numbers and the records of earlier attempts go on. If tasks of
  * earlier runs have not ended, the run is deferred (`deferral.ts`).
+ *
+ * A task has two records: its spec (what was enqueued) and its state (where it is now). To "forget"
+ * a step is to discard its record, so that it runs as a new step. A "deferred" run stays scheduled
+ * until other tasks have ended. A task's "generation" counts its manual retries, and its "round"
+ * counts how often it has started over without its steps.
  */
 
 import { isDeepStrictEqual } from "node:util";
@@ -42,10 +47,11 @@ import { untilHookEnded } from "../moves/defer.ts";
 import type { Edit } from "../moves/edit.ts";
 import { movedTo } from "../moves/edit.ts";
 
-/** A way of running a task again. */
+/** Why a task runs again, with the data of that case; see the table above. */
 export type Way =
   | {
       readonly is: "retry";
+      /** What the caller changes, such as the input, the queue or the due time. */
       readonly edit: Edit;
       /** What the retry has decided about the steps, and what a parent sets for its step. */
       readonly spec: Partial<SpecRecord>;
@@ -65,18 +71,19 @@ export interface LastRun extends ChangedTask {
   readonly state: StateRecord;
 }
 
-/** What a new run gets from the store and the clock. */
+/** What the caller has read from the store and the clock, because this file does no I/O. */
 export interface NextRunFacts {
+  /** The current time. */
   readonly at: number;
-  /** Its position in the queue. */
+  /** The new run's position in the queue. */
   readonly sequence: string;
-  /** Tasks below it may not have ended. */
+  /** True if descendant tasks of an earlier run may not have ended. */
   readonly hasOpenSteps: boolean;
   /** The hooks of earlier failures that have not stopped. */
   readonly hooks?: readonly string[];
   /** A task of a forgotten step whose hook has not ended; see `forgotten-hooks.ts`. */
   readonly hookedStep?: string;
-  /** The hook that retries the task. */
+  /** The id of the `onFailed` hook that makes the retry, if a hook does. */
   readonly byHook?: string | undefined;
 }
 
@@ -91,17 +98,18 @@ export function nextRun(task: LastRun, way: Way, facts: NextRunFacts): NextRun {
   const { at, sequence, hooks = [], byHook } = facts;
   const edit = way.is === "retry" ? way.edit : {};
   const call = way.is === "restart" ? way.call : undefined;
-  const wanted = edit.dueAt ?? call?.dueAt ?? at;
+  const wantedAt = edit.dueAt ?? call?.dueAt ?? at;
   const retriedBy = byHook !== undefined && hasSteps(task.state) && { byHook };
-  const spec = { ...nextSpec(task, way, Math.max(wanted, at)), ...retriedBy };
+  const spec = { ...nextSpec(task, way, Math.max(wantedAt, at)), ...retriedBy };
   const counts = nextCounts(task, way, spec);
   const position = {
     ...(call ? positionOf(call, undefined) : { ...ownPosition(task.spec, task.state), sequence }),
     ...movedTo(edit),
   };
-  const dueAt = wanted > at ? wanted : undefined;
+  const dueAt = wantedAt > at ? wantedAt : undefined;
   const waitsFor = awaitedBy(facts);
   if (waitsFor === undefined) {
+    // `dated`: the due time was given as a date, not as a delay.
     const dated = edit.dated ?? call?.dated === 1;
     return { spec, state: waitingState(counts, at, { dueAt, dated }, position) };
   }
@@ -121,24 +129,31 @@ function awaitedBy({ hasOpenSteps, hooks = [], hookedStep }: NextRunFacts): stri
   return hookedStep === undefined ? undefined : untilHookEnded(hookedStep);
 }
 
-/** What the commit of a new run writes besides its spec, its state and their entries. */
+/**
+ * The writes that the commit of a new run needs besides its spec, its state and their index
+ * entries: it deletes keys that the last run has left. It also maintains the key `over/{id}`, which
+ * keeps workers from taking the old child tasks: a deferred run writes that key, and a workflow
+ * that can start at once deletes it.
+ */
 export function nextRunWrites(task: LastRun, way: Way, { spec, state }: NextRun): Write[] {
   const { id } = spec;
   const hasEnded = isFinal(task.state.state);
-  const past = [
+  const staleKeys = [
     // A cancel that came too late for the last run does not affect this one.
     ...(hasEnded ? [taskKey(id, "cancel")] : []),
     ...(hasEnded && hasSteps(state) && !state.deferred ? [overKey(id)] : []),
     ...(way.is === "restart" ? [taskKey(id, "progress"), unreadKey(id)] : []),
   ];
-  return [...(state.deferred ? [overWrite(id, state.at)] : []), ...past.map(del)];
+  return [...(state.deferred ? [overWrite(id, state.at)] : []), ...staleKeys.map(del)];
 }
 
+/** The spec of the new run, which becomes ready at `readyAt`. */
 function nextSpec(task: LastRun, way: Way, readyAt: number): SpecRecord {
   if (way.is === "again") {
     const { expiresAt: _start, signalsAfter: _discarded, ...last } = task.spec;
     const { input: value, agent, limits } = way.input;
     const input = { value, agent, limits: withCosts(last, limits) };
+    // A child that loops remembers a digest of the input that its parent first gave it.
     const origin = last.parent && { origin: last.origin ?? digestOf([last.input]) };
     return { ...changedSpec({ ...task, spec: last }, { input, startsOver: "again" }), ...origin };
   }
@@ -160,12 +175,15 @@ function nextSpec(task: LastRun, way: Way, readyAt: number): SpecRecord {
   return beginsAnew(task, way.edit) ? anew : spec;
 }
 
-/** Whether a retry keeps none of the steps, because they belong to another input. */
+/** Whether a retry gives a workflow another input, and therefore keeps none of its steps. */
 export function beginsAnew({ spec, state }: ChangedTask, { input }: Edit): boolean {
   return hasSteps(state) && isOtherInput(spec, input);
 }
 
-/** Drops what was only valid for one run. Of its claims, `unique` stays. */
+/**
+ * Drops the fields of a spec that were valid for only one run, such as its deadlines. The task
+ * loses its `throttle` and `debounce` keys, but keeps its `unique` key.
+ */
 function withoutLastRun(spec: SpecRecord): SpecRecord {
   const own = withoutDeadlines(withOwnLimits(spec));
   const { dueAt: _due, ending: _end, byHook: _hook, ...timeless } = own;
@@ -173,7 +191,7 @@ function withoutLastRun(spec: SpecRecord): SpecRecord {
   return rest;
 }
 
-/** The options of the call, with the tags and the rounds that the task has had. */
+/** For a restart by a caller: the spec of that call, with the task's earlier tags and rounds. */
 function asCalled(last: SpecRecord, call: SpecRecord): SpecRecord {
   const { round, firstRound, signalsAfter } = last;
   return {
@@ -185,7 +203,11 @@ function asCalled(last: SpecRecord, call: SpecRecord): SpecRecord {
   };
 }
 
-/** The limits of a loop keep their keys, but a budget is charged for the new input. */
+/**
+ * The limits for the next round after `again()`. They keep their keys, but a budget (a rate limit
+ * with costs) takes its cost from `computed`, the limits for the new input. Returns `undefined`,
+ * for no change, if none were computed or if the limits were given with the enqueue call.
+ */
 function withCosts({ limits, limitsGiven }: SpecRecord, computed: TakenInput["limits"]) {
   if (!computed || limitsGiven) return undefined;
   return limits?.map((limit) => {
@@ -194,7 +216,12 @@ function withCosts({ limits, limitsGiven }: SpecRecord, computed: TakenInput["li
   });
 }
 
-/** The counts of the new run; no failure of the last one counts against it. */
+/**
+ * The counters in the state of the new run. Attempt numbers go on, but `spent` excludes the earlier
+ * attempts from the retry policy, so no old failure counts against the new run. `kept` lists the
+ * permits that a task holds until it ends; they stay after `again()`, or if the limits are the
+ * same.
+ */
 function nextCounts({ spec, state: last }: LastRun, way: Way, next: SpecRecord): Counts {
   const { logged = 0, steps = 0, accepted = 0, awakeMs = 0, trace, kept } = last;
   const { told = 0, toldAt = 0, undo = 0 } = last;

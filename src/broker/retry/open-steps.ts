@@ -1,4 +1,7 @@
-/** The history of a workflow that has not ended, as an operator's action reads it. */
+/**
+ * Reads the steps of a workflow that has not ended, so that an operator's action, such as a
+ * resolve, can find a step by its name and see whether the workflow still waits for it.
+ */
 
 import type { Store } from "../../store/store.ts";
 import { isRaceKey } from "../../task/keys/step-keys.ts";
@@ -12,19 +15,28 @@ export interface NamedStep extends StoredStep {
   readonly key: string;
   /** As in a plan: `charge`, or `undo of charge`. */
   readonly name: string;
-  /** The workflow still needs its end. For a child, only the task says whether that has come. */
+  /**
+   * Whether the workflow still waits for this step or undo. For a step that runs a child task, the
+   * child may have ended already: only the child's own state shows that.
+   */
   readonly isOpen: boolean;
 }
 
-/** Reads the records of a task, oldest first. They hold for as long as it stays in its wait. */
+/**
+ * Reads the records of a workflow's steps, undos and races, oldest first. The result stays valid
+ * until the workflow leaves its current waiting state.
+ */
 export async function readNamedSteps(store: Store, task: StoredTask): Promise<NamedStep[]> {
   if (!hasSteps(task.state)) return [];
   const { records } = await readAllSteps(store, task.id);
+  // Removes the records that a retry or `again()` has discarded.
   takeForgotten(task.spec, records);
   const losers = new Set(racesIn(records).flatMap(({ lost }) => lost));
   const steps = [...records].map(([key, stored]) => {
     const step = stepOfRecord(key);
     const { name = step, done } = stored.record;
+    // A step is abandoned if the workflow is being undone, or if the step has lost a race. Then the
+    // workflow waits for the step's undo instead of the step.
     const isAbandoned = isUndoing(task.state) || losers.has(step);
     return isUndoKey(key)
       ? { ...stored, key, name: `undo of ${name}`, isOpen: !done && isAbandoned }

@@ -1,6 +1,9 @@
 /**
- * Predicts how a step that is still open will end. The end of its workflow cancels it, and a retry
- * waits for that. So a retry decides the same, whether it comes at once or an hour later.
+ * Predicts how the child tasks and undos of an ended workflow will end, if they are still open.
+ *
+ * When a workflow ends, its open child tasks are cancelled, which takes a while. A manual retry
+ * waits for that before it runs. So the retry is planned with the predicted ends, and makes the
+ * same decision whether it is requested at once or an hour later.
  */
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, hasBegun, UNDO } from "../../task/records/current.ts";
@@ -16,7 +19,10 @@ export interface TaskAtEnd extends StoredTask {
   readonly open?: StateRecord;
 }
 
-/** An open task ends as cancelled, unless it is undoing its steps after a failure. */
+/**
+ * Returns the task with its final state. An open task is predicted to end as cancelled, unless it
+ * has failed and is undoing its steps: then it ends with that failure, which `spec.ending` holds.
+ */
 export function asEnded(task: StoredTask): TaskAtEnd {
   const open = currentState(task.spec, task.state);
   if (isEnded(open)) return { ...task, state: open };
@@ -29,7 +35,15 @@ export function asEnded(task: StoredTask): TaskAtEnd {
   return { ...task, state, stateRevision: task.readRevision, open };
 }
 
-/** How an open undo will end (rule 11), given the record of its step and the task of that. */
+/**
+ * Predicts the result of an open undo, from the record of its step and, if the step runs a child
+ * task, the state of that task.
+ *
+ * By rule 11 of `worker/steps/engine/README.md`, a successful step is `undone`, and a step without
+ * a result only if it has `undoIfUnsure` (stored as `unsure`). The undo is `needless` if the step
+ * has failed, never began, or has undone itself. It is `cut-off` if the step was stopped, so that
+ * nobody knows what it has done.
+ */
 export function resultOfUndo(
   undo: StepRecord,
   step: StepRecord | undefined,

@@ -1,6 +1,16 @@
 /**
- * The plan of a manual retry: its decision (`broker/retry/decision.ts`) in names and sentences,
- * with the plans of the child workflows that it retries.
+ * Builds the plan of a manual retry, which `retry({ dryRun: true })` returns: the names of the
+ * steps that run again, the names of those that are kept, and what a person should check first.
+ *
+ * `planRetry` reads the task's history, lets `decision.ts` decide about each step, and turns that
+ * decision into names and sentences. It then does the same for each child workflow that is retried
+ * too, and merges all plans. A child's steps are named by their path, such as `order/charge`.
+ *
+ * A step that is "forgotten" loses its record and runs as a new step. A "caution" names work that
+ * runs again although it may be done, such as a task with `atMostOnce` that had begun. A "late
+ * result" comes from an agent's call that outlasted its task. An "amendment" holds the writes of a
+ * resolve, which the plan treats as already applied. A "chunk" is a task that runs several inputs
+ * of a map, each with its own history.
  */
 
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
@@ -61,9 +71,12 @@ import {
 const WARNINGS_MAX = 20;
 const LATE_RESULTS_MAX = 100;
 
-/** A plan, with what `why` needs for its advice. */
+/** A plan, with two more fields from which `etask tasks why` makes its advice. */
 export interface PlanAndAdvice extends RetryPlan {
-  /** Set if the handler would get the same results as before: a `from` that changes them. */
+  /**
+   * Set if a plain retry would give the handler the same results as before. Names the step to pass
+   * as `from`, so that they can change.
+   */
   readonly needsFrom?: string | undefined;
   /** The earliest date by which one of the steps that run again had to start. */
   readonly expiresAt?: number;
@@ -79,9 +92,9 @@ interface Position {
 
 /** The plan of one task or history. */
 interface Subplan extends PlanAndAdvice {
-  /** It repeats a step that has succeeded, at any depth. */
+  /** Whether the retry repeats a successful step of this workflow or of a descendant. */
   readonly repeats?: boolean;
-  /** What the cautions of the whole plan name. */
+  /** The repeated work that may be done already. The cautions of the whole plan list it. */
   readonly mayBeDone?: readonly Repeat[];
 }
 
@@ -93,6 +106,7 @@ export async function planRetry(
   amendment?: Amendment,
 ): Promise<PlanAndAdvice> {
   const run = await readEndedRun(store, task, amendment);
+  // A workflow that is paused after a failed replay is only replayed, so it keeps every step.
   if (isPaused(task.state)) {
     return { reruns: [], keeps: namesInPlan(run, stepsOfRun(run), []), warnings: [] };
   }
@@ -101,6 +115,7 @@ export async function planRetry(
   // Whoever retries a task that has succeeded wants its work done again.
   const isOnce = run.task.state.state !== "succeeded" && !isUndoing(task.state);
   const warnings = isOnce ? atMostOnceWarnings(run, [run.task], [], prospects) : [];
+  // A task that records a refused call may lack options of that call.
   const lost = lostByRetry(task);
   if (lost) warnings.push(lost);
   const steps = await planSteps(store, run, edit, { path: [], above: [] });
@@ -119,7 +134,7 @@ export async function planRetry(
   return { ...plan, ...(cautions.length > 0 && { cautions }) };
 }
 
-/** What a plan says against its retry, if a bulk retry with these options skips the task. */
+/** The warnings and cautions for which a bulk retry skips a task; `undefined` if it does not. */
 export function reasonsToSkip(
   { warnings, cautions = [] }: Pick<RetryPlan, "warnings" | "cautions">,
   options: { readonly skipWarnings?: boolean; readonly skipCautions?: boolean },
@@ -128,7 +143,10 @@ export function reasonsToSkip(
   return options.skipWarnings && warnings.length > 0 ? { warnings } : undefined;
 }
 
-/** A failed undo does not hold a retry back, so a person has to decide about it. */
+/**
+ * Warns of descendants whose undos have failed. They do not prevent the retry, so a person has to
+ * decide about them.
+ */
 async function aboutFailedUndos(
   store: Store,
   { id, state }: StoredTask,
@@ -147,6 +165,10 @@ async function aboutFailedUndos(
   ];
 }
 
+/**
+ * Plans the steps of one workflow. With another input, all steps run again. After a failed undo,
+ * only the unfinished undos do. Otherwise `decideRetry` decides about each step.
+ */
 async function planSteps(
   store: Store,
   run: EndedRun,
@@ -184,6 +206,7 @@ async function planSteps(
   return { ...merged, mayBeDone: [...repeatedChunk(run), ...(merged.mayBeDone ?? [])] };
 }
 
+/** Turns the decision about one history into a plan, and adds the plans of its child workflows. */
 async function planHistory(
   store: Store,
   decision: StepsDecision,
@@ -195,17 +218,17 @@ async function planHistory(
   const { path, above } = position;
   const children = await childrenOf(store, decision);
   const tasks = children.map(({ task }) => task);
-  const plain = tasks.filter(({ state }) => !hasSteps(state));
+  const withoutSteps = tasks.filter(({ state }) => !hasSteps(state));
   // The call of a task that still runs is about to be stopped.
-  const notRunning = plain.filter(({ open }) => open?.state !== "running");
+  const notRunning = withoutSteps.filter(({ open }) => open?.state !== "running");
   const { lateResults, prospects } = await lateCallsOf(store, notRunning);
   const forgotten = reruns.filter((key) => forgets.has(key));
   const repeated = [...tasks, ...(await forgottenAtMostOnce(store, run, forgotten))];
-  const flows = children.filter(({ task }) => hasSteps(task.state));
-  const plans = await readBounded(store, flows, (child, store) =>
+  const childWorkflows = children.filter(({ task }) => hasSteps(task.state));
+  const plans = await readBounded(store, childWorkflows, (child, store) =>
     planChild(store, decision, child, choiceBelow(retried, child.key), position),
   );
-  const within = flows.filter((_, index) => plans[index]?.repeats).map(({ key }) => key);
+  const within = childWorkflows.filter((_, index) => plans[index]?.repeats).map(({ key }) => key);
   const own: Subplan = {
     reruns: namesInPlan(run, reruns, path),
     keeps: namesInPlan(run, keeps, path),
@@ -214,7 +237,7 @@ async function planHistory(
       ...retryWarnings(decision, path),
       ...aboutKeptAnswers(decision, path, { above, within: [...new Set(within)] }),
       ...(from === undefined ? [] : aboutRetryFrom(decision, path)),
-      ...(await forgottenNodeWarnings(store, plain)),
+      ...(await forgottenNodeWarnings(store, withoutSteps)),
     ],
     lateResults,
     mayBeDone: [...repeatedTasks(repeated, prospects), ...repeatedFunctions(decision, path)],
@@ -242,7 +265,10 @@ function mergedPlan(plans: readonly Subplan[]): Subplan {
   };
 }
 
-/** Which inputs of a chunk have failed is part of its result. The worker that retries it knows. */
+/**
+ * A chunk's result records which of its inputs have failed. If that result is encrypted, the plan
+ * cannot tell what runs again, although the worker that retries the chunk can.
+ */
 function encryptedChunksWarning(path: readonly string[]): string {
   return (
     `This plan omits the steps within the chunks of ${shown(path.join("/"))}, because their ` +
@@ -250,6 +276,7 @@ function encryptedChunksWarning(path: readonly string[]): string {
   );
 }
 
+/** Warns of child tasks whose node was removed (`etask agents forget`) after their creation. */
 async function forgottenNodeWarnings(store: Store, steps: readonly StoredTask[]) {
   const found = await mapConcurrent(steps, async ({ id, spec: { agent }, createRevision }) => {
     const forgotten = agent === undefined ? undefined : await store.get(forgottenNodeKey(agent));
@@ -266,6 +293,7 @@ function earliestExpiry(all: readonly { readonly expiresAt?: number }[]): number
   return all.reduce((first, { expiresAt = first }) => Math.min(first, expiresAt), Infinity);
 }
 
+/** Throws if the option `rerun` names a step that the finished plan does not run again. */
 function requireListed(id: string, { rerun = [] }: Edit, reruns: readonly string[]): void {
   const wrong = rerun.find((name) => !reruns.includes(name));
   if (wrong === undefined) return;
@@ -281,6 +309,10 @@ interface Child {
   readonly task: TaskAtEnd;
 }
 
+/**
+ * The existing child tasks that are retried with the workflow, including those of maps. A chunk
+ * counts even if it has succeeded, because some of its inputs may have failed.
+ */
 async function childrenOf(store: Store, { run, reruns, forgets }: StepsDecision): Promise<Child[]> {
   const { id } = run.task;
   const keys = reruns.filter((key) => !forgets.has(key));
@@ -298,6 +330,10 @@ async function childrenOf(store: Store, { run, reruns, forgets }: StepsDecision)
   return children;
 }
 
+/**
+ * Plans the retry of a child workflow. Adds a warning if the child has finished work, and started
+ * after a step that runs again: the child's input may then change.
+ */
 async function planChild(
   store: Store,
   { run, reruns }: StepsDecision,

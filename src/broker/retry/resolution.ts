@@ -1,4 +1,12 @@
-/** The writes that turn the failure of a task or a step into a success. */
+/**
+ * Builds the guards and writes by which `app.tasks.resolve` turns a failure into a success. A
+ * person has found out the result of a failed task or step, and supplies it. Nothing is committed
+ * here: the callers add these writes to their own transaction.
+ *
+ * A task is resolved by replacing its final state. A step that runs a child task is resolved by
+ * resolving that task, and any other step by replacing its record. The step's undo is then "armed":
+ * reset, so that it runs if the workflow fails later.
+ */
 
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { firstFew } from "../../base/text/first-few.ts";
@@ -33,7 +41,7 @@ import { stopHooks } from "./stop-hooks.ts";
 export interface GivenResult {
   readonly result: unknown;
   readonly resolved: ResolvedRecord;
-  /** The bound of a result without `largeResult`. */
+  /** The size limit for the result, unless the task or step has `largeResult`. */
   readonly bytesMax: BytesMax;
 }
 
@@ -42,7 +50,7 @@ export interface Resolution {
   readonly guards: readonly Guard[];
   readonly writes: readonly Write[];
   readonly warnings: readonly string[];
-  /** The hooks that it asks to stop. */
+  /** The ids of the `onFailed` hooks that the commit cancels, and that may still be running. */
   readonly stopping?: readonly string[] | undefined;
 }
 
@@ -62,14 +70,17 @@ export async function taskResolution(
   }
   if (await store.get(removingKey(id))) throw new TaskNotFoundError(id);
   const { succeededMs } = await readRetention(store, spec, positionOf(spec, ended).queue);
-  // A step keeps its time, so that no timer which has fired since wins a race against it.
+  // A child task keeps the time of its failure. With a later time, a timer that has fired since
+  // would win a race against it.
   const at = spec.parent ? ended.at : given.resolved.at;
   const noFailure = { error: undefined, reason: undefined, cancel: undefined };
+  // If an `onFailed` hook makes this call, that hook is not cancelled.
   const byHook = hookHere();
   const result = givenResultOf(id, given.result, bytesMaxOf(spec, given.bytesMax));
   const otherHooks = ended.hooks?.filter((id) => id !== byHook);
   const changes = { ...noFailure, result, resolved: given.resolved, hooks: otherHooks };
   const state = toEnded(ended, "succeeded", at, succeededMs, changes);
+  // If a schedule has started the task, the schedule's record of this run is updated.
   const run = await runAgain(store, spec, { isResolve: true });
   const hooks = await stopHooks(store, task, given.resolved.at, byHook);
   return {
@@ -88,7 +99,10 @@ export async function taskResolution(
   };
 }
 
-/** Makes a step succeed, and arms its undo. `child`: the task of the step that gets the result. */
+/**
+ * Makes a failed step succeed, and arms its undo. If the step runs child tasks, `child` is the one
+ * that gets the result.
+ */
 export async function stepResolution(
   store: Store,
   workflow: FailedWorkflow,
@@ -144,6 +158,7 @@ export function resolvedRecord(
   throw new InvalidOptionsError(`result: The ${name} has no result. Omit it.`);
 }
 
+/** Resets the step's undo, which was closed as needless when the step failed. */
 function armedUndo({ task, records }: FailedWorkflow, { key }: FailedStep): Write[] {
   const undo = records.get(attachedKey(key, "undo"));
   if (!undo) return [];
@@ -151,7 +166,10 @@ function armedUndo({ task, records }: FailedWorkflow, { key }: FailedStep): Writ
   return [recordWrite(task.id, attachedKey(key, "undo"), open)];
 }
 
-/** A race that the failure has won is decided again, because its branch continues now. */
+/**
+ * Resets the records of the races that the step has won by failing. The step's branch continues
+ * now, so those races must be decided again.
+ */
 function reopenedRaces({ task, records }: FailedWorkflow, step: FailedStep): Write[] {
   // A retry reopens the races of a map, which stays failed until it has counted its tasks again.
   if (step.stored.record.kind === "tasks") return [];
@@ -163,7 +181,10 @@ function reopenedRaces({ task, records }: FailedWorkflow, step: FailedStep): Wri
     });
 }
 
-/** A method may continue after its task has failed, and then fail or return another result. */
+/**
+ * Warns of the calls to agents that the task or its descendants still have running. A method may
+ * continue after its task has failed, and then fail or return another result than the given one.
+ */
 export async function runningCallWarnings(store: Store, task: StoredTask): Promise<string[]> {
   const isOwn = (id: string) =>
     id === task.id || (hasSteps(task.state) && id.startsWith(`${task.id}/`));
@@ -178,6 +199,7 @@ export async function runningCallWarnings(store: Store, task: StoredTask): Promi
     );
 }
 
+/** Warns that a resolved workflow succeeds although some of its steps were undone. */
 async function undoneWarnings(store: Store, task: StoredTask): Promise<string[]> {
   const { records } = await readAllSteps(store, task.id);
   takeForgotten(task.spec, records);

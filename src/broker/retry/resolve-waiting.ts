@@ -1,8 +1,14 @@
 /**
- * Resolves work that waits in a paused queue, as in the review after a restore.
+ * The cases of `app.tasks.resolve` in which the work still waits in a paused queue. After a restore
+ * from a backup, for example, an operator finds that a waiting task has in fact been done, and
+ * supplies its result so that it does not run twice.
  *
- * The commit writes what a worker would have written after a success, so nothing is retried. It is
- * guarded by the pause and by the waiting task, so no worker has started the work meanwhile.
+ * There are three cases: a whole waiting task, one open step of a waiting workflow, and a failed
+ * child task whose workflow has not yet seen the failure. Each builds a `Part`, one conditional
+ * transaction, that writes what a worker would have written after a success, so nothing is retried.
+ * The transaction applies only if the queue is still paused and the task is unchanged, so no worker
+ * can have started the work meanwhile. Its `witness` is the key that shows, after a lost response,
+ * whether it was applied.
  */
 
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -45,19 +51,23 @@ import {
 export interface WaitingResolution {
   readonly part: Part;
   readonly warnings: readonly string[];
-  /** The hooks that it asks to stop. */
+  /** The ids of the `onFailed` hooks that the commit cancels, and that may still be running. */
   readonly stopping?: readonly string[] | undefined;
 }
 
-/** Resolves a task or its step `name`; `undefined` if the rules for ended tasks apply. */
+/**
+ * Resolves a task, or its step `name`. Returns `undefined` if the task has ended and none of the
+ * three cases applies; the caller then resolves it as an ended task.
+ */
 export async function resolveWaiting(
   store: Store,
   task: StoredTask,
   name: string | undefined,
   given: GivenResult,
 ): Promise<WaitingResolution | undefined> {
-  if (hasEnded(task)) return name === undefined ? resolveUnseen(store, task, given) : undefined;
-  if (name === undefined) return resolveWhole(store, task, given);
+  if (hasEnded(task))
+    return name === undefined ? resolveFailedChild(store, task, given) : undefined;
+  if (name === undefined) return resolveWholeTask(store, task, given);
   const step = requireOpenStep(task, await readNamedSteps(store, task), name);
   if (step.record.kind === "function") return resolveFunction(store, task, step, given);
   const child = await readTask(store, `${task.id}/${step.key}`);
@@ -66,7 +76,8 @@ export async function resolveWaiting(
   return { ...resolution, part: guarded(resolution.part, stateAsRead(task)) };
 }
 
-async function resolveWhole(store: Store, task: StoredTask, given: GivenResult) {
+/** Ends a waiting task as succeeded, and wakes its parent workflow if it has one. */
+async function resolveWholeTask(store: Store, task: StoredTask, given: GivenResult) {
   const { id, spec } = task;
   const paused = await requirePaused(store, task);
   const current = currentState(spec, task.state);
@@ -84,7 +95,8 @@ async function resolveWhole(store: Store, task: StoredTask, given: GivenResult) 
   const { succeededMs } = await readRetention(store, spec, positionOf(spec, current).queue);
   const { resolved } = given;
   const result = givenResultOf(id, given.result, bytesMaxOf(spec, given.bytesMax));
-  // A step keeps its time, so that no timer which has fired since wins a race against it.
+  // A child task keeps the time of its last state. With a later time, a timer that has fired since
+  // would win a race against it.
   const at = spec.parent ? current.at : resolved.at;
   const changes = { result, resolved, error: undefined };
   const end = toEnded(current, "succeeded", at, succeededMs, changes);
@@ -93,7 +105,11 @@ async function resolveWhole(store: Store, task: StoredTask, given: GivenResult) 
   return { part: guarded(await holdingPermits(store, task, part), paused), warnings };
 }
 
-/** @throws InvalidOptionsError (`INVALID_OPTIONS`) if the workflow's end would start undos. */
+/**
+ * The warning for resolving a whole workflow, which cancels its open child tasks.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) if that cancel would start a child's undos.
+ */
 async function remainingStepsWarning(store: Store, { id }: StoredTask) {
   for await (const { task } of tasksBelow(store, id)) {
     if (hasEnded(task) || !task.state?.undo) continue;
@@ -105,7 +121,11 @@ async function remainingStepsWarning(store: Store, { id }: StoredTask) {
   return `The remaining steps of task ${id} never run, and its open child tasks are cancelled.`;
 }
 
-/** The record of the step's undo was written before its first try, so that undo stays armed. */
+/**
+ * Stores the result of an open `ctx.step` or undo, and makes the workflow due now. The record of a
+ * step's undo was written before the step's first try, so the undo still runs after a later
+ * failure.
+ */
 async function resolveFunction(
   store: Store,
   task: StoredTask,
@@ -118,8 +138,14 @@ async function resolveFunction(
   if (child?.spec.parent?.id === task.id && !hasEnded(child)) {
     throw stepError(task, name, `waits for the end of ${child.id}`);
   }
-  const { until: _until, failure: _failure, unsettled: _unsettled, ...facts } = step.record;
-  const { refusal: _refusal, tries: _tries, ...lasting } = facts;
+  // Drop the fields that describe the step's failed tries and its backoff.
+  const {
+    until: _until,
+    failure: _failure,
+    unsettled: _unsettled,
+    ...withoutBackoff
+  } = step.record;
+  const { refusal: _refusal, tries: _tries, ...lasting } = withoutBackoff;
   const done = { ...lasting, done: 1, ...(isUndoing(task.state) && { afterEnd: 1 }) };
   const record = resolvedRecord({ key, name, stored: { ...step, record: done } }, given);
   const { at } = given.resolved;
@@ -130,10 +156,11 @@ async function resolveFunction(
 }
 
 /**
- * Resolves a failed child before its workflow responds to the failure. That is the case of an
- * `atMostOnce` step which was running in the backup. The failure has woken the workflow already.
+ * Resolves a failed child task before its workflow has responded to the failure. This happens after
+ * a restore, to an `atMostOnce` step that was running when the backup was made. The failure has
+ * already woken the workflow, so the commit need not.
  */
-async function resolveUnseen(store: Store, child: StoredTask, given: GivenResult) {
+async function resolveFailedChild(store: Store, child: StoredTask, given: GivenResult) {
   const { id, spec, state, stateRevision } = child;
   const hasFailed = state?.state === "failed" || state?.state === "expired";
   const workflow = hasFailed && spec.parent && (await readTask(store, spec.parent.id));
@@ -142,11 +169,16 @@ async function resolveUnseen(store: Store, child: StoredTask, given: GivenResult
   const paused = await requirePaused(store, workflow, subject);
   requireNoChunk(child);
   const steps = await readNamedSteps(store, workflow);
-  const own = stepOfTask(id.slice(workflow.id.length + 1), new Set(steps.map(({ key }) => key)));
+  const stepKey = stepOfTask(
+    id.slice(workflow.id.length + 1),
+    new Set(steps.map(({ key }) => key)),
+  );
+  // A step record written after the failure shows that the workflow has run since, unless a resolve
+  // wrote it.
   const hasMovedOn = steps.some(
     ({ revision, record }) => revision > stateRevision && !record.resolved,
   );
-  if (hasMovedOn || !steps.some(({ key, isOpen }) => key === own && isOpen)) {
+  if (hasMovedOn || !steps.some(({ key, isOpen }) => key === stepKey && isOpen)) {
     throw new TaskNotEndedError(
       `Task ${workflow.id} has continued since its step ${id} failed, so nothing was changed. To ` +
         `see what it has done: etask tasks tree ${workflow.id}`,

@@ -1,11 +1,14 @@
 /**
- * Gives a failed task or step the result that a person has found out.
+ * Implements `app.tasks.resolve`, which gives a failed task or step the result that a person has
+ * found out, for example by checking with the payment provider.
  *
- * It is one commit, guarded by every task that it depends on. For a step, that commit also retries
- * the topmost workflow, which in turn retries the failed workflows below it. The retry is planned
- * on the history in which the step has succeeded already.
+ * `resolveTask` validates the options, reads the task, and commits one `Part`: a transaction that
+ * applies only if none of the tasks that were read has changed. A top-level task simply becomes
+ * succeeded. For a step or a child task, the same commit also retries the topmost workflow, which
+ * in turn retries the failed workflows below it. That retry is planned as if the step had already
+ * succeeded.
  *
- * Work that has not ended needs no retry; see `resolve-waiting.ts`.
+ * Work that still waits in a paused queue needs no retry; see `resolve-waiting.ts`.
  */
 
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -69,15 +72,16 @@ export interface ResolveReceipt extends RetryPlan {
   readonly resumed?: string;
 }
 
-/** The facts of the retry by which a workflow resumes. */
+/** The clock, queue position and options for the retry by which a workflow resumes. */
 interface ResumeFacts extends BeginFacts {
   readonly edit: Edit;
 }
 
+/** The transaction of a resolve, and the plan that the caller gets. */
 interface Planned {
   readonly part?: Part;
   readonly plan: Omit<ResolveReceipt, "id" | "revision">;
-  /** The running hooks of a task that has no new run to wait for them. */
+  /** Cancelled `onFailed` hooks that may still run. No new run waits for them, so the call does. */
   readonly stopping?: readonly string[];
 }
 
@@ -102,7 +106,7 @@ export async function resolveTask(
   requireBoolean("dryRun", dryRun);
   if (step !== undefined) requireText("step", step, 1_000);
   const given = {
-    // Its bound is known once the step has been read.
+    // The size limit depends on the task or step, so it is checked once that has been read.
     result: givenResultOf(id, options.result, Number.POSITIVE_INFINITY),
     resolved: { at: facts.clock.now(), ...whoAndWhy(options) },
     bytesMax: facts.bytesMax,
@@ -118,7 +122,7 @@ export async function resolveTask(
     if (given.result !== undefined && given.result !== null)
       requireKey(task.spec, "store a result");
     const { part, ...planned } = await planResolve(store, { ...facts, edit }, task, step, given);
-    // A forgotten result cannot be added later.
+    // A result that was omitted by mistake could not be added later. Only an undo needs none.
     if (!("result" in options) && !isUndoing(task.state)) {
       throw new InvalidOptionsError(
         "resolve needs result: what the task or step would have returned. Pass null if it " +
@@ -145,6 +149,10 @@ function runningHookWarning(hook: string): string {
   );
 }
 
+/**
+ * Picks the case, in this order: work that waits in a paused queue, a child task, a top-level task,
+ * or the failed step `name` of a workflow.
+ */
 async function planResolve(
   store: Store,
   facts: ResumeFacts,
@@ -167,7 +175,8 @@ async function planResolve(
     const resolution = await stepResolution(store, workflow, step, given, task);
     return resume(store, facts, workflow.task, resolution);
   }
-  // A cancel may have come too late, and then a retry would repeat the work.
+  // A cancelled task can be resolved too if the cancel may have come after the work was done,
+  // because a retry would repeat that work.
   const ended = asEnded(task);
   const isCancelled = task.state?.state === "cancelled";
   const mayBeDone = isCancelled && (isWarnedOf(ended) || mayHaveDoneWork(ended) !== undefined);
@@ -185,7 +194,11 @@ async function planResolve(
   return resume(store, facts, task, resolution);
 }
 
-/** Adds the retry of the topmost workflow. A child whose undo has failed is retried by itself. */
+/**
+ * Climbs from `task` to the topmost workflow, and adds the retry of that workflow to the
+ * resolution. The climb stops early at a child whose undo has failed, because such a child is
+ * retried by itself.
+ */
 async function resume(
   store: Store,
   facts: ResumeFacts,
@@ -201,6 +214,7 @@ async function resume(
       warnings: [...warnings, ...siblingWarnings(step, task)],
     });
   }
+  // The retry is planned on the history with these writes applied, as its newest events.
   const amendment = { writes, revision: task.readRevision + 1 };
   const retryFacts = { ...facts, amendment, stopping };
   const { part, answer } = await planAndRetry(store, task, facts.edit, retryFacts);
@@ -213,7 +227,11 @@ async function resume(
   };
 }
 
-/** The step that has started a task. @throws unless the task's failure has ended its parent. */
+/**
+ * Reads the parent workflow of `child`, and the step that has started the child.
+ *
+ * @throws unless the child's failure has ended that workflow.
+ */
 async function readStepOf(store: Store, child: StoredTask, parentId: string) {
   const { state } = currentState(child.spec, child.state);
   if (state !== "cancelled" && state !== "expired") requireFailed(child);

@@ -1,10 +1,14 @@
 /**
- * Retries the ended tasks that match a filter; see `task/query/act-on-many.ts`.
+ * Implements `app.tasks.retryMany`, which retries the ended tasks that match a filter. `actOnMany`
+ * lists the tasks and calls back for each one; this file selects them, optionally skips those whose
+ * retry plan has warnings, and builds the report. With `acceptCode`, it instead resumes workflows
+ * that are paused by a "divergence": a replay in which the code did not match the recorded steps.
  *
- * Calls may overlap, and each task is retried once. A task that ends again meanwhile is left alone:
- * a task is retried only if it had ended when the first call began, judged by revision, not time.
- * For failed tasks, which are found by their index, the cursor passes that revision to the next
- * call. Other tasks are listed by id, so none comes twice.
+ * Calls may overlap, and each task is retried once. A retried task that fails again meanwhile must
+ * be left alone, so a task is retried only if it had ended at the store revision at which the first
+ * call began. Failed tasks are listed from the index of failures, where a task can appear again, so
+ * their cursor has the form `{revision}/{position}` and passes that revision to the next call.
+ * Other tasks are listed by id, so none comes twice.
  */
 
 import { InvalidOptionsError, isEtaskError } from "../../base/errors.ts";
@@ -103,7 +107,7 @@ export interface RetryEndedOptions extends RetryManyOptions {
 interface RetryManyDeps {
   readonly store: Store;
   readonly clock: Clock;
-  /** Gets the filter once it is checked. Tasks that end before it resolves are retried too. */
+  /** Called with the validated filter. Tasks that end before it resolves are retried too. */
   readonly beforeListing?: (filter: DeadLetterFilter) => Promise<unknown>;
 }
 
@@ -119,7 +123,9 @@ const OPTIONS = [
   "acceptCode",
   "ifDivergence",
 ];
+/** Most entries in each of the report's lists of warnings and refusals. */
 const WARNED_MAX = 1_000;
+/** With `acceptCode`: the error codes that skip one task instead of failing the whole call. */
 const REFUSALS: readonly string[] = ["INVALID_OPTIONS", "TASK_RUNNING", "CHANGED_SINCE"];
 
 type Warned = NonNullable<RetryManyReport["warned"]>[number];
@@ -154,22 +160,24 @@ export async function retryMany(
     return acceptMany({ store, clock }, retry, filter, { ...options, ...accept, limit });
   }
   const state = statesOf(filter);
-  const isFailed = state.every((each) => each === "failed");
-  const position = isFailed ? positionIn(from) : undefined;
-  // Steps are retried with the task that they belong to, unless their undo has failed.
+  const isOnlyFailed = state.every((each) => each === "failed");
+  // The cursor has the format of a position by time, but its `ms` holds the revision.
+  const position = isOnlyFailed ? positionIn(from) : undefined;
+  // A child task is retried by its workflow and not here, unless the child's undo has failed.
   const hadEnded: Selection["fits"] = (task, { parent }) =>
-    task.stateRevision <= begin &&
+    task.stateRevision <= startRevision &&
     (!parent || isUndoing(task.state)) &&
     (task.state?.at ?? 0) <= selection.untilMs;
   const selection = selectionOf({ ...filter, state }, clock.now(), hadEnded);
   if (!position) await beforeListing?.(filter);
-  const begin = position?.ms ?? (await currentRevision(store));
+  const startRevision = position?.ms ?? (await currentRevision(store));
   const ids: string[] = [];
   const onProgress = (progress: ManyProgress) => ids.push(...progress.ids);
   const start = position ? position.id : from;
   const warned: Warned[] = [];
   const skips = skipWarnings || skipCautions;
   const edit = resolveEdit("retryMany change", change, clock.now());
+  // `seen` makes the retry conditional on the listed task; `view` bounds the size of its reads.
   const act: ManyWork["act"] = async (id, seen, view) => {
     const task = skips ? await readTask(store, id) : undefined;
     const skip = task && reasonsToSkip(await planRetry(view(store), task, edit), options);
@@ -181,10 +189,11 @@ export async function retryMany(
     return true;
   };
   const { skipped, ...report } = await actOnMany(
-    { store, clock, order: isFailed ? "letters" : "id", ...selection, can: () => true, act },
+    { store, clock, order: isOnlyFailed ? "letters" : "id", ...selection, can: () => true, act },
     { limit, onProgress, ...(start && { cursor: start }) },
   );
-  const cursor = report.cursor && isFailed ? `${begin}/${report.cursor}` : report.cursor;
+  const cursor =
+    report.cursor && isOnlyFailed ? `${startRevision}/${report.cursor}` : report.cursor;
   const more = cursor !== undefined;
   return { retried: ids.length, skipped, ids, more, cursor, ...(skips && { warned }) };
 }
@@ -255,6 +264,7 @@ async function acceptMany(
   return { retried: ids.length, skipped, ids, more: cursor !== undefined, cursor, ...lists };
 }
 
+/** Validates the option `state`, and returns it as a list. */
 function statesOf({ state = "failed", reason }: RetryEndedOptions): readonly FinalState[] {
   const states = [state].flat().map((each) => requireOneOf("state", each, FINAL_STATES));
   if (states.length === 0) {

@@ -1,15 +1,22 @@
 /**
- * A manual retry, from its options to its commit. The other files of this folder are its steps:
+ * The entry point of a manual retry: validates its options, and builds its plan (what will run
+ * again) and its `Part` (the conditional transaction that starts the new run). `TaskEditor` commits
+ * that transaction. The other files of this folder do the work, in this order:
  *
- * 1. `ended-run.ts` reads the history, and `decision.ts` decides what runs again.
- * 2. `plan.ts`, `warnings.ts` and `cautions.ts` tell a person that decision.
- * 3. `begin-run.ts` builds one part from it, with the spec and state of `next-run.ts`.
+ * 1. `ended-run.ts` reads the history, and `decision.ts` decides which steps run again.
+ *
+ * 2. `plan.ts`, `warnings.ts` and `cautions.ts` describe that decision to a person.
+ *
+ * 3. `begin-run.ts` builds the transaction, with the task's new records from `next-run.ts`.
+ *
  * 4. `deferral.ts` lets the run start once the tasks of earlier runs have ended.
  *
- * A resolve (`resolve.ts`) adds its result to the same part, and a workflow retries its failed
- * children with it. `again` and the restart for a signal share the last two steps.
+ * A resolve (`resolve.ts`) adds its result to the same transaction, and a workflow retries its
+ * failed children with `retryPart`. `again()` and the restart for a signal share stages 3 and 4.
  *
- * A workflow that has not ended gets no new run; see `backoffs.ts` and `accept-code.ts`.
+ * A workflow that has not ended gets no new run. If its steps wait in a backoff, a retry makes them
+ * due now (`backoffs.ts`). If it is paused after a failed replay, a retry replays it now, and with
+ * `acceptCode` also accepts the changed code (`accept-code.ts`).
  */
 
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -36,7 +43,7 @@ import { readEndedRun } from "./ended-run.ts";
 import { beginsAnew } from "./next-run.ts";
 import { type PlanAndAdvice, planRetry } from "./plan.ts";
 
-/** Validates the options of a manual retry. */
+/** Validates the options of a manual retry, and returns them as an `Edit`. */
 export function resolveManualRetry(given: RetryPlanOptions, now: number): Edit {
   requireKnownKeys("retry", given, [
     ...EDIT_OPTIONS,
@@ -68,15 +75,15 @@ export function resolveManualRetry(given: RetryPlanOptions, now: number): Edit {
   };
 }
 
-/** The facts of a retry besides those of every new run. */
+/** What a retry needs to know besides the clock and queue position of `BeginFacts`. */
 export interface RetryFacts extends BeginFacts {
-  /** For a step: the fields of its spec that its workflow sets now. */
+  /** Set if a workflow retries its child task: the spec fields that the workflow sets anew. */
   readonly asStep?: Pick<SpecRecord, "parent" | "expiresAt" | "askedAfter">;
-  /** What the same commit changes in the history. */
+  /** Set by a resolve: the writes by which the same commit changes the history. */
   readonly amendment?: Amendment;
 }
 
-/** The plan of a manual retry, and its part unless the plan is all that is wanted. */
+/** Returns the plan of a manual retry as `answer`, and its transaction unless it is a dry run. */
 export async function planAndRetry(
   store: Store,
   task: StoredTask,
@@ -103,10 +110,12 @@ export async function planAndRetry(
 }
 
 /**
- * Builds the part that runs an ended task again, as a new generation with the same id.
+ * Builds the transaction that runs an ended task again under the same id. The task's generation,
+ * which counts its manual retries, grows by one.
  *
- * @throws TaskHasParentError (`TASK_HAS_PARENT`) when it is a step, unless its parent retries it
- *   or its undo has failed.
+ * @throws TaskHasParentError (`TASK_HAS_PARENT`) when it is a step, unless its parent retries it or
+ * its undo has failed.
+ *
  * @throws TaskNotEndedError (`TASK_NOT_ENDED`) when it waits or runs, and what `beginRun` throws.
  */
 export async function retryPart(
@@ -116,6 +125,7 @@ export async function retryPart(
   facts: RetryFacts,
 ): Promise<Part> {
   const { id, spec } = task;
+  // A task that has ended while undoing has a failed undo. The retry then runs only its undos.
   const resumesUndo = isUndoing(task.state);
   if (spec.parent && !facts.asStep && !resumesUndo)
     throw new TaskHasParentError(id, spec.parent.id);
@@ -126,6 +136,7 @@ export async function retryPart(
         "step waits in a backoff. Nothing was changed.",
     );
   }
+  // With another input, a workflow keeps none of its steps, so there is nothing to decide.
   const isAnew = beginsAnew(task, edit);
   if (resumesUndo && (isAnew || edit.from !== undefined || edit.rerun)) {
     throw new InvalidOptionsError(
@@ -134,6 +145,7 @@ export async function retryPart(
     );
   }
   const run = resumesUndo || isAnew ? undefined : await readEndedRun(store, task, facts.amendment);
+  // A child whose undos are retried remembers its first end, which its parent's history keeps.
   const asStep = facts.asStep ?? keptFirstEnd(task);
   const decided = { ...(run && decideRetry(run, edit).spec), ...asStep };
   return beginRun(store, task, { is: "retry", edit, spec: decided }, facts);

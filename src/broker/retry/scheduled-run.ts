@@ -1,10 +1,12 @@
 /**
- * Updates the schedule of a task that runs again.
+ * Updates a schedule's record when a task that the schedule has started is retried or resolved.
  *
- * A schedule stores its last runs and how they ended, so that it need not read their tasks at every
- * instant. The commit of a new run lists the task without an end, so that `overlap` applies to it.
- * It writes the schedule even if no end is stored yet, so that a Beat which has just read the old
- * end fails to store it.
+ * A schedule stores a list of its last runs and how each ended, so that the Beat need not read
+ * their tasks whenever the schedule is due. A retry makes that stored end wrong. So the retry's
+ * commit lists the run without an end, and the schedule's `overlap` option applies to it again.
+ *
+ * The schedule is written even if no end is stored yet. A Beat may just have read the task's old
+ * end, and the write makes that Beat's commit fail.
  */
 
 import { fieldsIn } from "../../base/values/json.ts";
@@ -16,27 +18,36 @@ import { recordEncoder, type SpecRecord } from "../../task/records/records.ts";
 /** The fields of a run that are needed here. Only `schedule/` knows the others. */
 interface Run {
   readonly id: string;
+  /** The time for which the run was scheduled. */
   readonly tick: number;
   readonly end?: unknown;
 }
 
-const NOTHING: Part = { guards: [], writes: [] };
+const EMPTY_PART: Part = { guards: [], writes: [] };
 
-/** What the commit needs to update the task's schedule, if it has one. A resolve starts no run. */
+/**
+ * The guards and writes that clear the stored end of the task's run. They are empty if the task has
+ * no schedule.
+ *
+ * A run that has dropped out of the list is inserted again in order of time, but only if it can
+ * hold back other runs. It cannot if the schedule allows overlap, or after a resolve, which starts
+ * nothing.
+ */
 export async function runAgain(
   store: Store,
   { id, schedule }: SpecRecord,
   { isResolve = false }: { readonly isResolve?: boolean } = {},
 ): Promise<Part> {
   const entry = schedule && (await store.get(scheduleKey(schedule.name)));
+  // `v` is the version of the record's format, which the write preserves.
   const { v, ...record } = fieldsIn(entry?.value);
-  if (!entry || typeof v !== "number" || !Array.isArray(record.runs)) return NOTHING;
+  if (!entry || typeof v !== "number" || !Array.isArray(record.runs)) return EMPTY_PART;
   const runs: Run[] = record.runs.map(Object);
   const index = runs.findIndex((run) => run.id === id);
   if (index >= 0) runs[index] = { ...(runs[index] as Run), end: undefined };
   else {
     const holdsBack = !isResolve && Object(record.definition).overlap !== "allow";
-    if (!holdsBack || runs.length >= OPEN_RUNS_MAX) return NOTHING;
+    if (!holdsBack || runs.length >= OPEN_RUNS_MAX) return EMPTY_PART;
     const { name, tick } = schedule;
     const run = { tick, id, ...(id.startsWith(`${name}@trigger-`) && { triggered: true }) };
     runs.splice(runs.findLastIndex((other) => other.tick <= tick) + 1, 0, run);

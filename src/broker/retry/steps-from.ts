@@ -1,4 +1,11 @@
-/** Finds the steps that `retry({ from })` starts afresh (rule 12 of the workflow engine). */
+/**
+ * Finds the steps that `retry({ from })` discards and runs as new steps: the named step, and every
+ * step that started after it had ended (rule 12 of `worker/steps/engine/README.md`).
+ *
+ * Races need extra care. If a race is run again, the branches that it had stopped must start over
+ * too. The functions here work with keys, which identify the records of a workflow's steps, undos
+ * and races; `stepOfRecord` maps the key of an undo to that of its step.
+ */
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { firstFew } from "../../base/text/first-few.ts";
 import { shown } from "../../base/values/options.ts";
@@ -20,7 +27,8 @@ export function stepsFrom(run: EndedRun, from: string): string[] {
   const end = endOfStep(run, first);
   if (!end) return [first];
   const later = [...records].filter(([key]) => {
-    // A function that was cut off has only the record of its undo.
+    // Skip an undo's record if its step has one too. A `ctx.step` that was interrupted has none, so
+    // its undo's record stands for it.
     if (stepOfRecord(key) !== key && records.has(stepOfRecord(key))) return false;
     return startedAfter(run, key, end);
   });
@@ -28,26 +36,37 @@ export function stepsFrom(run: EndedRun, from: string): string[] {
   return [first, ...keys, ...restartedLosers(run, new Map(later))];
 }
 
-/** The steps that start over because the races among these records are run again. */
+/**
+ * The keys of the steps that start over because the races in `reopened` are run again: the losers
+ * that have not succeeded. A race lists the losers that it has stopped as `lost`, and those that it
+ * has left running as `spared`.
+ */
 export function restartedLosers(run: EndedRun, reopened: EndedRun["records"]): string[] {
   const { records } = run;
   const losers = racesIn(reopened).flatMap(({ lost, spared = [] }) => [...lost, ...spared]);
   const stopped = losers.filter((key) => records.has(key) && !endOfStep(run, key)?.hasSucceeded);
   const maps = [...reopened].flatMap(([key, stored]) => cancelledMaps(run, key, stored));
-  // What has lost an earlier, inner race stays lost (rule 6).
+  // A step that has lost an earlier, inner race is not restarted (rule 6: losers stay stopped).
   const earlier = new Map([...records].filter(([key]) => !reopened.has(key)));
   const stillLost = new Set(racesIn(earlier).flatMap(({ lost }) => lost));
   const restarted = [...stopped, ...maps].filter((key) => !stillLost.has(key));
   return restarted.flatMap((key) => [beginningOf(run, key), key]);
 }
 
-/** A callback begins with its token, so the steps that have passed that on run again too. */
+/**
+ * The key of the first record of a step, which is normally `key` itself. A callback has two
+ * records: the creation of its token, and the wait. It begins with the token, so that a retry from
+ * the callback also repeats the steps that have sent the token to somebody.
+ */
 export function beginningOf({ task, records }: EndedRun, key: string): string {
   const record = records.get(key)?.record;
   return record && isCallbackWait(key, record) ? seedKeyOf(task.spec, key) : key;
 }
 
-/** The maps that a race has cancelled. With `"collect"`, their records look like a success. */
+/**
+ * The maps that have lost a race, and ended with failed tasks after it was decided. They need this
+ * search because with `failures: "collect"`, the record of a cancelled map looks like a success.
+ */
 function cancelledMaps({ records }: EndedRun, raceKey: string, race: StoredStep): string[] {
   const lost = (isRaceKey(raceKey) && raceIn(race)?.lost) || [];
   return lost.filter((key) => {
@@ -56,6 +75,7 @@ function cancelledMaps({ records }: EndedRun, raceKey: string, race: StoredStep)
   });
 }
 
+/** The key of the step named `from`. Throws if there is none, or if it has lost a race. */
 function requireStep(id: string, records: ReadonlyMap<string, StoredStep>, from: string): string {
   const lost = new Set(racesIn(records).flatMap((race) => race.lost));
   const steps = [...records]

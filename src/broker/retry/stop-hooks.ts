@@ -1,13 +1,17 @@
 /**
- * Keeps the `onFailed` hook of an earlier failure (`moves/hook.ts`) from marking a success as
- * failed.
+ * Stops the `onFailed` hooks of a task that is retried or resolved. A hook (`moves/hook.ts`) is a
+ * task of its own. If it ran after the retry, it could mark an order as failed that has succeeded.
  *
- * The commit that retries or resolves a task also cancels its hook. If the hook is running, the new
- * run is deferred until it has ended (`deferral.ts`). That commit is guarded by the hook, and a
- * retry of the hook by the task, so only one of the two applies.
+ * So the commit that retries or resolves a task also cancels its hooks. If a hook is running, the
+ * new run waits until the hook has ended (`deferral.ts`). An operator may also retry the failed
+ * hook itself. Each of these two commits applies only if the other's task is unchanged, so only one
+ * wins.
  *
- * A hook that retries or resolves its own task is neither cancelled nor awaited. A workflow repeats
- * its failed steps in later commits, so its spec names that hook.
+ * A hook that retries or resolves its own task is neither cancelled nor awaited; `byHook` is the id
+ * of that hook. A workflow retries its failed children in later commits, so its spec stores
+ * `byHook` for them.
+ *
+ * A `Part` is one conditional transaction: guards and writes.
  */
 
 import type { Clock } from "../../base/time/clock.ts";
@@ -30,21 +34,25 @@ import { isFinal } from "../../task/records/state.ts";
 import { stepEnded } from "../../task/removal/belongings.ts";
 import { cancelRunning, cancelWaiting } from "../moves/cancel.ts";
 
-/** Longer than usual, because the new run starts after it even if the hook ignores its signal. */
+/**
+ * The time that a cancelled hook gets to stop. It is longer than usual, because afterwards the new
+ * run starts even if the hook has ignored its abort signal.
+ */
 const GRACE_MS = 60_000;
 
 /** How long a caller waits for hooks to stop, and how often it checks them. */
 const WAIT_MS = 10_000;
 const POLL_MS = 1_000;
 
-/** The part that stops some hooks, and those that are still open after it. */
+/** The transaction that stops hooks. `open` has the ids of those that may still run after it. */
 export interface StoppedHooks extends Part {
   readonly open: readonly string[];
 }
 
 /**
- * Cancels the unfinished hooks of an ended task, and records a cancel beside a failed one.
- * `byHook`: the hook that makes the call.
+ * Builds the transaction that cancels the unfinished hooks of an ended task. A hook that has failed
+ * gets a cancel record too, and loses its finding. That record keeps `stillFailed` from allowing a
+ * retry of the hook after the task has been removed.
  */
 export async function stopHooks(
   store: Store,
@@ -84,6 +92,7 @@ export async function awaitedHooks(
   const awaited: StoredTask[] = [];
   for (const hook of await otherHooks(store, task, byHook)) {
     if (!(await isOpen(store, hook))) continue;
+    // Nobody waits for a hook whose code no worker has any more; see `missing-hooks.ts`.
     const givenUp = await store.get(missingHookKey(hook.id));
     if (!givenUp) awaited.push(hook);
   }
@@ -99,7 +108,7 @@ async function openHooks(store: Store, ids: readonly string[]): Promise<string[]
   return open;
 }
 
-/** Waits for cancelled hooks to end, and returns those that may still run. */
+/** Waits up to `WAIT_MS` for cancelled hooks to end, and returns those that may still run. */
 export async function awaitHooks(
   store: Store,
   clock: Clock,
@@ -124,13 +133,14 @@ export async function awaitHooks(
 }
 
 /**
- * The guard for the manual retry of a hook.
+ * For the manual retry of a hook: checks that its task `id` still has the failure that started the
+ * hook, and returns a guard that keeps this true until the commit.
  *
  * @throws TaskEndedError (`TASK_ENDED`) when its task was retried or resolved since.
  */
 export async function stillFailed(store: Store, hook: StoredTask, id: string): Promise<Part> {
   const read = await readRecords(store, id);
-  // Once the task is gone, only the hook's own records tell.
+  // If the task has been removed, a cancel record on the hook shows a retry or resolve.
   const isCurrent = read.task
     ? hookOfEnd(read.task.state) === hook.id
     : hook.state?.state === "failed" && !hook.cancel;
@@ -163,6 +173,7 @@ async function readHooks(store: Store, ids: readonly string[]) {
   return hooks;
 }
 
+/** Whether a hook, or any task below it, has not ended. */
 async function isOpen(store: Store, { id, state }: StoredTask): Promise<boolean> {
   if (!state || !isFinal(state.state)) return true;
   for await (const below of hasSteps(state) ? tasksBelow(store, id) : []) {

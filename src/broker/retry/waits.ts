@@ -1,7 +1,15 @@
 /**
- * A signal or callback may approve the result of an earlier step. If a retry repeats that step, the
- * answer may no longer apply. These functions find such steps for the warnings, and the steps that
- * start afresh when `rerun` names a wait (rule 12 of the workflow engine).
+ * Helps a manual retry to reason about a workflow's waits for signals and callbacks.
+ *
+ * Suppose that a workflow runs `draft`, sends it for review in `notify`, waits for an approval, and
+ * then runs `publish`. If a retry repeats `draft`, the old approval may no longer apply. These
+ * functions find such steps for the plan's warnings. They also find the steps to "forget" (discard
+ * and run as new steps) when the option `rerun` names a wait; see rule 12 of
+ * `worker/steps/engine/README.md`.
+ *
+ * Steps are identified by their keys. A position orders the events of a workflow's history, and
+ * `END` comes after all of them. A callback has two records: its "seed", which creates its token,
+ * and its wait. `beginningOf` returns the seed of a callback, and any other step unchanged.
  */
 
 import { isRaceKey } from "../../task/keys/step-keys.ts";
@@ -47,8 +55,11 @@ export function isVisible(run: EndedRun, key: string): boolean {
 }
 
 /**
- * Whether a wait ended after a step. The step counts from its request if it `hasParts` that ended
- * earlier, or if a retry has repeated it before, because its first end is forgotten then.
+ * Whether `wait` ended after the step `key` had an outcome that a person could see.
+ *
+ * Normally that is the step's end. The time of the step's request is used instead in two cases: if
+ * the step has inner work that ended earlier (`hasParts`), like a map or a child workflow, or if an
+ * earlier retry has repeated the step, which discarded its first end.
  */
 export function cameAfter(run: EndedRun, wait: string, key: string, hasParts: boolean): boolean {
   const isEarly = hasParts || Object.hasOwn(run.task.spec.forgot ?? {}, ownKey(key));
@@ -57,24 +68,25 @@ export function cameAfter(run: EndedRun, wait: string, key: string, hasParts: bo
 }
 
 /**
- * What a retry forgets to wait again: the wait, its token, and the races that it may have decided,
- * so that another signal or a deadline can still win.
+ * The keys that a retry forgets in order to wait again: the wait, its token, and the races that the
+ * wait may have decided, with their losers. Another signal or a deadline can then still win.
  */
 export function stepsOfWait(run: EndedRun, wait: string): string[] {
   const own = [beginningOf(run, wait), wait];
   const end = endOfStep(run, wait);
   if (!end) return own;
-  const wasThere = (key: string) => run.records.has(key) && !startedAfter(run, key, end);
+  const wasRequestedBefore = (key: string) => run.records.has(key) && !startedAfter(run, key, end);
   const races = [...run.records].filter(([key, stored]) => {
     const { lost = [], spared = [] } = (isRaceKey(key) && raceIn(stored)) || {};
-    return [...lost, ...spared].some(wasThere) && startedAfter(run, key, end);
+    return [...lost, ...spared].some(wasRequestedBefore) && startedAfter(run, key, end);
   });
   return [...own, ...races.map(([key]) => key), ...restartedLosers(run, new Map(races))];
 }
 
 /**
- * Among `steps`: the work that may have asked for the answer to a wait, as by sending its token,
- * and the work that has followed the answer.
+ * Finds the work around a wait among `steps`. `askers` may have asked for the answer, for example
+ * by sending the callback's token (`notify` above). `followers` started after the answer
+ * (`publish`).
  */
 export function workAround(
   run: EndedRun,
@@ -82,10 +94,10 @@ export function workAround(
   steps: readonly string[],
 ): Record<"askers" | "followers", string[]> {
   const seed = beginningOf(run, wait);
-  const opened = seed === wait ? undefined : endOfStep(run, seed);
+  const tokenCreated = seed === wait ? undefined : endOfStep(run, seed);
   const isAfterRequest = (key: string) =>
-    opened
-      ? startedAfter(run, key, opened) || hasOldToken(run, key)
+    tokenCreated
+      ? startedAfter(run, key, tokenCreated) || hasOldToken(run, key)
       : compare(endOfStep(run, key)?.position ?? END, requestedAfter(run, wait)) >= 0;
   const end = endOfStep(run, wait);
   const work = steps.filter((key) => hasDoneWork(run, key) && isAfterRequest(key));
@@ -100,7 +112,10 @@ export function sendersOfOldToken({ run, keeps, forgets }: Decided, wait: string
   return askers.filter((key) => forgets.has(wait) || hasOldToken(run, key));
 }
 
-/** Whether a step sent a replaced token. It predates the new one, so the last retry lists it. */
+/**
+ * Whether a step may have sent a token that an earlier retry has replaced. Such a step is older
+ * than the current token, so positions cannot show this; that retry has listed it in the spec.
+ */
 function hasOldToken({ task }: EndedRun, key: string): boolean {
   return task.spec.retried?.senders?.includes(key) === true;
 }

@@ -1,4 +1,16 @@
-/** What a person must check before a manual retry, because the history cannot tell. */
+/**
+ * Writes the warnings in the plan of a manual retry. etask knows the order of a workflow's steps,
+ * but not what they mean, so a person must check the cases in which keeping or repeating a step may
+ * be wrong. Each `about…` function detects one case, and returns its sentences or an empty list.
+ *
+ * The input is a `StepsDecision`, whose lists hold the keys of steps. `reruns` run again, and
+ * `keeps` keep their outcome. `forgets` lose their records and run as new steps. `undone` were
+ * undone and run again, and `stale` are not repeated although they ran after an undone step.
+ * `keptFailures` are failures that the handler caught, and that stay. `fallback` is set if the
+ * retry would otherwise change nothing, and lists the caught failures that therefore run again.
+ *
+ * `path` holds the names of the steps that lead to a child workflow. It is empty for the topmost.
+ */
 
 import { firstFew } from "../../base/text/first-few.ts";
 import { shellOption } from "../../base/text/shell-word.ts";
@@ -22,7 +34,7 @@ import {
 /** The most names that one warning lists. */
 export const NAMES_SHOWN = 5;
 
-/** The names of steps, each below `path`: the names of the steps above their workflow. */
+/** The names of steps as a plan shows them, prefixed with `path`, such as `order/charge`. */
 export function namesInPlan(
   run: EndedRun,
   keys: readonly string[],
@@ -73,8 +85,11 @@ export function aboutSkippedUndos(
 }
 
 /**
- * The warnings about signals and callbacks that stay although they came after a repeated step.
- * `above`: the names of such steps in the workflows above. `within`: the children that have some.
+ * Warns if the retry keeps the answer to a signal or callback, but repeats a step that came before
+ * the answer: an approval may then refer to an outdated result.
+ *
+ * `above` has the names of repeated steps in ancestor workflows that came before this workflow.
+ * `within` has the keys of the child workflows in which steps are repeated.
  */
 export function aboutKeptAnswers(
   { run, reruns, keeps, forgets }: StepsDecision,
@@ -85,7 +100,8 @@ export function aboutKeptAnswers(
   const hasParts = (key: string) =>
     within.includes(key) || (forgets.has(key) && isMap(run, key) && hasDoneWork(run, key));
   const repeated = reruns.filter((key) => isVisible(run, key));
-  // The token of an open callback is with a person who has seen the successful steps before it.
+  // An unanswered callback counts too if it keeps its token: whoever holds that token has seen the
+  // old results of the steps before it.
   const hasSentToken = (wait: string) =>
     !endOfStep(run, wait) &&
     keeps.includes(beginningOf(run, wait)) &&
@@ -159,6 +175,7 @@ export function aboutRetryFrom(decision: StepsDecision, path: readonly string[])
   ];
 }
 
+/** Warns of work that is kept, or a map that continues, although it ran after an undone step. */
 function aboutStaleSteps(decision: StepsDecision, path: readonly string[]): string[] {
   const { run, reruns, stale, undone } = decision;
   const list = (keys: readonly string[]) => quotedNames(namesInPlan(run, keys, path));
@@ -166,10 +183,12 @@ function aboutStaleSteps(decision: StepsDecision, path: readonly string[]): stri
   const kept = stale.filter((key) => !resumed.includes(key));
   const warnings = [];
   if (kept.length > 0) {
-    // A step that an earlier retry has kept is older than the undone one.
+    // To repeat everything, `from` must name the oldest step. That is the first undone step, unless
+    // an earlier retry has already kept a stale one.
     const older = stale.find((key) => run.task.spec.retried?.stale.includes(key));
     const from = nameOfStep(run, older ?? (undone[0] as string));
-    // `from` would also repeat a whole child, all tasks of a map, and work with atMostOnce.
+    // Do not suggest `from` if it would repeat a whole child workflow, all tasks of a map, or work
+    // with `atMostOnce`.
     const isOnce = (key: string) => {
       const task = run.tasks.get(key);
       return task !== undefined && hadAtMostOnce(task.spec, task.state);
@@ -191,6 +210,7 @@ function aboutStaleSteps(decision: StepsDecision, path: readonly string[]): stri
   return warnings;
 }
 
+/** Warns of kept steps that the handler may have reversed when it responded to a failure. */
 function aboutResponses({ run, responded }: StepsDecision, path: readonly string[]): string[] {
   if (!responded) return [];
   const { reversible, responses, failures } = responded;
@@ -202,6 +222,7 @@ function aboutResponses({ run, responded }: StepsDecision, path: readonly string
   ];
 }
 
+/** Warns of failures that the handler had caught, if no failed step has ended the workflow. */
 function aboutHandledFailures(decision: StepsDecision, path: readonly string[]): string[] {
   const { run, fallback, keptFailures } = decision;
   const list = (keys: readonly string[]) => quotedNames(namesInPlan(run, keys, path));
@@ -221,6 +242,7 @@ function aboutHandledFailures(decision: StepsDecision, path: readonly string[]):
   return warnings;
 }
 
+/** Warns of interrupted steps that run again, and of partly finished maps that start over. */
 function aboutRepeatedWork(decision: StepsDecision, path: readonly string[]): string[] {
   const { run, reruns, forgets } = decision;
   const list = (keys: readonly string[]) => quotedNames(namesInPlan(run, keys, path));
@@ -245,7 +267,10 @@ function aboutRepeatedWork(decision: StepsDecision, path: readonly string[]): st
   return warnings;
 }
 
-/** Misuse is fixed by changing the handler's steps, and the plan cannot see the new code. */
+/**
+ * Warns after `STEP_MISUSED`. The fix for that error changes the handler's steps, and the plan
+ * cannot see whether the new code still uses the recorded names.
+ */
 function aboutFixedHandler({ run, keeps }: StepsDecision, path: readonly string[]): string[] {
   if (run.error?.code !== "STEP_MISUSED") return [];
   const done = keeps.filter((key) => hasDoneWork(run, key));
@@ -257,7 +282,7 @@ function aboutFixedHandler({ run, keeps }: StepsDecision, path: readonly string[
   ];
 }
 
-/** A cancel without undos may have interrupted one, and then nothing shows what it has done. */
+/** Warns of undos that a cancel with `undo: false` has interrupted: their effect is unknown. */
 function aboutInterruptedUndos({ run, forgets }: StepsDecision, path: readonly string[]): string[] {
   if (!hasSkippedUndos(run.task.state)) return [];
   const inDoubt = [...undosIn(run.records)].filter(
@@ -277,19 +302,24 @@ function isMap({ records }: EndedRun, key: string): boolean {
   return records.get(key)?.record.kind === "tasks";
 }
 
-/** A workflow that a failed undo had stopped has the error of a step, although none has failed. */
+/**
+ * Whether the workflow ended with an error other than the failure of a step. This tests the code
+ * and not the steps, because a workflow that a failed undo had stopped has `STEP_FAILED` although
+ * no step has failed.
+ */
 function hasOwnError({ error }: EndedRun): boolean {
   return error !== undefined && error.code !== "STEP_FAILED";
 }
 
-/** Misuse needs a fix of the handler, so repeating a step would not help. */
+/** Whether other step results could avoid the error. `STEP_MISUSED` needs a code fix instead. */
 function mayNeedNewResults(run: EndedRun): boolean {
   return hasOwnError(run) && run.error?.code !== "STEP_MISUSED";
 }
 
 /**
- * For a handler that threw its own error: the first failure that stays, or else the last wait if
- * that timed out, or else the last step.
+ * The step to suggest as `from` if the handler threw its own error, and a plain retry would give it
+ * the same results. That is the first failure that is kept, or else the last wait if it timed out,
+ * or else the last step. For a child workflow, it is the top-level step that leads to the child.
  */
 export function neededFrom(decision: StepsDecision, path: readonly string[]): string | undefined {
   const { run, fallback, keptFailures, keeps } = decision;
@@ -298,7 +328,7 @@ export function neededFrom(decision: StepsDecision, path: readonly string[]): st
   const ended = stepsOfRun(run).filter((key) => !lost.has(key) && endOfStep(run, key));
   const wait = ended.findLast((key) => run.records.get(key)?.record.kind === "signal");
   const last = wait !== undefined && hasTimedOut(run, wait) ? wait : ended.at(-1);
-  const endsAlike = fallback.length === 0 && last !== undefined && keeps.includes(last);
-  const key = keptFailures[0] ?? (endsAlike ? last : undefined);
+  const wouldEndTheSame = fallback.length === 0 && last !== undefined && keeps.includes(last);
+  const key = keptFailures[0] ?? (wouldEndTheSame ? last : undefined);
   return key === undefined ? undefined : (path[0] ?? nameOfStep(run, key));
 }

@@ -1,30 +1,38 @@
-/** The subject and severity of a reason, which follow from its code and its task. */
+/**
+ * The last stage of `app.tasks.why`: adds to each reason its subject (the queue, limit or node that
+ * it is about) and its severity. Both are derived from the task and from the row of `RULES` for the
+ * reason's code, which says when `etask doctor` reports such a reason.
+ */
 import type { TaskView } from "../../task/read/view.ts";
 import type { See, WhyReason } from "./reason.ts";
 import { GRACE_MS, RULES } from "./rules.ts";
 import type { ProblemSeverity, ProblemSubject } from "./statement.ts";
 
-/** Completes a reason about a task, as far as the reader may see that. */
+/**
+ * Returns the reason with its subject and severity. `see` redacts the task, so that the subject
+ * names nothing that the reader may not see. A failure with `noAlert` gets no severity.
+ */
 export function assessed(reason: WhyReason, task: TaskView | undefined, see: See): WhyReason {
-  const seen = task && see(task);
-  const subject = reason.subject ?? (seen && subjectOf(reason, seen));
+  const redacted = task && see(task);
+  const subject = reason.subject ?? (redacted && subjectOf(reason, redacted));
   const isRoutine = task?.error?.noAlert && ["failed", "retry-later"].includes(reason.code);
   const severity = isRoutine ? undefined : severityOf(reason);
   return { ...reason, ...(subject && { subject }), ...(severity && { severity }) };
 }
 
-function subjectOf({ code, limit }: WhyReason, seen: TaskView): ProblemSubject | undefined {
+function subjectOf({ code, limit }: WhyReason, redacted: TaskView): ProblemSubject | undefined {
   if (limit) return { kind: "limit", name: limit.name };
   const rule = RULES[code];
-  if (rule?.isOfQueue) return { kind: "queue", name: seen.queue };
-  const failedOn = code === "failed" || code === "retry-later" ? seen.error?.node : undefined;
-  const node = rule?.check === "agents" ? seen.waitsForNode : failedOn;
+  if (rule?.isOfQueue) return { kind: "queue", name: redacted.queue };
+  const failedOn = code === "failed" || code === "retry-later" ? redacted.error?.node : undefined;
+  const node = rule?.check === "agents" ? redacted.waitsForNode : failedOn;
   return typeof node === "string" ? { kind: "node", name: node } : undefined;
 }
 
 function severityOf({ code, stalled }: WhyReason): ProblemSeverity | undefined {
   const rule = RULES[code];
   if (stalled || rule?.isError || code === "failed" || code === "outcome-unknown") return "high";
-  // A reason whose rule allows more than the grace period is normal at first.
+  // A reason that is reported only after more than the grace period, such as a backlog, is normal
+  // at first, and so has no severity.
   return rule && rule.afterMs <= GRACE_MS ? "medium" : undefined;
 }

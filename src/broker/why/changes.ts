@@ -1,11 +1,13 @@
 /**
- * All advice whose command changes something. Any other command must be a {@link Look}, which the
- * compiler checks.
+ * The commands that `why` and `etask doctor` may suggest as a remedy. People paste these commands,
+ * so the types allow only two sorts: a {@link Look}, which is read-only, and a {@link
+ * CheckedRemedy}, which only this file can create. All commands that change something are in {@link
+ * CHANGES}.
  *
- * Each entry has a case in `test/features/advice/`, or the tests do not compile. That case stages
- * the problem, and runs the command as it is printed. The command must do what it promises, repeat
- * no effect that the user has guarded, and end no healthy task. Advice that cannot be shown to be
- * safe only looks.
+ * Each entry of `CHANGES` has a case in `test/features/advice/`, or the tests do not compile. That
+ * case stages the problem, and runs the command as it is printed. The command must do what it
+ * promises, repeat no effect that the user has guarded, and end no healthy task. If a change cannot
+ * be shown to be safe, suggest a read-only command instead.
  */
 import { shellOption, shellWord } from "../../base/text/shell-word.ts";
 import { durationText } from "../../base/time/duration.ts";
@@ -23,15 +25,17 @@ export type Look =
   | "etask doctor"
   | "etask beat";
 
+/** A brand. It is not exported, so no other file can create a `CheckedRemedy`. */
 const CHECKED: unique symbol = Symbol("checked");
 
 /** A remedy that was made in this file. */
 export interface CheckedRemedy {
   readonly [CHECKED]: true;
-  /** What people read, which may have a placeholder. */
+  /** The command that people read, which may have a placeholder such as `JSON`. */
   readonly remedy: string;
-  /** What runs as it is. */
+  /** A command without placeholders, which can be run unchanged. */
   readonly command?: string;
+  /** The same operation as data, from which the dashboard makes a button. */
   readonly fix?: Fix;
 }
 

@@ -1,9 +1,14 @@
 /**
- * Finds the root cause of a wait. The search goes from a waiting task to the holders of its full
- * limits, and from a sleeping workflow to its steps, until it meets a task that cannot go on. A
- * task that sleeps, runs normally or waits for a planned reboot can go on.
+ * Finds the root cause of a task's wait, for `why` and the diagnosis. For example, task A waits for
+ * a limit whose only permit workflow B holds, and B waits for its step C, which no worker knows.
+ * Then C is the "hold-up" of A.
  *
- * It visits each task and limit once, so it ends on a cycle. `why-circle.ts` finds deadlocks.
+ * The search goes from a waiting task to the holders of its full limits, and from a sleeping
+ * workflow to its steps, until it meets a task that cannot go on. A task that sleeps, runs normally
+ * or waits for a planned reboot is no hold-up.
+ *
+ * Each task and limit is visited once, so the search ends on a cycle. `why-circle.ts` finds
+ * deadlocks.
  */
 import { ageText } from "../../base/time/duration.ts";
 import { sampleSize } from "../../store/sampling.ts";
@@ -33,7 +38,7 @@ import { obstaclesTo } from "./why-waiting.ts";
 /** Most tasks that one search reads, and most steps and limits that it follows in a row. */
 const READS_MAX = { full: 40, small: 12 };
 const DEPTH_MAX = 8;
-/** Fewer failures are routine. */
+/** A task counts as failing persistently after this many failures; fewer are routine. */
 const FAILURES_MIN = 3;
 
 const PAUSES: readonly WhyCode[] = ["paused", "limit-paused"];
@@ -48,10 +53,14 @@ const NO_NODE: readonly WhyCode[] = [
 export interface HoldUp {
   readonly task: StoredTask;
   readonly reason: WhyReason;
-  /** Its trouble has lasted, and no other holder of a limit on the way can free a permit. */
+  /**
+   * True if the wait is not expected to end by itself: the task's trouble has lasted, and every
+   * other holder of a limit on the path to it is blocked too.
+   */
   readonly blocks: boolean;
 }
 
+/** The live workers and running tasks, which a search reads at most once. */
 interface Work {
   readonly workers: readonly LiveWorker[];
   readonly running: RunningList;
@@ -62,7 +71,7 @@ export class HoldUpSearch {
   readonly #store: Store;
   readonly #now: number;
   readonly #see: See;
-  /** By task or limit. What is being visited has no result yet. */
+  /** The results by task or limit. An entry is `undefined` during its visit, which ends cycles. */
   readonly #visited = new Map<string, HoldUp | undefined>();
   #readsLeft: number;
   #work: Work | undefined;
@@ -76,7 +85,7 @@ export class HoldUpSearch {
     this.#readsLeft = sampleSize(store, READS_MAX);
   }
 
-  /** What holds up the holders of the limit that `reason` gives for a waiting task. */
+  /** If `reason` says that `task` waits for a full limit, finds the hold-up among its holders. */
   async behindLimit(task: StoredTask, reason: WhyReason, depth = 0): Promise<HoldUp | undefined> {
     const limit = fullLimitOf(task, reason);
     if (!limit) return undefined;
@@ -112,6 +121,7 @@ export class HoldUpSearch {
     return this.#visited.get(key);
   }
 
+  /** Reads a task, and returns the hold-up that it is or that it waits for, if any. */
   #visit(id: string, depth: number): Promise<HoldUp | undefined> {
     return this.#once(`task ${id}`, async () => {
       if (depth === DEPTH_MAX || this.#readsLeft === 0) return undefined;
@@ -120,18 +130,19 @@ export class HoldUpSearch {
       if (!task) return undefined;
       switch (currentState(task.spec, task.state).state) {
         case "pending":
-          return (await this.#ofPending(task, depth + 1)) ?? this.#ofNextTry(task);
+          return (await this.#holdUpOfPending(task, depth + 1)) ?? this.#holdUpDuringRetry(task);
         case "scheduled":
-          return this.#ofScheduled(task, depth + 1);
+          return this.#holdUpOfScheduled(task, depth + 1);
         case "running":
-          return (await this.#ofNextTry(task)) ?? this.#ofRunning(task);
+          return (await this.#holdUpDuringRetry(task)) ?? this.#holdUpOfRunning(task);
         default:
           return undefined;
       }
     });
   }
 
-  async #ofPending(task: StoredTask, depth: number): Promise<HoldUp | undefined> {
+  /** A pending task is a hold-up if it is paused or cannot start. Else its limits are followed. */
+  async #holdUpOfPending(task: StoredTask, depth: number): Promise<HoldUp | undefined> {
     const reasons = await this.obstaclesTo(task);
     const reason = reasons.find((each) => isBroken(each) || PAUSES.includes(each.code));
     const since = task.state?.at ?? task.spec.dueAt ?? task.spec.createdAt;
@@ -139,7 +150,11 @@ export class HoldUpSearch {
     return firstBlocking(reasons, (each) => this.behindLimit(task, each, depth));
   }
 
-  async #ofScheduled(task: StoredTask, depth: number): Promise<HoldUp | undefined> {
+  /**
+   * A sleeping workflow is followed to its steps. Another scheduled task is a hold-up if it is
+   * broken, lacks its node, waits for a retry, or is postponed again and again by its `beforeCall`.
+   */
+  async #holdUpOfScheduled(task: StoredTask, depth: number): Promise<HoldUp | undefined> {
     const { asleep } = task.state ?? {};
     if (asleep && !asleep.failing) return this.amongSteps(task, depth);
     const seen = this.#see(viewOf(task));
@@ -158,14 +173,14 @@ export class HoldUpSearch {
   }
 
   async #withoutNode(task: StoredTask, reason: WhyReason): Promise<HoldUp | undefined> {
-    const nodes = (await this.#listNodes()).filter((node) => isCalled(task, node));
+    const nodes = (await this.#listNodes()).filter((node) => waitsForNode(task, node));
     if (nodes.some(isRebooting)) return undefined;
     const since = Math.max(task.spec.createdAt, ...nodes.map((node) => Number(node.offSince ?? 0)));
     return { task, reason, blocks: this.#hasLasted(since) };
   }
 
   /** A task that keeps failing or being postponed is a hold-up even during its next try. */
-  async #ofNextTry(task: StoredTask): Promise<HoldUp | undefined> {
+  async #holdUpDuringRetry(task: StoredTask): Promise<HoldUp | undefined> {
     const seen = this.#see(viewOf(task));
     if (await isHeldOften(this.#store, this.#now, task)) {
       const reason = await whyHeldCall(this.#store, this.#now, seen);
@@ -180,7 +195,8 @@ export class HoldUpSearch {
     return { task, reason: withError(reason, seen.error), blocks: true };
   }
 
-  async #ofRunning(task: StoredTask): Promise<HoldUp | undefined> {
+  /** A running task is a hold-up once it exceeds its `warnAfter` or its type's usual time. */
+  async #holdUpOfRunning(task: StoredTask): Promise<HoldUp | undefined> {
     if (!this.#hasLasted(task.state?.takenAt ?? this.#now)) return undefined;
     const allowance = allowanceOf(task, await readTimesByType(this.#store, this.#now));
     if (!allowance || allowance.until > this.#now) return undefined;
@@ -197,6 +213,7 @@ export class HoldUpSearch {
     return this.#now - since >= GRACE_MS;
   }
 
+  /** Whether any node has been down or drained for longer than a restart takes. */
   async #lacksNodes(): Promise<boolean> {
     return lastingAbsences(await this.#listNodes(), this.#now).length > 0;
   }
@@ -207,11 +224,16 @@ export class HoldUpSearch {
   }
 }
 
+/** Whether a reason describes a wait that will not end unless somebody acts. */
 function isBroken({ code, stalled }: WhyReason): boolean {
   return Boolean(stalled || RULES[code]?.isError);
 }
 
-/** The limit that a reason is about, if it has holders and the reason names no culprit yet. */
+/**
+ * The limit that a reason is about, if tasks hold its permits and the reason does not yet blame a
+ * task. A reason without a `limit` is about the internal limit that runs tasks with one `unique`
+ * key in sequence.
+ */
 function fullLimitOf({ spec, state }: StoredTask, reason: WhyReason): LimitRecord | undefined {
   if (reason.code !== "limit" || reason.stalled || reason.subject?.kind === "task")
     return undefined;
@@ -222,7 +244,8 @@ function fullLimitOf({ spec, state }: StoredTask, reason: WhyReason): LimitRecor
   return limit && hasHolders(limit) ? limit : undefined;
 }
 
-function isCalled({ state }: StoredTask, node: NodeView): boolean {
+/** Whether the task waits for this node, which it selects by name or by labels. */
+function waitsForNode({ state }: StoredTask, node: NodeView): boolean {
   const calls = state?.calls;
   if (typeof calls !== "object") return calls === node.name;
   const { labels, after, only = after } = decodeSelector(calls.labels);

@@ -1,3 +1,10 @@
+/**
+ * Lists the tasks that hold the permits of a limit, so that `why` can name who is in the way.
+ *
+ * A permit is a record in the store that normally names its task. A "lent" permit names only a
+ * worker, which reuses it for successive tasks. A handler "hangs" if it keeps running after its
+ * attempt has ended, for example by ignoring a timeout; it keeps its permit meanwhile.
+ */
 import { readBounded } from "../../store/bounded-reads.ts";
 import type { Store } from "../../store/store.ts";
 import { permitRange } from "../../task/keys/limit-keys.ts";
@@ -24,9 +31,8 @@ export interface LimitHolder {
 }
 
 /**
- * The tasks that hold permits of a limit, or held them last. A handler that goes on after its
- * attempt has ended keeps its permit. Such tasks come first, with the worker where the handler
- * runs.
+ * The tasks that hold permits of a limit, or held them last. Those with hanging handlers come
+ * first.
  */
 export async function holdersOf(
   store: Store,
@@ -37,11 +43,12 @@ export async function holdersOf(
   const lent = (await lentTo(store, name, permits)).filter((each) => each.key === key);
   const ids = [...permits, ...lent].flatMap(({ id }) => id ?? []).sort();
   const all = ids.map((id) => ({ id }));
+  // Only concurrency limits have permits that are held until the handler ends.
   if (!hasHolders({ kind })) return all;
   const checked = await readBounded(store, entries.slice(0, READS_MAX), async (entry, store) => {
     const permit = readOr(entry, decodePermit);
     if (permit?.id === undefined || !(await hangs(store, permit, kind))) return [];
-    // A task that has ended between the two reads has returned its permit.
+    // Read the permit again: a task that ended normally between the two reads has returned it.
     return (await store.get(entry.key))?.modRevision === entry.modRevision ? [permit] : [];
   });
   const hanging = checked.flat();
@@ -54,12 +61,16 @@ export async function holdersOf(
   return [...first, ...all.filter(({ id }) => !hanging.some((each) => each.id === id))];
 }
 
+/**
+ * Whether the permit is still held although its task no longer needs it. An `unfinished` limit is
+ * needed until the task ends, and a `running` limit while the task runs on that worker.
+ */
 async function hangs(
   store: Store,
   { id = "", worker }: PermitRecord,
   kind: LimitRecord["kind"],
 ): Promise<boolean> {
-  // The permit is held for a node or a map.
+  // A permit without a worker is held for a node or a map, not by a handler.
   if (!worker) return false;
   const { state } = await readRecords(store, id);
   if (kind === "unfinished") return !state || isFinal(state.state);

@@ -1,4 +1,4 @@
 import { OnDemand } from "../../base/async/on-demand.ts";
 
-/** The explanations of `why`, which a producer rarely asks for. */
+/** Loads the code of `app.tasks.why` on first use, because most producers never call it. */
 export const WHY: OnDemand<typeof import("./why.ts")> = new OnDemand(() => import("./why.ts"));

@@ -1,3 +1,8 @@
+/**
+ * The types that `app.tasks.why` returns, and the helpers that build its reasons. A reason explains
+ * the state of a task with a stable code, a text for people, and optionally a command that helps.
+ * `because` creates one, and the `with…` functions return an extended copy.
+ */
 import type { Revision } from "../../store/store.ts";
 import { failureText, type TaskFailure } from "../../task/failure.ts";
 import type { TaskView } from "../../task/read/view.ts";
@@ -106,7 +111,7 @@ export interface WhyLimit {
   readonly paused?: true;
 }
 
-/** The key of a field that JSON omits, because only the diagnosis needs it. */
+/** The key of `HeldTasks`' list of further tasks to examine. A symbol, so that JSON omits it. */
 export const SUSPECTS: unique symbol = Symbol("suspects");
 
 /** Waiting tasks of a queue that are kept by the same obstacle. */
@@ -151,10 +156,13 @@ export interface TaskWhy {
   readonly revision: Revision;
 }
 
-/** Reduces a task to what the reader may see. Reasons contain no other texts of users. */
+/**
+ * Redacts a task to what the reader may see. Texts that users wrote, such as error messages, must
+ * get into a reason only from the redacted task.
+ */
 export type See = (task: TaskView) => TaskView;
 
-/** A command that only looks, a remedy of `changes.ts`, or that of another reason. */
+/** A read-only command, a change from `changes.ts`, or another reason whose remedy is reused. */
 export type WhyRemedy = Look | CheckedRemedy | WhyReason | undefined;
 
 /** Creates a reason. */
@@ -176,12 +184,15 @@ export function withRemedy(old: WhyReason, given: WhyRemedy): WhyReason {
   return { ...reason, remedy, ...(command && { command }), ...(fix && { fix }) };
 }
 
-/** Adds to a reason that nothing makes progress, with the evidence. */
+/** Marks a reason as stalled (what the task waits for makes no progress), and adds the evidence. */
 export function stalled(reason: WhyReason, evidence: string): WhyReason {
   return { ...withDetails(reason, [evidence]), stalled: true };
 }
 
-/** Adds sentences to a reason. `usage` is about its command, so only the text gets it. */
+/**
+ * Appends sentences to the `text` and `details` of a reason. `usage` is a sentence about how to use
+ * the reason's command, and is appended only to `text`.
+ */
 export function withDetails(reason: WhyReason, more: readonly string[], usage?: string): WhyReason {
   const bare = (sentence: string) => sentence.replace(/\.$/, "");
   const { text, headline = text, details = [] } = reason;
@@ -189,7 +200,7 @@ export function withDetails(reason: WhyReason, more: readonly string[], usage?: 
   return { ...reason, text: whole, headline, details: [...details, ...more.map(bare)] };
 }
 
-/** Ends the first statement of a reason with the error behind it, as the reader may see that. */
+/** Appends an error to the text of a reason, and sets its `cause`. Pass the redacted error. */
 export function withError(reason: WhyReason, error: TaskFailure | undefined): WhyReason {
   if (!error) return reason;
   const { text } = reason;
@@ -197,7 +208,7 @@ export function withError(reason: WhyReason, error: TaskFailure | undefined): Wh
   return { ...reason, text: `${text}: ${failureText(error)}`, headline: text, cause };
 }
 
-/** A sentence of a reason, for a place where it has to name its task. */
+/** Replaces a leading "It" with "Task {id}", for a sentence that is shown without its task. */
 export function aboutTask(id: string, sentence: string): string {
   return sentence.replace(/^It /, () => `Task ${id} `);
 }

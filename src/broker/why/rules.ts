@@ -1,11 +1,14 @@
 /**
- * Says for each reason of `why` when it becomes a finding, and with what advice. The compiler
- * demands a row for each new reason. `diagnosis/` applies the table.
+ * The table that says when a reason of `why` becomes a finding: a problem that `etask doctor`
+ * reports. For example, tasks that wait for a paused queue are reported after 30 seconds, and tasks
+ * that wait for a limit only after an hour. A row also has the words and the advice of its finding.
+ *
+ * `diagnosis/` applies the table. The compiler demands a row for each new reason code.
  */
 import type { Look } from "./changes.ts";
 import type { WhyCode, WhyReason } from "./reason.ts";
 
-/** How long something that nobody wants may last, because a deploy or a retry may end it. */
+/** How long a problem may last before it is reported, because a deploy or a retry may end it. */
 export const GRACE_MS = 30_000;
 /** How long tasks may wait behind others that make progress. */
 const BACKLOG_MS = 300_000;
@@ -13,32 +16,32 @@ const BACKLOG_MS = 300_000;
 export const IDLE_MS = 3_600_000;
 /** How long tasks without a `warnAfter` may wait for a limit, which is meant to make them wait. */
 export const LIMITED_MS = 3_600_000;
-/** Slots that have not changed hands for this long count as stalled. */
+/** If the same tasks have occupied all slots for this long, they may count as stalled. */
 export const STALL_MS = 45_000;
 
 /** A caution for any advice to restart a worker. */
 export const RESTART_HITS = "a restart interrupts its other tasks if they outlast its drain time";
-/** The same for a Beat, which mostly runs in a worker. */
+/** The advice to restart a Beat, with a caution, because a Beat mostly runs in a worker. */
 export const BEAT_RESTART: string =
   "restart it, but only while the store takes writes: if it runs in a worker, that loses the " +
   "results it holds, and its running tasks may be interrupted";
 
-/** A hint without its period, and what joins it to the command. */
+/** A hint without its period, and the text between it and the command, such as ", and run:". */
 type RuleAdvice = readonly [hint: string, joint: string];
 
 /** When and how tasks with the same reason are reported. */
 export interface Rule {
   /** The check of `etask doctor` that reports them. */
   readonly check: string;
-  /** They never start unless somebody adds a worker, or fixes its code. */
+  /** The tasks never start unless somebody adds a worker, or fixes its code. */
   readonly isError?: true;
-  /** How long they may be like this, unless the reason is stalled. */
+  /** How long tasks may have this reason before they are reported. A stall is reported sooner. */
   readonly afterMs: number;
   /** A limit is doing its job, so the task's `warnAfter` replaces `afterMs`. */
   readonly isLimit?: true;
   /** Completes "They are waiting for …", given their queue. Absent if they have ended. */
   readonly waitFor?: (queue: string, reason: WhyReason) => string;
-  /** It applies to all tasks of a queue, also to those that were not read. */
+  /** The reason applies to all tasks of a queue, including those outside the sample. */
   readonly isOfQueue?: true;
   /** What helps, before the command of the reason. */
   readonly advice?: RuleAdvice;
@@ -65,7 +68,11 @@ interface OwnTimeRule extends Rule {
   readonly cancels?: true;
 }
 
-/** The rows that `too-long.ts` applies. `late` is any wait beyond the task's `warnAfter`. */
+/**
+ * The rules for a task that takes too long by itself, which `too-long.ts` applies: it runs, waits
+ * for a signal (`steps`), keeps snoozing (`put-off`), or otherwise exceeds its `warnAfter`
+ * (`late`).
+ */
 export const OWN_TIME: Readonly<Record<"running" | "steps" | "put-off" | "late", OwnTimeRule>> = {
   running: {
     check: "durations",
@@ -106,7 +113,10 @@ export const OWN_TIME: Readonly<Record<"running" | "steps" | "put-off" | "late",
   },
 };
 
-/** `undefined`: it is intended, passes by itself, or is reported under another reason. */
+/**
+ * The rule for each reason code. `undefined` means that the reason is never reported: it is
+ * intended, passes by itself, or is reported under another reason.
+ */
 export const RULES: Readonly<Record<WhyCode, Rule | undefined>> = {
   // A request that makes no progress has a finding of its own.
   requested: undefined,
@@ -251,7 +261,7 @@ const STALLED: Rule = {
   waitFor: () => "work that makes no progress",
 };
 
-/** The rule for a reason. One that is stalled has a rule, whatever its code. */
+/** The rule for a reason. A stalled reason is always reported, even if its code has no rule. */
 export function ruleOf({ code, stalled }: WhyReason): Rule | undefined {
   return RULES[code] ?? (stalled && STALLED);
 }

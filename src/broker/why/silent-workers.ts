@@ -1,6 +1,10 @@
 /**
- * Finds workers that are still registered, but have not renewed their leases for half of their
- * time. A live worker renews after a third. Each worker costs a call, so read only those in doubt.
+ * Finds workers that are probably dead, although they are still registered.
+ *
+ * A worker stays registered until its lease expires, and a live worker renews the lease after a
+ * third of its time to live. A worker is "silent" if half of that time has passed without a
+ * renewal. Reading a lease costs one store call per worker, so callers pass only the workers in
+ * doubt. A store without `leaseTimes` cannot tell, and then no worker counts as silent.
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { ageText } from "../../base/time/duration.ts";
@@ -25,7 +29,7 @@ export interface SilentWorker {
   readonly leftMs: number;
 }
 
-/** The silent ones among these entries of workers, the one whose lease expires first in front. */
+/** The silent workers among these registrations, sorted by the time left on their leases. */
 async function silentAmong(
   { leaseTimes }: Store,
   entries: readonly (Entry | undefined)[],
@@ -89,7 +93,7 @@ export async function findGone(
   return ids.find((_, index) => !found[index]);
 }
 
-/** Completes "The …" or "Its …". */
+/** Describes a silent worker. The caller puts "The" or "Its" in front. */
 export function silenceText({ location, silentMs }: SilentWorker): string {
   return `worker on ${location} has not renewed its lease for ${ageText(silentMs)}, and may be dead`;
 }

@@ -1,11 +1,14 @@
-/** What findings and the reasons of `why` state. Their sentences are made from these fields. */
+/**
+ * The structured form of a problem, shared by the findings of `etask doctor` and the reasons of
+ * `why`: a headline, a cause, details and a subject. Also turns an error into a one-line cause.
+ */
 
 import { ERROR_CODES } from "../../base/errors.ts";
 import { shortened } from "../../base/text/printable.ts";
 import { failureText, type TaskFailure } from "../../task/failure.ts";
 
 const CAUSE_LENGTH_MAX = 300;
-const OWN_CODES = new Set<string | undefined>(ERROR_CODES);
+const ETASK_ERROR_CODES = new Set<string | undefined>(ERROR_CODES);
 const INTERRUPTED = "The work was interrupted after it had started, so its outcome is unknown";
 
 /** What a problem is about. */
@@ -51,14 +54,14 @@ export function causeLine(error: TaskFailure): string {
   if (code === "STEP_FAILED" && cause?.message) return causeLine(cause);
   if (code === "OUTCOME_UNKNOWN") return INTERRUPTED;
   const whole = error.message.trim();
-  const line = code === "COMMAND_FAILED" ? lastWords(whole) : whole.replace(/\s*\n\s*/g, " ");
+  const line = code === "COMMAND_FAILED" ? lastOutputLine(whole) : whole.replace(/\s*\n\s*/g, " ");
   const message = shortened(line, CAUSE_LENGTH_MAX);
   // The messages of etask's own errors say all that their classes and codes do.
-  return message && OWN_CODES.has(code) ? message : failureText({ ...error, message });
+  return message && ETASK_ERROR_CODES.has(code) ? message : failureText({ ...error, message });
 }
 
 /** The last line of a program's output. Stack frames, and what follows them, do not count. */
-function lastWords(output: string): string {
+function lastOutputLine(output: string): string {
   const [beforeFrames = ""] = output.split(/\n[ \t]+at /, 1);
   return beforeFrames.trim().split("\n").at(-1)?.trim() ?? "";
 }

@@ -1,4 +1,13 @@
-/** Decides whether one task has taken too long, by its `warnAfter` or by the times of its type. */
+/**
+ * Decides whether a task has taken too long, for `why` and the diagnosis.
+ *
+ * `allowanceOf` computes a task's "allowance": the time that it may take before it counts as late.
+ * That is its `warnAfter` option if it has one. Otherwise it is a multiple of the time that
+ * successful tasks of its type usually take, or a default if there are too few of them.
+ *
+ * `behind` uses the allowance for a task that waits for a slot or a permit. If all the running
+ * tasks in its way have exceeded theirs, the wait is "stalled", and the advice changes.
+ */
 
 import { ageText, durationText } from "../../base/time/duration.ts";
 import { readBounded } from "../../store/bounded-reads.ts";
@@ -22,15 +31,16 @@ import { findGone, findSilent, releaseText, silenceText } from "./silent-workers
 
 /** With fewer successes, a type's usual time can only lengthen the default allowance. */
 const SAMPLES_MIN = 5;
-/** The same for a wait with a timeout, which may be meant to expire. */
+/** The successes needed to judge a wait with a timeout, which may be meant to expire. */
 const TIMED_SAMPLES_MIN = 20;
-/** Fewer snoozes are intended, however long they are. */
+/** A task with fewer snoozes is never late for snoozing, however long they are. */
 const SNOOZES_MIN = 10;
-/** Most tasks in the way of others whose progress is read. */
+/** Most running tasks that are read to decide whether a wait is stalled. */
 const HOLDERS_MAX = 20;
 
 /** The period after which a task counts as late: its `warnAfter`, or one learned from its type. */
 export interface Allowance {
+  /** What the task is doing for too long; selects the rule in `OWN_TIME`. */
   readonly code: keyof typeof OWN_TIME;
   readonly since: number;
   readonly until: number;
@@ -38,23 +48,32 @@ export interface Allowance {
   readonly basis: string;
 }
 
-/** The allowance that ends first; none if the task may go on for any time. */
+/**
+ * The allowance of a task; `undefined` if it may go on for any time. If both the task and its
+ * current wait for a signal have a `warnAfter`, the one that ends first applies.
+ */
 export function allowanceOf(task: StoredTask, types: TimesByType): Allowance | undefined {
   const { spec, state } = task;
   if (state && (isFinal(state.state) || isPaused(state))) return undefined;
   const { warnAt, warnMs } = state?.asleep ?? {};
-  const ofWait = warnAt && warnMs ? byWarnAfter("steps", warnAt - warnMs, warnMs) : undefined;
-  if (spec.warnMs === undefined) return ofWait ?? learnedAllowance(task, types);
+  const waitAllowance =
+    warnAt && warnMs ? byWarnAfter("steps", warnAt - warnMs, warnMs) : undefined;
+  if (spec.warnMs === undefined) return waitAllowance ?? learnedAllowance(task, types);
+  // After a manual retry or `again()`, the time counts from the new run, not from the enqueue.
   const isRerun = state && (generationOf(state) > 1 || roundOf(spec) > 1);
   const since = isRerun ? state.attemptAt || state.at : (spec.dueAt ?? spec.createdAt);
   const own = byWarnAfter(state?.state === "running" ? "running" : "late", since, spec.warnMs);
-  return ofWait && ofWait.until < own.until ? ofWait : own;
+  return waitAllowance && waitAllowance.until < own.until ? waitAllowance : own;
 }
 
 function byWarnAfter(code: Allowance["code"], since: number, ms: number): Allowance {
   return { code, since, until: since + ms, basis: `warnAfter is ${durationText(ms)}` };
 }
 
+/**
+ * The allowance of a task without `warnAfter`, from the statistics of its type. It exists only for
+ * a task that runs, waits for nothing but a signal, or keeps snoozing.
+ */
 function learnedAllowance(task: StoredTask, types: TimesByType): Allowance | undefined {
   const { spec, state } = task;
   if (!state) return undefined;
@@ -62,7 +81,7 @@ function learnedAllowance(task: StoredTask, types: TimesByType): Allowance | und
   if (state.state === "running") {
     return byUsualTime("running", lastProgressAt(task), ran, spec.timeout?.hardMs);
   }
-  // A loop is meant to go on, and a call is judged by its agent.
+  // A workflow that loops with `again()` is meant to go on. A wait for an agent has its own rules.
   if (loopRound(spec) > 1 || waitOf(state) === "agent") return undefined;
   const lasted = usualTime(types, spec.name, "lasted");
   const { asleep } = state;
@@ -76,6 +95,10 @@ function learnedAllowance(task: StoredTask, types: TimesByType): Allowance | und
   return byUsualTime("put-off", since, lasted.count > 0 ? lasted : ran, spec.totalMs);
 }
 
+/**
+ * Allows a multiple of the usual time. With too few samples, it allows at least the rule's default
+ * and `limitMs`, the task's own timeout.
+ */
 function byUsualTime(
   code: Allowance["code"],
   since: number,
@@ -96,10 +119,12 @@ function lastProgressAt({ state, progress }: StoredTask): number {
 }
 
 /**
- * Marks a reason as stalled if all the tasks that are in the way seem to hang. A higher limit is no
- * remedy then: it would let tasks run together that must not.
+ * Refines the `reason` of a task that waits behind the running `tasks`. If they all seem to hang,
+ * the reason is marked as stalled, and suggests a cancel. It no longer offers a higher limit, which
+ * would let tasks run together that must not.
  *
- * The leases of their workers are read before a cancel is advised, and always with `readsLeases`.
+ * If the worker of one of those tasks is silent or gone, the reason says that instead. The workers'
+ * leases are read before a cancel is advised, and always if `readsLeases` is set.
  */
 export async function behind(
   store: Store,
@@ -112,7 +137,8 @@ export async function behind(
   if (!readsLeases && !judged.stalled) return judged;
   const holder = await withoutWorker(store, tasks);
   if (!holder) return judged;
-  // A cancel would lose that task, and would free nothing before it is rescued.
+  // Do not advise a cancel: it would lose that task, and would free nothing until another worker
+  // has recovered the dead worker's tasks.
   const held = withDetails(insteadOfRaising(reason, "etask doctor"), holder.details);
   const subject = { kind: "task", name: holder.id } as const;
   return { ...held, subject, ...(judged.stalled && { stalled: true }) };
@@ -130,6 +156,7 @@ async function withoutWorker(store: Store, tasks: readonly RunningTask[]) {
   return { id, details: [`It waits for task ${id}, whose ${state}`, outlook] };
 }
 
+/** Marks the reason as stalled if each of `tasks` has gone too long without any progress. */
 async function behindHanging(
   store: Store,
   reason: WhyReason,
@@ -157,7 +184,7 @@ async function behindHanging(
   return { ...held, subject: { kind: "task", name: id } };
 }
 
-/** Replaces the offer to raise a limit. */
+/** Gives a reason another remedy, and removes its suggestion of a higher limit (`limit.more`). */
 export function insteadOfRaising(reason: WhyReason, remedy: WhyRemedy): WhyReason {
   if (!reason.limit) return withRemedy(reason, remedy);
   const { more: _more, ...limit } = reason.limit;

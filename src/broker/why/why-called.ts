@@ -1,4 +1,12 @@
-/** Explains a task that waits for an agent: its node may be busy, drained, unreachable or off. */
+/**
+ * Explains for `why` a task that waits for an agent, whose node may be busy, drained, unreachable
+ * or offline. If the task names its agent, the records of that agent are read. If it selects nodes
+ * by labels, the matching node that is closest to taking the task is explained, and the others are
+ * counted.
+ *
+ * `seen` is the task as redacted for the reader. If its `waitsFor` is missing, the reader may not
+ * see agent names or labels, and the texts say "its agent" instead.
+ */
 import { groupBy } from "../../base/collections/group-by.ts";
 import { byWhom } from "../../base/text/by-whom.ts";
 import { firstFew } from "../../base/text/first-few.ts";
@@ -34,7 +42,7 @@ import { readReboots } from "../nodes/reboots.ts";
 import { CHANGES } from "./changes.ts";
 import { because, stalled, type WhyReason, type WhyRemedy } from "./reason.ts";
 
-const REMEDY = "etask agents list";
+const LIST_AGENTS = "etask agents list";
 
 /** `calls` names the agent, or selects it by labels. `seen` is the redacted task. */
 export async function whyCalled(
@@ -45,6 +53,7 @@ export async function whyCalled(
 ): Promise<WhyReason> {
   if (typeof calls === "string") return whyAtAgent(store, now, calls, seen);
   const selector = decodeSelector(calls.labels);
+  // An earlier call ties the task to one node: `only` may still run that call, and `after` does.
   const { after, only = after } = selector;
   if (only === undefined) return whyByLabels(store, now, selector, seen);
   const running =
@@ -53,7 +62,7 @@ export async function whyCalled(
   const name = seen.waitsFor === undefined ? "its agent" : `agent ${only}`;
   const own = running.filter(({ id }) => id === seen.id);
   const text = `It is waiting for an earlier call to end on ${name}`;
-  return whyBusy(text, own, atAgent("get", only, seen), now);
+  return whyBusy(text, own, agentCommand("get", only, seen), now);
 }
 
 /** The words for the states of nodes, in the order in which a task can expect to get one. */
@@ -96,7 +105,11 @@ async function whyByLabels(
     const lacks =
       views.length > 0 ? `${hasLabels ? `${these} and ` : ""}the method ${method}` : these;
     const text = hasLabels || views.length > 0 ? `no node has ${lacks}` : "no node has registered";
-    return because("no-such-agent", `It is waiting for an agent, but ${text}`, `${REMEDY} --all`);
+    return because(
+      "no-such-agent",
+      `It is waiting for an agent, but ${text}`,
+      `${LIST_AGENTS} --all`,
+    );
   }
   const faultsOf = nodes[0].drain && (await readNodeFaults(store, now));
   const nearest = (faultsOf && nodes.find((node) => mayResume(node, faultsOf))) || nodes[0];
@@ -109,10 +122,12 @@ async function whyByLabels(
   return { ...reason, text: `${reason.text}. ${all}` };
 }
 
+/** Whether a drained node is healthy enough that resuming it can be advised. */
 function mayResume(node: NodeView, faultsOf: NodeFaults): boolean {
   return judgeNode({ ...signsOfNode(node), ...faultsOf(node.name) }).advice === "resumeAgent";
 }
 
+/** Explains the wait for the agent named `calls`: it is drained, unreachable, busy or offline. */
 async function whyAtAgent(
   store: Store,
   now: number,
@@ -120,8 +135,8 @@ async function whyAtAgent(
   seen: TaskView,
 ): Promise<WhyReason> {
   // The name and labels of the agent are hidden from readers who may not see the task's input.
-  const shows = seen.waitsFor !== undefined;
-  const name = shows ? `agent ${calls}` : "its agent";
+  const mayShowName = seen.waitsFor !== undefined;
+  const name = mayShowName ? `agent ${calls}` : "its agent";
   const entry = await store.get(agentKey(calls));
   const agent = entry && readOr(entry, decodeAgent);
   const [drain, report] = await Promise.all([
@@ -129,7 +144,9 @@ async function whyAtAgent(
     store.get(unreachableKey(calls)),
   ]);
   const unreachable = report && readOr(report, decodeUnreachable);
+  // A report that the agent is unreachable counts only for the agent's current process.
   const isUnreachable = unreachable !== undefined && unreachable.incarnation === agent?.incarnation;
+  // A task with `whileDrained` may use a drained node, unless its agent lacks that feature.
   const isTooOld = seen.whileDrained && agent?.drained && agent.freeWhileDrained === undefined;
   if (drain && (!agent || agent.records) && (!seen.whileDrained || isTooOld)) {
     const old = isTooOld ? "is too old for whileDrained, and " : "";
@@ -137,24 +154,28 @@ async function whyAtAgent(
     const text = `It is waiting for ${name}, which ${old}is drained${by}`;
     const faults = (await readNodeFaults(store, now))(calls);
     const verdict = judgeNode({ isOff: !agent, isUnreachable, isDrained: true, ...faults });
-    if (verdict.advice) return because("agent-drained", text, atAgent("resume", calls, seen));
+    if (verdict.advice) return because("agent-drained", text, agentCommand("resume", calls, seen));
     const trouble = verdict.condition === "down" ? "is down" : "has been failing";
-    return because("agent-drained", `${text}. The node ${trouble}`, atAgent("get", calls, seen));
+    return because(
+      "agent-drained",
+      `${text}. The node ${trouble}`,
+      agentCommand("get", calls, seen),
+    );
   }
   if (isUnreachable) {
-    const why = shows ? ` from ${unreachable.from}: ${unreachable.error}` : "";
+    const why = mayShowName ? ` from ${unreachable.from}: ${unreachable.error}` : "";
     const text = `It is waiting for ${name}, which is registered but unreachable${why}`;
-    return because("agent-unreachable", text, REMEDY);
+    return because("agent-unreachable", text, LIST_AGENTS);
   }
   if (agent) {
     const free = drain && seen.whileDrained ? (agent.freeWhileDrained ?? 0) : agent.free;
     const text = `It is waiting for ${name}, which ${busyText(agent, free, seen)}`;
     const occupants = await withStrayCalls(store, calls, await readRecordedCalls(store, calls));
     const inTheWay = occupants.filter(({ id }) => free === 0 || id === seen.id);
-    return whyBusy(text, inTheWay, atAgent("get", calls, seen), now);
+    return whyBusy(text, inTheWay, agentCommand("get", calls, seen), now);
   }
   const where = await absenceText(store, now, calls, seen.id);
-  return because("agent-away", `It is waiting for ${name}, ${where}`, `${REMEDY} --all`);
+  return because("agent-away", `It is waiting for ${name}, ${where}`, `${LIST_AGENTS} --all`);
 }
 
 /** Says since when an agent is away, or that another task is rebooting its node. */
@@ -182,13 +203,16 @@ async function absenceText(store: Store, now: number, calls: string, id: string)
   return `${where}${until}`;
 }
 
-/** A reader who may not see the agent's name gets the list of agents. */
-function atAgent(verb: "get" | "resume", name: string, { waitsFor }: TaskView): WhyRemedy {
-  if (waitsFor === undefined) return REMEDY;
+/** The command to show or resume an agent, or to list all if the reader may not see its name. */
+function agentCommand(verb: "get" | "resume", name: string, { waitsFor }: TaskView): WhyRemedy {
+  if (waitsFor === undefined) return LIST_AGENTS;
   return verb === "resume" ? CHANGES.resumeAgent(name) : `etask agents get ${name}`;
 }
 
-/** Names the calls that are in the way, first of all one that should have stopped. */
+/**
+ * Names the calls that occupy the agent. If one of them still runs although its attempt has ended,
+ * names only that one, and marks the reason as stalled.
+ */
 function whyBusy(
   text: string,
   calls: readonly NodeCall[],
@@ -209,6 +233,7 @@ function whyBusy(
   );
 }
 
+/** Why a live agent has not taken the task. `room` is its host's headroom for idle tasks. */
 function busyText(
   { leaving, room }: AgentRecord,
   free: number | undefined,

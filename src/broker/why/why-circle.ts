@@ -29,7 +29,7 @@ export class CircleSearch {
     this.#now = now;
   }
 
-  /** Whether all permits of a limit are held by tasks that wait for the task `id`. */
+  /** Whether `limit` is deadlocked for task `id`: all its permits' holders wait for that task. */
   shuts(limit: LimitRecord, id: string): Promise<boolean> {
     return this.#isDeadlocked(limit, new Set([id]));
   }
@@ -47,16 +47,22 @@ export class CircleSearch {
     const { task } = await readRecords(this.#store, id);
     if (!task) return false;
     const { spec, state } = task;
-    const further = new Set([...path, id]);
+    const longerPath = new Set([...path, id]);
     const { on = [], signals, until } = state?.asleep ?? {};
-    if (on.length > 0) return !signals && until === undefined && this.#allWait(on, further);
+    // `on` lists the child tasks that a sleeping workflow waits for. If a signal or a timer can
+    // wake the workflow too, it is not deadlocked.
+    if (on.length > 0) return !signals && until === undefined && this.#allWait(on, longerPath);
     if (currentState(spec, state).state !== "pending") return false;
     for (const limit of openLimits(spec, state)) {
-      if (await this.#isDeadlocked(limit, further)) return true;
+      if (await this.#isDeadlocked(limit, longerPath)) return true;
     }
     return false;
   }
 
+  /**
+   * Whether a limit is full, and all its holders wait for a task on `path`. Only an `unfinished`
+   * limit can deadlock, because only its permits are kept while their tasks wait.
+   */
   async #isDeadlocked(limit: LimitRecord, path: ReadonlySet<string>): Promise<boolean> {
     if (limit.kind !== "unfinished") return false;
     const cache = await readPermitCache(this.#store, [limit]);

@@ -1,3 +1,9 @@
+/**
+ * Explains for `why` a "deferred" task: one that stays scheduled until other work has ended. After
+ * a retry, that is the child tasks or `onFailed` hooks of its earlier run. With `unique.replace`,
+ * it is the task that it replaces, or that task's "zombie": a handler that runs on after its
+ * attempt has ended.
+ */
 import { firstFew } from "../../base/text/first-few.ts";
 import type { Store } from "../../store/store.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
@@ -39,6 +45,7 @@ export async function whyDeferred(
   }
 }
 
+/** Lists the open tasks of the earlier run, and explains one: preferably one that is active. */
 async function whyOpenSteps(open: readonly StoredTask[], due: string, whyStep: WhyStep) {
   const active = open.find(({ state }) => state?.state === "running" || isUndoing(state));
   const step = active ?? (open[0] as StoredTask);
@@ -53,6 +60,7 @@ async function whyOpenSteps(open: readonly StoredTask[], due: string, whyStep: W
   return because("earlier-steps", text, remedy, why?.limit);
 }
 
+/** Names one awaited hook: the task's own, or else that of a child whose step was discarded. */
 function whyHooks({ own, forgotten: [failure] }: Awaited & { readonly is: "hooks" }): WhyReason {
   const id = (own[0] ?? failure?.hooks[0])?.id;
   const of = own.length === 0 && failure ? ` of task ${failure.task.id}` : "";

@@ -1,3 +1,7 @@
+/**
+ * Explains for `why` how a task has ended, and suggests a retry if it has not succeeded.
+ * `why-retry.ts` later checks whether that retry is safe.
+ */
 import { byWhom } from "../../base/text/by-whom.ts";
 import { counted } from "../../base/text/counted.ts";
 import { ageText } from "../../base/time/duration.ts";
@@ -11,6 +15,7 @@ import { isRefusedResult } from "../retry/done-work.ts";
 import { CHANGES, retryPlan } from "./changes.ts";
 import { because, type WhyReason, withError } from "./reason.ts";
 
+/** Completes "It failed because …" for each stored reason. */
 const FAILED: Record<FailReason, string> = {
   error: "no attempts are left",
   "no-retry": "its error is not retryable",
@@ -20,11 +25,11 @@ const FAILED: Record<FailReason, string> = {
   "worker-lost": "its worker was lost each time",
 };
 
-/** How a task ended, and how to run it again. Texts of users are taken from `seen`. */
+/** `seen` is the task as redacted for the reader; texts that users wrote are taken only from it. */
 export function whyEnded(now: number, { id, spec, state }: StoredTask, seen: TaskView): WhyReason {
   const end = currentState(spec, state);
   const ago = `${ageText(now - end.at)} ago`;
-  const again = CHANGES.retryTask(id);
+  const retryRemedy = CHANGES.retryTask(id);
   const hook = seen.hook ? ` (its onFailed hook is task ${seen.hook})` : "";
   switch (end.state) {
     case "succeeded":
@@ -32,9 +37,17 @@ export function whyEnded(now: number, { id, spec, state }: StoredTask, seen: Tas
         return because("succeeded", `It was resolved ${ago}${byWhom(seen.resolved ?? {})}`);
       return because("succeeded", `It succeeded ${ago}, in attempt ${end.attempt}`);
     case "cancelled":
-      return because("cancelled", `It was cancelled ${ago}${byWhom(seen.cancel ?? {})}`, again);
+      return because(
+        "cancelled",
+        `It was cancelled ${ago}${byWhom(seen.cancel ?? {})}`,
+        retryRemedy,
+      );
     case "expired":
-      return because("expired", `It expired ${ago}: no worker started it in time${hook}`, again);
+      return because(
+        "expired",
+        `It expired ${ago}: no worker started it in time${hook}`,
+        retryRemedy,
+      );
     default: {
       if (spec.replace && end.error?.code === "REPLACED_TOO_LATE") {
         const text = `It failed ${ago}, before its handler was called`;
@@ -42,7 +55,7 @@ export function whyEnded(now: number, { id, spec, state }: StoredTask, seen: Tas
       }
       const why = failedBecause(end);
       const text = `It failed ${ago} after ${counted(end.attempt, "attempt")}, because ${why}`;
-      const remedy = isOutcomeUnknown(end.error) ? (`etask tasks get ${id}` as const) : again;
+      const remedy = isOutcomeUnknown(end.error) ? (`etask tasks get ${id}` as const) : retryRemedy;
       const reason = withError(because("failed", text, remedy), seen.error);
       return { ...reason, text: `${reason.text}${hook}` };
     }

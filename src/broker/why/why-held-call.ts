@@ -1,4 +1,10 @@
-/** Explains a call that its task's `beforeCall` has postponed. */
+/**
+ * Explains for `why` a "held" call: a task for an agent that its `beforeCall` hook has postponed by
+ * snoozing. A rolling reboot, for example, does so while another node is "out" (down or drained).
+ * So the explanation also lists the nodes that are out.
+ *
+ * `state.refused` counts how often the task was put back before any agent had accepted its call.
+ */
 import { firstFew } from "../../base/text/first-few.ts";
 import { ageText } from "../../base/time/duration.ts";
 import type { Store } from "../../store/store.ts";
@@ -12,18 +18,21 @@ import { isRebooting } from "../nodes/reboots.ts";
 import { because, type WhyReason } from "./reason.ts";
 import { GRACE_MS } from "./rules.ts";
 
-/** A single snooze may just wait for a time of day. */
+/** From this many snoozes on, a call is held "often". A single one may wait for a time of day. */
 const SNOOZES_MIN = 2;
 
-/** Whether a task has been postponed before its call, and not for want of an agent. */
+/**
+ * Whether a task is scheduled because `beforeCall` has postponed it, rather than because it lacks
+ * an agent, its handler has snoozed, or it is paused.
+ */
 export function isHeldCall({ state }: StoredTask): boolean {
   if (!state?.refused || waitOf(state) !== "time") return false;
   return !hasYielded(state) && !isPaused(state) && state.waitsFor !== undefined;
 }
 
 /**
- * Whether `beforeCall` has postponed a task repeatedly, and has not let it through since. That
- * includes the time in which it checks again.
+ * Whether `beforeCall` has postponed a task repeatedly, and has not let it through since. This
+ * stays true while the task is briefly pending or running for the next check.
  */
 export async function isHeldOften(store: Store, now: number, task: StoredTask): Promise<boolean> {
   const { id, state, progress } = task;
@@ -34,7 +43,10 @@ export async function isHeldOften(store: Store, now: number, task: StoredTask): 
   return !(await listAcceptances(store)).some((call) => call.id === id);
 }
 
-/** The reason of the snooze, and the nodes that are out: those are what a rollout waits for. */
+/**
+ * Gives the reason of the snooze, and the nodes that are out. `left` is the time until the next
+ * check, as text; it is absent during a check.
+ */
 export async function whyHeldCall(
   store: Store,
   now: number,

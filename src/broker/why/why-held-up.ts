@@ -1,10 +1,14 @@
-/** Adds to the reasons of a task what holds up the tasks that it waits for. */
+/**
+ * Extends the reasons of `why` with their root cause. If a task waits for a limit or for its steps,
+ * `HoldUpSearch` looks for a "hold-up": a task further down that chain which cannot go on. The
+ * reason then names that task, and takes over its remedy.
+ */
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import type { HoldUp, HoldUpSearch } from "./hold-up.ts";
 import { type WhyReason, withDetails, withRemedy } from "./reason.ts";
 import { quotesReason } from "./why-scheduled.ts";
 
-/** Follows full limits to their holders, and a workflow to all of its steps. */
+/** Adds its hold-up to each reason that has one, unless the reason's text already quotes it. */
 export async function withHoldUps(
   search: HoldUpSearch,
   task: StoredTask,
@@ -25,8 +29,9 @@ export async function withHoldUps(
 export function heldUpBy(reason: WhyReason, { task, reason: cause, blocks }: HoldUp): WhyReason {
   const why = `${cause.text.charAt(0).toLowerCase()}${cause.text.slice(1)}`;
   const explained = withDetails(reason, [`It is held up by task ${task.id}: ${why}`]);
-  // A workflow is reported through its steps, and a signal that it waits for remains a way out.
+  // A workflow that also waits for a signal keeps its remedy, because the signal is a way out.
   if (reason.subject?.kind === "signal") return explained;
   const advised = withRemedy(explained, cause.remedy ? cause : `etask tasks why ${task.id}`);
+  // Only a wait for a limit is marked as stalled. A stuck workflow is reported through its steps.
   return blocks && reason.code === "limit" ? { ...advised, stalled: true } : advised;
 }

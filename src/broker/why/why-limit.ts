@@ -1,4 +1,10 @@
-/** Who waits for a limit, and why the first of them does not start. */
+/**
+ * For the dashboard's page of a limit: finds the tasks that have waited longest for the limit, and
+ * explains why the first of them does not start.
+ *
+ * Waiting tasks are stored in subqueues, one for each combination of queue, limits and limit keys.
+ * A "kind" of subqueue is one such set of limits, whose names are joined with `+`.
+ */
 import type { Store } from "../../store/store.ts";
 import { keyText } from "../../task/keys/key-text.ts";
 import { readWorkers } from "../../task/read/live-workers.ts";
@@ -11,7 +17,9 @@ import { createJudge } from "./why-queue.ts";
 
 const SHOWN_MAX = 10;
 
-/** Those that have waited for longest, and what keeps the first; a reason as `why` gives it. */
+/**
+ * Returns the longest-waiting tasks, oldest first, and the reason that `why` gives for the first.
+ */
 export async function whyLimit(
   store: Store,
   now: number,
@@ -20,6 +28,7 @@ export async function whyLimit(
   const kinds = (await subqueueKinds(store)).filter(({ names }) =>
     names.split("+").includes(limit),
   );
+  // `keysFirst` tries to sample with keys alone, and repeats with values if that is too costly.
   const longest = await keysFirst(async (keysOnly) => {
     const { subqueues } = await sampleKinds(store, kinds, keysOnly);
     const waiting = subqueues.flatMap(({ heads }) => waitingIn(heads, keysOnly));

@@ -1,6 +1,12 @@
 /**
- * Explains a task that waits for a limit or budget. If the limit is full, the reason also says
- * whether its holders are at nodes, deadlocked or hanging.
+ * Explains for `why` a pending task that waits for its limits, with one reason for each limit that
+ * keeps it from starting. A limit may be paused, may be full, or may be a budget (a rate limit in
+ * which each task has a cost) with too little left. A limit of the kind `starts` is a rate limit.
+ *
+ * For a full concurrency limit, the tasks that hold its permits are examined in this order: whether
+ * their calls still run on agents' nodes, whether they are deadlocked with this task, whether a
+ * handler runs on after its attempt has ended, and whether they have all run for too long. A reason
+ * is marked as "stalled" if the holders make no progress.
  */
 import { byWhom } from "../../base/text/by-whom.ts";
 import { firstFew } from "../../base/text/first-few.ts";
@@ -25,10 +31,11 @@ import { RESTART_HITS } from "./rules.ts";
 import { behind, insteadOfRaising } from "./too-long.ts";
 import { CircleSearch } from "./why-circle.ts";
 
-/** A waiting task, and the number of tasks `before` it in its subqueue. */
+/** A waiting task with its limits, and the running tasks among which holders are looked up. */
 interface Limited {
   readonly id: string;
   readonly limits: readonly LimitRecord[];
+  /** How many tasks with the same queue, limits and keys are ahead of it. */
   readonly before: number;
   readonly running: readonly RunningTask[];
   /** Whether to check that the workers of the tasks in the way still renew their leases. */
@@ -52,12 +59,14 @@ export async function whyLimited(
     limits.map(async (limit) => {
       const { settings } = await readLimit(store, limit.name);
       const pause = pauseOf(settings, limit.key, now);
+      // The pause of a whole limit is stored under the empty key.
       if (pause) return pauseReason(limit, pause, settings?.paused?.[""] === pause, now);
       const cache = await readPermitCache(store, [limit]);
       const [budget] = cache.budgetsOf([limit]);
       if (budget) return whyBudget(cache.budgets.stored(budget, now), budget, { id, before });
       const obstacle = cache.obstacle([limit], now);
       if (!obstacle) return undefined;
+      // A rate limit has no holders. `inForce` is the limit as the store defines it now.
       const holders =
         limit.kind === "starts" && cache.inForce(limit).kind === "starts"
           ? []
@@ -73,6 +82,7 @@ export async function whyLimited(
         const texts = [text, ...atNodes.slice(0, 3).map(nodePermitText)];
         const remedy: Look = `etask agents get ${atNodes[0].node}`;
         const held = because("limit", texts.join(". "), remedy, whyLimitOf(limit.name, limit.key));
+        // The wait is stalled if every holder's node is overdue.
         const lost = new Set(atNodes.flatMap(({ overdue, task }) => (overdue ? task : [])));
         const isLost = lost.size > 0 && lost.size >= holders.length;
         return isLost ? { ...held, stalled: true as const } : held;
@@ -95,8 +105,8 @@ export async function whyLimited(
 }
 
 /**
- * The node that is the key of a limit, if a holder has a call there. Such a limit keeps calls
- * apart, such as a format and a reboot, so raising it is no remedy.
+ * If the limit's key is the name of a node on which a holder has a call, returns that name. Such a
+ * limit keeps calls on the node apart, such as a format and a reboot, so raising it is no remedy.
  */
 async function guardedNode(
   store: Store,
@@ -110,7 +120,10 @@ async function guardedNode(
   return calls.some(({ id }) => isOfHolder(id)) ? agent : undefined;
 }
 
-/** The permits that nodes hold, also those of handlers that only wait for their methods to stop. */
+/**
+ * The permits of this limit that are held for calls on nodes, overdue ones first. Includes those of
+ * handlers whose attempts have ended, and which only wait for their methods to stop.
+ */
 async function permitsAtNodes(
   store: Store,
   { name, key }: LimitRecord,
@@ -129,6 +142,7 @@ async function permitsAtNodes(
   ];
 }
 
+/** Whether waiting for a free permit would not help. Such reasons are listed first. */
 function blocksEntirely({ code }: WhyReason): boolean {
   return code === "limit-paused" || code === "over-budget";
 }
@@ -154,6 +168,9 @@ interface FullFacts {
   readonly leftMs: number;
 }
 
+/**
+ * Describes a full limit. Its `more` suggests a higher value: twice the rate, or one more permit.
+ */
 function fullReason(
   { name, key, kind }: LimitRecord,
   number: LimitNumber,
@@ -162,15 +179,16 @@ function fullReason(
 ): WhyReason {
   const { count, perMs = 0 } = number;
   const tasks = `${count} task${count === 1 ? "" : "s"}${key === undefined ? "" : ` for ${keyText(key)}`}`;
-  const have = holders.length === 0 ? "" : `: ${firstFew(holders.map(holderText), 3)}`;
+  const holdersText = holders.length === 0 ? "" : `: ${firstFew(holders.map(holderText), 3)}`;
+  // `ageText` rounds down, so adding 999 ms rounds up to whole seconds.
   const next = Number.isFinite(leftMs) ? `; the next can start in ${ageText(leftMs + 999)}` : "";
   const [run, are] =
     count === 1
       ? ["one is running", "one is in progress"]
       : ["that many are running", "that many are in progress"];
-  const lets = {
-    running: `to run at once, and ${run}${have}`,
-    unfinished: `to be in progress at once, and ${are}${have}`,
+  const allowedText = {
+    running: `to run at once, and ${run}${holdersText}`,
+    unfinished: `to be in progress at once, and ${are}${holdersText}`,
     starts: `to start per ${durationText(perMs)}${next}`,
     ready: "per turn",
   }[kind];
@@ -180,7 +198,7 @@ function fullReason(
   const isMost = count >= LIMIT_COUNT_MAX;
   return because(
     "limit",
-    `Limit ${name} allows ${tasks} ${lets}${line}`,
+    `Limit ${name} allows ${tasks} ${allowedText}${line}`,
     `etask limits get ${name}`,
     { ...whyLimitOf(name, key), ...(isMost ? undefined : { more: { [kind]: given } }) },
   );
@@ -218,6 +236,7 @@ function whyBudget(
     const text = `It costs ${cost}, but budget ${allows}. Raise the budget, or cancel the task`;
     return because("over-budget", text, CHANGES.raiseBudget(about, starts), about);
   }
+  // `next` is the task whose turn it is. If that is another task, its cost must fit first.
   const ahead = budget.next?.id === id ? undefined : budget.next;
   const leftMs = budget.fitsAt(cost + (ahead?.cost ?? 0)) - now;
   if (leftMs <= 0) return undefined;

@@ -1,4 +1,8 @@
-/** Why no Beat leads: none runs, or one waits because it doubts its clock. */
+/**
+ * Explains for `why` that no Beat is the leader, so that scheduled tasks do not become ready.
+ * Either no Beat runs, or one declines to lead because its clock seems to be ahead. Such a Beat
+ * stores a "doubt" record under `DOUBT_KEY`.
+ */
 import { ageText } from "../../base/time/duration.ts";
 import { fieldsIn } from "../../base/values/json.ts";
 import type { Entry, Store } from "../../store/store.ts";

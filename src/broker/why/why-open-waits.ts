@@ -1,7 +1,10 @@
 /**
- * The waits of a workflow that no worker holds, and that is not asleep. That is so if its worker
- * stopped or died shortly after the wait began, or if one of several waits has woken it. Its
- * state then has no waits, so they are read from the records of its steps.
+ * Explains for `why` which sleeps, signals and step retries a workflow waits for, when its state
+ * does not say so.
+ *
+ * Normally a waiting workflow is "asleep": its state lists its waits. But the state lists none if
+ * the worker stopped or died shortly after a wait began, or if one of several waits has woken the
+ * workflow and no worker takes it. In those cases the waits are read from the step records.
  */
 
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
@@ -18,7 +21,10 @@ import { leftText } from "./time-left.ts";
 /** Most waits that are named, those that end first. */
 const WAITS_MAX = 5;
 
-/** The waits that a workflow has begun and that have not ended, given its other reasons. */
+/**
+ * Returns one reason that names the open waits, or none. `reasons` are those found so far; they
+ * show whether the workflow lacks a worker.
+ */
 export async function whyOpenWaits(
   store: Store,
   now: number,
@@ -31,6 +37,7 @@ export async function whyOpenWaits(
   const isUnserved = state.state === "pending" && has("no-worker");
   if (!isUnserved && !has("worker-gone") && !has("worker-silent")) return [];
   const { records, passed } = await readAllSteps(store, id);
+  // Ignore discarded steps, the losers of races, and steps that the handler no longer reaches.
   takeForgotten(spec, records);
   const lost = new Set(racesIn(records).flatMap((race) => race.lost));
   const isLeftOut = (key: string) =>
@@ -49,13 +56,14 @@ export async function whyOpenWaits(
   return [because("steps", texts.join(". "), `etask tasks tree ${id}`)];
 }
 
+/** Whether a step still waits for a signal or a future time. `generation` counts manual retries. */
 function isOpenWait(step: StepRecord, generation: number, now: number): boolean {
   // After a manual retry, only a sleep is sure to keep its deadline.
   if (step.done || (step.kind !== "time" && generationOf(step) !== generation)) return false;
   return step.until === undefined ? step.kind === "signal" : step.until > now;
 }
 
-/** `undefined` if the step's signal has arrived. */
+/** Describes one wait. Returns `undefined` if the step's signal has arrived. */
 async function waitText(
   store: Store,
   id: string,
@@ -65,6 +73,7 @@ async function waitText(
   const left = until === undefined ? undefined : leftText(until - now);
   if (kind === "time") return `Step ${name} sleeps for another ${left}`;
   if (kind !== "signal") return `Step ${name} runs again in ${left}`;
+  // `mailRange` holds the workflow's unread signals, and `of` is the name of the signal.
   const { entries } = await store.range(mailRange(id, of), { limit: 1 });
   if (entries.length > 0) return undefined;
   const what = isCallbackSignal(of) ? "its callback" : `signal ${of}`;

@@ -1,4 +1,9 @@
-/** Why a task waits for a fix of its code, or for its key. Neither is helped by a retry. */
+/**
+ * Explains for `why` a task that etask has paused instead of failing it. Either the worker lacks
+ * the encryption key for the task's data, or a workflow's replay has failed: the deployed code
+ * threw, or "diverged" by requesting other steps than the history has. The task is tried again
+ * periodically, but only the key or other code helps.
+ */
 import { ageText } from "../../base/time/duration.ts";
 import { shown } from "../../base/values/options.ts";
 import type { Store } from "../../store/store.ts";
@@ -15,12 +20,12 @@ import {
 import { readPassed } from "../../task/steps/step-record.ts";
 import { because, type WhyReason, withDetails } from "./reason.ts";
 
-/** Whether a paused task waits for its key. */
+/** Whether a paused task waits for the encryption key of its data. */
 export function pausedForKey({ error }: TaskView): boolean {
   return error?.code === "DECODE_FAILED";
 }
 
-/** Why a task is paused. The texts of errors come from `seen`. */
+/** `seen` is the task as redacted for the reader; error messages are taken only from it. */
 export async function whyPaused(
   store: Store,
   now: number,
@@ -57,19 +62,22 @@ function codeOf({ state }: StoredTask): string {
 }
 
 /**
- * From the facts that were stored with the pause. Unlike the error's message, they are not
- * encrypted, and every reader may see them.
+ * Returns how the code differs from the history (`cause`), and the ways to resume the workflow
+ * (`exits`). Both are made from the record that was stored with the pause. Unlike the error's
+ * message, that record is not encrypted, and every reader may see it.
  */
 async function explainDivergence(
   store: Store,
   { id, state }: StoredTask,
 ): Promise<Record<"cause" | "exits", string>> {
   const { diverged } = await readPassed(store, id);
+  // The record counts only if the last attempt has written it.
   const facts = diverged?.takenAt === state?.takenAt ? diverged : undefined;
   // Without strict replay, only a workflow that is being undone has such a pause.
   const isStrict = !isUndoing(state);
   const rollback = rollbackText(isStrict);
-  // The code was just accepted. compat(data): or 0.7.0 has paused it.
+  // There is no current record if the code was just accepted with `acceptCode`. compat(data): nor
+  // is there one if 0.7.0 has paused the workflow.
   if (!facts) {
     return {
       cause: "does not fit its history",

@@ -1,7 +1,14 @@
 /**
- * Which waiting tasks of a queue do not start, and why: the answer of `why` for all of them at
- * once. Tasks with the same obstacle are counted together, and the one that has waited longest is
- * judged as `why` judges it, so a queue and its tasks never give different reasons.
+ * Explains why the waiting tasks of whole queues do not start, for the dashboard and the diagnosis.
+ *
+ * For each queue, it reads a sample of the waiting tasks (`sampleQueue`), and groups them by the
+ * limit that holds them back, or else by task name (`groupsIn`). The oldest task of each group is
+ * explained by the same code as in `why` (`createJudge`), so a queue and its tasks never give
+ * different reasons. Finally, groups that wait for the same thing are merged (`mergeHeld`).
+ *
+ * A queue stores its tasks without limits in shards, and the others in subqueues, one for each
+ * combination of limits and limit keys. A reason is "stalled" if what the tasks wait for makes no
+ * progress. A group's `SUSPECTS` are further tasks that the diagnosis should check for a stall.
  */
 
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
@@ -36,17 +43,20 @@ import { type HeldTasks, SUSPECTS, type WhyReason } from "./reason.ts";
 import { GRACE_MS, RULES, ruleOf } from "./rules.ts";
 import { NEXT, obstaclesTo, type QueueFacts } from "./why-waiting.ts";
 
-/** A task that has been ready for less long is just about to start, if a worker knows it. */
-const HELD_MS = 10_000;
+/**
+ * A task counts as held back once it has been ready this long, or at once if no worker knows it.
+ */
+const HELD_AFTER_MS = 10_000;
 /** A queue of up to this many tasks is read entirely; of a longer one, the first of each shard. */
 const READ_ALL_MAX = 100;
 const PER_SHARD_MAX = 25;
-/** Most groups of tasks that are judged, those of each sort that have waited longest. */
+/** Most groups that are explained per queue. The oldest groups of each `sort` are chosen. */
 const GROUPS_MAX = 12;
 /** Most tasks under one limit that are read only for their names. */
 const NAMED_MAX = 16;
-/** Further keys of a full limit whose holders the diagnosis checks: the oldest, and others. */
+/** For a full limit with keys: how many of the longest-waiting other keys become suspects. */
 const OLDEST_KEYS = 3;
+/** How many of the remaining keys become suspects, in a full and in a small sample. */
 const OTHER_KEYS = { full: 16, small: 2 };
 
 /** A waiting task that was read. It represents `count` tasks of its subqueue. */
@@ -55,7 +65,7 @@ interface SampledTask extends WaitingEntry {
   readonly count: number;
 }
 
-/** A queue with what holds back its tasks; what holds most of them for longest comes first. */
+/** A queue with its groups of held-back tasks, ordered by their size times their waiting time. */
 export type HeldQueue = QueueLoad & { readonly held: readonly HeldTasks[] };
 
 /** The queues, workers and running tasks. */
@@ -73,6 +83,7 @@ export async function viewHeldWork(store: Store, now: number): Promise<HeldWork>
   return { ...work, queues };
 }
 
+/** Samples, groups and explains the waiting tasks of one queue. */
 async function heldIn(
   store: Store,
   now: number,
@@ -87,7 +98,7 @@ async function heldIn(
   );
   // The task that waits for a unique key may be replaced again and again, and so is never old.
   const waitsForKey = ({ first, limit }: Group) => limit === onceMoreName(first.name);
-  const isHeld = ({ first }: Group) => !isKnown(first) || now - first.readyAt >= HELD_MS;
+  const isHeld = ({ first }: Group) => !isKnown(first) || now - first.readyAt >= HELD_AFTER_MS;
   const byAge = all
     .filter((group) => isHeld(group) || waitsForKey(group))
     .toSorted((a, b) => a.first.readyAt - b.first.readyAt);
@@ -106,6 +117,8 @@ async function heldIn(
     const common = { ...verdict, ...group, ...facts };
     return reasons.map((reason) => ({ ...common, ...judged(reason, view.queue) }));
   });
+  // Tasks outside the sample are added to a reason that applies to the whole queue. For any other
+  // reason, the count becomes a lower bound.
   const unread = view.waiting - all.reduce((sum, { count }) => sum + count, 0);
   const held = mergeHeld(found.flat(), now).map((each) => {
     const { count, reason } = each;
@@ -125,8 +138,9 @@ function judged(reason: WhyReason, queue: string): Judged {
 type Judged = Pick<HeldTasks, "reason" | "waitFor" | typeof SUSPECTS>;
 
 /**
- * Tells why waiting tasks do not start, from one look at the workers. Of several limits, it names
- * the given one.
+ * Returns a function that gives the main reason why a waiting task does not start, or `undefined`
+ * if nothing prevents it. All calls share one snapshot of the workers and running tasks. If several
+ * limits hold a task back, the function prefers the given `limit`, or else one without a key.
  */
 export function createJudge(
   store: Store,
@@ -148,14 +162,15 @@ export function createJudge(
     if (!worst) return undefined;
     const shared = limit ?? reasons.find((each) => each.limit && !each.limit.key)?.limit?.name;
     const reason = (worst.limit && reasons.find((each) => each.limit?.name === shared)) ?? worst;
-    // What is reported only after a while must not hide a stall.
+    // If the chosen reason is reported only after a long wait, but another one is stalled, an empty
+    // list of suspects tells the diagnosis to examine this task anyway.
     const isReportedLate = !reason.stalled && (RULES[reason.code]?.afterMs ?? Infinity) > GRACE_MS;
     const hidesStall = isReportedLate && reasons.some((each) => each.stalled);
     return { ...judged(reason, queue), ...(hidesStall && { [SUSPECTS]: [] }) };
   };
 }
 
-/** Counts tasks that wait for the same together, also those of several queues. */
+/** Merges groups that wait for the same thing, also across queues, and sorts the worst first. */
 export function mergeHeld<Held extends HeldTasks>(held: readonly Held[], now: number): Held[] {
   const merged = new Map<string, Held>();
   for (const each of held) {
@@ -182,10 +197,12 @@ function isBetterExample(one: HeldTasks, other: HeldTasks): boolean {
   return one.since <= other.since;
 }
 
+/** Sampled tasks with the same obstacle. `first` is the one that has waited longest. */
 interface Group extends Pick<HeldTasks, "count" | "names" | typeof SUSPECTS> {
   readonly first: SampledTask;
   /** The limit that has no permit for them. */
   readonly limit: string | undefined;
+  /** Their obstacle: no limit, a full limit, a paused limit, or a cost above the whole budget. */
   readonly sort: "free" | "limit" | "paused" | "over";
 }
 
@@ -212,12 +229,12 @@ async function groupsIn(store: Store, now: number, sample: Sample): Promise<Grou
   });
   const unlimited = tasks.filter(({ limit }) => limit === undefined);
   const free = await readWaiting(store, unlimited);
-  const kept = tasks.filter(({ limit }) => limit !== undefined);
-  const alike = groupBy(
-    [...free, ...kept],
+  const limitedTasks = tasks.filter(({ limit }) => limit !== undefined);
+  const sameObstacle = groupBy(
+    [...free, ...limitedTasks],
     ({ idle, name, limit, sort }) => `${idle === true} ${sort} ${limit ?? name}`,
   );
-  const groups = await mapConcurrent([...alike.values()], async (own) => {
+  const groups = await mapConcurrent([...sameObstacle.values()], async (own) => {
     const [first] = await earliest(store, own, "readyAt");
     if (!first) return [];
     const count = own.reduce((sum, task) => sum + task.count, 0);
@@ -231,7 +248,10 @@ async function groupsIn(store: Store, now: number, sample: Sample): Promise<Grou
   return groups.flat();
 }
 
-/** The first tasks of other keys, because one key's subqueue can stall while an older one moves. */
+/**
+ * The ids of the first waiting tasks of some limit keys other than that of `first`. One key can be
+ * stalled while the key with the oldest task makes progress.
+ */
 async function firstOfOtherKeys(store: Store, tasks: readonly SampledTask[], first: SampledTask) {
   const keysOf = ({ limits }: SampledTask) => JSON.stringify(limits.map(({ key }) => key));
   const byAge = tasks.toSorted((a, b) => a.readyAt - b.readyAt);
@@ -246,7 +266,7 @@ async function firstOfOtherKeys(store: Store, tasks: readonly SampledTask[], fir
   return (await readWaiting(store, some)).flatMap(({ id }) => id || []);
 }
 
-/** The same for keys whose subqueues may not have been read, but whose permits are held. */
+/** The ids of the first waiting tasks of keys that have holders, but may be outside the sample. */
 async function firstOfUnseen(store: Store, { queue, limits }: SampledTask): Promise<string[]> {
   const keyed = limits.filter((limit) => hasHolders(limit) && limit.key !== undefined);
   const subqueues = await mapConcurrent(keyed, (limit) =>
@@ -256,7 +276,10 @@ async function firstOfUnseen(store: Store, { queue, limits }: SampledTask): Prom
   return heads.flatMap(({ id }) => id || []);
 }
 
-/** The tasks' types. A keys-only entry has no name, so an even spread of those is read. */
+/**
+ * The task names in a group. An entry of which only the store key was read (`unread`) has no name,
+ * so an even spread of those entries is read in full.
+ */
 async function namesOf(
   store: Store,
   tasks: readonly SampledTask[],
@@ -305,7 +328,10 @@ async function seenInSubqueues(
   return seen.flat();
 }
 
-/** Tasks of a subqueue have the same limits, so those that were read stand for all `count`. */
+/**
+ * Gives each sampled task an equal share of `count`, the size of its subqueue. Tasks of a subqueue
+ * have the same limits, so the sample can stand for all of them. Drops damaged entries.
+ */
 function weighted(tasks: readonly WaitingEntry[], count = tasks.length): SampledTask[] {
   const each = Math.max(1, count / tasks.length);
   return tasks.flatMap((task) => {

@@ -1,4 +1,11 @@
-/** Checks the advice to retry a task against the plan of that retry. */
+/**
+ * Checks the advice of `why` to retry a task, before a person sees it.
+ *
+ * The reason for an ended task suggests a plain retry by default. This file works out what that
+ * retry would do. If it is safe, the reason stays as it is. If it cannot work, or may repeat work
+ * that is done, the reason gets further sentences and another command, such as a dry run or a
+ * resolve.
+ */
 
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { shown } from "../../base/values/options.ts";
@@ -20,6 +27,7 @@ const MAY_BE_DONE =
   "It may have done its work, so check what it did. Retry only if it had no effect; otherwise " +
   "resolve it";
 
+/** The sentences to add to a reason, and the remedy that replaces the plain retry. */
 interface RetryAdvice {
   readonly sentences: readonly string[];
   /** How to use the command. */
@@ -49,6 +57,10 @@ export function withRetryAdvice(
   return Promise.all(checked);
 }
 
+/**
+ * Handles the cases in which the task cannot simply be retried, and then consults the retry's plan.
+ * Returns `undefined` if the plain retry is good advice.
+ */
 async function adviceFor(
   store: Store,
   now: number,
@@ -56,9 +68,10 @@ async function adviceFor(
   retry: WhyReason,
 ): Promise<RetryAdvice | undefined> {
   const { spec, state } = task;
-  // A retry only ends the pause or the backoffs of an open workflow, also if it is a step.
+  // For a workflow that has not ended, even a child, a retry only ends its pause or its backoffs.
   if (state && !isFinal(state.state)) return undefined;
   if (isUndoing(state)) return undoAdvice(store, task);
+  // A task that records a refused call may lack options of that call.
   const lost = lostByRetry(task);
   if (lost) {
     const sentences = [lost, "Correct the call and repeat it, then remove this task"];
@@ -82,6 +95,7 @@ async function adviceFor(
   return { remedy: retry, ...advice, sentences: [caution, ...(advice?.sentences ?? [])] };
 }
 
+/** The advice that follows from how the task ended, and from the warnings of its retry's plan. */
 async function adviceByPlan(
   store: Store,
   now: number,
@@ -127,7 +141,7 @@ async function adviceByPlan(
   return { sentences: warnings, usage, remedy: retryPlan(id, { dangerous: true }), needsCheck };
 }
 
-/** `undefined` if a retry from that step would be refused, as for the loser of a race. */
+/** Plans a retry from a step; `undefined` if that would be refused, as for the loser of a race. */
 async function planFrom(store: Store, task: StoredTask, from: string) {
   try {
     return await planRetry(store, task, { from });
@@ -137,7 +151,10 @@ async function planFrom(store: Store, task: StoredTask, from: string) {
   }
 }
 
-/** A child whose undo has failed comes first: until then, a retry of its parent fails again. */
+/**
+ * The advice after a failed undo. If the undo of a child workflow has failed, that child must be
+ * repaired first, because until then a retry of its parent fails again.
+ */
 async function undoAdvice(store: Store, task: StoredTask): Promise<RetryAdvice | undefined> {
   const { tasks } = await readEndedRun(store, task);
   const child = [...tasks.values()].find(({ failed, state }) => failed && isUndoing(state));

@@ -1,3 +1,12 @@
+/**
+ * Explains for `why` a task whose state is `running`. Normally the answer says on which worker it
+ * runs and for how long. Before that come a pending cancel, a missing encryption key, and the steps
+ * that a workflow waits for.
+ *
+ * If the worker is "silent" (late in renewing its lease) or gone (its lease has expired), the
+ * answer says what will become of the task. A worker that has lost its lease may come back and
+ * "reclaim" its tasks, which then count as running normally.
+ */
 import { byWhom } from "../../base/text/by-whom.ts";
 import { ageText } from "../../base/time/duration.ts";
 import type { Store } from "../../store/store.ts";
@@ -18,10 +27,16 @@ import { expiryText, findSilent, type SilentWorker, silenceText } from "./silent
 import { whyAtNode } from "./why-at-node.ts";
 import { BLOCKED, whySteps } from "./why-scheduled.ts";
 
-/** A step that still waits has recorded a new refusal within this time after its pause. */
+/**
+ * A step that still waits for its database stores a new error within this time after its backoff.
+ * An older error is out of date.
+ */
 const RENEWED_MS = 70_000;
 
-/** The database error that a transactional step waits out, while other steps keep running. */
+/**
+ * Finds a transactional step of a running workflow that waits because its database refuses it, and
+ * returns that error. The workflow's other steps keep running meanwhile.
+ */
 export async function readRefusal(
   store: Store,
   now: number,
@@ -35,7 +50,7 @@ export async function readRefusal(
   return undefined;
 }
 
-/** Which worker runs a task, whether it was told to stop, and what happens without its worker. */
+/** The reasons for a running task. `see` redacts the task for the reader. */
 export async function whyRunning(
   store: Store,
   now: number,
@@ -49,6 +64,7 @@ export async function whyRunning(
   const workers = await readWorkers(store);
   const worker = workers.find((each) => each.id === state?.worker);
   const reasons: WhyReason[] = [];
+  // A lost worker's tasks are recovered from its in-flight lists, and this task is on none.
   if (state && (await isUnlisted(store, id, state, task.stateRevision))) {
     const whose = worker ? "does not list it" : "is gone, and left no record of it";
     const text =
@@ -58,13 +74,13 @@ export async function whyRunning(
   }
   const silent = worker && (await findSilent(store, [worker.id]));
   if (silent) return [whyWorkerSilent(task, silent, atNode.length > 0), ...atNode];
-  const isKept = !worker && state !== undefined && (await isReclaimed(store, state));
-  const isHandled = worker !== undefined || isKept;
-  if (!isHandled) reasons.push(whyWorkerGone(task, workers, atNode.length > 0));
+  const wasReclaimed = !worker && state !== undefined && (await isReclaimed(store, state));
+  const hasWorker = worker !== undefined || wasReclaimed;
+  if (!hasWorker) reasons.push(whyWorkerGone(task, workers, atNode.length > 0));
   if (cancel) {
     const leftMs = cancel.at + cancel.graceMs - now;
-    const end = isHandled ? "will end within seconds" : "ends when it is released";
-    const left = leftMs > 0 && isHandled ? `has ${ageText(leftMs)} left to stop` : end;
+    const end = hasWorker ? "will end within seconds" : "ends when it is released";
+    const left = leftMs > 0 && hasWorker ? `has ${ageText(leftMs)} left to stop` : end;
     const text =
       `It was asked to stop ${ageText(now - cancel.at)} ago${byWhom(seen.cancel ?? {})}; it ` +
       `${left}`;
@@ -77,15 +93,15 @@ export async function whyRunning(
     reasons.push(because("key-missing", text));
   }
   const summary = summaryOf(task);
-  if (isHandled && refusal) {
+  if (hasWorker && refusal) {
     const text = `${BLOCKED}${seen.error ? `: ${failureText(seen.error)}` : ""}`;
     reasons.push(because("retry-later", text, `etask tasks tree ${id}`));
-  } else if (isHandled && summary.steps) {
+  } else if (hasWorker && summary.steps) {
     const reason = await whySteps(store, now, id, summary);
     const failed = summary.steps.failing ? ". Its last try failed" : "";
     reasons.push({ ...reason, text: reason.text + failed });
   }
-  if (isHandled) {
+  if (hasWorker) {
     const since = state?.takenAt === undefined ? "" : ` for ${ageText(now - state.takenAt)}`;
     const where = worker
       ? `on ${locationText(worker)}`
@@ -97,7 +113,7 @@ export async function whyRunning(
       : `etask tasks log ${id} --follow`;
     reasons.push(because("running", text, look));
   }
-  return isHandled ? [...reasons, ...atNode] : [...atNode, ...reasons];
+  return hasWorker ? [...reasons, ...atNode] : [...atNode, ...reasons];
 }
 
 /** What becomes of a task whose worker no longer renews its lease. */
@@ -106,6 +122,9 @@ function whyWorkerSilent(task: StoredTask, worker: SilentWorker, isAtNode: boole
   return withDetails(reason, [expiryText(worker, outcomeOfExpiry(task, isAtNode))]);
 }
 
+/**
+ * What happens when the worker's lease expires. `began` is set once `atMostOnce` work has begun.
+ */
 function outcomeOfExpiry({ state, cancel }: StoredTask, isAtNode: boolean): string {
   if (cancel) return "the task, which was asked to stop, is released";
   if (isAtNode) return "another worker can take the task over";

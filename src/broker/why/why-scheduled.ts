@@ -1,3 +1,12 @@
+/**
+ * Explains for `why` a task whose state is `scheduled`. That state covers several waits, which are
+ * tested in this order: a workflow that is asleep until a step ends, a task that is deferred until
+ * earlier tasks have ended, a wait for an agent, a pause for a missing key or a failed replay, a
+ * call that `beforeCall` has postponed, and a plain due time.
+ *
+ * The Beat is what makes a due task ready, so the answer also says if no Beat is running. `seen` is
+ * the task as redacted for the reader, and `whyStep` explains a child task.
+ */
 import { ageText } from "../../base/time/duration.ts";
 import type { Store } from "../../store/store.ts";
 import { summaryOf, type TaskSummary } from "../../task/read/summary.ts";
@@ -24,10 +33,10 @@ import { isHeldCall, whyHeldCall } from "./why-held-call.ts";
 import { whyNoBeat } from "./why-no-beat.ts";
 import { whyPaused } from "./why-paused.ts";
 
-/** Precedes the refusal that a transactional step waits out. */
+/** The text before the database error for which a transactional step waits. */
 export const BLOCKED = "A transactional step cannot use its database, and waits until it can";
 
-/** Precedes the error of a worker that could not start a task. */
+/** The text before the error of a worker that could not start a task. */
 export function unstartedText({ worker }: Pick<TaskView, "worker">): string {
   return `Worker ${worker} could not start it, which uses no attempt. Fix or restart that worker`;
 }
@@ -79,7 +88,10 @@ function withRetryNow(reason: WhyReason, id: string): WhyReason {
 const IN_PROGRESS = "It is in progress and ";
 const STOPPING = "It is stopping after a failure: no further task starts. It ";
 
-/** What a workflow waits for between two of its steps, asleep or awake. */
+/**
+ * Says which step a workflow waits for, and what will wake it. If only the end of a child task can,
+ * the text includes the child's own reason.
+ */
 export async function whySteps(
   store: Store,
   now: number,
@@ -110,17 +122,22 @@ export async function whySteps(
     const reason = because("steps", `${waits}; it resumes on ${wakes.join(", or ")}`, remedy);
     return signal === undefined ? reason : { ...reason, subject: { kind: "signal", name: signal } };
   }
+  // Nested workflows read as one sentence: "is waiting for step a, which is waiting for step b".
   const text = why.text.startsWith(IN_PROGRESS)
     ? `${waits}, which ${why.text.slice(IN_PROGRESS.length)}`
     : `${waits}: ${why.text.charAt(0).toLowerCase()}${why.text.slice(1)}`;
   return because("steps", text, why.remedy ? why : remedy, why.limit);
 }
 
-/** Whether the reason of a workflow already says `cause`, as the reason of its first step. */
+/**
+ * Whether a workflow's reason already contains the text of `cause`, as `whySteps` embeds it. The
+ * first letter is ignored, because it may have been lowercased.
+ */
 export function quotesReason({ code, text }: WhyReason, cause: WhyReason): boolean {
   return code === "steps" && text.includes(cause.text.replace(IN_PROGRESS, "").slice(1));
 }
 
+/** Explains a due time in the future: a retry's backoff, a snooze, a debounce or a delay. */
 function laterReason({ id, spec, state }: StoredTask, seen: TaskView, left: string): WhyReason {
   // Somebody has chosen that time, so starting the task early is no remedy.
   const remedy = `etask tasks get ${id}` as const;

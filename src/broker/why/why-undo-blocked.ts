@@ -1,4 +1,8 @@
-/** Offers the cancel without undos for a workflow that an ordinary cancel cannot end. */
+/**
+ * Tells the reader of `why` about `cancel --no-undo`, if a workflow's undos cannot finish. A
+ * cancelled workflow ends only after its undos have run, so an ordinary cancel cannot end it while,
+ * for example, no worker has its code.
+ */
 import type { Store } from "../../store/store.ts";
 import { leftoverTasks } from "../../task/read/leftover-tasks.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
@@ -7,8 +11,9 @@ import { isFinal } from "../../task/records/state.ts";
 import { cancelsSteps } from "../../task/steps/undo.ts";
 import { because, type WhyCode, type WhyReason } from "./reason.ts";
 
-/** Most tasks below the workflow that are read, and most whose reasons are. */
+/** Most descendants of the workflow that are read. */
 const READ_MAX = 1_000;
+/** Most descendants whose reasons are computed. */
 const EXPLAINED_MAX = 5;
 
 /** The code of the undos is missing or broken, so they could not run after a cancel either. */
@@ -23,7 +28,10 @@ const OBSTACLES: readonly WhyCode[] = [
   "retry-later",
 ];
 
-/** `reasons` are those of the task, and `explain` finds those of a task below it. */
+/**
+ * Returns the hint if the undos of `task` or of one of its descendants are blocked. `reasons` are
+ * those already found for `task`, and `explain` finds the reasons of a descendant.
+ */
 export async function whyUndoBlocked(
   store: Store,
   task: StoredTask,
@@ -46,6 +54,7 @@ export async function whyUndoBlocked(
   return [];
 }
 
+/** Whether an open workflow has undos that cannot run now, or could not run after a cancel. */
 function isBlocked({ state }: StoredTask, reasons: readonly WhyReason[]): boolean {
   if (!state?.undo || isFinal(state.state)) return false;
   const hasAny = (codes: readonly WhyCode[]) => reasons.some(({ code }) => codes.includes(code));
@@ -53,7 +62,7 @@ function isBlocked({ state }: StoredTask, reasons: readonly WhyReason[]): boolea
   return state.asleep?.failing !== undefined || hasAny(OBSTACLES);
 }
 
-/** Skipped undos leave work in place, so the command only shows the steps. */
+/** Builds the hint. Skipping undos leaves work in place, so its command only shows the steps. */
 function offer(id: string, subject: string): WhyReason {
   const text =
     `${subject} cannot finish at present. If you cannot fix that, check the steps. A cancel of ` +

@@ -1,4 +1,8 @@
-/** Explains which steps of a workflow were undone, and which were not. */
+/**
+ * Explains for `why` which steps of a failed or cancelled workflow were undone, and which were not.
+ * It reads the records of the undos, and lists the steps' names by outcome, as in "Undone: charge.
+ * Not undone yet: reserve". Undos are "skipped" if the workflow was cancelled with `undo: false`.
+ */
 import { firstFew } from "../../base/text/first-few.ts";
 import type { Store } from "../../store/store.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
@@ -25,9 +29,12 @@ export async function whyUndo(
   { id, spec, state }: StoredTask,
 ): Promise<readonly WhyReason[]> {
   const isSkipped = hasSkippedUndos(state) && hasSteps(state);
+  // `spec.ending` is set when a workflow begins to undo its steps.
   if (!state || !(spec.ending || isSkipped)) return [];
+  // Undo records are stored with those of races. Those of discarded steps are then dropped.
   const undos = undosIn((await readRaces(store, id)).steps);
   takeForgotten(spec, undos);
+  // An undo that would not have run anyway, given its step's outcome, is not listed as skipped.
   for (const [key, { record }] of isSkipped ? (await readJournal(store, id)).steps : []) {
     const undo = undos.get(key)?.record;
     if (undo && !undo.done && !isUndoOwed(undo, record)) undos.delete(key);
@@ -56,6 +63,7 @@ export async function whyUndo(
   return text === "" ? [] : [because("undo", text, `etask tasks tree ${id}`)];
 }
 
+/** A sentence that names the descendant workflows whose undos were skipped, if there are any. */
 async function skippedBelow(store: Store, id: string): Promise<string[]> {
   const ids: string[] = [];
   let read = 0;

@@ -6,7 +6,11 @@ import { isFinal } from "../../task/records/state.ts";
 import { readUnread } from "../../task/steps/unread-signals.ts";
 import { because, type WhyReason } from "./reason.ts";
 
-/** The signals that a task had not read when it ended. */
+/**
+ * For `why`: names the signals that a task had not read when it ended, and says what becomes of
+ * them. Signals that were sent with `signalOrStart` have `starts` set, and are kept for a later
+ * run.
+ */
 export async function whyUnread(store: Store, task: StoredTask): Promise<WhyReason[]> {
   const { id, state } = task;
   if (!state || !isFinal(state.state)) return [];

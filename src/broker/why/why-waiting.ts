@@ -1,5 +1,12 @@
 /**
- * Explains a pending task: a pause, a missing worker, a limit, busy slots, or tasks ahead of it.
+ * Explains for `why` a pending task: one that is ready, but that no worker has taken. `obstaclesTo`
+ * collects all that applies: a paused queue, no suitable worker, the task's limits, no idle host,
+ * no free slot, strict order, or workers that hold the task back. If nothing applies, the task is
+ * only waiting for its turn, and the answer counts the tasks ahead of it.
+ *
+ * A queue stores its tasks without limits in shards, and the others in subqueues, one for each
+ * combination of limits and limit keys. A worker's `room` is its host's headroom for tasks with
+ * `when: "idle"`. A handler is "hanging" if it runs on after its attempt has ended.
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { byWhom } from "../../base/text/by-whom.ts";
@@ -37,7 +44,7 @@ import { whyZombie, zombieWithPermit } from "./why-zombie.ts";
 /** Most subqueues in which the tasks before a task are counted. */
 const SUBQUEUES_MAX = 128;
 
-/** What decides about all tasks of a queue. */
+/** The snapshot from which all tasks of one queue are explained. */
 export interface QueueFacts {
   readonly settings: QueueRecord;
   readonly workers: readonly LiveWorker[];
@@ -49,7 +56,7 @@ export interface QueueFacts {
 /** The reason of a task that nothing keeps from starting. */
 export const NEXT: WhyReason = because("next", "It is waiting for a worker");
 
-const FIRST: Ahead = { count: 0, complete: true, inSubqueue: 0, first: undefined };
+const NONE_AHEAD: Ahead = { count: 0, complete: true, inSubqueue: 0, first: undefined };
 
 /** Why a waiting task is not taken: all obstacles, the most serious first. */
 export async function whyWaiting(
@@ -73,18 +80,22 @@ function aheadText({ count, complete }: Ahead): string {
   return `; it is behind ${complete ? "" : "at least "}${counted(count, "task")}`;
 }
 
-/** What keeps a waiting task from being taken; without `before`, it is taken as the first. */
+/**
+ * Everything that keeps workers from taking a pending task, the most serious first. Without
+ * `before`, the task is assumed to be the first of its queue.
+ */
 export async function obstaclesTo(
   store: Store,
   now: number,
   { spec, state }: StoredTask,
   facts: QueueFacts,
-  before: Ahead = FIRST,
+  before: Ahead = NONE_AHEAD,
 ): Promise<readonly WhyReason[]> {
   const { settings, workers, running, readsLeases } = facts;
   const at = positionOf(spec, state);
   const { queue } = at;
   const limits = openLimits(spec, state);
+  // The internal limit that runs tasks with one `unique` key in sequence gets its own explanation.
   const onceMore = limitOnceMore({ name: spec.name, limits });
   const others = limits.filter((limit) => limit !== onceMore);
   const waits = { id: spec.id, limits: others, before: before.inSubqueue, running, readsLeases };
@@ -110,7 +121,7 @@ function pausedReason(queue: string, paused: NonNullable<QueueRecord["paused"]>,
   return because("paused", `${since}${byWhom(paused)}`, resumeRemedy(queue, paused.by));
 }
 
-/** What leads to the end of a queue's pause, without skipping the review after a restore. */
+/** The command that resumes a queue. If a restore has paused it, the review must come first. */
 export function resumeRemedy(queue: string, pausedBy: string | undefined): Look | CheckedRemedy {
   return pausedBy === REVIEW_AUTHOR ? "etask store review" : CHANGES.resumeQueue(queue);
 }
@@ -123,7 +134,10 @@ function noIdleHostReason(workers: readonly LiveWorker[], now: number): WhyReaso
   return isNever ? stalled(reason, "No worker of its queue is set to take idle tasks") : reason;
 }
 
-/** The reason if no worker has a free slot for a task of the queue. */
+/**
+ * The reason if no worker has a free slot for a task of the queue. `behind` then checks whether the
+ * tasks in those slots seem to hang.
+ */
 async function busyReason(
   store: Store,
   queue: string,
@@ -151,6 +165,9 @@ async function busyReason(
   return behind(store, reason, theirs, now, readsLeases);
 }
 
+/**
+ * The workers with a free slot. A workflow that waits in memory uses none; a hanging handler does.
+ */
 function withFreeSlot(
   workers: readonly LiveWorker[],
   running: readonly RunningTask[],
@@ -162,7 +179,11 @@ function withFreeSlot(
   });
 }
 
-/** Obstacles that only the workers with a free slot know, and report themselves. */
+/**
+ * The reason if every worker with a free slot reports that it may not start the task. A worker
+ * takes nothing beside a task that is suspected of crashing workers (`beside-suspect`), and may
+ * keep a slot free of idle tasks (`spare-place`).
+ */
 function heldBackReason(
   workers: readonly LiveWorker[],
   running: readonly RunningTask[],
@@ -177,7 +198,7 @@ function heldBackReason(
   return because("held-back", text, "etask workers list");
 }
 
-/** The workers to restart, because nothing else ends their hanging handlers. */
+/** Names the workers with hanging handlers, whose slots only a restart can free. */
 function hangingText(workers: readonly LiveWorker[]): string {
   const stuck = workers.filter(({ hanging = 0 }) => hanging > 0);
   if (stuck.length === 0) return "";
@@ -199,6 +220,7 @@ interface Ahead {
   readonly complete: boolean;
   /** Number of tasks before it in its own subqueue. */
   readonly inSubqueue: number;
+  /** The id of the first of these tasks. */
   readonly first: string | undefined;
 }
 
@@ -218,6 +240,7 @@ async function tasksBefore(store: Store, now: number, key: string, queue: string
   const open = before.filter((_, index) => free[index]).map(({ start }) => start);
   const looked = open.slice(0, SUBQUEUES_MAX);
   const starts = [...shardsOf(queue).map(({ prefix }) => prefix), ...looked];
+  // Keys sort in the order of taking, so each shard or subqueue needs only one range count.
   const countBefore = (start: string) =>
     store.range({ start, end: `${start}${order}` }, { limit: 1, count: true, keysOnly: true });
   const inSubqueue = own === undefined ? undefined : await countBefore(own);
@@ -238,8 +261,9 @@ async function tasksBefore(store: Store, now: number, key: string, queue: string
 }
 
 /**
- * Why a task that is `unique` with `again` waits for another one with its key. It does so by a
- * limit of 1, and raising that is no remedy: two tasks with one unique key would run at once.
+ * Explains a task that waits for an earlier one with its `unique` key, because of `again` or
+ * `replace`. That wait is implemented as a limit of 1. Raising it is no remedy, because two tasks
+ * with one unique key would then run at once.
  */
 async function whyOnceMore(
   store: Store,
@@ -259,7 +283,7 @@ async function whyOnceMore(
   const stall = reasons.find((each) => each.stalled);
   const look: Look | undefined = first === undefined ? undefined : `etask tasks why ${first}`;
   if (!stall) return [because("limit", text, look)];
-  // Of the stalls, only a deadlock offers a higher limit.
+  // A stalled reason that offers a higher limit (`more`) is a deadlock. Drop that offer.
   const [remedy, evidence] = stall.limit?.more
     ? [look, "That task waits for this one in turn"]
     : [stall, stall.text];

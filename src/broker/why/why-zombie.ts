@@ -1,4 +1,8 @@
-/** Explains a wait for a zombie: a handler that keeps running after its attempt has ended. */
+/**
+ * Explains for `why` a task with `unique.replace` that waits for a "zombie": a handler that keeps
+ * running after its attempt has ended, because it ignores its abort signal. The new task must not
+ * run beside the work that it replaces, so it waits until that handler returns.
+ */
 import type { Store } from "../../store/store.ts";
 import { permitRange } from "../../task/keys/limit-keys.ts";
 import { locationText } from "../../task/keys/worker-name.ts";
@@ -11,14 +15,15 @@ import type { Zombie } from "../moves/zombie-markers.ts";
 import { because, stalled, type WhyReason } from "./reason.ts";
 import { RESTART_HITS } from "./rules.ts";
 
-/** Why a task with `replace` waits although the tasks before it have ended. */
+/** `id` is the zombie's task, and `root` is the replaced task: the same one, or an ancestor. */
 export async function whyZombie(store: Store, { id, root, worker }: Zombie): Promise<WhyReason> {
   const live = (await readWorkers(store)).find((each) => each.id === worker);
   const location = live ? `the worker on ${locationText(live)}` : `worker ${worker}`;
   const text =
     `It waits for the work that it replaces: the handler of task ${id} has ignored its signal, ` +
     `and is still running in ${location}`;
-  // Cancelling the root covers all zombies below it, but must not hit a new run of the root.
+  // Choose the task to suggest for a cancel. Cancelling the root covers all zombies below it, but
+  // if the root is running again, the cancel would hit that new run.
   const target = (await hasEnded(store, root)) ? root : id;
   const reason = because("earlier-steps", text, "etask workers list");
   if (!(await hasEnded(store, target))) return reason;

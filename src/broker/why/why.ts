@@ -1,6 +1,10 @@
 /**
- * Explains the state of a task: why it does not run, which worker runs it, how it ended, or what
- * happened to it if it is gone.
+ * The entry point of `app.tasks.why`, which explains the state of a task: why it does not run,
+ * which worker runs it, how it ended, or what happened to it if it is gone.
+ *
+ * `whyOf` reads the task, and gets the main reasons from the `why-*.ts` file for its state. It then
+ * appends further reasons, such as undone steps or unread signals. Each reason has a text and may
+ * have a command that helps. The function `see` redacts a task to what the reader may see.
  *
  * Nothing is stored for this. The store may change during the reads, so the task is read again at
  * the end. If its state has changed, the reads are repeated.
@@ -39,12 +43,16 @@ import { whyUndoBlocked } from "./why-undo-blocked.ts";
 import { whyUnread } from "./why-unread.ts";
 import { whyWaiting } from "./why-waiting.ts";
 
-/** Most steps within steps whose reasons are read. */
-const BELOW_MAX = 5;
+/** How many levels of nested child tasks are explained. */
+const DEPTH_MAX = 5;
 /** Most rounds of reads; after that, the answer may be out of date. */
 const READS_MAX = 5;
 
-/** Like {@link whyOf}, for an id that a user has given. Also says if a request for it waits. */
+/**
+ * Like {@link whyOf}, for an id that a user has given. Also says if a "request" for the task is
+ * waiting: a call that was made in a user's database transaction, and that a worker has yet to
+ * carry out.
+ */
 export async function findWhy(
   deps: LocateDeps,
   given: string,
@@ -114,6 +122,7 @@ export async function reasonsOf(
   return withHoldUps(new HoldUpSearch(store, now, see), task, reasons);
 }
 
+/** The reasons that follow from the task's state, before the search for their root causes. */
 async function ownReasons(
   store: Store,
   now: number,
@@ -131,7 +140,7 @@ async function ownReasons(
       return whyWaiting(store, now, task);
     case "scheduled":
       return whyScheduled(store, now, task, seen, async (step) => {
-        if (depth === BELOW_MAX) return undefined;
+        if (depth === DEPTH_MAX) return undefined;
         const [first] = await ownReasons(store, now, step, see, depth + 1);
         return first;
       });
@@ -142,7 +151,10 @@ async function ownReasons(
   }
 }
 
-/** Why a step will not start: a task above it has ended. */
+/**
+ * Explains a child task that will not start, because an ancestor has ended or starts over. The key
+ * `over/{id}` records that until the Beat has cancelled the ancestor's children.
+ */
 async function whyParentEnded(store: Store, { spec, state }: StoredTask): Promise<WhyReason[]> {
   const above = stoppedBy(spec, state);
   const ends = await Promise.all(above.map((id) => store.get(overKey(id))));
@@ -159,7 +171,7 @@ async function whyNoWorker(store: Store, task: StoredTask): Promise<readonly Why
   return missing ? [missing] : [];
 }
 
-/** Finished steps that the handler no longer asks for, because others have taken their places. */
+/** Names recorded steps in whose place the handler now requests others, as after a rename. */
 async function whyStepsReplaced(
   store: Store,
   { id, state }: StoredTask,
@@ -176,7 +188,11 @@ async function whyStepsReplaced(
   return [because("steps-passed-by", text, `etask tasks tree ${id}`)];
 }
 
-/** How to record the result of interrupted work, if that has failed the task. */
+/**
+ * Advises on a task that has failed because work was interrupted, so that nobody knows whether it
+ * took effect. A person must check, and then retry or resolve. If the interrupted work is in a
+ * child task, the advice is about that step.
+ */
 async function whyOutcomeUnknown(store: Store, task: StoredTask): Promise<readonly WhyReason[]> {
   const { id, state } = task;
   if (state?.state !== "failed" || isUndoing(state) || !isOutcomeUnknown(state.error)) return [];

@@ -1,3 +1,7 @@
+/**
+ * Defines `etask agent`, which runs an agent whose methods are external programs. This file
+ * declares and parses the flags; `run-agent.ts` runs the agent.
+ */
 import { type Command, Option } from "commander";
 import { field, textField } from "../../app/operations/fields.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -84,6 +88,7 @@ function methodsOf({ method }: Options): Record<string, MethodSetting> {
   return Object.fromEntries(methods);
 }
 
+/** Parses the `NAME=VALUE` arguments of a repeatable flag. `usage` is the form for the error. */
 function pairsOf(flag: string, usage: string, given: readonly string[] = []): Map<string, string> {
   const pairs = new Map<string, string>();
   for (const pair of given) {

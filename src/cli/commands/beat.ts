@@ -1,3 +1,4 @@
+/** Defines `etask beat`, which runs a Beat without a worker until a stop signal arrives. */
 import { type Command, Option } from "commander";
 import { field } from "../../app/operations/fields.ts";
 import { aborted } from "../../base/async/aborted.ts";

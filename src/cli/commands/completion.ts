@@ -1,3 +1,8 @@
+/**
+ * Defines `etask completion`, which has two uses. Without further words, it prints the completion
+ * script for a shell. That script calls the command again at each Tab, with the words typed so far,
+ * and the command then prints the possible completions, one per line.
+ */
 import { Argument, type Command } from "commander";
 import type { Cli } from "../cli.ts";
 import { type Completion, completionsFor } from "../completions.ts";

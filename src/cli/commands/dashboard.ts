@@ -1,3 +1,8 @@
+/**
+ * Defines `etask dashboard`, which serves the web dashboard until a stop signal arrives. By default
+ * it listens on localhost, and requires a random token, which it prints as part of the URL. With
+ * `--no-auth` there is no token, and the host name of each request is checked instead.
+ */
 import { createHash, timingSafeEqual } from "node:crypto";
 import { once } from "node:events";
 import { type AddressInfo, isIP } from "node:net";

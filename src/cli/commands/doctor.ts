@@ -1,3 +1,8 @@
+/**
+ * Defines `etask doctor`. It opens the store, runs the checks of `diagnosis/`, and prints each
+ * result, called a finding, with its advice. With `--selftest`, it tests the store's behaviour
+ * instead. If the store cannot be opened, it asks the database servers directly for the cause.
+ */
 import type { Command } from "commander";
 import { createApp } from "../../app/app.ts";
 import { within } from "../../base/async/within.ts";
@@ -81,7 +86,7 @@ async function doctor(
     return printFinding(cli, missing);
   }
   let opened = false;
-  let early: Finding[] = [];
+  let findingsWhileOpening: Finding[] = [];
   try {
     const checking = withStore(cli, options, async (store) => {
       opened = true;
@@ -96,23 +101,27 @@ async function doctor(
     if (!(await within(checking, { ms: OPENING_MS, clock: cli.clock })) && !opened) {
       const store = options.storeConfig ?? url;
       const isPostgres = storeLocationOf(store).driver === "postgres";
-      early = isPostgres ? (await checkServers(store)).filter(blocksWrites) : [];
-      for (const finding of early) printFinding(cli, finding);
-      if (early.length > 0) cli.exitCode = EXIT.failed;
+      findingsWhileOpening = isPostgres ? (await checkServers(store)).filter(blocksWrites) : [];
+      for (const finding of findingsWhileOpening) printFinding(cli, finding);
+      if (findingsWhileOpening.length > 0) cli.exitCode = EXIT.failed;
     }
     await checking;
   } catch (thrown) {
     const remedy = remedyOf(thrown);
+    // Only an unavailable store (`EXIT.away`) is diagnosed here.
     if (remedy?.exit !== EXIT.away) throw thrown;
-    const isExplained = opened || early.length > 0;
-    const late = isExplained ? [] : await checkServers(options.storeConfig ?? url);
-    for (const finding of late) printFinding(cli, finding);
-    const isAdvised = [...early, ...late].some(({ advice }) => advice === remedy.hint);
+    const isExplained = opened || findingsWhileOpening.length > 0;
+    const findingsAfterFailure = isExplained ? [] : await checkServers(options.storeConfig ?? url);
+    for (const finding of findingsAfterFailure) printFinding(cli, finding);
+    const isAdvised = [...findingsWhileOpening, ...findingsAfterFailure].some(
+      ({ advice }) => advice === remedy.hint,
+    );
     printFinding(cli, error("store-unavailable", messageOf(thrown), isAdvised ? "" : remedy.hint));
     cli.exitCode = remedy.exit;
   }
 }
 
+/** Checks the store and then the work in it. Yields the findings with causes before effects. */
 async function* examine(store: Store, url: string, cli: Cli): AsyncGenerator<Finding, void> {
   const found: Finding[] = [];
   try {
@@ -120,7 +129,7 @@ async function* examine(store: Store, url: string, cli: Cli): AsyncGenerator<Fin
     await using app = await createApp({ store, logger: false });
     for await (const finding of examineWork(app, url, cli.clock)) found.push(finding);
   } finally {
-    // Also if a check has failed, because the servers may have said why.
+    // Report what was found even if a check has thrown, because it may explain the error.
     yield* causesFirst(found);
   }
 }

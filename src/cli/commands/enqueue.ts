@@ -1,3 +1,7 @@
+/**
+ * Defines `etask enqueue`. It reads the task options from the flags, enqueues one task, or one for
+ * each input of `--each`, and prints the ids. With `--wait`, it then prints the results.
+ */
 import { type Command, Option } from "commander";
 import { FLAGGED_OPTIONS, onlyFields } from "../../app/operations/fields.ts";
 import { WAIT_MS_MAX } from "../../base/async/wait-limit.ts";
@@ -61,10 +65,13 @@ export function addEnqueue(program: Command, cli: Cli): void {
       const given = command.optsWithGlobals();
       const wait = waitOptionsOf(given);
       const flags = { ...(await readOptions(given, cli)), ...(await readFields(given, cli)) };
-      const how = given.replaceAlways ? "always" : given.replace;
-      const input = how ? { ...flags, unique: replacing(given.unique, how) } : flags;
+      const replaceMode = given.replaceAlways ? "always" : given.replace;
+      const input = replaceMode
+        ? { ...flags, unique: replacing(given.unique, replaceMode) }
+        : flags;
       const list = given.each === undefined ? undefined : await readEach(given.each, cli.stdin);
       await runWithApp({ cli, given, input }, "tasks.enqueue", async (run) => {
+        // With an app module, this throws if the app has no task of that name.
         if (given.app !== undefined) run.app.registry.get(name);
         const { input: one, ...options } = run.input;
         const tasks = list
@@ -78,13 +85,17 @@ export function addEnqueue(program: Command, cli: Cli): void {
     });
 }
 
+/** The `unique` option for `--replace` or `--replace-always`. */
 function replacing(key: string | undefined, replace: true | "always") {
   if (key !== undefined) return { key, replace };
   const flag = replace === true ? "--replace" : "--replace-always";
   throw new InvalidOptionsError(`${flag} needs a key. Add --unique KEY.`);
 }
 
-/** Errors name a task by its index in the list; the user needs its line or item number. */
+/**
+ * Enqueues the inputs of `--each`. Errors name an input by its index in the list, so they are
+ * rewritten to name its line or item number.
+ */
 async function enqueueList(
   run: CommandRun,
   name: string,
@@ -113,7 +124,7 @@ function printEnqueued(run: CommandRun, { id, created, revision }: TaskHandle): 
   if (!created) output.note(`task ${id} already exists; no new task was created`, { id });
 }
 
-/** Checked before the task is enqueued. */
+/** Validates the flags for waiting. Called first, so that a wrong flag enqueues nothing. */
 function waitOptionsOf({ wait, waitTimeout }: { wait?: true; waitTimeout?: string }): WaitOptions {
   if (waitTimeout === undefined) return {};
   if (wait !== true) throw new InvalidOptionsError("--wait-timeout requires --wait.");
@@ -124,6 +135,7 @@ function waitOptionsOf({ wait, waitTimeout }: { wait?: true; waitTimeout?: strin
 /** Prints the results in order. All waits begin at once, so that they share the timeout. */
 async function waitFor(run: CommandRun, tasks: readonly TaskHandle[], wait: WaitOptions) {
   const results = new Map(tasks.map((task) => [task.id, task.result(wait)]));
+  // A result may reject before it is awaited below, which must not be an unhandled rejection.
   for (const result of results.values()) result.catch(() => {});
   await actOnEach(run.cli, [...results.keys()], async (id) => {
     const result = (await results.get(id)) ?? null;

@@ -1,3 +1,8 @@
+/**
+ * Defines `etask findings`, which lists and dismisses the failures that stay on record until a
+ * person has dealt with them. `addOperations` generates the subcommands from the app's table of
+ * operations; this file adds their examples and output.
+ */
 import type { Command } from "commander";
 import { ageText } from "../../base/time/duration.ts";
 import type { LastingFinding, Page } from "../../index.ts";

@@ -1,3 +1,7 @@
+/**
+ * Defines `etask limits`. `addOperations` generates the subcommands and their flags from the app's
+ * table of operations; this file adds their examples and formats their output.
+ */
 import type { Command } from "commander";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { byWhom } from "../../base/text/by-whom.ts";
@@ -56,7 +60,12 @@ export function addLimits(program: Command, cli: Cli): void {
   });
 }
 
-/** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless there is one number, or `--reset`. */
+/**
+ * Validates the flags of `limits set`, and returns what `--reset` adds to the operation's input: a
+ * `null`, which removes the key's override.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) unless there is one number, or `--reset`.
+ */
 function resetIn({ running, unfinished, ready, starts, reset, key }: GivenFlags) {
   const { length } = [running, unfinished, ready, starts].filter((each) => each !== undefined);
   const flags = "--running, --unfinished, --starts or --ready";
@@ -72,7 +81,7 @@ function resetIn({ running, unfinished, ready, starts, reset, key }: GivenFlags)
 function printLimits({ output, clock }: Cli, { items }: Page<LimitView>): void {
   const rows = items.map((view) => [
     view.limit,
-    allAllowText(view),
+    limitAllowsText(view),
     usedText(view),
     String(view.waiting),
     pausesText(view.paused, clock.now()),
@@ -85,10 +94,11 @@ function printLimit({ output, clock }: Cli, view: LimitDetail): void {
   const now = clock.now();
   const { perKey } = view;
   const paused = view.paused.find(({ key }) => key === undefined);
+  // The entry without a key describes the limit as a whole.
   const [whole] = perKey.filter(({ key }) => key === undefined);
   const facts = {
     limit: view.limit,
-    allows: allAllowText(view),
+    allows: limitAllowsText(view),
     "in use": usedText(view),
     waiting: String(view.waiting),
     paused: paused ? pauseText(paused, now) : "-",
@@ -111,6 +121,7 @@ function keyRows({ kind, perKey }: LimitDetail, now: number): string[][] {
   });
 }
 
+/** Names up to three of the tasks that use a limit, and counts the rest. */
 function tasksText(tasks: readonly string[], used: number): string {
   if (tasks.length === 0) return "-";
   const more = used - Math.min(3, tasks.length);
@@ -122,7 +133,7 @@ function allowsText(kind: LimitKind, number: Parameters<typeof numberText>[0]): 
   return `${kind} ${numberText(number)}`;
 }
 
-function allAllowText(view: LimitView): string {
+function limitAllowsText(view: LimitView): string {
   return `${allowsText(view.kind, view)}${view.budget ? " by cost" : ""}${view.keyed ? " per key" : ""}`;
 }
 

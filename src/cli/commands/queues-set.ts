@@ -1,3 +1,8 @@
+/**
+ * Defines the flags of `etask queues set`. A queue's settings are nested objects, but flags are
+ * flat. So the generated flags are turned off (`false` under `flags`), and replaced by one flag for
+ * each member, such as `--retry-attempts`. `settingsOf` assembles the settings from them.
+ */
 import { field, textField } from "../../app/operations/fields.ts";
 import type { OperationInput } from "../../app/operations/operation.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -61,6 +66,7 @@ export const SET_QUEUE: Presentation = {
   render: printChanged("is configured"),
 };
 
+/** Lets a flag accept the value `none`, which is read as `null` and removes the setting. */
 function orNone(flag: FlagField): FlagField {
   return { ...flag, none: true };
 }

@@ -1,3 +1,8 @@
+/**
+ * Defines `etask queues`. `addOperations` generates the subcommands and their flags from the app's
+ * table of operations. This file adds their examples, and either `render`, which prints the result,
+ * or `act`, which replaces the whole action.
+ */
 import type { Command } from "commander";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { byWhom } from "../../base/text/by-whom.ts";
@@ -67,10 +72,10 @@ async function purge(run: CommandRun): Promise<void> {
       `This permanently removes the waiting tasks of ${queue}. To confirm, add --confirm ${queue}.`,
     );
   }
-  let saidAt = clock.now();
+  let reportedAt = clock.now();
   const onProgress = ({ done: removed }: { readonly done: number }) => {
-    if (clock.now() < saidAt + PROGRESS_MS) return;
-    saidAt = clock.now();
+    if (clock.now() < reportedAt + PROGRESS_MS) return;
+    reportedAt = clock.now();
     output.note(`${counted(removed, "task")} removed so far`, { removed });
   };
   const done = await perform<{ removed: number }>(run, "queues.purge", run.input, { onProgress });
@@ -114,6 +119,7 @@ function printQueue({ output, clock }: Cli, view: QueueView): void {
   output.facts(facts, 13);
 }
 
+/** A count, with `+` if it is only a lower bound. */
 function countText(count: number, isExact: boolean): string {
   return `${count}${isExact ? "" : "+"}`;
 }

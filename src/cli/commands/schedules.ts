@@ -1,3 +1,9 @@
+/**
+ * Defines `etask schedules`. `addOperations` generates the subcommands and their flags from the
+ * app's table of operations, and a `Presentation` adjusts each one. In it, `false` under `flags`
+ * turns off a generated flag or argument, `moreFlags` adds others and returns their reader,
+ * `render` prints the result, and `act` replaces the whole action.
+ */
 import type { Command } from "commander";
 import { taskFields } from "../../app/operations/fields.ts";
 import { firstFew } from "../../base/text/first-few.ts";
@@ -73,6 +79,7 @@ const CREATE: Presentation = {
     return async (given, cli) => ({ task: given.task, ...(await read(given, cli)) });
   },
   act: async (run) => {
+    // With an app module, this throws if the app has no task of that name.
     if (run.given.app !== undefined) run.app.registry.get(run.input.task as string);
     print(run, await perform(run, "schedules.create", run.input), printSchedule);
   },

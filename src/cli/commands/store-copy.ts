@@ -1,3 +1,9 @@
+/**
+ * Defines `etask store copy`, which moves an embedded store to PostgreSQL. This file checks the two
+ * URLs, opens both stores, and prints the progress and the result. `app/copy/copy-store.ts` does
+ * the copying. It first marks the source folder as moved, so that no process keeps using it;
+ * `--abort` removes that marker again.
+ */
 import type { Command } from "commander";
 import type { Copy, CopyProgress } from "../../app/copy/copy-store.ts";
 import { InvalidOptionsError, messageOf } from "../../base/errors.ts";
@@ -30,12 +36,14 @@ const STAGES: Readonly<Record<CopyProgress["stage"], string>> = {
 
 const IN_MEMORY = "a memory: store exists only in one process";
 
+/** Why each other kind of store cannot be the source. */
 const NO_SOURCE = {
   memory: IN_MEMORY,
   postgres: "a PostgreSQL store moves only to another PostgreSQL server, with pg_dump",
   etcd: "an etcd store moves only to another etcd cluster, with a snapshot",
 };
 
+/** Why each other kind of store cannot be the target. */
 const NO_TARGET = {
   memory: IN_MEMORY,
   embedded: "to move a folder, stop all processes and copy it with cp -a",
@@ -73,7 +81,11 @@ export function addStoreCopy(group: Command, cli: Cli): void {
     });
 }
 
-/** Returns the target. @throws InvalidOptionsError (`INVALID_OPTIONS`) for another pair. */
+/**
+ * Checks that `from` is an existing embedded store and `to` is PostgreSQL, and returns the target.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) otherwise.
+ */
 function requirePair(from: string, to: string): PostgresLocation {
   const source = locationOf("FROM", from);
   const target = locationOf("TO", to);
