@@ -1,4 +1,8 @@
-/** Recognizes an error of the operating system in a message. Only its code is ever returned. */
+/**
+ * Recognizes an operating system error in the message of a failed task. For example, both `ENOSPC:
+ * write failed` and `cp: No space left on device` give `ENOSPC`. Only the code is returned, never
+ * any of the message, which may be confidential.
+ */
 import { constants } from "node:os";
 
 const SYSTEM_CODES = new Set([...Object.keys(constants.errno), "ENOTFOUND", "EAI_AGAIN"]);
@@ -37,21 +41,24 @@ const TEXTS: Readonly<Record<string, readonly string[]>> = {
   EAI_AGAIN: ["Temporary failure in name resolution"],
 };
 
-/** Go writes these texts in lower case. */
+/** Maps each text to its code. The texts are in lower case, because Go programs print them so. */
 const CODE_OF_TEXT = new Map(
   Object.entries(TEXTS).flatMap(([code, texts]) => texts.map((text) => [text.toLowerCase(), code])),
 );
 
 /**
- * A text counts only as a whole clause, so not in `permission denied for table users`. The tools of
- * ext4 continue it with `while`.
+ * Matches one of the texts, but only as a whole clause: after the start of a line or punctuation,
+ * and before the end or punctuation. So `permission denied for table users` does not match. A
+ * following `while` also ends a clause, because the ext4 tools write their errors that way.
  */
 const CLAUSE = new RegExp(
   `(?<=^|[:\\]-] |[("'：])(?:${[...CODE_OF_TEXT.keys()].join("|")})(?=$|[.,:;)"']| [(@-]| while )`,
   "gim",
 );
 
-/** The code of the system error that a message names, or else of the last one that it words. */
+/**
+ * The first error code that appears in a message, or else the code of its last known error text.
+ */
 export function systemErrorIn(message: string): string | undefined {
   const named = message.match(/\bE[A-Z\d_]+\b/g)?.find((word) => isSystemCode(word));
   return named ?? CODE_OF_TEXT.get(message.match(CLAUSE)?.at(-1)?.toLowerCase() ?? "");

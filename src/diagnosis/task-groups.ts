@@ -1,4 +1,10 @@
-/** Groups of tasks that may become a finding; see `tasks.ts`. */
+/**
+ * The diagnosis (`etask doctor` and alerts) reports stuck tasks in groups, such as "120 tasks are
+ * waiting for a worker". A {@link Group} is a candidate for such a report, which is called a
+ * finding. It has a count, one example task (`first`), and a `reason`: the explanation that `etask
+ * tasks why` gives for that task. Each reason has a *rule*, which supplies the finding's wording
+ * and decides how long such a wait is normal.
+ */
 import type { HeldTasks, WhyReason } from "../broker/why/reason.ts";
 import { RULES } from "../broker/why/rules.ts";
 import { reasonsOf } from "../broker/why/why.ts";
@@ -7,34 +13,46 @@ import { readTask } from "../task/read/task-reader.ts";
 import type { TaskView } from "../task/read/view.ts";
 import type { Advice, Incident, Scene } from "./finding.ts";
 
-/** Most groups of one source that are examined. */
+/** Most groups that are examined from one index of the store. */
 export const GROUPS_MAX = 200;
 
 /** Tasks with the same reason. */
 export interface Group extends Omit<HeldTasks, "waitFor" | "idle" | "since"> {
-  /** What tells them from others that wait for the same. */
+  /**
+   * Distinguishes this group from others that wait for the same thing. Part of the finding's key.
+   */
   readonly subject: string;
-  /** See `FindingFacts.formerKey`. */
+  /**
+   * The subject from which the finding's `formerKey` is built, so that an open alert is matched.
+   */
   readonly formerSubject?: string;
-  /** Absent if it is not recorded. */
+  /** Since when the oldest task has waited. Absent if the store does not record that. */
   readonly since?: Date;
-  /** Replaces the words of the rule. */
+  /** What the tasks wait for, as in "a worker". Overrides the rule's wording. */
   readonly waitFor?: string;
+  /** Overrides the rule's advice. */
   readonly advice?: Advice | undefined;
   readonly incident?: Incident;
+  /** Whether these are idle tasks, which run only when a host has spare capacity. */
   readonly idle?: boolean;
+  /** Makes the finding an error, even if the rule calls for a warning. */
   readonly isError?: boolean;
   /** Their queue has a concurrency limit. */
   readonly isQueueLimited?: boolean;
-  /** Those of what holds them up. */
+  /** Labels for what holds the tasks up, by which findings with a common cause are linked. */
   readonly traits?: readonly string[];
-  /** Replaces the words of the rule in the message alone, because it depends on the reader. */
+  /** Like `waitFor`, but only for the message: it names things that not every reader may see. */
   readonly shownWait?: string;
   /** Some of the tasks, if they have errors. */
   readonly failing?: readonly TaskView[] | undefined;
 }
 
-/** Gives a group its first task's reason that belongs to `check`. Empty if there is none now. */
+/**
+ * Completes a group with a reason. It explains the group's first task as `why` does, and takes the
+ * first reason that is marked as stalled or whose rule belongs to the named `check`. Returns the
+ * group in a list, or an empty list if no reason fits. `ifRemoved` is the reason to use if the task
+ * no longer exists. `see` hides what the reader may not see.
+ */
 export async function withReason(
   { store, now, see }: Scene,
   check: string,
@@ -43,7 +61,7 @@ export async function withReason(
 ): Promise<Group[]> {
   const task = await readTask(store, group.first);
   const unchecked = task ? await reasonsOf(store, now, task, see) : [];
-  // The command of a finding is not the retry of this one task.
+  // `usage: false` leaves out the command to retry this one task, which would not help the group.
   const reasons = task && (await withRetryAdvice(store, now, task, unchecked, { usage: false }));
   const fits = ({ code, stalled }: WhyReason) => stalled || RULES[code]?.check === check;
   const reason = reasons ? reasons.find(fits) : ifRemoved;

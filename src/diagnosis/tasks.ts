@@ -1,7 +1,14 @@
 /**
- * Finds work that does not get done. Each source reads a sample of one index, and groups the
- * tasks that it finds. One task of a group is explained as `why` explains it, and the rule of that
- * reason (`broker/why/rules.ts`) decides whether the group is a finding.
+ * The part of the diagnosis (`etask doctor` and alerts) that finds tasks that are not getting done.
+ *
+ * Each *source* below reads a bounded sample of one kind of task: queued, waiting for an agent,
+ * overdue, orphaned, retrying or ended. It puts similar tasks into a `Group`, and explains one of
+ * them as `etask tasks why` would, which gives the group's `reason`. Every reason has a *rule*,
+ * which says how long such a wait is normal. A group that has waited longer becomes a *finding*,
+ * such as "12 tasks are waiting for a worker, the oldest for 5 min".
+ *
+ * A `Scene` holds the store, the current time, and `see`, which hides what the reader may not see.
+ * `HeldWork` holds the queues, workers and running tasks that the caller has already read.
  */
 
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
@@ -54,9 +61,9 @@ import {
 import { stalledDeferrals, withStalledSubqueue } from "./stalled-waits.ts";
 import { GROUPS_MAX, type Group, withReason } from "./task-groups.ts";
 
-/** The statistics of this period tell occasional errors from an outage. */
+/** The period whose statistics are used to distinguish occasional errors from an outage. */
 const RECENT_MS = 180_000;
-/** The steps of a task are read once it has run for this long. */
+/** A running task's steps are checked for blocked ones once it has run for this long. */
 const BUSY_MS = 3_000;
 
 const AGENT_STATES: Partial<Record<WhyReason["code"], string>> = {
@@ -82,12 +89,13 @@ export async function checkTasks(scene: Scene, work: HeldWork): Promise<Finding[
   ];
 }
 
-/** The findings about the attempts that fail in one sample. */
+/** The findings about failing attempts, for a sample of retrying tasks that the caller has read. */
 export async function checkRetries(scene: Scene, page: RetryingPage): Promise<Finding[]> {
   const groups = await failingGroups(scene, page);
   return (await mapConcurrent(groups, (group) => findingOf(scene, group))).flat();
 }
 
+/** Turns a group into one finding, or into none if its wait is still normal. */
 async function findingOf(scene: Scene, group: Group): Promise<Finding[]> {
   const { store, now } = scene;
   const { reason, first, since, subject } = group;
@@ -96,6 +104,7 @@ async function findingOf(scene: Scene, group: Group): Promise<Finding[]> {
   const waitFor = group.waitFor ?? rule.waitFor?.("", reason);
   const { failing, shownWait = waitFor } = group;
   const task = await readTask(store, first);
+  // If the task is a step, the headline names the workflow that it delays.
   const [top] = task && waitFor ? tasksAbove(task.spec) : [];
   const workflow = top === undefined ? undefined : (await readTask(store, top))?.spec.name;
   const late = workflow ? `, so ${workflow} is late` : "";
@@ -108,7 +117,8 @@ async function findingOf(scene: Scene, group: Group): Promise<Finding[]> {
   const ofRule = rule.command
     ? advise(rule.advice ?? "", rule.command)
     : advise(rule.advice, reason);
-  // With the key of a paused limit, because that is what "Resume" acts on.
+  // A finding's key identifies it from one check to the next. For a paused limit it includes the
+  // limit's key, because "Resume" acts on one key.
   const keyOf = (about: string) =>
     JSON.stringify([
       waitFor ?? reason.code,
@@ -121,6 +131,7 @@ async function findingOf(scene: Scene, group: Group): Promise<Finding[]> {
       ...problem(kind, statementOf(group, headline, prefix, error), group.advice ?? ofRule),
       // An alert may show only the start of a message, so that starts with the error.
       message: `${prefix}${headline}. ${aboutTask(first, text)}`,
+      // Internal data by which related findings are linked. It is not part of the JSON output.
       [FACTS]: {
         ...facts,
         ...(group.traits && { traits: [...(facts.traits ?? []), ...group.traits] }),
@@ -138,7 +149,11 @@ async function findingOf(scene: Scene, group: Group): Promise<Finding[]> {
   ];
 }
 
-/** `prefix` names the error that most of the tasks have. Their reason is that of only one. */
+/**
+ * Splits a finding's text into headline, cause and details. `prefix`, which ends in ": ", names the
+ * error that most of the tasks have. The group's reason describes only its first task, so it serves
+ * as the cause unless that task fails differently from the majority.
+ */
 function statementOf(
   group: Group,
   headline: string,
@@ -168,6 +183,7 @@ function statementOf(
   return { headline, ...(cause && { cause }), details: [ofFirst, ...details], subject };
 }
 
+/** The headline, such as "3 resize tasks are waiting for a worker, the oldest for 5 min". */
 function groupText(group: Group, waitFor: string | undefined, now: number): string {
   const { count, atLeast, names, since, reason } = group;
   const type = names.length === 1 ? `${names[0]} ` : "";
@@ -181,7 +197,10 @@ function groupText(group: Group, waitFor: string | undefined, now: number): stri
   return `${number}${tasks} waiting for ${waitFor}${age ? `, ${oldest}for ${age}` : ""}`;
 }
 
-/** Tasks that are ready. Those of several queues that wait for the same are one group. */
+/**
+ * Tasks that are ready but do not start. Tasks of different queues that wait for the same thing are
+ * merged into one group, as are all queues that have no worker.
+ */
 async function queued(scene: Scene, work: HeldWork): Promise<Group[]> {
   const { now } = scene;
   const ofQueues = work.queues.flatMap((view) => view.held.map((held) => ({ view, held })));
@@ -204,6 +223,7 @@ async function queued(scene: Scene, work: HeldWork): Promise<Group[]> {
   return mergeHeld(all.map(together), now);
 }
 
+/** Tasks that wait for an agent: one group for each agent name or label selector (`callee`). */
 async function waitingForAgents(scene: Scene): Promise<Group[]> {
   const { store, see } = scene;
   const firsts = await firstOfEach(new PageReader(store), CALLS_RANGE, GROUPS_MAX);
@@ -212,7 +232,8 @@ async function waitingForAgents(scene: Scene): Promise<Group[]> {
     const task = id === undefined ? undefined : await readTask(store, id);
     if (!task?.state?.calls) return [];
     const { calls, generation } = task.state;
-    // Its state is written again whenever it looks for an agent.
+    // `state.at` changes whenever the task looks for an agent, so it is used only after a manual
+    // retry (`generation`), when the original due time no longer applies.
     const readyAt = generation ? task.state.at : (task.spec.dueAt ?? task.spec.createdAt);
     const at = task.attempts.at(-1)?.endedAt ?? readyAt;
     const count = await countIn(store, callRange(callee, true));
@@ -243,7 +264,10 @@ async function overdue(scene: Scene): Promise<Group[]> {
   return withReason(scene, "beat", { count, names: [], first, since, subject: "" });
 }
 
-/** Running tasks whose workers are gone. The workers were read after the tasks. */
+/**
+ * Running tasks whose workers are gone. The workers were read after the tasks, so a worker that has
+ * only just started cannot be missing from the list.
+ */
 async function orphaned(scene: Scene, { running, workers }: HeldWork): Promise<Group[]> {
   const live = new Set(workers.map(({ id }) => id));
   const unleased = running.tasks.filter(({ worker }) => !live.has(worker));
@@ -262,12 +286,12 @@ async function orphaned(scene: Scene, { running, workers }: HeldWork): Promise<G
 /** Tasks that run again after an error. */
 async function retried(scene: Scene, { running, workers }: HeldWork): Promise<Group[]> {
   const { store, now } = scene;
-  // Tasks that are retried without a pause are never scheduled.
+  // A task that is retried without a pause is never scheduled, so look among the running ones too.
   const again = running.tasks
     .filter(({ attempt, takenAt }) => attempt > 2 && now - (takenAt?.getTime() ?? 0) < GRACE_MS)
     .map(({ id }) => id);
   const page = await readRetrying(store, now, { running: again, outcomes: outcomeRows(workers) });
-  // A workflow with a blocked step sleeps at once, unless another step runs.
+  // A workflow with a blocked step normally sleeps. While another step runs, it is only found here.
   const busy = running.tasks
     .filter(({ id, takenAt }) => now - Number(takenAt) >= BUSY_MS && !again.includes(id))
     .sort((a, b) => Number(a.takenAt) - Number(b.takenAt))
@@ -292,7 +316,10 @@ function pausedGroups({ store, now, see }: Scene, page: RetryingPage): Promise<G
   });
 }
 
-/** Tasks whose attempts fail, by type and error. A few among many successes are normal. */
+/**
+ * Groups retrying tasks by type and error. A type is skipped if its failures are rare compared with
+ * its recent successes. If they look like an outage, the reason is marked as `stalled`.
+ */
 async function failingGroups({ store, now, see }: Scene, page: RetryingPage): Promise<Group[]> {
   const { tasks, more, shares } = page;
   if (tasks.length === 0) return [];

@@ -1,6 +1,11 @@
 /**
- * Finds stored schedules and limits that no live worker or Beat looks after. Only `doctor` looks
- * for them: workers that are scaled to zero look the same, so they are no reason for an alert.
+ * A check of `etask doctor` for schedules and limits that are in the store, but that no live worker
+ * or Beat *declares* (has in its code).
+ *
+ * It warns if the stored definition differs from the code that last opened the app, whose
+ * definition the store `refused` as an earlier one. It also warns if a schedule starts a task type
+ * that no worker has. These checks raise no alerts, because a deployment whose workers are scaled
+ * to zero looks the same.
  */
 
 import { readDeclarers } from "../broker/declarations/live-declarers.ts";
@@ -36,7 +41,7 @@ export async function checkUnattended(store: Store): Promise<Finding[]> {
     ],
     "definition",
   );
-  // Without any worker, that is the finding.
+  // With no worker at all, another check reports that, and every schedule would be listed here.
   if (workers.length === 0) return refused;
   const unknown = firstFindings(withoutWorker(schedules, workers).map(unknownTask), "schedule");
   return [...refused, ...unknown, ...undeclared.flatMap(undeclaredNote).slice(0, NOTES_MAX)];
@@ -82,7 +87,10 @@ function unknownTask({ name, record: { definition } }: StoredSchedule): Finding 
   };
 }
 
-/** No record tells whether a web server still declares it, so this is no warning. */
+/**
+ * A note about a schedule that runs although no worker or Beat declares it. It is not a warning,
+ * because a web server may still declare the schedule, and the store does not show that.
+ */
 function undeclaredNote({ name, record: { declared } }: StoredSchedule): Finding[] {
   if (!declared || declared.refused || declared.droppedAt !== undefined) return [];
   return [ok("definitions", `schedule ${name} runs, but no live worker or Beat declares it`)];

@@ -1,4 +1,11 @@
-/** Finds sleeping and delayed tasks that will have no worker when they are due, in a sample. */
+/**
+ * A check of the diagnosis that warns of sleeping and delayed tasks that no live worker could run
+ * when they become due, for example because a deploy has removed their task type.
+ *
+ * It looks at a sample of the index of scheduled tasks, reads the tasks whose type no worker on
+ * their queue lists, and reports one warning (a *finding*) for each type. It keeps quiet while a
+ * deploy may be in progress.
+ */
 
 import { groupBy } from "../base/collections/group-by.ts";
 import { counted } from "../base/text/counted.ts";
@@ -16,9 +23,9 @@ import { positionOf } from "../task/records/position.ts";
 import type { DueRecord } from "../task/records/records.ts";
 import { advise, FACTS, type Finding, type Scene, warning } from "./finding.ts";
 
-/** Most tasks that are read because no worker lists their type. */
+/** Most suspect tasks that are read, in a full diagnosis and in the smaller periodic one. */
 const READS_MAX = { full: 200, small: 20 };
-/** A worker that stops wakes the workflows that fell asleep within this time. */
+/** A stopping worker wakes the workflows that fell asleep within this time. */
 const WOKEN_MS = 60_000;
 
 const FIXES = {
@@ -62,6 +69,7 @@ export async function checkUnknownTypes(
       `etask tasks list ${shellOption("--name", name)} --state scheduled`,
     );
     const finding = warning("cannot-resume", { headline, ...cause, subject }, advice);
+    // `traits` let the diagnosis link this finding with others about the same task type.
     const facts = { [FACTS]: { traits: [`type ${name}`] } };
     return { ...finding, ...facts, key: `cannot-resume ${name}`, task: task.id, queue };
   });
@@ -74,7 +82,10 @@ function mayBeUnknown(workers: readonly LiveWorker[], record: DueRecord): boolea
   return serving.length > 0 && !serving.some(({ kinds }) => canRun(kinds, record.name));
 }
 
-/** Whether the right worker may be about to start: for a new type, or after a restart of all. */
+/**
+ * Whether a suitable worker may be about to start, so that a warning would be premature: the task
+ * was only just created and has never run, or all relevant workers have only just started.
+ */
 function mayBeDeploying(workers: readonly LiveWorker[], task: StoredTask, now: number): boolean {
   const { spec, state } = task;
   const isNew = ({ startedAt }: LiveWorker) => now - startedAt < GRACE_MS;

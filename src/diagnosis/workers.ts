@@ -1,3 +1,11 @@
+/**
+ * The checks of the diagnosis (`etask doctor` and alerts) that concern workers: none is running,
+ * handlers hang, an event loop is blocked, or a worker has died. One more check finds a queue that
+ * has been paused for very long.
+ *
+ * Each check returns *findings*: an `ok` or a `warning` with advice. A finding's `key` identifies
+ * it from one run of the checks to the next.
+ */
 import { counted } from "../base/text/counted.ts";
 import { firstFew } from "../base/text/first-few.ts";
 import { ageText } from "../base/time/duration.ts";
@@ -14,7 +22,7 @@ import { readNamed } from "../task/read/task-reader.ts";
 import { decodeBlocked } from "../task/records/decode-members.ts";
 import { advise, FACTS, type Finding, LATELY_MS, ok, type Scene, warning } from "./finding.ts";
 
-const PAUSE_MS_LONG = 86_400_000;
+const LONG_PAUSE_MS = 86_400_000;
 
 /** Counts the workers, and reports those whose handlers do not stop. */
 export function workerFinding(workers: readonly LiveWorker[]): Finding {
@@ -56,6 +64,7 @@ export async function checkBlockedWorkers(
     return {
       ...warning("worker-blocked", statement, advice),
       key: `blocked ${worker.id}`,
+      // Marks this finding as the cause of other findings about tasks that run on this worker.
       [FACTS]: { explains: [[`worker ${worker.id}`, "state running"]] },
       since: new Date(at),
     };
@@ -81,9 +90,9 @@ export async function checkLostWorkers({ store, now }: Scene): Promise<Finding[]
   ];
 }
 
-/** A pause that keeps no task yet, but has lasted so long that nobody may remember it. */
+/** Warns of a queue that has been paused for a day or more although no task waits in it yet. */
 export function forgottenPause({ queue, paused, waiting }: QueueLoad, now: number): Finding[] {
-  if (!paused || waiting > 0 || now - paused.at.getTime() < PAUSE_MS_LONG) return [];
+  if (!paused || waiting > 0 || now - paused.at.getTime() < LONG_PAUSE_MS) return [];
   const headline = `queue ${queue} has been paused for ${ageText(now - paused.at.getTime())}`;
   const advice = advise("", resumeRemedy(queue, paused.by));
   const subject = { kind: "queue", name: queue } as const;

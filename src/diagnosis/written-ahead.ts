@@ -1,4 +1,9 @@
-/** Finds tasks, schedules and pauses that were dated too late by a clock that was ahead. */
+/**
+ * A check of the diagnosis for damage by a wrong clock. A process whose clock is ahead stores times
+ * that are too late: a delay of a minute, written by a clock that is a day ahead, lasts a day. This
+ * file reports the affected tasks, schedules and pauses of limits, with a command to correct each.
+ * `firstFindings` keeps each list short.
+ */
 
 import { shellWord } from "../base/text/shell-word.ts";
 import { isFromAhead } from "../base/time/clock.ts";
@@ -9,8 +14,8 @@ import { CHANGES } from "../broker/why/changes.ts";
 import type { Store } from "../store/store.ts";
 import { advise, type Finding, firstFindings, warning } from "./finding.ts";
 
-/** If this machine's clock is behind, the commands would make things start early. */
-const IF_RIGHT = "If this machine's clock is correct,";
+/** Precedes each fix. If this machine's clock is behind instead, the fix would start work early. */
+const IF_CLOCK_IS_RIGHT = "If this machine's clock is correct,";
 
 /** No findings if nothing seems to come from a clock that was ahead. */
 export async function checkWrittenAhead(
@@ -40,7 +45,7 @@ async function taskFindings(store: Store, now: number): Promise<Finding[]> {
             ],
             `etask tasks tree ${id}`,
           )
-        : advise(`${IF_RIGHT} reschedule it:`, CHANGES.correctDelay(id, delayMs)),
+        : advise(`${IF_CLOCK_IS_RIGHT} reschedule it:`, CHANGES.correctDelay(id, delayMs)),
     ),
   );
 }
@@ -50,7 +55,7 @@ async function scheduleFindings(store: Store, now: number): Promise<Finding[]> {
     warning(
       "written-ahead",
       `the next run of schedule ${name} seems to have been postponed by a clock that was ahead`,
-      advise(`${IF_RIGHT} recalculate it:`, CHANGES.correctSchedule(name)),
+      advise(`${IF_CLOCK_IS_RIGHT} recalculate it:`, CHANGES.correctSchedule(name)),
     ),
   );
 }
@@ -64,7 +69,7 @@ function pauseFindings(limits: readonly LimitView[], now: number): Finding[] {
         "written-ahead",
         `${what} seems to have been paused by a clock that was ahead: the pause lasts ` +
           `until ${until.toISOString()}`,
-        advise(`${IF_RIGHT} end the pause:`, CHANGES.resumeLimit({ name, key })),
+        advise(`${IF_CLOCK_IS_RIGHT} end the pause:`, CHANGES.resumeLimit({ name, key })),
       );
     }),
   );

@@ -1,4 +1,11 @@
-/** Which store an app or agent uses. */
+/**
+ * Decides which store an app or agent uses if its options name none: the URL in `ETASK_STORE`, or
+ * else an embedded store in the project's `.etask` folder.
+ *
+ * That folder is found from the working directory. So a process that is started elsewhere can
+ * silently get a different store than the rest of its project, and this file also words the warning
+ * for that case.
+ */
 
 import { existsSync, realpathSync } from "node:fs";
 import { dirname, isAbsolute, resolve, sep } from "node:path";
@@ -25,8 +32,9 @@ function defaultStore(): string {
 }
 
 /**
- * The default store of a command that loads `module`: {@link DEFAULT_STORE}, unless the working
- * directory has neither a project nor a store, as under a supervisor. Then it is the module's.
+ * The default store for a CLI command that loads the app module `module`. Normally this is {@link
+ * DEFAULT_STORE}. If the working directory has neither a project nor a store, as under a process
+ * supervisor, it is the store of the module's project.
  */
 export function defaultStoreFor(module: string): string {
   const own = directoryOf(DEFAULT_STORE);
@@ -47,6 +55,8 @@ export function otherStoreWarning(url: string, module: string): string | undefin
   if (modules === undefined) return undefined;
   const used = resolve(location.directory);
   const found = directoryOf(modules);
+  // The directory that the same setting would select if the process started in the module's
+  // project.
   const other = isDefault ? found : resolve(dirname(found), location.directory);
   // A package.json below this project, as in a build's output, does not make another project.
   const isOtherProject = isDefault && !other.startsWith(dirname(used) + sep);
@@ -57,7 +67,7 @@ export function otherStoreWarning(url: string, module: string): string | undefin
   );
 }
 
-/** {@link otherStoreWarning} for the script that Node was started with, unless a package has it. */
+/** {@link otherStoreWarning} for Node's main script. Scripts in `node_modules` are skipped. */
 export function programStoreWarning(): string | undefined {
   const [, script = ""] = process.argv;
   if (!existsSync(script) || realpathSync(script).includes(`${sep}node_modules${sep}`)) {
@@ -66,21 +76,22 @@ export function programStoreWarning(): string | undefined {
   return otherStoreWarning(storeOfEnvironment(), script);
 }
 
-/** What a process knows about the store that it uses if it names none. */
+/** Process-wide state about the default store, which keeps the warnings about it accurate. */
 export interface Fallback {
+  /** Whether a warning about the store has been given. A process gets at most one. */
   hasWarned: boolean;
   /** The `ETASK_STORE` that {@link shareStore} has set. */
   shared?: string;
-  /** Whether the env files of a package have been loaded. */
+  /** Whether the env files that a `package.json` lists have been loaded. */
   hasRecord?: boolean;
-  /** Waits for an app, because "etask/env" has no logger. */
+  /** A warning that "etask/env" could not print, as it has no logger. An app prints it later. */
   modeWarning?: string | undefined;
 }
 
 /** The {@link Fallback} of this process. */
 export const FALLBACK: Fallback = processWide("fallback-store", () => ({ hasWarned: false }));
 
-/** Makes `url` the store of all later apps of this process and its children that name none. */
+/** Sets `ETASK_STORE`, so that later apps of this process and its children default to `url`. */
 export function shareStore(url: string): void {
   if (url === DEFAULT_STORE) return;
   if (!process.env.ETASK_STORE) FALLBACK.shared = url;

@@ -1,6 +1,7 @@
 /**
- * Reads the files of `--env-file`, of which every line must be readable. Messages name lines and
- * variables but never values, which are often secrets.
+ * Loads the files that the CLI option `--env-file` names. The parsing is strict: any malformed line
+ * is an error. Messages name lines and variables but never values, which are often secrets. The
+ * parameter `what` is always the phrase that names the file in a message.
  */
 import { isUtf8 } from "node:buffer";
 import { readFileSync } from "node:fs";
@@ -63,7 +64,10 @@ export function envFileBytes(path: string, what: string): Buffer {
   }
 }
 
-/** The text of a file in a code page such as Windows-1252, if only its comments go beyond ASCII. */
+/**
+ * Decodes a file in a legacy code page such as Windows-1252, provided that its non-ASCII bytes are
+ * only in comments. Returns `undefined` for any other file, including UTF-8 and UTF-16.
+ */
 function legacyText(what: string, bytes: Uint8Array): string | undefined {
   if (isUtf8(bytes) || bytes.includes(0)) return undefined;
   const text = new TextDecoder().decode(bytes);

@@ -1,8 +1,11 @@
 /**
- * Splits the text of an env file into its lines of `NAME=value`, in linear time.
+ * Splits the text of an env file into its `NAME=value` lines, in linear time. A `ValueReader`
+ * decides how values are quoted: {@link plainValue} follows Node, and {@link dotenvValue} follows
+ * dotenv.
  *
- * The parsers of Node and dotenv are not used. They skip what they cannot read without a word, and
- * a worker that misses `ETASK_STORE` serves another store. Nor do they tell how a value was quoted.
+ * The parsers of Node and dotenv themselves are not used. They silently skip malformed lines, and a
+ * worker that misses `ETASK_STORE` would serve the wrong store. They also do not report how a value
+ * was quoted.
  */
 
 /** The value of a variable, and how it was written. */
@@ -27,8 +30,9 @@ export type ValueReader = (text: string, start: number) => EnvValue & { readonly
 
 const BLANKS = /\s*/y;
 const SPACES = /[^\S\n]*/y;
-const HEAD = /(?:export[ \t]+)?([^\s=:]+)(?:[^\S\n]*=|:[ \t])/y;
-/** Separate from HEAD, because a repetition in a Unicode pattern can overflow the stack. */
+/** Matches `NAME=`, `export NAME=` or `NAME: `, and captures the name. */
+const NAME_AND_EQUALS = /(?:export[ \t]+)?([^\s=:]+)(?:[^\S\n]*=|:[ \t])/y;
+/** A separate pattern, because a repetition in a Unicode pattern can overflow the stack. */
 const NOT_IN_NAME = /[^\p{L}\p{N}_.-]/u;
 const QUOTE = /^["'`]/;
 const LINE_END = /[^\S\n]*(?:#|\n|$)/y;
@@ -37,12 +41,13 @@ const UNQUOTED = /[^#\n]*/y;
 /** The lines of `given`. Those that are not `NAME=value` have no name. */
 export function* envLines(given: string, readValue: ValueReader): Generator<EnvLine> {
   const text = given.replace(/\r\n?/g, "\n");
+  // `number` is the line number at the offset `counted`, up to which newlines have been counted.
   let [number, counted] = [1, 0];
   for (let start = skip(BLANKS, text, 0); start < text.length; ) {
     let end = start;
     if (text[start] !== "#") {
       for (; counted < start; counted += 1) if (text[counted] === "\n") number += 1;
-      const [head = "", word] = match(HEAD, text, start) ?? [];
+      const [head = "", word] = match(NAME_AND_EQUALS, text, start) ?? [];
       const name = word === undefined || NOT_IN_NAME.test(word) ? undefined : word;
       const read = name === undefined ? undefined : readValue(text, start + head.length);
       end = read?.end ?? endOfLine(text, start);
@@ -82,7 +87,11 @@ export const dotenvValue: ValueReader = (text, start) => {
   return { ...read, value, isUnclosed, isLiteral: quote === "'" };
 };
 
-/** The last quote that ends a line counts, up to the first one that has no backslash before it. */
+/**
+ * The offset after the closing quote of the value that opens at `open`, by dotenv's rule. The
+ * search stops at the first quote without a backslash before it. Among the quotes up to there, the
+ * last one that is followed only by spaces or a comment closes the value.
+ */
 function endOfQuoted(text: string, open: number): number | undefined {
   const quote = text.charAt(open);
   if (!QUOTE.test(quote)) return undefined;

@@ -9,8 +9,10 @@ import { findProgramEnvFiles } from "./recorded-env.ts";
 import { loadProcessEnv } from "./store-warnings.ts";
 
 const recorded = findProgramEnvFiles(process.argv[1]);
+// If the CLI or another copy of etask has loaded the files already, its warning is kept.
 const isFirst = !FALLBACK.hasRecord;
-// Warnings about single lines are left to the commands, which have a terminal.
+// `modeWarning` says that Next or Vite would use another store. Warnings about malformed lines are
+// dropped here; the CLI commands show them.
 const { modeWarning } = loadProcessEnv(recorded, process.env);
 if (isFirst) FALLBACK.modeWarning = modeWarning;
 

@@ -1,6 +1,11 @@
 /**
- * Loads the env files that `package.json` lists, as in `"etask": { "envFiles": [".env"] }`. That
- * list is called the package's record.
+ * Finds and loads the env files that `package.json` lists, as in `"etask": { "envFiles": [".env"]
+ * }`. That list is called the package's *record*. The CLI and `import "etask/env"` both load it, so
+ * that all processes of a project use the same store.
+ *
+ * A variable that is already set in the environment wins over the files, and an earlier file wins
+ * over a later one. References such as `${NAME}` are expanded. Most faults only give warnings, but
+ * a faulty `ETASK_STORE` is an error, because the process would use the wrong store.
  */
 import { readFileSync, statSync } from "node:fs";
 import { join, resolve, sep } from "node:path";
@@ -27,8 +32,9 @@ export interface RecordedEnv {
 }
 
 /**
- * The record of the nearest `package.json` that has the field `etask`, up to the root of the
- * project. A package that records no files gets none: its workspace's may name another store.
+ * The record of the nearest `package.json` that has the field `etask`, from the folder `from` up to
+ * the project's root. If that field lists no files, the search still ends there, because the files
+ * of the enclosing workspace might name a different store.
  *
  * @param parse a parameter, because bundlers break the tolerant one that commands use
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) when the field is malformed.
@@ -63,7 +69,10 @@ export function recordIn(
   return { folder, paths: names.map((name) => resolve(folder, name)) };
 }
 
-/** The working directory's record or, outside a project as under a supervisor, the script's. */
+/**
+ * The record for a running program. It is searched from the working directory. If that is in no
+ * project, as under a process supervisor, it is searched from the main script instead.
+ */
 export function findProgramEnvFiles(script: string | undefined): RecordedEnv | undefined {
   const isOwnScript = script !== undefined && !script.split(sep).includes("node_modules");
   const isInProject = unlessFailing(() => projectFolders(".")) !== undefined;
@@ -103,13 +112,13 @@ export function loadRecordedEnv(
       );
     }
   }
-  for (const [name, value] of textsOf(recorded.folder, values)) env[name] = value;
+  for (const [name, value] of finalValuesOf(recorded.folder, values)) env[name] = value;
   return warnings.slice(0, WARNINGS_MAX);
 }
 
 /**
- * The values that the files set, other than the overridden ones, for a warning.
- * Skips what is unreadable, large or not a regular file: reading a pipe may wait forever.
+ * Returns the variables that the files would set, without changing `env`, in order to word a
+ * warning. Skips files that are unreadable, large or not regular: reading a pipe may block forever.
  */
 export function peekEnvFiles(
   { folder, paths }: RecordedEnv,
@@ -121,7 +130,7 @@ export function peekEnvFiles(
     return stats.isFile() && stats.size <= PEEK_BYTES_MAX ? readFile(path) : undefined;
   };
   const files = paths.flatMap((path) => unlessFailing(() => peek(path)) ?? []);
-  return textsOf(folder, expandReferences(variablesOf(files, isOverridden), env));
+  return finalValuesOf(folder, expandReferences(variablesOf(files, isOverridden), env));
 }
 
 function readFile(path: string): SharedEnvFile {
@@ -129,7 +138,10 @@ function readFile(path: string): SharedEnvFile {
   return parseSharedEnvFile(what, envFileBytes(path, what));
 }
 
-/** Whether a variable holds a file's text with its references, as after `node --env-file`. */
+/**
+ * Whether `env` holds a file's raw value with its `${…}` unexpanded, as `node --env-file` leaves
+ * it. Such a variable does not count as set, so it is replaced by the expanded value.
+ */
 function isUnexpanded(files: readonly SharedEnvFile[], name: string, env: NodeJS.Dict<string>) {
   const own = files.find(({ variables }) => variables.has(name))?.variables.get(name);
   return own !== undefined && !own.isLiteral && own.value.includes("${") && own.value === env[name];
@@ -146,10 +158,10 @@ function variablesOf(files: readonly SharedEnvFile[], isOverridden: (name: strin
   return all;
 }
 
-function textsOf(folder: string, values: ReadonlyMap<string, Expanded>): Map<string, string> {
+function finalValuesOf(folder: string, values: ReadonlyMap<string, Expanded>): Map<string, string> {
   const texts = new Map<string, string>();
   for (const [name, { value }] of values) {
-    texts.set(name, name === "ETASK_STORE" ? storeFrom(folder, value) : value);
+    texts.set(name, name === "ETASK_STORE" ? withAbsoluteStorePath(folder, value) : value);
   }
   return texts;
 }
@@ -171,8 +183,11 @@ function unresolvedText(name: string, reference: string): string {
   );
 }
 
-/** The files are found from any subfolder, so a relative store must not depend on that. */
-function storeFrom(folder: string, url: string): string {
+/**
+ * Resolves the path of an embedded store against the package's folder, so that it names the same
+ * store from every working directory.
+ */
+function withAbsoluteStorePath(folder: string, url: string): string {
   // A malformed URL is refused by whoever uses it.
   const location = unlessFailing(() => parseStoreUrl(url));
   return location?.driver === "embedded" ? `embedded:${resolve(folder, location.directory)}` : url;

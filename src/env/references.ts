@@ -13,36 +13,39 @@ export interface Expanded {
   readonly unresolved?: string | undefined;
 }
 
-/** A reference whose default is being read. */
+/** A `${NAME:-` whose closing brace has not come yet, and the expanded text before it. */
 interface OpenReference {
   readonly name: string;
   readonly before: Expanded;
 }
 
+/** Matches `\${`, `${NAME}`, `${NAME:-`, a malformed `${`, or `}`. */
 const TOKEN = /\\\$\{|\$\{(?:(\w+)(\}|:-))?|\}/g;
 const DEPTH_MAX = 100;
 /** Linux starts no program with a variable of more than 128 KiB. */
 const VALUE_LENGTH_MAX = 100_000;
+/** Limits all substitutions together, because nested references can grow exponentially. */
 const INSERTED_LENGTH_MAX = 1_000_000;
 
 /**
- * The values of `variables`, whose references name other variables, in any order, or those of
- * `env`. A value of `env` is text. A circle, and growth beyond the bounds, leave a reference.
+ * Expands every value of `variables`. A reference is looked up in `variables`, whatever their
+ * order, and then in `env`, whose values are not expanded further. A circular reference, or one
+ * that would exceed the size limits, stays in the text and is reported as `unresolved`.
  */
 export function expandReferences(
   variables: ReadonlyMap<string, EnvValue>,
   env: NodeJS.Dict<string>,
 ): Map<string, Expanded> {
   const done = new Map<string, Expanded>();
-  const underWay = new Set<string>();
+  const expanding = new Set<string>();
   let inserted = 0;
   const lookUp = (name: string): Expanded | undefined => {
     const own = variables.get(name);
     if (!own) return typeof env[name] === "string" ? { value: env[name] } : undefined;
-    if (!done.has(name) && !underWay.has(name) && underWay.size < DEPTH_MAX) {
-      underWay.add(name);
+    if (!done.has(name) && !expanding.has(name) && expanding.size < DEPTH_MAX) {
+      expanding.add(name);
       done.set(name, own.isLiteral ? { value: own.value } : expand(own.value, resolve));
-      underWay.delete(name);
+      expanding.delete(name);
     }
     return done.get(name);
   };
@@ -60,6 +63,10 @@ export function expandReferences(
   return done;
 }
 
+/**
+ * Expands one value. Defaults can nest, as in `${A:-${B}}`, so `open` is a stack, and `result` is
+ * the text of the innermost default, or of the whole value if the stack is empty.
+ */
 function expand(
   text: string,
   resolve: (name: string, lengthBefore: number, fallback?: Expanded) => Expanded,
@@ -84,6 +91,7 @@ function expand(
     }
   }
   result = joined(result, { value: text.slice(at) });
+  // References that were never closed are put back as text.
   for (const { name, before } of open.reverse()) {
     result = joined(before, { value: `\${${name}:-${result.value}`, unresolved: "" });
   }

@@ -1,8 +1,9 @@
 /**
- * Reads an env file that other tools read and write too, such as a recorded one.
+ * Parses an env file that etask shares with other tools, such as a project's `.env`.
  *
- * Their lines must not stop a program, so a file that `--env-file` would refuse is read as dotenv
- * reads it. Only a line that is meant for etask has to be readable. Messages never show values.
+ * A line that is meant for another tool must not stop the program. So the parsing is lenient: a
+ * malformed line gives at most a warning, and is an error only if it tries to set an `ETASK_…`
+ * variable. Messages never show values, which may be secrets.
  */
 import { isUtf8 } from "node:buffer";
 import { InvalidOptionsError } from "../base/errors.ts";
@@ -26,7 +27,7 @@ const PREFIX =
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) for an unreadable line that sets `ETASK_…`. */
 export function parseSharedEnvFile(what: string, bytes: Buffer): SharedEnvFile {
   const isUtf16 = encodingOf(bytes) !== "utf-8";
-  // A line that was appended in UTF-8 would be decoded as other characters.
+  // In a UTF-16 file, these single-byte characters must be a line that was appended in UTF-8.
   if (isUtf16 && bytes.includes("ETASK_")) {
     throw new InvalidOptionsError(`${what}: ${MIXED_ENCODINGS}`);
   }
@@ -52,7 +53,10 @@ export function parseSharedEnvFile(what: string, bytes: Buffer): SharedEnvFile {
   return { what, variables, warnings };
 }
 
-/** A plain file keeps its plain values: dotenv differs in `\r` and in `\` before a quote. */
+/**
+ * Parses by Node's rules if the whole file is valid by them, and otherwise by dotenv's looser ones.
+ * dotenv's are not used throughout, because they treat `\r` and an escaped quote differently.
+ */
 function linesOf(text: string): Iterable<EnvLine> {
   for (const line of envLines(text, plainValue)) {
     if (syntaxFault(line) !== undefined) return envLines(text, dotenvValue);
@@ -60,10 +64,10 @@ function linesOf(text: string): Iterable<EnvLine> {
   return envLines(text, plainValue);
 }
 
-/** The variable that a line tries to set. Prose, a comment and a name on its own set none. */
+/** The variable that a malformed line tries to set; `undefined` for prose or a name on its own. */
 function intendedName({ name, text }: EnvLine): string | undefined {
   if (name !== undefined) return name;
-  // Of UTF-16 within UTF-8, the zero bytes and an undecodable byte-order mark remain.
+  // A UTF-16 line within a UTF-8 file leaves zero bytes and an undecodable byte-order mark.
   const line = text.replaceAll("\0", "").replaceAll("\ufffd", "").trim().replace(PREFIX, "");
   return /^(?:ETASK_\w+\b(?=\s*[^\s#])|\w+(?=\s*=))/.exec(line)?.[0];
 }

@@ -1,6 +1,12 @@
 /**
- * Warns a process that names no store if it probably does not use the intended one, for example
- * because the env files in its `package.json` (its "record") were not loaded.
+ * Warns a process that probably uses the wrong store. If neither its options nor `ETASK_STORE` name
+ * a store, a process falls back to the local folder `.etask`, and its tasks never reach workers
+ * that use another store.
+ *
+ * There are four warnings: an env file that probably has the URL was not loaded; the project's app
+ * uses a different store; the environment looks like production; or Next and Vite would take
+ * another store from a file such as `.env.production` (the *mode* warning). A *record* is the list
+ * of env files in the field `etask` of a `package.json`.
  *
  * A process gets at most one warning. It shows no values of variables, and never throws.
  */
@@ -52,7 +58,7 @@ export function loadProcessEnv(
   return { warnings, modeWarning: unlessFailing(() => modeWarning(recorded, before, env)) };
 }
 
-/** `warning`, unless this process has had one about its store. */
+/** Returns `warning` if it is this process's first warning about its store, and notes that. */
 export function firstWarning(warning: string | undefined): string | undefined {
   if (warning === undefined || FALLBACK.hasWarned) return undefined;
   FALLBACK.hasWarned = true;
@@ -96,11 +102,15 @@ export function unreadEnvWarning(
   return firstWarning(unlessFailing(() => unreadRecordWarning(env) ?? unreadFileWarning(env)));
 }
 
+/** True if no warning was given yet, and `ETASK_STORE` is unset or was set by etask itself. */
 function mayWarn({ ETASK_STORE }: NodeJS.Dict<string>): boolean {
   return !FALLBACK.hasWarned && (!ETASK_STORE || ETASK_STORE === FALLBACK.shared);
 }
 
-/** Next and Vite prefer the files of a mode to `.env`. */
+/**
+ * Warns if a mode's file, such as `.env.development`, sets a different store and is not in the
+ * record. Next and Vite prefer that file to `.env`. `before` is the environment before loading.
+ */
 function modeWarning(
   { folder, paths }: RecordedEnv,
   before: NodeJS.Dict<string>,
@@ -180,7 +190,10 @@ function deploymentWarning(url: string, env: NodeJS.Dict<string>): string | unde
   );
 }
 
-/** For a process that has loaded no record: its package's, or else those of its workspace. */
+/**
+ * The records that this process could have loaded: that of its own package, or else those of all
+ * packages in its workspace. Empty if it has loaded one.
+ */
 function unloadedRecords(): RecordedEnv[] {
   const root = projectRoot(".");
   if (FALLBACK.hasRecord || root === undefined) return [];
@@ -189,7 +202,10 @@ function unloadedRecords(): RecordedEnv[] {
   return workspaceFolders(root).flatMap((folder) => unlessFailing(() => recordIn(folder)) ?? []);
 }
 
-/** "etask/env" finds only the record around the working directory. */
+/**
+ * How to get a record's variable. "etask/env" is suggested only if it would find that record, which
+ * must be in the working directory or above it.
+ */
 function adviceFor({ folder }: RecordedEnv, variable: string): string {
   const advice = `set ${variable} in the environment of this process`;
   const isOwn = projectFolders(".")?.includes(folder);

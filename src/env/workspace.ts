@@ -1,4 +1,8 @@
-/** Lists the packages of a workspace of npm, Yarn, Bun or pnpm. */
+/**
+ * Lists the package folders of an npm, Yarn, Bun or pnpm workspace. It reads the glob patterns,
+ * such as `packages/*` and `!packages/old`, from `package.json` and `pnpm-workspace.yaml`, and
+ * matches them against the file system.
+ */
 import { readdirSync, readFileSync } from "node:fs";
 import { join, relative, sep } from "node:path";
 import { decodeLeniently } from "../base/text/decode-text.ts";
@@ -20,6 +24,8 @@ export function workspaceFolders(root: string): string[] {
   const visit = (folder: string, segments: string[]) => {
     if (visits.length < FOLDERS_MAX) visits.push({ folder, segments });
   };
+  // A breadth-first search: `visits` grows during the loop. Each entry is a folder and the path
+  // segments of a pattern that remain to be matched below it.
   for (const { folder, segments } of visits) {
     const [first, ...rest] = segments;
     if (first === undefined) found.add(folder);
@@ -43,7 +49,7 @@ function manifestPatterns(root: string): string[] {
   return Array.isArray(list) ? list.filter((each) => typeof each === "string") : [];
 }
 
-/** The list `packages`, in either style of YAML. */
+/** Extracts the list `packages`, as `- item` lines or as `[a, b]`, without a YAML parser. */
 function pnpmPatterns(root: string): string[] {
   const text = unlessFailing(() => textOf(root, "pnpm-workspace.yaml")) ?? "";
   const [, after = ""] = text.replace(/#.*/g, "").split(/^["']?packages["']? *:/m);
@@ -57,7 +63,7 @@ function segmentsOf(pattern: string): string[] {
   return segments.filter((each) => each !== "" && each !== ".");
 }
 
-/** Matches a path that ends with a slash. */
+/** Turns a glob's segments into a regular expression for relative paths that end with a slash. */
 function matcherOf(segments: readonly string[]): RegExp {
   const sourceOf = (segment: string) =>
     segment

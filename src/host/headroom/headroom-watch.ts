@@ -1,5 +1,7 @@
 /**
- * Monitors whether this host has spare capacity (headroom) for idle tasks.
+ * Monitors whether this host has spare capacity (*headroom*) for idle tasks, which are tasks that
+ * may run only while the machine has nothing better to do. Workers and agents each run one watch.
+ * An *obstacle* is a reason why there is no headroom, such as high CPU usage.
  *
  * Once a second it samples the host and calls the user's probe; `headroom.ts` evaluates both. The
  * host counts as busy until the first sample. A probe that throws or takes over a second counts as
@@ -31,6 +33,7 @@ import type { ResolvedIdleOptions } from "./idle-options.ts";
 import type { IdleWork } from "./idle-work.ts";
 
 const SAMPLE_MS = 1_000;
+/** The cool-down: how long a busy host must stay calm, plus a random part of the spread below. */
 const CALM_MS_MIN = 5_000;
 const CALM_MS_SPREAD = 4_000;
 const FAILURE_LENGTH_MAX = 200;
@@ -42,6 +45,7 @@ export interface HeadroomWatchOptions {
   readonly limits: ResolvedIdleOptions | undefined;
   /** The idle work of this process. */
   readonly work: IdleWork;
+  /** Called after each sample. */
   sampled(): void;
   /** Opens the meter; by default that of the real host. */
   readonly openMeter?: (() => HostMeter) | undefined;
@@ -53,10 +57,10 @@ export class HeadroomWatch {
   #state: HeadroomState | undefined;
   #sample: HostSample | undefined;
   #sampledAt = 0;
-  #asking = false;
+  #isProbePending = false;
   /** A description of each obstacle when it was last seen. */
-  readonly #texts = new Map<Obstacle, string>();
-  #failure: string | undefined;
+  readonly #obstacleTexts = new Map<Obstacle, string>();
+  #probeFailure: string | undefined;
 
   constructor(options: HeadroomWatchOptions) {
     this.#options = options;
@@ -82,7 +86,7 @@ export class HeadroomWatch {
     if (!sample || !this.#state) return undefined;
     return {
       idle: this.idle,
-      why: this.obstacles.map((obstacle) => this.#texts.get(obstacle) ?? obstacle),
+      why: this.obstacles.map((obstacle) => this.#obstacleTexts.get(obstacle) ?? obstacle),
       cpu: rounded(sample.cpuOthers),
       memoryFree: rounded(sample.memoryFree),
       ...(sample.diskWait !== undefined && { diskWait: rounded(sample.diskWait) }),
@@ -97,9 +101,9 @@ export class HeadroomWatch {
     const meter = openMeter();
     try {
       while (!signal.aborted) {
-        const answer = this.#ask();
+        const answer = this.#startProbe();
         await pause(runtime, SAMPLE_MS, signal);
-        if (!signal.aborted) this.#take(meter, answer());
+        if (!signal.aborted) this.#takeSample(meter, answer());
       }
     } finally {
       meter.close();
@@ -107,7 +111,7 @@ export class HeadroomWatch {
     }
   }
 
-  #take(meter: HostMeter, probe: ProbeAnswer): void {
+  #takeSample(meter: HostMeter, probe: ProbeAnswer): void {
     const { runtime, limits, work } = this.#options;
     const sample = meter.sample(work.ranSinceAsked());
     this.#sample = sample;
@@ -116,7 +120,7 @@ export class HeadroomWatch {
       const calmMs = CALM_MS_MIN + CALM_MS_SPREAD * runtime.random.next();
       const judgement = judgeHeadroom(sample, limits, probe);
       for (const obstacle of judgement.high) {
-        this.#texts.set(obstacle, this.#text(obstacle, sample, limits));
+        this.#obstacleTexts.set(obstacle, this.#describe(obstacle, sample, limits));
       }
       this.#state = nextHeadroom(this.#state, judgement, runtime.clock.monotonic(), calmMs);
     }
@@ -124,21 +128,22 @@ export class HeadroomWatch {
   }
 
   /** Starts the probe. Returns a function that gives its result, or "failed" if still pending. */
-  #ask(): () => ProbeAnswer {
+  #startProbe(): () => ProbeAnswer {
     const probe = this.#options.limits?.probe;
     if (!probe) return () => undefined;
-    if (this.#asking) return () => "failed";
+    if (this.#isProbePending) return () => "failed";
     let answer: ProbeAnswer;
-    this.#asking = true;
+    this.#isProbePending = true;
     this.#answerOf(probe)
       .then((given) => {
         answer = given;
       })
       .finally(() => {
-        this.#asking = false;
+        this.#isProbePending = false;
       });
     return () => {
-      if (answer === undefined) this.#fail(new Error("idle.probe did not return within 1 second."));
+      if (answer === undefined)
+        this.#noteProbeFailure(new Error("idle.probe did not return within 1 second."));
       return answer ?? "failed";
     };
   }
@@ -149,21 +154,22 @@ export class HeadroomWatch {
       if (typeof given !== "boolean") {
         throw new InvalidOptionsError(`idle.probe must return true or false; got ${shown(given)}.`);
       }
-      this.#failure = undefined;
+      this.#probeFailure = undefined;
       return given ? "yes" : "no";
     } catch (error) {
-      this.#fail(error);
+      this.#noteProbeFailure(error);
       return "failed";
     }
   }
 
-  #fail(error: unknown): void {
-    if (this.#failure === undefined) publish("etask:loop:failed", { loop: "idle probe", error });
+  #noteProbeFailure(error: unknown): void {
+    if (this.#probeFailure === undefined)
+      publish("etask:loop:failed", { loop: "idle probe", error });
     const message = messageOf(error);
-    this.#failure = message.slice(0, FAILURE_LENGTH_MAX);
+    this.#probeFailure = message.slice(0, FAILURE_LENGTH_MAX);
   }
 
-  #text(obstacle: Obstacle, sample: HostSample, limits: ResolvedIdleOptions): string {
+  #describe(obstacle: Obstacle, sample: HostSample, limits: ResolvedIdleOptions): string {
     const lower = lowerLimits(limits);
     const wait = [sample.diskWait ?? 0, lower.diskWait].map(percent);
     const late = [sample.eventLoopDelayMs, lower.eventLoopDelayMs].map(Math.round);
@@ -182,7 +188,7 @@ export class HeadroomWatch {
       case "probe":
         return "the probe returned false";
       case "probe-failed":
-        return `the probe failed: ${this.#failure ?? "it did not answer"}`;
+        return `the probe failed: ${this.#probeFailure ?? "it did not answer"}`;
     }
   }
 }

@@ -1,10 +1,12 @@
 /**
- * Decides from successive samples whether a host has headroom for idle tasks.
+ * Decides from successive samples whether a host has spare capacity (*headroom*) for idle tasks.
+ * These are pure functions that implement a hysteresis, so that a host near a limit does not flip
+ * back and forth.
  *
- * There is headroom until two samples in a row exceed a limit; a single one may be a coincidence.
- * Then there is none until every reading has stayed below a lower limit for a while. Between the
- * two limits nothing changes. So a host near a limit does not flip all the time, and the worker's
- * published state changes rarely.
+ * A host loses its headroom when two samples in a row exceed a configured limit; a single one may
+ * be a coincidence. It regains headroom once every reading has stayed within a stricter limit, 80%
+ * of the configured one, for the time `calmMs`. In the state, `idle: true` means that there is
+ * headroom, and `overs` counts the consecutive samples over a limit.
  */
 import type { HostSample } from "../meter/host-meter.ts";
 import type { ResolvedIdleOptions } from "./idle-options.ts";
@@ -30,16 +32,16 @@ export type HeadroomState =
   | { readonly idle: false; readonly met: ReadonlyMap<Obstacle, number>; readonly calmMs: number };
 
 const OVERS_MAX = 2;
-const LOWER = 0.8;
+const LOWER_LIMIT_FACTOR = 0.8;
 
 /** The limits below which readings must fall before idle tasks run again. */
 export function lowerLimits(limits: ResolvedIdleOptions): Omit<ResolvedIdleOptions, "probe"> {
   return {
     // 1 turns the condition off, so it must not be lowered.
-    cpu: limits.cpu === 1 ? 1 : limits.cpu * LOWER,
-    memoryFree: Math.min(1, limits.memoryFree / LOWER),
-    diskWait: limits.diskWait === 1 ? 1 : limits.diskWait * LOWER,
-    eventLoopDelayMs: limits.eventLoopDelayMs * LOWER,
+    cpu: limits.cpu === 1 ? 1 : limits.cpu * LOWER_LIMIT_FACTOR,
+    memoryFree: Math.min(1, limits.memoryFree / LOWER_LIMIT_FACTOR),
+    diskWait: limits.diskWait === 1 ? 1 : limits.diskWait * LOWER_LIMIT_FACTOR,
+    eventLoopDelayMs: limits.eventLoopDelayMs * LOWER_LIMIT_FACTOR,
   };
 }
 
@@ -52,12 +54,12 @@ export function judgeHeadroom(
   const byProbe: Obstacle[] =
     probe === "no" ? ["probe"] : probe === "failed" ? ["probe-failed"] : [];
   return {
-    over: [...beyond(sample, limits), ...byProbe],
-    high: [...beyond(sample, lowerLimits(limits)), ...byProbe],
+    over: [...exceededLimits(sample, limits), ...byProbe],
+    high: [...exceededLimits(sample, lowerLimits(limits)), ...byProbe],
   };
 }
 
-function beyond(
+function exceededLimits(
   { cpuOthers, memoryFree, diskWait = 0, eventLoopDelayMs }: HostSample,
   limits: Omit<ResolvedIdleOptions, "probe">,
 ): Obstacle[] {
@@ -70,9 +72,8 @@ function beyond(
 }
 
 /**
- * The state after the next sample, taken at `now`. For the first one `before` is `undefined`, and
- * that sample decides alone. `calmMs`: how long it has to be calm if there is no headroom from now
- * on.
+ * The state after a sample taken at `now`. For the first sample `before` is `undefined`, and that
+ * sample decides alone. `calmMs` is the cool-down to use if this sample ends the headroom.
  */
 export function nextHeadroom(
   before: HeadroomState | undefined,
@@ -83,14 +84,15 @@ export function nextHeadroom(
   if (before === undefined || before.idle) {
     const overs = over.length === 0 ? 0 : (before?.overs ?? OVERS_MAX - 1) + 1;
     if (overs < OVERS_MAX) return { idle: true, overs };
-    return { idle: false, met: metAt(new Map(), over, now), calmMs };
+    return { idle: false, met: withSeenAt(new Map(), over, now), calmMs };
   }
+  // An obstacle is dropped once it has not been seen for `calmMs`.
   const still = [...before.met].filter(([, at]) => now - at < before.calmMs);
-  const met = metAt(new Map(still), high, now);
+  const met = withSeenAt(new Map(still), high, now);
   return met.size === 0 ? { idle: true, overs: 0 } : { ...before, met };
 }
 
-function metAt(
+function withSeenAt(
   met: Map<Obstacle, number>,
   obstacles: readonly Obstacle[],
   now: number,

@@ -1,4 +1,8 @@
-/** Idle work running in this process, whose own usage must not be held against it. */
+/**
+ * Tracks whether idle tasks are running in this process. While they are, the host's meter leaves
+ * out this process's own usage. Otherwise idle tasks would make the host look busy, and be stopped
+ * because of their own load.
+ */
 export class IdleWork {
   #running = 0;
   #ran = false;
@@ -7,7 +11,7 @@ export class IdleWork {
     return this.#running;
   }
 
-  /** Call this when some begins, and the returned function once when it has ended. */
+  /** Call this when an idle task starts. Call the returned function once when it has ended. */
   begin(): () => void {
     this.#running += 1;
     this.#ran = true;
@@ -16,7 +20,7 @@ export class IdleWork {
     };
   }
 
-  /** Whether any was running since the last call. */
+  /** Whether an idle task ran at any time since the last call of this method. */
   ranSinceAsked(): boolean {
     const ran = this.#ran;
     this.#ran = this.#running > 0;

@@ -6,14 +6,19 @@ import { IdleWork } from "./idle-work.ts";
 
 export { type IdleOptions, type ResolvedIdleOptions, resolveIdleOptions } from "./idle-options.ts";
 
-/** Whether an agent's node has headroom for idle calls, decided as for workers. */
+/**
+ * Tells an agent whether its host has spare capacity (*headroom*) for the calls of idle tasks. It
+ * measures the host as workers do, and adds one condition: no ordinary call may be running.
+ */
 export class NodeHeadroom {
   readonly work: IdleWork = new IdleWork();
   readonly #watch: HeadroomWatch;
-  readonly #none: HeadroomRecord;
+  readonly #unmeasured: HeadroomRecord;
   #idle: boolean | undefined;
 
-  /** Without `limits` there is never headroom. Calls `changed` whenever that changes. */
+  /**
+   * Without `limits` there is never headroom. Calls `changed` when headroom appears or disappears.
+   */
   constructor(runtime: Runtime, limits: ResolvedIdleOptions | undefined, changed: () => void) {
     const sampled = () => {
       const { idle } = this.#watch;
@@ -25,13 +30,13 @@ export class NodeHeadroom {
       limits ? "the node has not been measured yet" : "the agent does not accept idle tasks",
     ];
     const nothing = { cpu: 0, memoryFree: 1, eventLoopDelayMs: 0, at: runtime.clock.now() };
-    this.#none = { idle: false, why, ...nothing };
+    this.#unmeasured = { idle: false, why, ...nothing };
     this.#watch = new HeadroomWatch({ runtime, limits, work: this.work, sampled });
   }
 
-  /** The headroom while this many ordinary calls are running. */
+  /** The headroom to publish, given that `others` ordinary calls are running. */
   recordWith(others: number): HeadroomRecord {
-    const { record = this.#none } = this.#watch;
+    const { record = this.#unmeasured } = this.#watch;
     if (others === 0) return record;
     const calls = others === 1 ? "another call is running" : `${others} other calls are running`;
     return { ...record, idle: false, why: [...record.why, calls] };

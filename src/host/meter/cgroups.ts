@@ -33,7 +33,7 @@ interface Mount {
   readonly controllers: readonly string[];
 }
 
-/** Reads `/proc/self/cgroup` and `/proc/self/mountinfo`. */
+/** Takes the contents of `/proc/self/cgroup` (`membership`) and `/proc/self/mountinfo`. */
 export function findCgroups(membership: string, mountinfo: string): Cgroups {
   const mounts = mountinfo.split("\n").flatMap(parseMount);
   const paths = new Map(membership.split("\n").flatMap(parseMembership));
@@ -45,7 +45,7 @@ export function findCgroups(membership: string, mountinfo: string): Cgroups {
     return { version: mount.version, directories: directoriesOf(mount, path) };
   };
   const [cpu, cpuacct, memory] = [pathOf("cpu"), pathOf("cpuacct"), pathOf("memory")];
-  // Its name in version 1 is "blkio".
+  // Version 1 calls this controller "blkio", so "io" finds only the version 2 hierarchy.
   return { cpu, cpuacct, memory, io: pathOf("io") };
 }
 
@@ -79,8 +79,9 @@ function unescaped(text: string): string {
 
 /** The directory of a cgroup and its parents, up to the mount point of the hierarchy. */
 function directoriesOf({ root, point }: Mount, path: string): string[] {
-  // A container without a cgroup namespace gets its path on the host, but sees only the end of it.
-  // One that looks at a cgroup beside its own gets `/..` and sees nothing of it.
+  // `root` is the cgroup that is mounted at `point`, so it is removed from the start of `path`.
+  // They overlap in a container without a cgroup namespace, where `path` is the full path on the
+  // host. A cgroup outside of the mount, such as `/..`, is invisible.
   const inside = path === root || root === "/" ? "" : `${root}/`;
   const relative = path.startsWith(inside)
     ? path.slice(path === root ? path.length : inside.length)

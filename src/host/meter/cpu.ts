@@ -1,12 +1,14 @@
 /**
- * How busy the processors are, computed from counters that only grow.
+ * Measures CPU usage, to decide whether a host has spare capacity for idle tasks. {@link readCpu}
+ * reads the kernel's cumulative counters, and {@link cpuBetween} turns two readings into shares.
  *
- * Two things limit a process: the processors that it may run on, which it shares with the whole
- * host, and the quota of its cgroups. The fuller one counts. Idle work must not count against
- * itself, or it would keep stopping itself and never finish. So while idle tasks run, the usage of
- * this process and its children is subtracted, and the rest is used by others. If no processor time
- * is left over, others may want more than they get, up to twice as much when half of it is ours:
- * then their usage counts double.
+ * A process is limited both by the processors that it may run on and by the CPU quotas of its
+ * cgroups. The usage of each is computed, and the highest counts.
+ *
+ * Idle tasks must not be stopped because of their own load. So while they run, the usage of this
+ * process and its children is subtracted, which leaves the usage of *others*. If the processors are
+ * saturated, the others may be getting only half of what they want, because they compete with this
+ * process. Their usage then counts double.
  */
 import { cpus } from "node:os";
 import type { Cgroups } from "./cgroups.ts";
@@ -31,8 +33,9 @@ export interface CpuShares {
   readonly others: number;
 }
 
-/** With a smaller share left over, somebody may have to wait. */
+/** If less than this share is unused, the processors count as saturated. */
 const LEFT_MIN = 0.05;
+/** The unit of the times in `/proc/stat`. */
 const TICK_MS = 10;
 
 /** The usage between two readings; `exceptOwn` subtracts this process and its children. */
@@ -52,13 +55,13 @@ export function cpuBetween(before: CpuCounters, now: CpuCounters, exceptOwn: boo
 
 function sharesOf(busy: number, total: number, own: number): CpuShares {
   if (total <= 0) return { used: 0, others: 0 };
-  const used = within(busy / total);
-  const others = within(used - own / total);
+  const used = clampShare(busy / total);
+  const others = clampShare(used - own / total);
   const contended = own > 0 && 1 - used < LEFT_MIN;
-  return { used, others: contended ? within(2 * others) : others };
+  return { used, others: contended ? clampShare(2 * others) : others };
 }
 
-function within(share: number): number {
+function clampShare(share: number): number {
   return Math.max(0, Math.min(1, share));
 }
 
@@ -78,9 +81,8 @@ function hostTimes(read: ReadText): CpuCounters["host"] {
     [...stat.matchAll(/^cpu(\d+) (.+)$/gm)].map(([, number, all = ""]) => [Number(number), all]),
   );
   const allowed = allowedProcessors(read("/proc/self/status"));
-  // If an allowed processor is missing, the two lists are numbered differently, and all listed
-  // processors are ours: lxcfs shows a container only its own processors, and may count them from
-  // 0.
+  // Normally only the allowed processors are counted. But lxcfs shows a container just its own
+  // processors, and may renumber them from 0. So if an allowed one is not listed, all are counted.
   const sameNumbers = allowed !== undefined && [...allowed].every((each) => times.has(each));
   let busy = 0;
   let total = 0;

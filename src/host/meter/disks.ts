@@ -1,24 +1,24 @@
 /**
- * How much others wait for disks, computed from the kernel's pressure stall information.
+ * Measures how much other processes wait for disks, to decide whether a host has spare capacity for
+ * idle tasks.
  *
- * The kernel measures the time in which somebody had to wait for a disk, on the whole host and in
- * each cgroup of version 2. The higher value counts, so a container that has used up its own share
- * of the disks has no headroom either.
+ * Linux's pressure stall information gives the time in which some process waited for I/O, for the
+ * host and for each version 2 cgroup. Normally the highest of these values is the result, so a
+ * container that has used up its own I/O quota counts as busy too.
  *
- * The kernel does not measure who made whom wait. Idle work that reads has to wait for disks
- * itself, and must not keep stopping itself because of that. So while idle tasks run, the host's
- * waiting time is divided in proportion to the bytes read and written, and the part of this process
- * and its children is subtracted. The bytes of others count double, because they may want more than
- * they get, up to twice as much when half of all is ours. The cgroup of this process is ignored
- * then, because mostly the idle tasks wait there.
+ * While idle tasks run, their own waiting must not count, or they would be stopped by their own
+ * load. The kernel does not say who waited, so that is estimated: the host's waiting time is split
+ * in proportion to the bytes that this process (with its children) and all others have read and
+ * written. The others' share is doubled, because they may get only half of what they want while
+ * competing with this process. Cgroups are ignored then, since mostly the idle tasks wait there.
  *
- * Writes reach a disk later, and the kernel performs them. So as long as data of this process wait
- * to be written out, that much of the written data counts as its own.
+ * A process's counter includes a write at once, but the host's counter only when it reaches the
+ * disk. The difference is carried over to later samples, so that it is not attributed to others.
  */
 import type { Cgroups } from "./cgroups.ts";
 import { numberIn, numberNamed, type ReadText } from "./read-text.ts";
 
-const HOST = "/proc/pressure/io";
+const HOST_PRESSURE_FILE = "/proc/pressure/io";
 const KIB = 1_024;
 
 /** KiB read and written since the host or the processes started. */
@@ -42,13 +42,16 @@ export class DiskMeter {
   readonly #files: readonly string[];
   #last: Sample;
   /** KiB written by idle tasks that have not reached a disk yet. */
-  #owed = 0;
+  #ownUnwrittenKib = 0;
 
   /** `at`: the current monotonic time. */
   constructor(read: ReadText, { io }: Cgroups, at: number) {
     this.#read = read;
-    this.#files = [HOST, ...(io?.directories ?? []).map((each) => `${each}/io.pressure`)];
-    this.#last = this.#take(at, undefined);
+    this.#files = [
+      HOST_PRESSURE_FILE,
+      ...(io?.directories ?? []).map((each) => `${each}/io.pressure`),
+    ];
+    this.#last = this.#readCounters(at, undefined);
   }
 
   /**
@@ -57,19 +60,19 @@ export class DiskMeter {
    */
   sample(at: number, own?: readonly number[]): number | undefined {
     const before = this.#last;
-    const now = this.#take(at, own);
+    const now = this.#readCounters(at, own);
     this.#last = now;
     if (now.waited.size === 0) return undefined;
     const waited = (file: string) => {
       const ms = now.waited.get(file) ?? 0;
-      return within((ms - (before.waited.get(file) ?? ms)) / Math.max(1, at - before.at));
+      return clampShare((ms - (before.waited.get(file) ?? ms)) / Math.max(1, at - before.at));
     };
-    if (own) return waited(HOST) * this.#othersPart(before.moved, now.moved);
-    this.#owed = 0;
+    if (own) return waited(HOST_PRESSURE_FILE) * this.#othersShare(before.moved, now.moved);
+    this.#ownUnwrittenKib = 0;
     return Math.max(...[...now.waited.keys()].map(waited));
   }
 
-  #take(at: number, own: readonly number[] | undefined): Sample {
+  #readCounters(at: number, own: readonly number[] | undefined): Sample {
     const waited = new Map<string, number>();
     for (const file of this.#files) {
       const micros = /^some .*\btotal=(\d+)$/m.exec(this.#read(file) ?? "")?.[1];
@@ -93,12 +96,12 @@ export class DiskMeter {
   }
 
   /** The share of the waiting to attribute to others, 0 to 1; 0 until it is known. */
-  #othersPart(before: Moved | undefined, now: Moved | undefined): number {
+  #othersShare(before: Moved | undefined, now: Moved | undefined): number {
     if (!before || !now) return 0;
     const all = now.all - before.all;
-    const own = Math.max(0, now.own - before.own) + this.#owed;
-    this.#owed = Math.min(Math.max(0, own - all), now.pending);
-    return all > 0 ? within((2 * (all - own)) / all) : 0;
+    const own = Math.max(0, now.own - before.own) + this.#ownUnwrittenKib;
+    this.#ownUnwrittenKib = Math.min(Math.max(0, own - all), now.pending);
+    return all > 0 ? clampShare((2 * (all - own)) / all) : 0;
   }
 }
 
@@ -112,6 +115,6 @@ function movedBy(io: string | undefined): number {
   return (read + written - cancelled) / KIB;
 }
 
-function within(share: number): number {
+function clampShare(share: number): number {
   return Math.max(0, Math.min(1, share));
 }

@@ -1,3 +1,8 @@
+/**
+ * Samples the load of this host: CPU, free memory, waiting for disks, and the delay of the event
+ * loop. The samples decide whether idle tasks may run. While such tasks run, the caller passes
+ * `exceptOwn`, so that the load of this process and its children is left out.
+ */
 import { type CancelTimer, type Clock, isSystemClock } from "../../base/time/clock.ts";
 import { type Cgroups, findCgroups } from "./cgroups.ts";
 import { type CpuCounters, cpuBetween, readCpu } from "./cpu.ts";
@@ -10,15 +15,15 @@ import { readKernelFile } from "./read-text.ts";
 export interface HostSample {
   /** 0 to 1. */
   readonly cpuUsed: number;
-  /** The same without this process and its children, if those were to be left out. */
+  /** Like `cpuUsed`, but without this process and its children if `exceptOwn` was set. */
   readonly cpuOthers: number;
   /** 0 to 1, at the end of the interval. */
   readonly memoryFree: number;
   /** The longest delay of the event loop. */
   readonly eventLoopDelayMs: number;
   /**
-   * The share of the time in which others waited for disks, or anybody if nobody was left out.
-   * Absent if the system does not tell.
+   * The share of the time in which processes waited for disks; with `exceptOwn`, only other
+   * processes. Absent if the system does not report it.
    */
   readonly diskWait?: number | undefined;
 }
@@ -36,7 +41,7 @@ const QUIET_SAMPLES = 10;
 /** The event loop is quiet if it was busy for less than this between two samples. */
 const BUSY_MS = 25;
 
-const AT_REST: HostSample = {
+const UNUSED_HOST: HostSample = {
   cpuUsed: 0,
   cpuOthers: 0,
   memoryFree: 1,
@@ -45,14 +50,14 @@ const AT_REST: HostSample = {
 };
 
 /**
- * Starts to measure the host. On any other than the real clock there is nothing to measure, because
- * load is work per time, so the host then counts as unused.
+ * Starts to measure the host. With a fake clock, as in tests, usage per time has no meaning, so the
+ * meter then reports an unused host.
  *
- * The lateness of a timer replaces Node's `monitorEventLoopDelay`, whose resets forget a delay that
- * has begun but not ended.
+ * The event loop's delay is measured by how late a timer fires. Node's `monitorEventLoopDelay` is
+ * not used, because resetting it loses a delay that is still in progress.
  */
 export function openHostMeter(clock: Clock): HostMeter {
-  if (!isSystemClock(clock)) return { sample: () => AT_REST, close: () => {} };
+  if (!isSystemClock(clock)) return { sample: () => UNUSED_HOST, close: () => {} };
   const cgroups = ownCgroups();
   // Exists only while needed, because finding the children is the most expensive part.
   let children: Children | undefined;
@@ -89,9 +94,9 @@ function ownCgroups(): Cgroups {
 }
 
 /**
- * Measures how late a repeating timer fires. It rests once the event loop has been quiet for some
- * time, because waking an otherwise idle process is the main cost. A loop can be late without being
- * busy only if it waits for a processor, which the CPU meter shows.
+ * Measures the event loop's delay by how late a repeating timer fires. The timer is stopped while
+ * the loop is quiet, because waking an idle process is the main cost of measuring. A quiet loop can
+ * only be late by waiting for a processor, and the CPU measurement shows that.
  */
 class Lateness {
   readonly #clock: Clock;
@@ -123,7 +128,7 @@ class Lateness {
     this.#due = undefined;
   }
 
-  /** For how long the event loop was busy since the last call. If that is unknown, it was. */
+  /** How long the event loop was busy since the last call. Counts as busy if that is unknown. */
   #busyMs(): number {
     const before = this.#utilization;
     if (before === undefined) return BUSY_MS;

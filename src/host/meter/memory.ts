@@ -1,3 +1,7 @@
+/**
+ * Measures free memory, of the host and within the limits of this process's cgroups, to decide
+ * whether there is spare capacity for idle tasks.
+ */
 import { freemem, totalmem } from "node:os";
 import type { CgroupPath, Cgroups } from "./cgroups.ts";
 import { numberIn, numberNamed, type ReadText } from "./read-text.ts";
@@ -12,8 +16,8 @@ interface MemoryFiles {
 }
 
 /**
- * Files that were read more than once are "active". They count as free here, as in the host's
- * `MemAvailable`, while Kubernetes' working set counts them as used.
+ * The file names for each cgroup version. All of the page cache counts as free, including "active"
+ * files, as in the host's `MemAvailable`. Kubernetes' working set counts active files as used.
  */
 const FILES: Readonly<Record<CgroupPath["version"], MemoryFiles>> = {
   1: {
@@ -49,12 +53,12 @@ function hostMemory(read: ReadText): { free: number; total: number } {
   const total = numberNamed("MemTotal", lines);
   const free = numberNamed("MemAvailable", lines);
   if (total !== undefined && free !== undefined) return { free: free * KIB, total: total * KIB };
-  // A healthy Mac fills its memory with files, and Node counts these as used. So it does not say
-  // how much is free, and idle tasks would wait for ever.
+  // On macOS, `freemem()` counts the file cache as used and so is always low, which would block
+  // idle tasks forever. All memory is reported as free there.
   return { free: process.platform === "darwin" ? totalmem() : freemem(), total: totalmem() };
 }
 
-/** 1 for a cgroup without a limit, or with one above the host's memory: then the host decides. */
+/** The free share of one cgroup's limit. It is 1 if there is no limit below the host's `total`. */
 function freeIn(read: ReadText, directory: string, files: MemoryFiles, total: number): number {
   const bounds = files.bounds.map((name) => numberIn(read(`${directory}/${name}`)));
   const bound = Math.min(...bounds.map((each) => each ?? Number.POSITIVE_INFINITY));

@@ -1,3 +1,7 @@
+/**
+ * Measures the CPU time of this process and all its descendants. The host's meter subtracts it
+ * while idle tasks run, so that they are not stopped because of their own load.
+ */
 import { readdirSync } from "node:fs";
 import type { ReadText } from "./read-text.ts";
 
@@ -20,6 +24,7 @@ export interface ProcessTimes {
 export function parseProcess(stat: string | undefined): ProcessTimes | undefined {
   const afterName = stat?.slice(stat.lastIndexOf(")") + 2);
   const [, parent, ...rest] = afterName?.split(" ").map(Number) ?? [];
+  // These are the fields 14 to 17 in proc(5): utime, stime, cutime and cstime.
   const [user, system, childrenUser, childrenSystem] = rest.slice(9, 13);
   if (parent === undefined || childrenSystem === undefined) return undefined;
   const ticks = (user ?? 0) + (system ?? 0);
@@ -41,12 +46,12 @@ export function ownCpuMs(read: ReadText, children: Children | undefined): number
 }
 
 /**
- * The running descendants of this process, whoever started them: a thread, a child, or a child that
- * has ended since.
+ * Finds the running descendants of this process, and adds up their CPU time.
  *
- * The system lists the parent of each process, but not the children. So the first search reads all
- * processes, later ones only new processes and our own. A foreign process is never read again:
- * within a second its id is not reused, and searches must not be much further apart.
+ * `/proc` gives each process's parent, so the first search has to read all processes. Later
+ * searches read only new processes and known descendants. An unrelated process is never read again.
+ * That assumes that its id is not reused between two searches, so they must be about a second apart
+ * at most.
  */
 export class Children {
   readonly #read: ReadText;

@@ -1,10 +1,13 @@
 /**
- * A method of an agent that runs a program, which is started and stopped like that of a command
- * task.
+ * Builds an agent's method from a command, so that an agent can serve a script or any other
+ * program. Each call runs the program as a command task would: the input is JSON on standard input,
+ * and by default the result is what the program printed last. The program can report progress, a
+ * final error or a coming reboot on descriptor 3 (`ControlChannel`).
  *
- * A method that throws withdraws its announcement of a reboot, and frees the permits of a node that
- * may be going down. So once a reboot is recorded, only the program's own failure is an error: not
- * the shutdown's signal, not a cancel, and not its output.
+ * A reboot needs care. If a method throws, the agent withdraws the announced reboot, and the task's
+ * concurrency permits are freed although the node may be going down. So once a reboot is recorded,
+ * only a real failure of the program is thrown. Being killed by the shutdown, being cancelled, and
+ * printing unusable output are not errors then.
  */
 import { resolve } from "node:path";
 import { onAbort } from "../../base/async/aborted.ts";
@@ -86,7 +89,8 @@ export async function commandMethod(
   const program = await findProgram(name.includes("/") ? resolve(folder, name) : name, cwd, PATH);
   await requireInterpreter(program, cwd, PATH);
   return async (input, call) => {
-    // Without its interpreter, it would exit with 127, as a program that has run may do, too.
+    // Checked again for each call. A missing interpreter would give exit code 127, which cannot be
+    // told from a program that has run. `markNotStarted` tells the worker that nothing has run.
     await findProgram(program, cwd, PATH)
       .then(() => requireInterpreter(program, cwd, PATH))
       .catch((error: Error) => Promise.reject(markNotStarted(error)));
@@ -96,7 +100,7 @@ export async function commandMethod(
       ETASK_METHOD: call.method,
       ETASK_BEGUN: `${call.begun}`,
     };
-    // A JSON parser fails without a value, and the shell's `read` without a newline.
+    // Always a value and a newline: JSON parsers fail on empty input, and `read` without a newline.
     const stdin = `${JSON.stringify(input ?? null)}\n`;
     const command = () => ({ program, args, cwd, env, stdin });
     const printed = (output: CommandOutput) => printedResult(output, (text) => call.log(text));
@@ -104,6 +108,7 @@ export async function commandMethod(
   };
 }
 
+/** Runs the program for one call, and returns its result. */
 async function serve(
   options: ResolvedCommandOptions,
   call: AgentCall,
@@ -111,13 +116,13 @@ async function serve(
 ): Promise<unknown> {
   let channel: ControlChannel | undefined;
   const context = { ...call, id: call.task };
-  let forget = () => {};
+  let cleanUp = () => {};
   const run = await runCommand(options, undefined, context, clock, (socket, group) => {
     channel = new ControlChannel(call, socket, () => group.kill());
-    forget = killBeforeAgentStops(group, call.signal, clock);
+    cleanUp = killBeforeAgentStops(group, call.signal, clock);
   })
-    .catch(throwMarked)
-    .finally(() => forget());
+    .catch(rethrowMarkingNotStarted)
+    .finally(() => cleanUp());
   const reported = await channel?.finish();
   if (!reported?.reboots) return commandResultOf(options, run, call.signal);
   try {
@@ -132,7 +137,7 @@ async function serve(
 }
 
 /** `runCommand` throws these errors only if the program has not started. */
-function throwMarked(error: unknown): never {
+function rethrowMarkingNotStarted(error: unknown): never {
   const isNotStarted =
     error instanceof CommandNotFoundError ||
     error instanceof CommandNotExecutableError ||
@@ -149,12 +154,12 @@ function wasInterrupted(end: ProcessEnd): boolean {
 /** Kills the program shortly before a stopping agent gives up. Returns a function that cancels. */
 function killBeforeAgentStops(group: ProcessGroup, signal: AbortSignal, clock: Clock): () => void {
   let cancel = () => {};
-  const forget = onAbort(signal, () => {
+  const cleanUp = onAbort(signal, () => {
     if ((signal.reason as CallAbortedError).reason !== "stopping") return;
     cancel = clock.after(STOPPING_GRACE_MS, () => group.kill());
   });
   return () => {
-    forget();
+    cleanUp();
     cancel();
   };
 }

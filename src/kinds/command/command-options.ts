@@ -1,3 +1,4 @@
+/** The options of `commandTask`, a task that runs a program, with their validation and defaults. */
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { type Duration, durationMs } from "../../base/time/duration.ts";
@@ -148,7 +149,10 @@ const PASS_DEFAULT = ["PATH", "HOME", "LANG", "TZ", "TMPDIR"];
 const MEANINGS = ["succeeded", "retry", "final"] as const;
 const RESULTS = ["text", "lines", "json"] as const;
 const OUTPUT_BYTES_DEFAULT = 262_144;
-/** Both streams fit into a result of 256 KiB even if JSON needs six characters for every byte. */
+/**
+ * The default without `result`, when both streams are part of the task's result. They then fit into
+ * its 256 KiB even if JSON escapes every byte as six characters.
+ */
 const OUTPUT_BYTES_PLAIN = 16_384;
 const BYTES_LIMIT = 16_777_216;
 const ARGUMENTS_MAX = 10_000;
@@ -277,6 +281,7 @@ function resolveProgress(given: unknown): ProgressRule {
 
 function resolveExitCodes(given: object): Record<string, ExitMeaning> {
   const meanings: Record<string, ExitMeaning> = {};
+  // Every key is allowed, so this only checks that `exitCodes` is an object.
   requireKnownKeys("exitCodes", given, Object.keys(given));
   for (const [code, meaning] of Object.entries(given)) {
     if (code !== "others") requireInteger("exitCodes", Number(code), 0, 255);

@@ -1,3 +1,13 @@
+/**
+ * Processes a program's standard output or standard error while it runs. Each chunk is used in
+ * three ways.
+ *
+ * The last bytes are kept for the task's result (`TailBuffer`). The text is rendered into lines as
+ * a terminal would show them (`Terminal`), and logged without the intermediate versions of a
+ * progress bar (`Redraws`). And progress is extracted: by matching a pattern against each line, or
+ * from JSON lines on standard output, called *reports*, which are left out of the result and the
+ * log.
+ */
 import { StringDecoder } from "node:string_decoder";
 import type { Clock } from "../../base/time/clock.ts";
 import { decodeAnswer } from "../../base/values/json.ts";
@@ -56,6 +66,7 @@ export function createOutputStream(
     if (progress instanceof RegExp) for (const line of lines) reportMatch(progress, line, context);
     log(lines.map((line) => redraws.push(line)));
   };
+  // Passes on the progress reports, keeps the other lines, and returns those as text for the log.
   const takeReports = (lines: readonly string[]) => {
     const output = lines.filter((line) => !reportJson(line, context));
     for (const line of output) tail.push(Buffer.from(withNewline(line)));
@@ -63,6 +74,7 @@ export function createOutputStream(
   };
   return {
     kept: () => {
+      // With JSON reports, an unfinished last line is still in the splitter and not yet in `tail`.
       const rest = isReport(splitter.rest) ? "" : splitter.rest;
       return { text: tail.text() + (rest && `${rest}\n`), cutBytes: tail.cutBytes };
     },
@@ -103,7 +115,9 @@ function notUtf8Note(stream: string): string {
   );
 }
 
-/** A line as the result has it. The second half of a `\r\n` adds nothing. */
+/**
+ * Ends a line with `\n` for the result. A lone `\n` is the rest of a split `\r\n`, and is dropped.
+ */
 function withNewline(line: string): string {
   return line === "\n" ? "" : `${line.replace(/\r$/, "")}\n`;
 }

@@ -1,15 +1,14 @@
 /**
- * A task that runs a program once, without a shell.
+ * Defines `commandTask`, a task that runs a program without a shell.
  *
- * One attempt: compute the call from the input → find the program → start it in its own session →
- * log its output, keep the end of it, look for progress → when it has exited, kill what it left
- * behind → interpret the exit code.
+ * An attempt computes the command from the input, finds the program, and starts it in its own POSIX
+ * session. It logs the output, keeps the end of it, and looks for progress. When the program has
+ * exited, any processes that it left behind are killed, and the exit code decides the outcome.
  *
- * If the attempt has to stop (a cancel, a time limit, the end of the worker, a lost lease), the
- * session gets SIGTERM, after `killGrace` SIGKILL, and the attempt ends with that reason. It
- * records the exit code, which decides only with `zeroMeansDone`. If the worker is killed, the
- * session is killed immediately (see `process-group.ts`), and the next attempt starts once the
- * worker's lease has expired.
+ * If the attempt has to stop (a cancel, a timeout, a shutdown, a lost lease), the session gets
+ * SIGTERM, and SIGKILL after `killGrace`. The attempt then ends with the reason for the stop,
+ * unless `zeroMeansDone` is set and the program exits with 0. If the worker is killed, the session
+ * is killed at once, and the next attempt starts when the worker's lease has expired.
  */
 
 import { type Clock, systemClock } from "../../base/time/clock.ts";
@@ -64,6 +63,7 @@ export function commandTask<Parsed, In>(
     },
   }) as BaseTask<In>;
   const { killGraceMs, zeroMeansDone } = resolved;
+  // Internal hints for the worker, such as how long to wait for a stopped attempt to end.
   return Object.assign(task, {
     programStop: { stopsWithinMs: killGraceMs + CLEAN_UP_MS, zeroMeansDone },
     onlyRunsProgram: true,

@@ -1,7 +1,10 @@
 /**
- * Handles the lines that the program of a method writes to descriptor 3: `progress PERCENT
- * [DETAIL]`, `final MESSAGE` and `reboot [WITHIN]`. Standard output is not used for them, because
- * any tool that the program runs writes there.
+ * Lets a program that runs as an agent's method talk to the agent, by writing lines to file
+ * descriptor 3. Standard output is not used, because any tool that the program runs writes there.
+ *
+ * `progress PERCENT [DETAIL]` sets the task's progress. `final MESSAGE` makes the task fail without
+ * retries once the program has ended. `reboot [WITHIN]` announces that the program will reboot the
+ * node: the agent records that in the store, and answers `ok`.
  *
  * Only `reboot` is answered, and only once it is recorded. There is no negative answer that a
  * program could overlook: if the reboot cannot be recorded, the program is killed.
@@ -28,6 +31,7 @@ export class ControlChannel {
   #finalMessage: string | undefined;
   /** Why the program was killed. */
   #error: unknown;
+  /** The pending write of a reboot announcement to the store. */
   #recording: Promise<void> | undefined;
   #reboots = false;
 

@@ -29,6 +29,7 @@ export async function findProgram(
   }
   const named = program.includes("/");
   const folders = named ? [""] : path.split(delimiter).filter((folder) => folder !== "");
+  // The first match that is not executable, for the error message if no better one follows.
   let found: string | undefined;
   for (const folder of folders) {
     const candidate = resolve(cwd, join(folder, program));

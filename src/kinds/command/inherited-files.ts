@@ -1,6 +1,6 @@
 /**
- * Keeps from a program the files that this process has open without close-on-exec, such as the
- * data file of the embedded store, which LMDB opens that way.
+ * Prevents a started program from inheriting files that this process has open without the
+ * close-on-exec flag. One such file is the embedded store's data file, which LMDB opens that way.
  *
  * Node cannot set that flag, `spawn` cannot close a descriptor, and dash cannot close one above 9.
  * So the program gets `/dev/null` in place of each. On macOS, `spawn` itself closes all descriptors
@@ -16,7 +16,8 @@ export type Stdio = readonly ("pipe" | "ignore" | number)[];
 const O_CLOEXEC = 0o2_000_000;
 
 /**
- * Calls `start` with `stdio` and an entry for each file that the child would inherit.
+ * Calls `start`, which spawns the program, with `stdio` extended so that `/dev/null` replaces each
+ * descriptor that the program would inherit.
  *
  * @param sibling a child that has just started. It has inherited the same files and few others,
  *   whereas this process may have thousands.
@@ -42,7 +43,7 @@ function descriptorsOf(child: number): number[] {
   try {
     return readdirSync(`/proc/${child}/fd`).map(Number);
   } catch {
-    // The child is hidden if this process has changed its user.
+    // The child's entry is unreadable if this process has changed its user, so check all our own.
     return readdirSync("/proc/self/fd").map(Number);
   }
 }

@@ -1,3 +1,7 @@
+/**
+ * Checks the first line of a script before it is run. A bad `#!` line, a byte-order mark or Windows
+ * line endings would otherwise fail with a confusing message from the kernel or the shell.
+ */
 import { createReadStream } from "node:fs";
 import { basename } from "node:path";
 import { buffer } from "node:stream/consumers";
@@ -17,8 +21,8 @@ const ENCODINGS: readonly (readonly [start: string, encoding: string])[] = [
 ];
 
 /**
- * A `#!` line whose `\r` becomes part of the interpreter's name, or reaches a shell. Others, such
- * as `#!/usr/bin/perl -w`, work with it.
+ * Matches the `#!` lines that a Windows line ending breaks: those in which the `\r` becomes part of
+ * the interpreter's name, or of a shell's argument. `#!/usr/bin/perl -w`, for example, still works.
  */
 const BROKEN_BY_RETURN = /^#![ \t]*(\S+|\S*\/env[ \t]+[^-\s]\S*|\S*sh[ \t].*)\r\n/;
 

@@ -1,18 +1,20 @@
 import { StringDecoder } from "node:string_decoder";
 
 /**
- * Splits bytes into lines of UTF-8 text. Lines end with `\n`, `\r\n`, or a single `\r`, by which
- * programs overwrite a line. A line of more than `lengthMax` characters is split into several.
+ * Splits a stream of bytes into lines of UTF-8 text. A line ends with `\n`, `\r\n`, or a lone `\r`,
+ * which programs use to redraw a line. A line of more than `lengthMax` characters is cut into
+ * several.
  *
- * With `keepsReturns`, a line that may be overwritten keeps its `\r`. If that turns out to be half
- * of a `\r\n`, the next line is the `\n` alone.
+ * Normally lines are returned without their ending. With `keepsReturns`, a lone `\r` stays on its
+ * line, so that the caller can tell that the line may be redrawn. If a `\r\n` is split between two
+ * chunks, the caller then gets `"text\r"`, followed by a line that is just `"\n"`.
  */
 export class LineSplitter {
   readonly #lengthMax: number;
   readonly #keepsReturns: boolean;
   readonly #decoder = new StringDecoder("utf8");
   #rest = "";
-  #afterReturn = false;
+  #lastChunkEndedWithReturn = false;
 
   constructor(lengthMax: number, { keepsReturns = false }: { keepsReturns?: boolean } = {}) {
     this.#keepsReturns = keepsReturns;
@@ -24,16 +26,16 @@ export class LineSplitter {
     let text = this.#decoder.write(chunk);
     if (text === "") return [];
     // The second half of a `\r\n` that was split between two chunks.
-    const endsReturn = this.#afterReturn && text.startsWith("\n");
+    const endsReturn = this.#lastChunkEndedWithReturn && text.startsWith("\n");
     if (endsReturn) text = text.slice(1);
-    this.#afterReturn = text.endsWith("\r");
+    this.#lastChunkEndedWithReturn = text.endsWith("\r");
     const all = this.#rest + text;
     const lines = this.#keepsReturns ? splitAfterReturns(all) : all.split(/\r\n|\n|\r/);
     this.#rest = lines.pop() ?? "";
     if (endsReturn && this.#keepsReturns) lines.unshift("\n");
-    const whole = lines.flatMap((line) => this.#pieces(line));
+    const whole = lines.flatMap((line) => this.#splitIfTooLong(line));
     if (this.#rest.length < this.#lengthMax) return whole;
-    const begun = [this.#pieces(this.#rest)].flat();
+    const begun = [this.#splitIfTooLong(this.#rest)].flat();
     this.#rest = "";
     return [...whole, ...begun];
   }
@@ -47,10 +49,10 @@ export class LineSplitter {
   end(): readonly string[] {
     const last = this.#rest + this.#decoder.end();
     this.#rest = "";
-    return last === "" ? [] : [this.#pieces(last)].flat();
+    return last === "" ? [] : [this.#splitIfTooLong(last)].flat();
   }
 
-  #pieces(line: string): string | readonly string[] {
+  #splitIfTooLong(line: string): string | readonly string[] {
     if (line.length <= this.#lengthMax) return line;
     return Array.from({ length: Math.ceil(line.length / this.#lengthMax) }, (_, index) =>
       line.slice(index * this.#lengthMax, (index + 1) * this.#lengthMax),

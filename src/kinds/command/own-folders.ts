@@ -1,4 +1,7 @@
-/** The folders from which this process runs. A deploy may delete them under it. */
+/**
+ * Handles a deploy that deletes a running worker's working directory or its installed etask
+ * package. Programs may then fail to start, which is the fault of this worker and not of the task.
+ */
 import { existsSync } from "node:fs";
 import { packageFolder } from "../../base/package-folder.ts";
 import { asWorkerTrouble } from "../../task/define/task-kind.ts";
@@ -13,7 +16,10 @@ export function workingDirectory(): string {
   }
 }
 
-/** Throws `error`. If a program cannot start because these folders are gone, blames the worker. */
+/**
+ * Rethrows `error`. If a program could not start and one of those folders is gone, the error is
+ * first marked as a problem of the worker.
+ */
 export function blameDeletedFolder(error: unknown): never {
   const isUnstarted =
     error instanceof CommandNotFoundError || error instanceof CommandNotExecutableError;

@@ -1,3 +1,10 @@
+/**
+ * Derives the default result of a program that runs as an agent's method: whatever it printed last.
+ * So a script can print any messages first, and end with its result. For example, the output
+ * `Checking…`, `{ "free": 12 }` gives the object, and `Checking…`, `done` gives the text "done".
+ *
+ * JSON may span several lines, so its start is found by balancing brackets backwards from the end.
+ */
 import { decodeAnswer } from "../../base/values/json.ts";
 import { shown } from "../../base/values/options.ts";
 import { payloadOf } from "../../base/values/payload.ts";
@@ -28,6 +35,7 @@ export function printedResult(
     .trimEnd()
     .split(/\r\n|\n|\r/)
     .map(shownLine);
+  // Only the end of a long output is kept, so its first line may be incomplete.
   if (isCut) lines.shift();
   // A last line that only resets the colour does not count.
   while (lines.at(-1)?.trim() === "") lines.pop();
@@ -60,8 +68,8 @@ function shownLine(line: string): string {
 }
 
 /**
- * The line in which the brackets of the last line are opened: -1 if that is before the first one,
- * and `undefined` if a line on the way cannot be part of JSON, or lacks its comma.
+ * The index of the line on which the last JSON value starts, found by going backwards until the
+ * brackets balance. Returns -1 if they never do, and `undefined` if the lines cannot be JSON.
  */
 function startOfLastValue(lines: readonly string[]): number | undefined {
   let [depth, next] = [0, ""];
@@ -69,15 +77,17 @@ function startOfLastValue(lines: readonly string[]): number | undefined {
     const syntax = withoutStrings(lines[index] ?? "")?.replace(/true|false|null/g, "");
     if (syntax === undefined || /[^\s\d{}[\],:.eE+-]/.test(syntax)) return undefined;
     const line = lines[index]?.trim() ?? "";
+    // Two values follow each other without a comma, so these lines are not one JSON value.
     if (/[^,:[{]$/.test(line) && /^[^,:\]}]/.test(next)) return undefined;
     next = line || next;
+    // Adds the line's closing brackets, and subtracts its opening ones.
     depth += syntax.replace(/[^}\]]+/g, "").length - syntax.replace(/[^{[]+/g, "").length;
     if (depth <= 0) return index;
   }
   return -1;
 }
 
-/** Whether a value is indented under an open list or object, as in JSON that was cut off. */
+/** Whether the value at `start` is only an indented member of an unfinished list or object. */
 function isMember(lines: readonly string[], start: number): boolean {
   return (
     /^\s/.test(lines[start] ?? "") &&
@@ -85,13 +95,16 @@ function isMember(lines: readonly string[], start: number): boolean {
   );
 }
 
-/** `undefined` if a string is not closed; in JSON, none continues on the next line. */
+/** Removes the quoted strings from a line. Returns `undefined` if a string is not closed. */
 function withoutStrings(line: string): string | undefined {
   const parts = line.replace(/\\./gs, "_").split('"');
   return parts.length % 2 === 0 ? undefined : parts.filter((_, at) => at % 2 === 0).join("");
 }
 
-/** `undefined` also for JSON that no result can hold, such as the hash `12e4567`. */
+/**
+ * Parses JSON. Returns `undefined` if it is invalid or cannot be stored: the commit hash `12e4567`,
+ * for example, would parse as an infinite number.
+ */
 function storableJson(text: string): unknown {
   try {
     return payloadOf(decodeAnswer(Buffer.from(text.trim())), ANY_SIZE);

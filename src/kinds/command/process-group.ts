@@ -80,9 +80,12 @@ export interface LateOutput {
 const SHELL = "/bin/sh";
 
 /**
- * The variable for `read` has a name that no program gets, or else that program's variable would be
- * changed. The soft limit of CPU time sends SIGXCPU; a program that ignores it reaches the hard
- * one.
+ * The gate's script. It creates the pipes, reports on descriptor 3 that it is ready, waits for the
+ * go-ahead, and applies the limits in `$1` to `$4` (`-` for none). If a limit cannot be set, it
+ * writes the limit's name to descriptor 3 and exits.
+ *
+ * `ETASK_WORD` is a name that no program's environment uses, so `read` overwrites nothing. The soft
+ * CPU limit sends SIGXCPU; a program that ignores it is killed at the hard limit.
  */
 const GATE = `${MAKE_PIPES}
 echo >&3
@@ -98,6 +101,9 @@ const EXEC = 'exec "$@" 3<&-';
 const CONTROL_FD = 7;
 const CONTROL_STDIO = ["ignore", "ignore", "ignore", "pipe"] as const;
 const EXEC_WITH_CONTROL = 'exec "$@" 3<&7 7<&-';
+/**
+ * The warden's script. Its first input line is the session's id, and a second line dismisses it.
+ */
 const WARDEN = `
 trap '' TERM INT HUP QUIT USR2
 read -r session || exit
@@ -136,9 +142,10 @@ export class ProcessGroup implements AsyncDisposable {
   readonly #started: Started;
   readonly #clock: Clock;
   /** Settles when all output has been read. */
-  readonly #read: Promise<unknown>;
+  readonly #outputEnded: Promise<unknown>;
   readonly #session: ProcessSession;
-  readonly #endWork = beginExternalWork();
+  /** Ends the process-wide note that work is going on outside of this process. */
+  readonly #endExternalWork = beginExternalWork();
   #closed: Promise<readonly LiveProcess[]> | undefined;
 
   /** Use {@link startProcessGroup}. */
@@ -150,7 +157,7 @@ export class ProcessGroup implements AsyncDisposable {
     this.#started = started;
     this.#clock = clock;
     this.#session = new ProcessSession(leader, clock);
-    this.#read = Promise.allSettled([
+    this.#outputEnded = Promise.allSettled([
       finished(stdout),
       finished(stderr),
       finished(gate, { writable: false }),
@@ -186,24 +193,27 @@ export class ProcessGroup implements AsyncDisposable {
   }
 
   /**
-   * Call this as soon as the program has exited: reads the rest of its output. `onRead` is called
-   * when all that the program itself wrote has been read, if more may follow.
+   * Reads the rest of the output. Call this as soon as the program has exited.
    *
-   * What follows counts if it comes from a filter such as `tee`, which is in the session and soon
-   * closes the stream. A daemon keeps the stream open, or has left the session. A daemon may also
-   * keep a filter open, so `onRead` is called again when that has passed on the program's output.
+   * Other processes may still hold the streams open. Output from a *filter* such as `tee`, which is
+   * in the session and closes the stream soon, belongs to the program. Output from a daemon, which
+   * keeps the stream open or has left the session, does not.
+   *
+   * So if a stream is still open, `onRead` is called once the program's own output has been read,
+   * and again once any filters have passed theirs on. The caller takes a snapshot each time. The
+   * result says for each stream whether to use all of its output (true) or the last snapshot.
    */
   async drain(onRead: () => void): Promise<LateOutput> {
     const { stdout, stderr } = this;
     const closed = () => ({ stdout: stdout.readableEnded, stderr: stderr.readableEnded });
-    // Before the read: a filter that is not found here has already written all its output.
+    // Checked before reading, so that a filter that has gone by now has written all its output.
     const wasInUse = !(stdout.readableEnded && stderr.readableEnded) && this.#session.seemsInUse();
     await readWhatIsReady();
     const early = closed();
     const isOpen = !early.stdout || !early.stderr;
     if (isOpen) onRead();
     const hasMembers = isOpen && (wasInUse || (await this.#session.members()).length > 0);
-    const drained = within(this.#read, { ms: DRAIN_MS, clock: this.#clock });
+    const drained = within(this.#outputEnded, { ms: DRAIN_MS, clock: this.#clock });
     if (hasMembers && (await this.#session.flushFilters(this.#started.inputPipe, DRAIN_MS))) {
       await readWhatIsReady();
       onRead();
@@ -242,8 +252,9 @@ export class ProcessGroup implements AsyncDisposable {
     const { warden, stdin, stdout, stderr, gate } = this.#started;
     await this.#session.kill();
     const survivors = await this.#remainingAfter(KILL_MS);
-    // Nothing watches survivors from here on, so they count for as long as this process lives.
-    if (survivors.length === 0) this.#endWork();
+    // Survivors are not watched any further, so their work counts as ongoing until this process
+    // ends.
+    if (survivors.length === 0) this.#endExternalWork();
     warden.stdin?.end("\n");
     await within(ended(warden), { ms: KILL_MS, clock: this.#clock });
     await readWhatIsReady();
@@ -260,7 +271,7 @@ export class ProcessGroup implements AsyncDisposable {
   }
 }
 
-/** The first turn of the event loop may end before it polls for I/O again. */
+/** Lets pending output arrive. One turn of the event loop may end before it polls for I/O again. */
 async function readWhatIsReady(): Promise<void> {
   await nextTurn(unfakedClock);
   await nextTurn(unfakedClock);

@@ -58,7 +58,9 @@ export class ProcessSession {
     this.#clock = clock;
   }
 
-  /** A quick look for members, which may count a zombie, or miss some in other groups. */
+  /**
+   * Quickly guesses whether the session has processes. It may count a zombie, or miss a process.
+   */
   seemsInUse(): boolean {
     return !this.#isEmpty && (signalGroup(this.#id, 0) || hasRecentProcess(this.#id));
   }
@@ -77,8 +79,9 @@ export class ProcessSession {
   }
 
   /**
-   * Waits at most `ms` until the session's filters have passed on what they were given. A filter
-   * reads from a pipe other than the program's `input`. Returns whether there is one.
+   * Waits at most `ms` until the session's *filters*, such as a `tee` behind the program's output,
+   * have passed on their data, which is assumed once they all sleep. A filter is a process whose
+   * standard input is a pipe other than `input`, the program's own. Returns whether there are any.
    */
   async flushFilters(input: string | undefined, ms: number): Promise<boolean> {
     const deadline = this.#clock.monotonic() + ms;
@@ -86,10 +89,11 @@ export class ProcessSession {
     for (let quiet = 0; ; ) {
       const members = await this.members();
       const filters = members.filter(isFilter);
-      // A shell gives a filter its pipe after the fork.
+      // A process that has just forked may be about to become a filter, so it counts as busy too.
       const isBusy =
         filters.some(({ activity }) => activity) || members.some((it) => it.activity === "forking");
-      // One filter may wake another that this scan has already read.
+      // Filters need two quiet scans in a row, because one may wake another that was already
+      // scanned.
       quiet = isBusy ? 0 : quiet + 1;
       if (quiet > Math.min(filters.length, 1) || this.#clock.monotonic() >= deadline) {
         return filters.length > 0;

@@ -14,15 +14,20 @@ export interface LiveProcess {
   readonly activity?: "running" | "forking";
 }
 
-/** False also if `/proc` belongs to another PID namespace, whose ids mean other processes. */
+/**
+ * Whether `/proc` lists this process's fellow processes. It is false outside of Linux, and if
+ * `/proc` belongs to another PID namespace, in which the same ids mean other processes.
+ */
 export const HAS_PROCESS_TABLE: boolean = process.platform === "linux" && showsThisProcess();
 
 /** How many processes are read in one turn of the event loop. */
 const PROCESSES_PER_TURN = 256;
 const LISTINGS_MAX = 4;
+/** The kernel's flag for a process that has forked but not yet called `exec`. */
 const PF_FORKNOEXEC = 0x40;
 const buffer = Buffer.alloc(1_024);
 
+/** Scans run one at a time. `nextScan` has not started yet, so new callers can still share it. */
 let lastScan: Promise<unknown> = Promise.resolve();
 let nextScan: Promise<readonly LiveProcess[] | undefined> | undefined;
 
@@ -90,9 +95,11 @@ function readProcess(pid: string): LiveProcess | undefined {
     // The name, in parentheses, may contain any character.
     const fields = text.slice(text.lastIndexOf(")") + 2).split(" ", 18);
     const [state = "", , group, session] = fields;
-    // A process whose first thread has exited is shown as a zombie while the others run.
+    // Z and X mean exited. But a process whose main thread has exited shows as Z while its other
+    // threads run, so the number of threads (index 17) is checked too.
     if ("ZX".includes(state) && !(Number(fields[17]) > 1)) return undefined;
     const ids = { pid: Number(pid), group: Number(group), session: Number(session) };
+    // R is running, and D is waiting for a device. Index 6 holds the flags.
     if (!"RD".includes(state)) return ids;
     return { ...ids, activity: Number(fields[6]) & PF_FORKNOEXEC ? "forking" : "running" };
   } catch {

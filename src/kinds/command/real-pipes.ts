@@ -1,19 +1,20 @@
 /**
- * Creates real pipes between a program and this process.
+ * Connects a program's standard streams to this process through real pipes.
  *
- * Node's "pipes" are pairs of sockets. Linux cannot open a socket by name, so a program could not
- * open `/dev/stdin`, `/dev/stdout` or `/dev/stderr`, and bash mistakes a socket for a remote login
- * and runs `.bashrc`. Node has no call that creates a pipe, but a shell does: it passes short
- * here-documents through one, without another process. So the shell that will become the program
- * creates the pipes, this process opens their other ends in `/proc`, and the shell continues with
- * them. This costs next to nothing. `mkfifo` would need another process and a writable folder, and
- * a program that opens its `/dev/stdin` late would wait forever.
+ * Node's "pipes" are really socket pairs. On Linux, a program then cannot open `/dev/stdin`,
+ * `/dev/stdout` or `/dev/stderr`, and bash mistakes the socket for a remote login and runs
+ * `.bashrc`.
  *
- * Bash up to 5.0 writes here-documents to files; there the pipes come from process substitution.
+ * Node cannot create a pipe, but a shell does so for each short here-document. Programs are started
+ * through a shell anyway, so that shell creates three pipes ({@link MAKE_PIPES}). This process
+ * opens their other ends through `/proc` ({@link openPipes}). The shell then makes them its
+ * standard streams ({@link TAKE_PIPES}) and executes the program. Bash up to 5.0 writes
+ * here-documents to files, so process substitution is used there. `mkfifo` would need another
+ * process and a writable folder, and a program that opens `/dev/stdin` late would block forever.
  *
- * If no pipes can be created, Node's sockets are used, and everything works except for those names.
- * The same applies in threads: when one ends, Node closes all file descriptors that it has ever
- * opened, even if a socket has closed them and their numbers now belong to something else.
+ * If no pipes can be created, Node's sockets are used. They are also used in worker threads: when a
+ * thread ends, Node closes every descriptor that it ever opened, even if a socket has closed it and
+ * its number now belongs to something else.
  */
 import { closeSync, constants, existsSync, fstatSync, openSync } from "node:fs";
 import { Socket } from "node:net";
@@ -29,16 +30,17 @@ export interface RealPipes {
 }
 
 /**
- * On systems without `/proc`, such as macOS, any open descriptor can be opened by name. Bun reads
- * nothing from pipes that it has not made.
+ * Systems without `/proc`, such as macOS, need no real pipes, because they can open any descriptor
+ * by name. Bun cannot use them: it reads nothing from pipes that it has not created.
  */
-const WANTED = isMainThread && process.versions.bun === undefined && existsSync("/proc/self/fd");
+const USES_REAL_PIPES =
+  isMainThread && process.versions.bun === undefined && existsSync("/proc/self/fd");
 
 /**
  * Shell script that creates a pipe for reading at descriptor 4, and two for writing at 5 and 6. The
  * shell keeps the write ends open, since a reader would otherwise see the end of the pipe at once.
  */
-export const MAKE_PIPES: string = !WANTED
+export const MAKE_PIPES: string = !USES_REAL_PIPES
   ? ""
   : `
 command exec 4<<'.' 5<<'.' 6<<'.'
@@ -67,7 +69,7 @@ exec 4<&- 5<&- 6<&-
 
 /** Opens the other ends of the pipes that a shell has created; `undefined` if there are none. */
 export function openPipes(shell: number, withInput: boolean): RealPipes | undefined {
-  if (!WANTED) return undefined;
+  if (!USES_REAL_PIPES) return undefined;
   const opened: number[] = [];
   const open = (end: number, flags: number) => {
     const fd = openSync(`/proc/${shell}/fd/${end}`, flags);

@@ -1,4 +1,8 @@
-/** A progress meter redraws its line after `\r`. Like a terminal, we keep the last version. */
+/**
+ * Keeps progress bars from flooding a task's log. A progress bar redraws its line by printing `\r`
+ * and the new text, as in `10%\r20%\r100%\n`. Like a terminal, this keeps only the last version. A
+ * line that is redrawn for a long time is also logged now and then, to show that work goes on.
+ */
 import type { Clock } from "../../base/time/clock.ts";
 import { Terminal } from "./terminal.ts";
 
@@ -18,8 +22,8 @@ export function withoutRedraws(text: string): string {
 export class Redraws {
   readonly #clock: Pick<Clock, "monotonic">;
   /** The latest version of the unfinished line, unless the log has it. */
-  #held = "";
-  #since: number | undefined;
+  #unloggedVersion = "";
+  #lineStartedAt: number | undefined;
   #showAfterMs = FIRST_SHOWN_MS;
 
   constructor(clock: Pick<Clock, "monotonic">) {
@@ -28,11 +32,11 @@ export class Redraws {
 
   /** Takes a line, which ends in `\r` if it may be redrawn. Returns the text to log, or "". */
   push(line: string): string {
-    this.#held = line.trimEnd() || this.#held;
+    this.#unloggedVersion = line.trimEnd() || this.#unloggedVersion;
     if (!line.endsWith("\r")) return this.end();
     const now = this.#clock.monotonic();
-    this.#since ??= now;
-    const ageMs = now - this.#since;
+    this.#lineStartedAt ??= now;
+    const ageMs = now - this.#lineStartedAt;
     if (ageMs < this.#showAfterMs) return "";
     this.#showAfterMs = 2 * ageMs;
     return this.#take();
@@ -40,14 +44,14 @@ export class Redraws {
 
   /** The line has ended. Returns the text to log, or "". */
   end(): string {
-    this.#since = undefined;
+    this.#lineStartedAt = undefined;
     this.#showAfterMs = FIRST_SHOWN_MS;
     return this.#take();
   }
 
   #take(): string {
-    const text = this.#held;
-    this.#held = "";
+    const text = this.#unloggedVersion;
+    this.#unloggedVersion = "";
     return text;
   }
 }

@@ -1,4 +1,10 @@
-/** Runs a program once, for a command task or for the method of an agent. */
+/**
+ * Runs a program once, for a command task or for the method of an agent.
+ *
+ * {@link runCommand} builds the `ProcessOrder` (program, arguments, environment and input), starts
+ * the program, collects its output, and cleans up its processes. {@link commandResultOf} then turns
+ * the exit code and output into a result or an error.
+ */
 
 import { basename, isAbsolute, resolve } from "node:path";
 import type { Duplex } from "node:stream";
@@ -69,6 +75,9 @@ export async function runCommand(
   const wasToldToStop = await untilGone(group, context, killGraceMs);
   const end = await group.exited;
   const wasStopped = wasToldToStop && !(options.zeroMeansDone && end.exitCode === 0);
+  // Background processes may write after the program has exited. `atExit` is the output without
+  // that, and `late` says for each stream whether the later output belongs to the program after
+  // all.
   let atExit: Record<"stdout" | "stderr", KeptOutput> | undefined;
   const late = await group.drain(() => {
     atExit = { stdout: stdout.kept(), stderr: stderr.kept() };
@@ -79,7 +88,7 @@ export async function runCommand(
   const out = (!late.stdout && atExit?.stdout) || stdout.kept();
   const err = (!late.stderr && atExit?.stderr) || stderr.kept();
   if (!late.stdout && out.text !== stdout.kept().text) context.log(LATE_OUTPUT_NOTE);
-  // An attempt that is given back leaves no error, so only the log can tell.
+  // An attempt that is requeued, as at a shutdown, stores no error, so the stop is logged as well.
   if (wasStopped) context.log(`etask: ${stoppedText(order.program, end)}`);
   const output = {
     exitCode: end.exitCode ?? 0,
@@ -124,7 +133,10 @@ export function commandVariables({ env }: ResolvedCommandOptions): Record<string
   };
 }
 
-/** Resolves to false when the program exits by itself, or to true when all of it was stopped. */
+/**
+ * Waits for the program to exit, and returns false. If the signal aborts first, stops all of the
+ * program's processes and returns true.
+ */
 async function untilGone(
   group: ProcessGroup,
   context: CommandContext,
@@ -144,6 +156,7 @@ async function orderOf(
 ): Promise<ProcessOrder> {
   const { command, limits } = options;
   const call = typeof command === "function" ? command(input as never) : fixedCall(command, input);
+  // `computed` makes a validation error final, since a retry would compute the same values.
   const { order, variables } = computed(() => {
     const { program, args = [], cwd = options.cwd ?? "." } = call;
     const [name, ...texts] = requireCommand(Array.isArray(args) ? [program, ...args] : args);
@@ -159,6 +172,9 @@ async function orderOf(
   return { ...order, program, env: environment, limits };
 }
 
+/**
+ * The call for a constant `command`. A string input is quoted, or it would be passed as raw text.
+ */
 function fixedCall(
   [program, ...args]: readonly [string, ...string[]],
   input: unknown,

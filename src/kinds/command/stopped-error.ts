@@ -1,3 +1,7 @@
+/**
+ * Builds the error for a program that etask has stopped, as after a cancel or timeout. The error is
+ * the abort signal's reason, and its `cause` tells how the program exited and what it printed last.
+ */
 import { basename } from "node:path";
 import { AttemptAbortedError } from "../../task/failure.ts";
 import { STOPPED_PROGRAM } from "../../task/stopped-program.ts";
@@ -7,7 +11,7 @@ import type { CommandOutput } from "./command-options.ts";
 import type { ProcessEnd } from "./process-group.ts";
 import { withoutRedraws } from "./redraws.ts";
 
-/** For each stream. The history of attempts keeps 500 characters of a message. */
+/** Characters shown of each stream. Few, because a stored attempt keeps only 500 of a message. */
 const OUTPUT_SHOWN_MAX = 100;
 
 /** Says how a program ended after it was told to stop. */
@@ -31,12 +35,13 @@ export function stoppedError(
     stderr && `End of stderr: ${JSON.stringify(stderr)}.`,
   ];
   const cause = new CommandFailedError(sentences.filter(Boolean).join(" "), { ...end, stderr });
+  // Other code recognizes this cause by its name.
   Object.defineProperty(cause, "name", { value: STOPPED_PROGRAM });
   const copy = copyOf(reason);
   return copy ? Object.defineProperty(copy, "cause", { value: cause }) : reason;
 }
 
-/** Other programs may be stopped by the same signal, so its reason must stay as it is. */
+/** Copies an abort reason, so that a cause can be set: other programs may share the original. */
 function copyOf(reason: unknown): Error | undefined {
   if (reason instanceof AttemptAbortedError) return new AttemptAbortedError(reason.reason);
   return reason instanceof CallAbortedError ? new CallAbortedError(reason.reason) : undefined;

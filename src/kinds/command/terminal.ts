@@ -1,24 +1,31 @@
 /**
- * Applies a program's control characters to its current line, as a terminal does. Backspaces, and
- * the sequences that move within the line or erase it, take effect. Colours, titles and all other
- * controls are dropped. A line that has ended cannot be changed.
+ * A minimal terminal emulator that turns a program's raw output into clean lines for the log.
+ *
+ * It keeps the current line and a cursor column. Backspaces, and the escape sequences that move
+ * within the line or erase it, take effect. Colours, titles and all other controls are dropped. A
+ * line that has ended cannot be changed. Before a short line is overwritten, as by a progress bar,
+ * its current *version* is returned with a final `\r`, so that the caller can read progress from
+ * it.
  */
 import { columnsOf } from "../../base/text/columns.ts";
 
 /** A longer line is split into several. */
 export const SHOWN_LINE_LENGTH_MAX = 65_536;
-/** A longer line is no progress meter, so only its last version is returned. */
+/** A longer line is not taken for a progress bar, so its intermediate versions are not returned. */
 const METER_LENGTH_MAX = 256;
 /** Follows a wide character, so that an index into the line is a column. */
 const SECOND_COLUMN = "\0";
 
 const ESCAPE = "\\x1b";
+/** The start of a control sequence such as `ESC [ 2 K`. It captures the argument. */
 const CSI = `${ESCAPE}\\[([0-?]{0,256})[ -/]{0,8}`;
 /** The start of a title, a link or the like, which ends with a bell or with `ESC \`. */
 const STRING = `${ESCAPE}[\\]PX^_][^\\x07${ESCAPE}\\n]{0,4096}`;
+/** The start of any other escape sequence. */
 const SHORT = `${ESCAPE}[ -/]{0,8}`;
 const CONTROL = "[\\0-\\x08\\n-\\x1f\\x7f-\\x9f]";
 const SEQUENCE = new RegExp(`${CSI}([@-~])?|${STRING}\\x07?|${SHORT}[0-~]|${CONTROL}`, "g");
+/** Matches an escape sequence that is cut off by the end of a chunk. */
 const UNFINISHED = new RegExp(`(?:${CSI}|${STRING}|${SHORT})$`);
 const MAYBE_WIDE = /[\u1100-\ud7ff\ue000-\uffff]/g;
 
@@ -27,6 +34,7 @@ export class Terminal {
   #lines: string[] = [];
   #line = "";
   #column = 0;
+  /** Whether text was printed since the last version of the line was returned. */
   #isChanged = false;
   /** The start of a sequence whose end is in the next chunk. */
   #unfinished = "";
@@ -39,7 +47,7 @@ export class Terminal {
     let printed = 0;
     for (const { 0: sequence, 1: argument, 2: command, index } of text.matchAll(SEQUENCE)) {
       this.#print(text.slice(printed, index));
-      this.#obey(command ?? sequence, Number(argument) || 0);
+      this.#applyControl(command ?? sequence, Number(argument) || 0);
       printed = index + sequence.length;
     }
     this.#print(text.slice(printed));
@@ -52,7 +60,8 @@ export class Terminal {
     return this.#lines.splice(0);
   }
 
-  #obey(command: string, argument: number): void {
+  /** The letters are ANSI commands: D is left, C is right, G is to a column, and K is erase. */
+  #applyControl(command: string, argument: number): void {
     const count = Math.max(1, argument);
     if (command === "\n") this.#endLine("");
     else if (command === "\r") this.#endLine("\r");
@@ -80,21 +89,21 @@ export class Terminal {
   }
 
   #moveTo(column: number): void {
-    if (column < this.#column) this.#keepVersion();
-    // A terminal has a right edge too, and programs find it by moving far.
+    if (column < this.#column) this.#emitVersion();
+    // Programs move far to the right to find the terminal's width, so the column is limited.
     const edge = Math.max(this.#line.length, METER_LENGTH_MAX);
     this.#column = Math.min(Math.max(0, column), edge);
   }
 
   /** Erases to the end of the line (0), from its start (1), or all of it (2). */
   #erase(part: number): void {
-    this.#keepVersion();
+    this.#emitVersion();
     const [line, column] = [this.#line, this.#column];
     if (part === 0) this.#line = line.slice(0, column);
     else this.#line = part === 1 ? line.slice(column + 1).padStart(line.length) : "";
   }
 
-  #keepVersion(): void {
+  #emitVersion(): void {
     const isMeter = this.#isChanged && this.#line.length <= METER_LENGTH_MAX;
     if (isMeter) this.#lines.push(`${this.#shown()}\r`);
     this.#isChanged = false;
@@ -107,7 +116,7 @@ export class Terminal {
     this.#isChanged = false;
   }
 
-  /** The line without the halves of characters that were overwritten. */
+  /** The line without column fillers, and without halves of overwritten surrogate pairs. */
   #shown(): string {
     return this.#line.replaceAll(SECOND_COLUMN, "").replace(/\p{Cs}/gu, "");
   }

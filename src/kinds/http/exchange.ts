@@ -1,3 +1,8 @@
+/**
+ * Follows HTTP redirects for an HTTP task. Each hop is a separate request through `HttpClient`,
+ * which checks its address. A request's `privateHeaders` (those from the task's definition, which
+ * may be credentials) and its signature are dropped when a redirect leaves the origin.
+ */
 import {
   describeRequest,
   type HttpAnswer,

@@ -1,13 +1,20 @@
 /**
- * Puts the address guard into undici's connections, and checks that it is in effect. A runtime or
- * a bundler may substitute an undici that ignores connectors, or sockets that ignore `lookup`.
+ * Makes undici, the HTTP library, connect only to addresses that an `AddressGuard` allows. This
+ * prevents a URL from a task's input from reaching private services.
+ *
+ * A runtime or bundler may replace undici by a version that ignores custom connectors, or use
+ * sockets that ignore a custom DNS `lookup`. Either would silently turn the guard off, so both are
+ * checked here.
  */
 import type { buildConnector } from "undici";
 import { type AddressGuard, guardedLookup, requireConnected } from "./address-guard.ts";
 import { HttpRefusedAddressError } from "./http-errors.ts";
 import type { Undici } from "./undici-parts.ts";
 
-/** A label of more than 63 characters fits no DNS query, so no substitute can reach this URL. */
+/**
+ * The URL of the trial request. Its host has a label of more than 63 characters, which DNS cannot
+ * look up, so nothing is reached even if a replaced undici does try to send the request.
+ */
 const NOWHERE = `http://${"etask-".repeat(11)}check.invalid/`;
 
 /** Opens sockets to allowed addresses, and checks each socket's peer before undici writes to it. */
@@ -39,6 +46,7 @@ export function guardedConnector(
 export async function requireConnectorUsed(undici: Undici, signal: AbortSignal): Promise<void> {
   let isUsed = false;
   const connect = () => {};
+  // The real undici calls `factory` with our `connect` before it connects. Throwing ends the trial.
   const factory = (_origin: unknown, options: { readonly connect?: unknown }) => {
     isUsed = options.connect === connect;
     throw new Error("The trial has ended.");

@@ -1,3 +1,8 @@
+/**
+ * The low-level HTTP client: it sends one request with undici and reads the response, within limits
+ * of size and time. An optional address *guard* keeps untrusted URLs from reaching private
+ * networks. Redirects, polling and parsing are left to the callers.
+ */
 import { BlockList, isIP } from "node:net";
 import type { buildConnector, Dispatcher } from "undici";
 import { EtaskError } from "../../base/errors.ts";
@@ -52,7 +57,10 @@ const CONNECT_TIMEOUT_MS = 10_000;
 
 let loading: Promise<Undici> | undefined;
 
-/** Loads undici when it is needed. An ES bundle of esbuild can only run the installed copy. */
+/**
+ * Loads undici on first use. If the import fails, as it does in an ES module bundle made by
+ * esbuild, the installed package is required instead.
+ */
 export function loadUndici(): Promise<Undici> {
   loading ??= import("./undici.ts").then(
     ({ undici }) => undici,
@@ -72,8 +80,9 @@ export function loadUndici(): Promise<Undici> {
  */
 export class HttpClient {
   readonly #options: HttpClientOptions;
-  #open: ((url: URL) => Dispatcher) | undefined;
-  #guarded: ((url: URL) => Dispatcher) | undefined;
+  #unguardedRoutes: ((url: URL) => Dispatcher) | undefined;
+  #guardedRoutes: ((url: URL) => Dispatcher) | undefined;
+  /** Whether a trial has shown that undici uses our connector, on which the guard depends. */
   #isConnectorUsed = false;
 
   constructor(options: HttpClientOptions) {
@@ -122,7 +131,7 @@ export class HttpClient {
   async #read(request: HttpRequest, response: Dispatcher.ResponseData): Promise<Buffer> {
     const { body, statusCode, headers } = response;
     const bytesMax = this.#options.responseBytesMax;
-    // The read below reports errors; later ones concern nobody.
+    // The read below reports errors. This listener keeps a later one from crashing the process.
     body.on("error", () => {});
     const sent = {
       chunks: body[Symbol.asyncIterator](),
@@ -143,12 +152,15 @@ export class HttpClient {
   #dispatcherFor(url: URL): Dispatcher {
     const { undici, guard, trusts } = this.#options;
     if (!guard || trusts?.(url)) {
-      this.#open ??= createRoutes(undici, { timeout: CONNECT_TIMEOUT_MS });
-      return this.#open(url);
+      this.#unguardedRoutes ??= createRoutes(undici, { timeout: CONNECT_TIMEOUT_MS });
+      return this.#unguardedRoutes(url);
     }
     requireAdmitted(guard, hostOf(url));
-    this.#guarded ??= createRoutes(undici, guardedConnector(undici, guard, CONNECT_TIMEOUT_MS));
-    return this.#guarded(url);
+    this.#guardedRoutes ??= createRoutes(
+      undici,
+      guardedConnector(undici, guard, CONNECT_TIMEOUT_MS),
+    );
+    return this.#guardedRoutes(url);
   }
 }
 

@@ -1,3 +1,4 @@
+/** The options of `httpTask`, a task that calls a URL, with their validation and defaults. */
 import { validateHeaderName, validateHeaderValue } from "node:http";
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { InvalidOptionsError } from "../../base/errors.ts";

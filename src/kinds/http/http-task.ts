@@ -1,13 +1,13 @@
 /**
- * A task that makes one HTTP request.
+ * Defines `httpTask`, a task that makes one HTTP request.
  *
- * One attempt: compute the request from the input → send it, following redirects → if the server
- * answers 202 with a `Location`, ask there until the work has ended → the answer is the result. No
- * state is kept outside of the store: if the worker dies at any step, the next attempt makes the
- * same request again. All attempts of a task send the same `Idempotency-Key`, so the server can
- * recognize work that it has already done: a step sends its `idempotencyKey` (unless its parent's
- * record lacks `keyed`), and any other task its id. They also send a fence that grows, so the
- * server can refuse an attempt that was overtaken.
+ * An attempt computes the request from the input, sends it, and follows redirects. If the server
+ * answers 202 with a `Location`, the attempt polls that URL until the work is done. The final
+ * response is the task's result.
+ *
+ * If the worker dies, the next attempt sends the same request again. Two headers make that safe.
+ * `Idempotency-Key` is the same for all attempts, so the server can recognize work that it has
+ * already done. `Etask-Fence` grows with each attempt, so the server can refuse an outdated one.
  */
 
 import { type Clock, systemClock } from "../../base/time/clock.ts";
@@ -55,6 +55,7 @@ export function httpTask<Parsed = unknown, Out = unknown, In = Parsed>(
   const { clock } = runtime;
   const resolved = resolveHttpOptions(options);
   const { url, allowAll, guard, responseTimeoutMs, responseBytesMax } = resolved;
+  // A constant URL was written by the programmer, so its origin may be a private address.
   const trusted = url instanceof URL ? url.origin : undefined;
   preloadParser();
   const client = new HttpClient({
@@ -123,6 +124,8 @@ function ownHeaders(context: TaskContext & MayBeKeyed): Record<string, string> {
     accept: "application/json, text/*;q=0.9, */*;q=0.1",
     "accept-encoding": "identity",
     "user-agent": `etask/${VERSION}`,
+    // A workflow step sends its `idempotencyKey` if its parent's record has the flag `keyed`. Any
+    // other task sends its id.
     "idempotency-key": context.isKeyedStep ? context.idempotencyKey : id,
     "etask-attempt": `${attempt}`,
     "etask-fence": `${fence}`,

@@ -33,7 +33,7 @@ export interface PollRules {
 
 const PAUSE_MS_MIN = 50;
 const PAUSE_MS_MAX = 300_000;
-const MISSES_MAX = 5;
+const FAILED_POLLS_MAX = 5;
 
 /** Whether the answer announces background work. */
 export function isPending(answer: HttpAnswer): boolean {
@@ -54,20 +54,27 @@ export async function poll(
 ): Promise<HttpAnswer> {
   const endsAt = clock.monotonic() + rules.maxMs;
   let next = getOf(accepted.request, accepted.header("location") ?? "");
+  // The last response, whose `Retry-After` sets the next pause.
   let seen: HttpAnswer = accepted;
-  for (let misses = 0; ; ) {
+  for (let failedPolls = 0; ; ) {
     const leftMs = endsAt - clock.monotonic();
     if (leftMs <= 0) throw stillPending(next, rules);
     await clock.sleep(Math.min(pauseOf(seen, rules, clock), leftMs), context.signal);
-    const answer = await ask(client, next, rules, context.signal, misses < MISSES_MAX);
+    const answer = await pollOnce(
+      client,
+      next,
+      rules,
+      context.signal,
+      failedPolls < FAILED_POLLS_MAX,
+    );
     if (answer === undefined || (isRetryable(answer.status) && answer.status !== 202)) {
-      misses += 1;
-      if (misses > MISSES_MAX && answer) return answer;
+      failedPolls += 1;
+      if (failedPolls > FAILED_POLLS_MAX && answer) return answer;
       seen = answer ?? seen;
       continue;
     }
     if (answer.status !== 202) return answer;
-    misses = 0;
+    failedPolls = 0;
     seen = answer;
     report(answer, context);
     const location = answer.header("location");
@@ -75,7 +82,8 @@ export async function poll(
   }
 }
 
-async function ask(
+/** Sends one poll. Returns `undefined` if the server is unreachable and that is still tolerated. */
+async function pollOnce(
   client: HttpClient,
   next: HttpRequest,
   { redirectsMax }: PollRules,

@@ -1,3 +1,7 @@
+/**
+ * Turns the final response of an HTTP task into the task's result, or into an error that says
+ * whether a retry can help.
+ */
 import { STATUS_CODES } from "node:http";
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { bodyText } from "../../base/text/body.ts";
@@ -31,8 +35,8 @@ export async function readAnswer(
     return await parseWith(output, what, valueIn(answer, decodeAnswer));
   } catch (error) {
     if ((error as { code?: unknown }).code !== "INVALID_INPUT") throw error;
-    // The schema may expect a number where a large one was kept as text. The server has done its
-    // work, which must not be repeated because of that.
+    // `decodeAnswer` keeps very large numbers as text, but the schema may expect a number. So parse
+    // again with plain numbers before failing a request whose work the server has already done.
     return parseWith(output, what, valueIn(answer, decodeJson)).catch(() => {
       throw new HttpBadResponseError((error as Error).message, { cause: error });
     });
@@ -53,11 +57,11 @@ function valueIn(answer: HttpAnswer, decode: (json: Uint8Array) => unknown): unk
       const fault = json ? "JSON" : "in its charset, by default UTF-8";
       // With a text type, the body can be returned as text instead.
       if (!type.startsWith("text/"))
-        throw bad(answer, `is declared as JSON but is not valid ${fault}`, error);
+        throw badResponse(answer, `is declared as JSON but is not valid ${fault}`, error);
     }
   }
   if (!type.startsWith("text/") && !/^application\/(.+\+)?xml$/.test(type)) {
-    throw bad(answer, `is neither JSON nor text but ${type.slice(0, 80)}`);
+    throw badResponse(answer, `is neither JSON nor text but ${type.slice(0, 80)}`);
   }
   return bodyText(body, declared, false);
 }
@@ -67,16 +71,16 @@ export function jsonBytes({ body, header }: HttpAnswer): Buffer {
   return Buffer.from(bodyText(body, header("content-type") ?? ""));
 }
 
-function bad(answer: HttpAnswer, what: string, cause?: unknown): HttpBadResponseError {
+function badResponse(answer: HttpAnswer, what: string, cause?: unknown): HttpBadResponseError {
   const text = `The response to ${describeRequest(answer.request)} ${what}.`;
   return new HttpBadResponseError(text, { cause });
 }
 
 /**
- * Whether a 409 may mean that an earlier request with the same idempotency key is still being
- * processed, so that its answer will be available later: the task has sent one before, or the
- * server says so. The latter is needed because a worker that stops returns its task without
- * counting the attempt.
+ * Whether a 409 may mean that the server is still processing this task's earlier request with the
+ * same idempotency key, so that a retry can help. That is assumed from the second attempt on. It is
+ * also assumed if the response names a wait or mentions idempotency, because a stopping worker
+ * requeues a task without counting the attempt, so even attempt 1 may be a repeat.
  */
 function isOwnConflict({ status, request, header }: HttpAnswer, body: string): boolean {
   if (status !== 409 || request.method === "GET" || request.method === "HEAD") return false;

@@ -1,11 +1,13 @@
+/** Parses the response headers by which a server says how long to wait before the next request. */
+
 const RETRY_AFTER_MS_MAX = 86_400_000;
 /**
- * The day's name or a complete date, then a time: `Date.parse` alone finds a date in nearly any
- * text.
+ * Matches text that starts with a weekday or an ISO date, and has a time. This check is needed
+ * because `Date.parse` finds a date in nearly any text.
  */
 const DATE = /^([a-z]{3,9},? |\d{4}-\d\d-\d\dT).*\d\d:\d\d:\d\d/i;
 const ZONE = /([a-z]|[+-]\d\d:?\d\d)$/i;
-/** Begins with a number, but not with that of a date or a time. */
+/** Matches text that starts with a number, as in `120` or `1.5s`, but not a date or a time. */
 const NUMBER = /^\s*\+?\.?\d(?!\d*-)[^:]*$/;
 
 /**

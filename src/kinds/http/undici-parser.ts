@@ -1,3 +1,7 @@
+/**
+ * Loads undici's HTTP parser early. undici requires it only for the first connection, and by then a
+ * deploy may have deleted the files from under the running worker.
+ */
 // Bundlers rewrite `createRequire` if it is imported by name.
 import nodeModule from "node:module";
 import { packageRequire } from "../../base/package-folder.ts";
@@ -5,8 +9,8 @@ import { packageRequire } from "../../base/package-folder.ts";
 const PARSERS = ["../llhttp/llhttp_simd-wasm.js", "../llhttp/llhttp-wasm.js"];
 
 /**
- * Loads the files that undici requires only for its first connection, by which time a deploy may
- * have removed them. They are required from undici's own folder, since Node remembers that too.
+ * Puts the parser files into Node's module cache. They are required relative to the undici file
+ * that needs them, because Node also caches how a path resolves from each folder.
  */
 export function preloadParser(): void {
   try {

@@ -1,10 +1,11 @@
 /**
- * Builds what etask needs of undici from single files of that package.
+ * Assembles the parts of the HTTP library undici that etask needs from the package's internal
+ * files.
  *
- * Its main file must never be loaded. It installs a global dispatcher that cannot be removed, and
- * that the application's own `fetch` would then use. Also, Bun replaces the bare name with a module
- * of its own, which ignores dispatchers. A minor release may move these files, so package.json
- * accepts only patches.
+ * undici's main file must never be loaded, for two reasons. It installs a global dispatcher that
+ * cannot be removed, and that the application's own `fetch` would then use. And Bun replaces the
+ * module "undici" with its own, which ignores dispatchers. A minor release of undici may move its
+ * internal files, so package.json accepts only patch releases.
  */
 import type * as Package from "undici";
 
@@ -27,7 +28,7 @@ interface Parts extends Classes {
 
 /** Joins the parts as undici's main file does. */
 export function joinUndici({ Dispatcher, api, ...classes }: Parts): Undici {
-  // The application may have loaded the same copy, and wrapped these methods.
+  // Adds the methods only if they are missing: the application may have loaded and wrapped them.
   if (!Object.hasOwn(Dispatcher.prototype, "request")) Object.assign(Dispatcher.prototype, api);
   return {
     ...classes,

@@ -1,6 +1,9 @@
 /**
- * An agent gets its inputs decoded, but stores the results that no worker has confirmed. So it
- * accepts the call of an encrypted task only if it has the task's key.
+ * Applies the app's codec, which for example encrypts payloads, inside an agent.
+ *
+ * The worker sends an agent its input already decoded. But if no worker confirms a result, the
+ * agent writes that result to the store itself, and must encode it as the app would. So before a
+ * method runs, the agent checks that its codec can decode the task, and otherwise refuses the call.
  */
 import { remember } from "../../base/collections/remember.ts";
 import type { Clock } from "../../base/time/clock.ts";
@@ -18,10 +21,13 @@ const TASKS_REMEMBERED = 10_000;
 
 /** The codec of one agent. */
 export class AgentCodec {
-  /** Encodes what the agent writes. */
+  /** The agent's store, wrapped so that the payloads that it writes are encoded. */
   readonly store: Store;
   readonly #coder: Coder;
-  /** The codec context of each recent task, because a task may be removed while its method runs. */
+  /**
+   * By task id, what the codec needs to know about each recent task. It is kept in memory because a
+   * task may be removed from the store while its method runs.
+   */
   readonly #tasks = new Map<string, CodecContext>();
 
   constructor(store: Store, codec: Codec | undefined, clock: Clock) {
@@ -30,12 +36,15 @@ export class AgentCodec {
   }
 
   /**
-   * Checks that the agent can decode the task of a call. Returns `promised` decoded: the result
-   * that the agent stored for the call before a reboot (`restarts.ts`), if any.
+   * Checks that the codec can decode the input of a call's task, and remembers the task's codec
+   * context. `promised` is the result, if any, that the agent stored for this call before a reboot.
+   * It is returned decoded.
    *
    * @throws DecodeFailedError (`DECODE_FAILED`), or the store's error.
    */
   async check({ task, fence }: CallRequest, promised: unknown): Promise<unknown> {
+    // `fence` is the store revision at which the attempt began, so a read since then is fresh
+    // enough.
     const spec = fieldsIn((await getSince(this.store, taskKey(task, "spec"), fence))?.value);
     await this.#coder.decode(spec.input);
     remember(this.#tasks, task, contextOf(spec), TASKS_REMEMBERED);

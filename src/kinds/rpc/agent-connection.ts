@@ -1,3 +1,7 @@
+/**
+ * A thin wrapper around a gRPC client, with which a process calls a method of an agent, cancels a
+ * call, or asks for the agent's health.
+ */
 import { type Client, type ClientReadableStream, Metadata } from "@grpc/grpc-js";
 import type { MethodDefinition } from "@grpc/proto-loader";
 import type { Runtime } from "../../base/async/loop.ts";
@@ -18,10 +22,10 @@ const ANSWER_MS_MAX = 2_000;
 /** The part of a gRPC client that a connection uses. */
 export type AgentClient = Pick<Client, "makeServerStreamRequest" | "makeUnaryRequest" | "close">;
 
-/** Creates the client for an address. The simulation has its own network. */
+/** Creates the client for an address. The simulation replaces it to use a simulated network. */
 export type Dial = (address: string, tls: TlsMaterial | undefined) => AgentClient;
 
-/** What callers of agents depend on. */
+/** The clock, random source and network that code needs in order to call agents. */
 export interface DialRuntime extends Runtime {
   readonly dial: Dial;
 }
@@ -52,12 +56,12 @@ export class AgentConnection implements Disposable {
 
   /** Tells the handler of a call to stop; waits up to 2 s for an answer. @throws ServiceError */
   cancel(request: CancelRequest, clock: Clock): Promise<{ readonly found: boolean }> {
-    return this.#ask(AGENT_SERVICE.Cancel, request, clock, ANSWER_MS_MAX);
+    return this.#unaryRequest(AGENT_SERVICE.Cancel, request, clock, ANSWER_MS_MAX);
   }
 
   /** Asks for the agent's state; waits up to `timeoutMs`, by default 2 s. @throws ServiceError */
   health(clock: Clock, timeoutMs: number = ANSWER_MS_MAX): Promise<HealthResponse> {
-    return this.#ask(AGENT_SERVICE.Health, {}, clock, timeoutMs);
+    return this.#unaryRequest(AGENT_SERVICE.Health, {}, clock, timeoutMs);
   }
 
   /** Closes the connection; calls under way fail. */
@@ -69,7 +73,7 @@ export class AgentConnection implements Disposable {
     this.close();
   }
 
-  #ask<Request, Response>(
+  #unaryRequest<Request, Response>(
     { path, requestSerialize, responseDeserialize }: MethodDefinition<Request, Response>,
     request: Request,
     clock: Clock,

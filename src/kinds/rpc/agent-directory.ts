@@ -1,11 +1,15 @@
 /**
- * The live agents of a store as one process sees them, from a single watch.
+ * A process's in-memory list of the live agents, in which tasks look up the agent to call.
  *
- * All tasks that call agents of a store share one directory. It follows the keys under `agent/`
- * while somebody uses it and for {@link KEEP_IDLE_MS} afterwards, so that successive calls cost no
- * listing; then it drops everything and closes its connections. A *life* is one run of an agent,
- * identified by its random `incarnation`. Calls are notified when their agent's key goes, and when
- * another life has taken its name. An agent without a key is remembered as long as it has calls.
+ * Every running agent has a leased key under `agent/` in the store. The directory lists these keys
+ * and then watches them. All tasks of a process that use the same store share one directory. It
+ * keeps watching for {@link KEEP_IDLE_MS} after its last user, so that successive calls need no new
+ * listing. Then it drops its agents and closes their connections.
+ *
+ * A *life* is one run of an agent, identified by a random `incarnation`. Each life is one
+ * `KnownAgent`, through which running calls learn that the agent's key is gone (`vanish`) or that a
+ * new life has taken its name (`replace`). An agent whose key is gone stays in the directory until
+ * this process's calls to it have ended.
  *
  * While the store is away, the directory stays as it was: an agent that cannot reach the store
  * keeps its lease for a while, and calls under way do not need the store. When the store is closed,
@@ -27,20 +31,24 @@ import { type DialRuntime, dialByGrpc } from "./agent-connection.ts";
 import { KnownAgent } from "./known-agent.ts";
 
 const KEEP_IDLE_MS = 5_000;
-const LISTED_MS_MAX = 10_000;
+const LISTING_TIMEOUT_MS = 10_000;
 
-const REAL: DialRuntime = { clock: systemClock, random: systemRandom, dial: dialByGrpc };
+const REAL_RUNTIME: DialRuntime = { clock: systemClock, random: systemRandom, dial: dialByGrpc };
 
 const directories = new WeakMap<Store, AgentDirectory>();
 
 /** Finds live agents, and is shared by all callers of a store. */
 export class AgentDirectory {
   readonly runtime: DialRuntime;
-  /** When the store last lost writes, by the monotonic clock. An earlier loss counts from now. */
+  /**
+   * When the store last lost writes, as in a restore, by the monotonic clock. A loss from before
+   * this directory was created is dated at its creation.
+   */
   lostAt: number = Number.NEGATIVE_INFINITY;
   readonly #store: Store;
   readonly #agents = new Map<string, KnownAgent>();
   #users = 0;
+  /** Stops the watch; `undefined` while there is none. */
   #following: AbortController | undefined;
   #isListed = false;
   #changed: Deferred<void> = createDeferred<void>();
@@ -56,8 +64,8 @@ export class AgentDirectory {
     store.epochs?.onLoss(noteLoss);
   }
 
-  /** The directory of a store. The first caller's `runtime` counts. */
-  static of(store: Store, runtime: DialRuntime = REAL): AgentDirectory {
+  /** Returns the shared directory of a store, and creates it with `runtime` on the first call. */
+  static of(store: Store, runtime: DialRuntime = REAL_RUNTIME): AgentDirectory {
     const known = directories.get(store);
     if (known) return known;
     const directory = new AgentDirectory(store, runtime);
@@ -78,7 +86,7 @@ export class AgentDirectory {
    */
   async listed(signal?: AbortSignal): Promise<void> {
     const { clock } = this.runtime;
-    const until = clock.monotonic() + LISTED_MS_MAX;
+    const until = clock.monotonic() + LISTING_TIMEOUT_MS;
     while (!this.#isListed) {
       signal?.throwIfAborted();
       const ms = until - clock.monotonic();
@@ -102,7 +110,9 @@ export class AgentDirectory {
     };
   }
 
-  /** The live agents that match a choice, including those that are leaving. */
+  /**
+   * The agents that have this name or match this selector. Callers check whether they are `open`.
+   */
   find(choice: string | NodeSelector): readonly KnownAgent[] {
     if (typeof choice === "string") {
       const agent = this.#agents.get(choice);
@@ -118,8 +128,11 @@ export class AgentDirectory {
   }
 
   /**
-   * One life of an agent, even if it has no key; `undefined` if another life has the name. It
-   * counts as called until its `end`.
+   * Returns one particular life of an agent, so that a worker can reconnect to a call that this
+   * life has accepted. If its key is gone, a placeholder with the given address is created. Returns
+   * `undefined` if another life is now registered under the name.
+   *
+   * This counts as a call in progress: the caller must call the agent's `end()` afterwards.
    */
   lifeOf(
     name: string,
@@ -173,6 +186,7 @@ export class AgentDirectory {
     return following;
   }
 
+  /** Replaces the contents of the directory with a complete listing. */
   #reset(entries: readonly Entry[]): void {
     const seen = new Set(entries.map(({ key }) => nameOfKey(key)));
     for (const name of [...this.#agents.keys()]) if (!seen.has(name)) this.#remove(name);
@@ -189,6 +203,7 @@ export class AgentDirectory {
     if (events.length > 0) this.#notify();
   }
 
+  /** Applies a written key: updates the known life, or replaces it if the incarnation differs. */
   #put(entry: Entry): void {
     const name = nameOfKey(entry.key);
     const record = agentIn(entry);
@@ -203,6 +218,7 @@ export class AgentDirectory {
     known?.replace();
   }
 
+  /** Marks an agent whose key was deleted as gone, and drops all gone agents without calls. */
   #remove(name: string): void {
     this.#agents.get(name)?.vanish();
     for (const [each, agent] of this.#agents) {

@@ -1,11 +1,14 @@
 /**
- * An agent's side of a drain, in which its node finishes its calls and gets no new ones.
+ * An agent's side of a drain. An operator drains a node so that it finishes its calls and gets no
+ * new ones, except those of tasks with the option `whileDrained`.
  *
- * The key of a drained agent says `free: 0`, so no Beat releases ordinary tasks for it. It also
- * says whether the last call has ended, and how many tasks with `whileDrained` the agent would
- * accept. Each write of the key makes the Beat look for such tasks (`beat/callers.ts`).
+ * The agent publishes its state in its own key in the store. While it is drained, the key shows no
+ * free slots, so the Beat does not queue the ordinary tasks that wait for this agent. The key also
+ * shows whether the last call has ended, and how many `whileDrained` tasks the agent would accept.
+ * Each write of the key makes the Beat look for waiting `whileDrained` tasks.
  *
- * The option is read from the task's spec, so it works whichever version the calling worker has.
+ * The agent reads `whileDrained` from the stored task, not from the request, so the option works
+ * whichever version the calling worker has.
  */
 import { type Runtime, runLoop } from "../../base/async/loop.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
@@ -13,7 +16,10 @@ import { untilOver, within } from "../../base/async/within.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { runsWhileDrained } from "../../task/nodes/nodes.ts";
 
-/** Minimum interval between writes, because a refused call would come back at once. */
+/**
+ * Minimum interval between writes of the key. Each write may bring back a task that was just
+ * refused, so without a pause the two would form a busy loop.
+ */
 const PAUSE_MS = 100;
 const READ_MS = 5_000;
 
@@ -28,13 +34,16 @@ export class AgentDrain {
     this.#runtime = runtime;
   }
 
-  /** Whether a task has `whileDrained`. False if the store does not answer in time. */
+  /**
+   * Whether a task has `whileDrained`, according to a read that is no older than the revision
+   * `since`. False if the store does not answer in time.
+   */
   async exempts(task: string, since: Revision = 0): Promise<boolean> {
     const answer = runsWhileDrained(this.#store, task, since).catch(() => false);
     return (await within(answer, { ms: READ_MS, clock: this.#runtime.clock })) ?? false;
   }
 
-  /** Makes the agent's key change soon. */
+  /** Call this when the state of the drain has changed: {@link run} then publishes it soon. */
   changed(): void {
     this.#wakeup.wake();
   }
@@ -46,6 +55,7 @@ export class AgentDrain {
         await this.#wakeup.wait(signal);
         if (signal.aborted) return;
         await publish().catch((error: unknown) => {
+          // `runLoop` restarts this loop after the error, and the write must then be repeated.
           this.changed();
           throw error;
         });

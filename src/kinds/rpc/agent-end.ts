@@ -1,3 +1,15 @@
+/**
+ * Handles a call whose method is going to end the agent itself, for example by rebooting the node.
+ *
+ * Such a method cannot report its result afterwards. So it first awaits `call.endsAgent()`, which
+ * writes a *promise* to the store: a record (not a JavaScript promise) that the call counts as
+ * successful if the agent is back before a deadline. The method then triggers the reboot and
+ * returns, its result is added to the promise, and the call stays open until the agent stops. The
+ * restarted agent finds the promise and answers the call without running the method again.
+ *
+ * `request.worker` is set if the call is *recorded*, which means that the agent has noted in the
+ * store that it accepted the call.
+ */
 import type { Runtime } from "../../base/async/loop.ts";
 import { untilOver } from "../../base/async/within.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -9,26 +21,23 @@ import { AgentNotBackError } from "./rpc-errors.ts";
 
 const WITHIN_MS_MAX = 86_400_000;
 /** A reboot may kill the command that triggered it this long before the agent stops. */
-const TOGETHER_MS = 2_000;
+const REBOOT_NOTICE_MS = 2_000;
 
 /** What an agent provides for calls that end it. */
 export interface AgentEndDeps extends Runtime {
   /** Aborts when the agent stops. */
   readonly stopping: AbortSignal;
-  /** `undefined` until the agent is registered. */
+  /** Reads and writes the agent's promises; `undefined` until the agent is registered. */
   readonly restarts: () => Restarts | undefined;
 }
 
-/**
- * A call whose method has called `call.endsAgent`, as before a reboot. It stores a *promise* that
- * the call succeeds if the agent is back in time (`restarts.ts`), and waits for the agent to stop.
- */
+/** The promise of one call whose method has called `call.endsAgent`. */
 export class AgentEnd {
   readonly #deps: AgentEndDeps;
   readonly #request: CallRequest;
   readonly #withinMs: number;
-  /** When the time is over, by the monotonic clock. */
-  #until = 0;
+  /** By when the agent must be back, on the monotonic clock. */
+  #deadline = 0;
   #result: unknown;
   #isWithdrawn = false;
 
@@ -51,18 +60,18 @@ export class AgentEnd {
 
   get #timeLeft(): { by: number; withinMs: number } {
     const { clock } = this.#deps;
-    const withinMs = Math.max(0, Math.round(this.#until - clock.monotonic()));
+    const withinMs = Math.max(0, Math.round(this.#deadline - clock.monotonic()));
     return { by: clock.now() + withinMs, withinMs };
   }
 
   /**
-   * Records the promise that the call will succeed, however long the store is away.
+   * Writes the promise, and retries for as long as the store is unavailable.
    *
    * @throws what the store throws when `signal` has aborted: then the agent must not be ended.
    */
   async promise(signal: AbortSignal): Promise<void> {
     const promise = async () => {
-      this.#until = this.#deps.clock.monotonic() + this.#withinMs;
+      this.#deadline = this.#deps.clock.monotonic() + this.#withinMs;
       await this.#deps.restarts()?.promise(this.#request, this.#timeLeft);
     };
     await untilAnswered(promise, this.#deps, signal);
@@ -90,7 +99,7 @@ export class AgentEnd {
   async follow(result: unknown, signal: AbortSignal): Promise<void> {
     const { clock, stopping } = this.#deps;
     this.#result = result;
-    // Without the result, the restarted agent still knows that the method was called.
+    // If this write fails, only the result is lost: the promise itself is stored already.
     const keep = async () => this.#deps.restarts()?.promise(this.#request, this.#timeLeft, result);
     if (result !== undefined) await untilAnswered(keep, this.#deps, stopping).catch(() => {});
     // A cancel does not undo a reboot, so a recorded call keeps its permits.
@@ -105,14 +114,15 @@ export class AgentEnd {
   }
 
   /**
-   * The method has thrown: returns whether the agent ends nevertheless. If not, the promise is
-   * withdrawn.
+   * Call this when the method has thrown. The reboot itself may have caused the error, so this
+   * waits briefly and returns true if the agent begins to stop. Otherwise it withdraws the promise
+   * and returns false.
    */
   async isUnderWay(signal: AbortSignal): Promise<boolean> {
     const { clock, stopping } = this.#deps;
     // A cancel may have interrupted the method after it had triggered the reboot.
     const signals = this.#request.worker ? [stopping] : [stopping, signal];
-    await untilOver({ ms: TOGETHER_MS, clock, signals });
+    await untilOver({ ms: REBOOT_NOTICE_MS, clock, signals });
     if (stopping.aborted) return true;
     this.#isWithdrawn = true;
     // Must happen before the failure is reported, or the restarted agent might report a success.

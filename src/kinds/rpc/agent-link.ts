@@ -1,16 +1,19 @@
 /**
- * The worker's side of one gRPC stream to an agent, from the call's request to its end.
+ * The worker's side of one gRPC stream to an agent. {@link link} sends a call's request and reports
+ * how the stream ended. Its callers decide whether to open another stream for the same call.
  *
- * As long as the connection holds, the stream reports the end. If it breaks, the cause may be the
- * agent, its process or the network. If the agent's key goes, its lease has expired because the
- * agent died or could not reach the store. In both cases the agent is asked for its state until
- * that is clear (`whereabouts.ts`). Results that it has already sent get {@link SETTLE_MS} to
- * arrive: an agent that stops sends its results and then removes its key, by different ways.
+ * Normally the agent sends the method's result or error on the stream. Meanwhile the worker watches
+ * the agent's leased key in the store. If that key disappears, the agent has died, has stopped, or
+ * merely cannot reach the store. The worker then waits {@link SETTLE_MS} for a result that is
+ * already on its way, and asks the agent directly (`whereabouts`) for as long as it proves to be
+ * alive.
  *
- * If the attempt must stop because of a cancel or a time limit, the agent is told, and the end of
- * its handler is awaited like that of any handler; after {@link STOP_WAIT_MS} the call is
- * abandoned. If only the worker has to stop, the call is left to the next one, provided that the
- * agent keeps it.
+ * If the task is cancelled or times out, the worker tells the agent and waits up to {@link
+ * STOP_WAIT_MS} for the method to end. If only the worker has to stop, it just closes the stream,
+ * provided that the agent *keeps* the call: it lets the method run on, so that the next worker can
+ * attach to it.
+ *
+ * A call is *recorded* if the agent notes in the store that it has accepted the call.
  */
 
 import { type ServiceError, status } from "@grpc/grpc-js";
@@ -45,9 +48,9 @@ import { type Whereabouts, whereabouts } from "./whereabouts.ts";
 const SETTLE_MS = 500;
 const STOP_WAIT_MS = 60_000;
 /** How often an agent without a key is asked for its state. */
-const ASK_MS = 1_000;
+const KEYLESS_POLL_MS = 1_000;
 /** How often an agent is asked during a call, to find a connection that has died silently. */
-const QUIET_MS = 10_000;
+const HEALTH_CHECK_MS = 10_000;
 
 /** How a stream has ended, and the last state that the agent has reported on it. */
 export type LinkEnd = { readonly state: CallState } & (
@@ -102,6 +105,7 @@ export function isKept({ choice, isRecorded }: CallOptions): boolean {
 function requestOf(options: CallOptions, agent: KnownAgent): CallRequest {
   const { method, input, context, choice, isRecorded, directory } = options;
   const { edition, outcomes, idle, preemptible, calls } = context;
+  // Whether the task could go to another agent if this one refuses it.
   const mayMove = directory.find(choice).some((other) => other !== agent && other.open);
   // compat(api): an older agent would keep a slot for a task that has gone to another node.
   const order = mayMove && agent.isOlder ? "" : calls?.order;
@@ -126,7 +130,10 @@ function requestOf(options: CallOptions, agent: KnownAgent): CallRequest {
   } as CallRequest;
 }
 
-/** The end of a call, or the state of an agent that has no key and is not alive either. */
+/**
+ * Waits for the call to end. If the agent's key disappears first and the agent does not prove to be
+ * alive, returns what was found out about the agent instead.
+ */
 async function endOf(
   call: ClientCall,
   options: CallOptions,
@@ -135,23 +142,24 @@ async function endOf(
   const { clock } = options.directory.runtime;
   for (;;) {
     const isListed = !agent.gone.aborted;
-    const bounds = isListed ? { ms: QUIET_MS, signals: [agent.gone] } : { ms: SETTLE_MS };
+    const bounds = isListed ? { ms: HEALTH_CHECK_MS, signals: [agent.gone] } : { ms: SETTLE_MS };
     const ending = await within(call.ending, { ...bounds, clock });
     if (ending) return ending;
     if (isListed) {
-      // Pings would do, but gRPC servers refuse frequent ones by default.
+      // A health request detects a dead connection. gRPC servers refuse frequent pings by default.
       const asks = agent.record.keeps && !agent.gone.aborted;
       if (asks)
         void agent.probe(options.tls).failure.then((error) => error && call.break(error.details));
       continue;
     }
-    // The record decides when the time to accept the call is over.
+    // A recorded call that is not accepted yet ends by `ClientCall`'s timeout; its record then
+    // decides.
     if (options.isRecorded && call.state === "offered") continue;
     const isExpected = call.state === "rebooting";
     const found = await whereabouts(options, agent, options.context.signal, isExpected);
     if (found !== "alive") return found;
     // It is alive without a key, and may register again at any moment.
-    await within(call.ending, { ms: ASK_MS, clock });
+    await within(call.ending, { ms: KEYLESS_POLL_MS, clock });
   }
 }
 
@@ -164,7 +172,11 @@ function reasonOf(reason: unknown): string {
   return reason instanceof AttemptAbortedError ? reason.reason : "cancelled";
 }
 
-/** Cancels the call at the agent when the attempt aborts; `notify` does so for an earlier abort. */
+/**
+ * Cancels the call at the agent when the attempt's signal aborts. If the signal had aborted before
+ * this stream was opened, its event will not fire again, so the caller calls `notify` once the
+ * method is known to run. `end` removes the listener and the timer.
+ */
 function cancelWhenAborted(call: ClientCall, options: CallOptions, agent: KnownAgent) {
   const { directory, context, tls } = options;
   const { clock } = directory.runtime;
@@ -195,19 +207,23 @@ function cancelWhenAborted(call: ClientCall, options: CallOptions, agent: KnownA
   };
 }
 
-/** Problems between worker and agent are not the task's fault. */
-const ALWAYS_AGAIN: GrpcVerdicts = {
+/**
+ * These gRPC statuses are retried here, because a problem between worker and agent is not the
+ * task's fault.
+ */
+const RETRIED_STATUSES: GrpcVerdicts = {
   INVALID_ARGUMENT: "retry",
   PERMISSION_DENIED: "retry",
   UNAUTHENTICATED: "retry",
 };
 
+/** Classifies a gRPC error status as a broken connection, or as an answer that ends the call. */
 function endOfStatus(agent: KnownAgent, error: ServiceError, state: CallState) {
   const [code, begun] = [CODE_TRAILER, BEGUN_TRAILER].map((name) => error.metadata?.get(name)[0]);
   const reported = reportedBy(agent, error, code);
   const [exit] = error.metadata?.get(EXIT_TRAILER) ?? [];
   if (reported && exit) causedByExit(reported, fieldsIn(Buffer.from(exit)));
-  // Its key may remain for a while, but no other call needs to find out again.
+  // The key of a dead agent stays until its lease expires, so warn this process's other calls now.
   if (reported instanceof AgentGoneError || reported instanceof AgentRestartedError)
     agent.trust = "lost";
   if (!reported && isConnectionLost(error)) {
@@ -216,12 +232,12 @@ function endOfStatus(agent: KnownAgent, error: ServiceError, state: CallState) {
   if (isPermissionDenied(error)) agent.trust = "suspect";
   return {
     kind: "status",
-    error: reported ?? statusError(agent.text, error, ALWAYS_AGAIN),
+    error: reported ?? statusError(agent.text, error, RETRIED_STATUSES),
     change: changeOfStatus({ code: code?.toString(), notBegun: begun === "no" }, state),
   } as const;
 }
 
-/** The error that the agent itself expressed by its status. */
+/** Turns the error code in the agent's trailer into an error; `undefined` for an unknown code. */
 function reportedBy(agent: KnownAgent, error: ServiceError, code: unknown): Error | undefined {
   const text = `The ${agent.text} rejected the call: ${errorTextOf(error)}`;
   switch (code) {

@@ -1,3 +1,4 @@
+/** The public types for writing the methods that an agent serves, and the helper {@link method}. */
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import type { Duration } from "../../base/time/duration.ts";

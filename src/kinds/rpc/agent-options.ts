@@ -1,3 +1,4 @@
+/** The options of `serveAgent`, with their validation and defaults. */
 import { hostname } from "node:os";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { readTls, type TlsFiles } from "../../base/security/tls-files.ts";
@@ -182,6 +183,10 @@ export function requireAddress(option: string, address: unknown): HostPort {
 
 const ADDRESS = /^(?:\[([0-9A-Fa-f:.]+)\]|([^\s:/[\]]+)):(\d{1,5})$/;
 
+/**
+ * The address that the agent publishes for workers. It defaults to the listening address, unless
+ * that is a wildcard such as `0.0.0.0`, to which no other host can connect.
+ */
 function advertiseOf(
   given: string | undefined,
   listen: HostPort,
@@ -210,6 +215,7 @@ function readServerTls(given: AgentTlsOptions): TlsFiles {
 }
 
 function requireMethods(methods: unknown): ReadonlyMap<string, AgentMethod> {
+  // Every key is allowed, so this only checks that `methods` is an object.
   requireKnownKeys("methods", methods as object, Object.keys((methods as object) ?? {}));
   const entries = Object.entries(methods as object);
   if (entries.length < 1 || entries.length > METHODS_MAX) {

@@ -1,4 +1,8 @@
-/** The gRPC server of an agent. */
+/**
+ * The gRPC server of an agent. It listens on the configured address, passes the requests `Call`,
+ * `Cancel` and `Health` to the agent's handlers, and picks up renewed TLS certificates without a
+ * restart.
+ */
 
 import type { Http2Server, ServerHttp2Session } from "node:http2";
 import type { SecureContextOptions } from "node:tls";
@@ -45,7 +49,7 @@ export interface AgentServer {
   close(): Promise<void>;
 }
 
-/** Starts to listen. The simulation has its own network. */
+/** Starts a server. The simulation replaces this function to use a simulated network. */
 export type Listen = (
   handlers: AgentHandlers,
   options: ResolvedAgentOptions,
@@ -86,7 +90,10 @@ export const listenByGrpc: Listen = async (handlers, options, stop) => {
   };
 };
 
-/** grpc-js has no public way to its sockets. Without this field, they keep the process alive. */
+/**
+ * A private field of grpc-js's `Server`. It is the only way to reach the sockets in order to unref
+ * them. If a version lacks the field, the sockets keep the process alive.
+ */
 interface Listening {
   readonly http2Servers?: ReadonlyMap<Http2Server, { sessions: Iterable<ServerHttp2Session> }>;
 }
@@ -102,7 +109,7 @@ function unref(server: Server): void {
 /** How soon an agent uses a renewed certificate. */
 const POLL_MS = 5_000;
 
-/** grpc-js uses this method for its own credentials; without it, an agent would need a restart. */
+/** An internal method of grpc-js's credentials that swaps the certificate of a running server. */
 interface Renewable {
   updateSecureContextOptions?(options: SecureContextOptions): void;
 }
@@ -127,6 +134,7 @@ function agentCredentials(
   const renewable = credentials as unknown as Renewable;
   let cancelTimer: CancelTimer;
   const checkRenewal = () => {
+    // `tls` returns the same object for as long as the files are unchanged.
     const now: TlsMaterial | undefined = tls?.();
     if (now !== current && now !== undefined) {
       renewable.updateSecureContextOptions?.(now);

@@ -1,21 +1,21 @@
 /**
- * An agent: a process on a node that serves methods to tasks.
+ * An agent is a process on a node that serves methods to tasks over gRPC. This file connects its
+ * components and manages its start and stop; `CallDispatcher` handles the calls themselves.
  *
- * It first listens and then registers its key in the store (`presence.ts`), so whoever finds it can
- * call it. If it loses its lease, it continues and registers again with the same `incarnation`, the
- * id of this *life* of the agent. Only if another agent has taken its name by then does it tell its
- * handlers to stop; it serves again, as a new life, when the name is free.
+ * To start, the agent listens first and then registers its *presence*, a leased key in the store
+ * with its name and address. So whoever finds the key can call the agent. A *life* is one run of
+ * the agent, identified by a random `incarnation`. If the lease is lost, the methods keep running
+ * and the agent registers again as the same life. Only if another agent has taken the name
+ * meanwhile does it abort its methods; it serves again, as a new life, once the name is free.
  *
- * If the store loses writes in a restore, the agent continues too (`call-recovery.ts`).
+ * To stop, the agent refuses new calls, lets running calls continue for the time `drain`, aborts
+ * the rest and waits {@link STOP_WAIT_MS} for them. It then stores the results that no worker has
+ * confirmed, removes its presence and closes the server. If the process dies instead, the lease
+ * expires.
  *
- * After `stop`: no new call is accepted, and the presence says so; calls continue up to `drain`;
- * the rest is told to stop, and gets {@link STOP_WAIT_MS}; the results that no worker has confirmed
- * are stored; the presence is removed; the server closes. If the process dies at any step, its
- * lease expires.
- *
- * A method that still runs then keeps its call, and so its permits. `stop` resolves, but the
- * presence and the server stay until the last such method ends. They do not keep the process alive,
- * and if it exits first, the calls are lost.
+ * A method that ignores the abort keeps its call, and so its task keeps its concurrency permits.
+ * `stop` resolves anyway, but the presence and the server stay until the last such method ends.
+ * They do not keep the process alive, and if it exits first, those calls are lost.
  */
 
 import { hostname } from "node:os";
@@ -72,7 +72,9 @@ import { Waitlist } from "./waitlist.ts";
 
 /** How long to wait for handlers that were told to stop. */
 const STOP_WAIT_MS = 5_000;
-/** A store that is away must not keep an agent from stopping. */
+/**
+ * Longest wait to publish that the agent is leaving, so that a store outage cannot block a stop.
+ */
 const LEAVE_MS = 2_000;
 const TIDY_MS = 30_000;
 
@@ -81,22 +83,34 @@ export class Agent implements AsyncDisposable {
   readonly name: string;
   readonly #options: ResolvedAgentOptions;
   readonly #store: Store;
+  /** Watches the version of the store's format. The agent stops if a newer etask upgrades it. */
   readonly #layout: LayoutMonitor;
   readonly #dial: Dial;
   readonly #dispatcher: CallDispatcher;
+  /** The tasks that wait for this agent, which new calls must not overtake. */
   readonly #waitlist: Waitlist;
+  /** Records in the store which calls the agent has accepted, and how they ended. */
   readonly #recorder: CallRecorder;
+  /** Writes those records again after the store has lost writes, as in a restore. */
   readonly #recovery: CallRecovery;
+  /** Looks after methods that still run although their calls were recorded as lost meanwhile. */
   readonly #strays: StrayCalls;
   #stopLossReports: ReturnType<typeof reportLosses> | undefined;
   readonly #drain: AgentDrain;
+  /** Measures whether the host has spare capacity for idle tasks. */
   readonly #headroom: NodeHeadroom;
+  /** Detects that this process was frozen a moment ago. */
   readonly #standstill: Standstill;
   readonly #capacityReporter = new CapacityReporter();
+  /** Aborts when the agent begins to stop. */
   readonly #stop = new AbortController();
-  readonly #giveUp = new AbortController();
+  /** Aborts at the very end of a stop, and ends the remaining retries of store writes. */
+  readonly #left = new AbortController();
   #server: AgentServer | undefined;
   #presence: AgentPresence | undefined;
+  /**
+   * The stored notes of methods that announced a reboot, by which their calls succeed afterwards.
+   */
   #restarts: Restarts | undefined;
   /** Whether its role in the store lets it record calls. */
   #mayRecord = false;
@@ -119,8 +133,8 @@ export class Agent implements AsyncDisposable {
     this.#layout = new LayoutMonitor(store, options);
     this.#dial = dial;
     this.#standstill = new Standstill(clock);
-    this.#waitlist = new Waitlist(store, name, factsOf(options), clock);
-    const [address, giveUp] = [() => this.address, this.#giveUp.signal];
+    this.#waitlist = new Waitlist(store, name, capabilitiesOf(options), clock);
+    const [address, giveUp] = [() => this.address, this.#left.signal];
     this.#recorder = new CallRecorder({ store, agent: name, address, clock, random, giveUp });
     this.#drain = new AgentDrain(store, options);
     this.#headroom = new NodeHeadroom({ clock, random }, options.idle, () => {
@@ -170,7 +184,7 @@ export class Agent implements AsyncDisposable {
     const [options, dispatcher, stop] = [this.#options, this.#dispatcher, this.#stop.signal];
     const renewed = () => void this.#presence?.report(certificateOf(options)).catch(() => {});
     const stopListening = this.#store.epochs?.onLoss(() => this.#recovery.noteLoss());
-    if (stopListening) onAbort(this.#giveUp.signal, stopListening);
+    if (stopListening) onAbort(this.#left.signal, stopListening);
     this.#stopLossReports = reportLosses(this.#store, options, () => true);
     try {
       this.#server = await listen({ ...handlersOf(dispatcher), renewed }, options, stop);
@@ -196,8 +210,8 @@ export class Agent implements AsyncDisposable {
       this.#headroom.run(stop),
     ]);
     // Also while the agent stops, because its methods may go on for long.
-    void this.#recovery.run(this.#giveUp.signal);
-    void this.#strays.run(this.#giveUp.signal);
+    void this.#recovery.run(this.#left.signal);
+    void this.#strays.run(this.#left.signal);
     this.#forgetSignals = leaveAtSignals(options.clock, () => this.stop());
     const stopWatching = this.#layout.onNewer(() => void this.stop().catch(() => {}));
     onAbort(stop, stopWatching);
@@ -260,6 +274,7 @@ export class Agent implements AsyncDisposable {
     return this.stop();
   }
 
+  /** Registers again each time the lease is lost, until the agent stops. */
   async #stayRegistered(): Promise<void> {
     const stop = this.#stop.signal;
     while (!stop.aborted) {
@@ -269,7 +284,7 @@ export class Agent implements AsyncDisposable {
       publish("etask:agent:lease-lost", { agent: this.name, running: this.running });
       await runLoop("agent", this.#options, stop, () =>
         this.#register(this.#dispatcher.incarnation).catch((error: unknown) => {
-          if (error instanceof AgentNameTakenError) this.#replaced(error);
+          if (error instanceof AgentNameTakenError) this.#onNameTaken(error);
           if (error instanceof PackageReplacedError) this.#endWithoutFiles(error);
           throw error;
         }),
@@ -279,8 +294,9 @@ export class Agent implements AsyncDisposable {
   }
 
   /**
-   * Calls can arrive although the store's answer to the registration is lost. Giving up would abort
-   * their methods and lose their results, so the agent then waits for the store.
+   * Registers for the first time. Normally an error fails the start. But the write may have been
+   * applied although its response was lost, and calls may have arrived since. Giving up would abort
+   * their methods and lose their results, so in that case this retries until the store answers.
    */
   async #registerFirst(): Promise<void> {
     const incarnation = newIncarnation(this.#options.random);
@@ -294,15 +310,17 @@ export class Agent implements AsyncDisposable {
     if (hasServed) this.#noteReturn();
   }
 
+  /** After time without a lease, has the running calls checked for those that were given up. */
   #noteReturn(): void {
     this.#strays.noteReturn(this.#dispatcher.begun);
   }
 
+  /** Writes the presence. The callback `open` prepares for calls, and returns fields to publish. */
   async #register(incarnation: string): Promise<void> {
     const { name: agent, address } = this;
     let free = 0;
     const open = async () => {
-      const enrolment = await this.#enrol();
+      const enrolment = await this.#enrolNode();
       if (!this.#dispatcher.open) await this.#open(incarnation);
       free = this.#dispatcher.free === 0 ? 0 : this.#dispatcher.callsMax;
       const { recalls } = this.#recovery;
@@ -322,9 +340,13 @@ export class Agent implements AsyncDisposable {
     publish("etask:agent:registered", { agent, incarnation, address });
   }
 
-  async #enrol(): Promise<Enrolment | undefined> {
+  /**
+   * Writes the node's permanent record, which outlasts the lease. Returns `undefined` if the store
+   * denies the agent the permissions that it needs in order to record calls.
+   */
+  async #enrolNode(): Promise<Enrolment | undefined> {
     const { name, clock } = this.#options;
-    const { labels, methods } = factsOf(this.#options);
+    const { labels, methods } = capabilitiesOf(this.#options);
     const node = { host: hostname(), labels, methods, at: clock.now(), layout: LAYOUT_MAX };
     const enrolment = await enrolNode(this.#store, name, node, !this.#hasEnrolled);
     this.#hasEnrolled = true;
@@ -333,7 +355,10 @@ export class Agent implements AsyncDisposable {
     return enrolment;
   }
 
-  /** Reads the store only now, because an earlier life could write there while it had the name. */
+  /**
+   * Loads the agent's stored state and begins to accept calls. The state is read this late because
+   * a previous life could still change it for as long as that life had the name.
+   */
   async #open(incarnation: string): Promise<void> {
     const [store, dispatcher, { name, clock }] = [this.#store, this.#dispatcher, this.#options];
     dispatcher.isDrained = this.#mayRecord && (await isDrained(store, name));
@@ -344,6 +369,7 @@ export class Agent implements AsyncDisposable {
     dispatcher.open = !this.#stop.signal.aborted;
   }
 
+  /** Tells the dispatcher whenever an operator drains the node or ends the drain. */
   async #followDrain(): Promise<void> {
     const [dispatcher, stop] = [this.#dispatcher, this.#stop.signal];
     const notify = (drained: boolean) => {
@@ -376,7 +402,7 @@ export class Agent implements AsyncDisposable {
   }
 
   /** Another agent has taken the name, and the tasks with it. */
-  #replaced({ message }: AgentNameTakenError): void {
+  #onNameTaken({ message }: AgentNameTakenError): void {
     if (!this.#dispatcher.open) return;
     publish("etask:agent:replaced", { agent: this.name, running: this.running, message });
     this.#dispatcher.open = false;
@@ -391,6 +417,7 @@ export class Agent implements AsyncDisposable {
     this.stop().catch(() => {});
   }
 
+  /** The stop sequence that the top of this file describes. */
   async #end(drainMs: number): Promise<void> {
     const { clock } = this.#options;
     this.#stop.abort();
@@ -416,11 +443,13 @@ export class Agent implements AsyncDisposable {
     if (this.#presence) publish("etask:agent:stopped", { agent: this.name, aborted: abortedCalls });
   }
 
+  /** Waits up to `ms` until the outcomes of the ended calls are written to the store. */
   async #storeEnds(ms: number): Promise<void> {
     const stored = Promise.all([this.#recorder.flush(), this.#recovery.compare().catch(() => {})]);
     await within(stored, { ms, clock: this.#options.clock });
   }
 
+  /** Stays registered until the methods that ignored their abort have ended, and then leaves. */
   async #outliveMethods(): Promise<void> {
     const tasks = this.#dispatcher.begun.map(({ request }) => request.task);
     if (tasks.length > 0) publish("etask:agent:still-running", { agent: this.name, tasks });
@@ -439,7 +468,7 @@ export class Agent implements AsyncDisposable {
   }
 
   async #leave(): Promise<void> {
-    this.#giveUp.abort();
+    this.#left.abort();
     await this.#presence?.session.close();
     await this.#server?.close();
     await this.#stopLossReports?.();
@@ -482,7 +511,7 @@ function reportFailure(error: unknown): void {
   publish("etask:loop:failed", { loop: "agent", error });
 }
 
-function factsOf({ labels, methods, tls }: ResolvedAgentOptions) {
+function capabilitiesOf({ labels, methods, tls }: ResolvedAgentOptions) {
   return { labels, methods: [...methods.keys()], tls: tls !== undefined };
 }
 

@@ -1,10 +1,13 @@
 /**
- * The worker's side of a call, once its agent is chosen.
+ * The worker's side of a call, once its agent is chosen. There are two ways to make the call.
  *
- * If the agent records the call in the store, that record is read whenever the stream fails
- * (`follow-call.ts`). Otherwise a call whose connection breaks continues on a new one, if the agent
- * is alive and keeps calls; it fails with `RPC_UNAVAILABLE`, `AGENT_RESTARTED` or `AGENT_GONE` if
- * not. Its method is assumed to have begun unless the agent says otherwise (`call-state.ts`).
+ * In a *recorded* call, the agent notes in the store that it has accepted the call. Whenever the
+ * gRPC stream fails, the worker reads that record to learn what happened (`follow-call.ts`).
+ *
+ * In an unrecorded call, the worker has only the stream. If the connection breaks, it reconnects,
+ * provided that the agent is alive and keeps methods running without a caller. Otherwise the call
+ * fails with `RPC_UNAVAILABLE`, `AGENT_RESTARTED` or `AGENT_GONE`. The worker must assume that the
+ * method has begun unless the agent explicitly refused the call.
  */
 import { DecodeFailedError } from "../../task/codec/codec.ts";
 import { isKept, link, lossOf } from "./agent-link.ts";
@@ -19,8 +22,8 @@ import { whereabouts } from "./whereabouts.ts";
 const BREAKS_MAX = 5;
 
 /**
- * Calls the agent and resolves to the method's result. `seen`: the revision of the task's record at
- * this agent, or 0.
+ * Calls the agent and resolves to the method's result. `seen` is the revision of the record that an
+ * earlier call of this task has left at this agent, or 0 if there is none.
  *
  * @throws NotAccepted if the method has not begun.
  * @throws AgentGoneError, AgentRestartedError, RpcUnavailableError, or the error of the method
@@ -36,7 +39,8 @@ export async function callAgent(
   if (failure) throw new NotAccepted(failure);
   if (!isRecorded) return callUnrecorded(options, agent);
   return offerRecorded(options, agent, seen).catch((error: unknown) => {
-    // Nodes that only serve tasks with labels need no codec key, but cannot record without it.
+    // An agent needs the codec's key to record the call of an encrypted task. If the task chose it
+    // by labels, the key is optional, and the call is repeated without a record.
     const lacksKey = error instanceof NotAccepted && error.cause instanceof DecodeFailedError;
     if (!lacksKey || typeof options.choice === "string") throw error;
     return callUnrecorded({ ...options, isRecorded: false }, agent);
@@ -51,12 +55,14 @@ async function callUnrecorded(options: CallOptions, agent: KnownAgent): Promise<
   let state: CallState = "offered";
   for (let breaks = 0; ; breaks += 1) {
     signal.throwIfAborted();
+    // `link` opens one stream, sends the request, and waits until that stream ends.
     const end = await link(options, agent, events);
     state = nextState(state, end.kind === "status" ? end.change : "begin");
     if (end.kind === "result") return end.output;
     if (state === "refused") throw new NotAccepted(end.error);
     events.begun();
     if (end.kind !== "broken") throw end.error;
+    // The connection broke, so find out whether the agent is alive, gone or restarted.
     const found =
       end.found ?? (await whereabouts(options, agent, signal, end.state === "rebooting"));
     signal.throwIfAborted();

@@ -1,35 +1,34 @@
 /**
- * Decides which calls an agent accepts, and runs their methods (`call-state.ts` has the states).
+ * Runs inside an agent: decides for each incoming call whether to accept it, and runs its method.
  *
- * A new call passes these checks in order: protocol and method; its fence; a free slot; the
- * waitlist (`waitlist.ts`). A node that is about to reboot has no slots, and a drained one has them
- * only for tasks with `whileDrained` (`agent-drain.ts`). Last, if the worker asks for that, the
- * call is *recorded* in the store (`call-recorder.ts`). A worker that finds the record takes the
- * task for started, so a call that may still be refused must not have one.
+ * A new call passes these checks in order: the protocol and method are known; the call is not
+ * stale; a slot is free; no earlier task waits for this agent (the *waitlist*). A node that is
+ * about to reboot has no slots, and a drained node has them only for tasks with `whileDrained`,
+ * which are called *exempt*. Last, if the request names its `worker`, the call is *recorded* in the
+ * store as accepted. That step comes last because a worker that finds the record assumes that the
+ * method has started.
  *
- * A task has at most one handler here at a time. Every call carries the *fence* of its attempt, a
- * revision that grows from attempt to attempt:
+ * A task has at most one running method here. Every call carries the *fence* of its attempt, a
+ * store revision that grows from attempt to attempt. A call with a lower fence than the highest
+ * seen for its task is stale, and is refused. A call that repeats the same request *takes over* the
+ * earlier call: it attaches to the running method, or gets its remembered result. Any other call
+ * aborts the task's running method and waits for it to end. If that takes longer than {@link
+ * SUPERSEDE_MS}, the new call is refused and its task tries again later.
  *
- * - A call with a lower fence than the highest seen for its task is refused.
- * - A call with the same request takes over the running one, or an ended one whose result may have
- *   been lost on the way (`served-call.ts`).
- * - Any other call with a higher fence aborts the running one and waits for its handler to end.
- *   After {@link SUPERSEDE_MS} it is refused and comes back later, because two handlers must never
- *   work on one disk at once.
+ * Fences alone are not always reliable: a copy of the store issues them too, and a restored store
+ * may repeat them. So before a different caller may take over or abort a recorded call, the agent
+ * asks its own store whether that caller holds the task. The answer overrides the fences. If there
+ * is no answer, the caller has to try again.
  *
- * A copy of the store issues fences too, and a restored one may repeat them. So before another
- * caller may take over or end a recorded call, the agent's own store must confirm that it holds the
- * task. That verdict overrides the fences. Without an answer, the caller has to try again.
+ * If no slot is free, an ordinary call aborts the call of a preemptible idle task and waits for its
+ * slot. If the ordinary call were refused instead, the idle task could get the slot back first.
  *
- * Without a free slot, an ordinary call aborts the call of an idle task and waits in the same way.
- * If it were refused instead, the idle task could be back first.
- *
- * After the process was frozen, it may read a call before the later messages about it. So for a
- * moment it asks the store before it starts an unrecorded call.
+ * A process that was frozen may read a request before the later message that cancels it. So just
+ * after a freeze, the agent asks the store whether an unrecorded call is still wanted.
  *
  * A restarted agent remembers no fences, but refuses calls that name its former `incarnation`. A
- * worker that has lost its task unawares can still start an unrecorded call at the restarted agent;
- * the store then refuses its result.
+ * worker that has unknowingly lost its task can still start an unrecorded call at the restarted
+ * agent; the store then refuses its result.
  */
 import { status } from "@grpc/grpc-js";
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
@@ -108,7 +107,9 @@ export class CallDispatcher {
     return this.isDrained ? 0 : this.freeWhileDrained;
   }
 
-  /** The same for tasks with `whileDrained`. */
+  /**
+   * Number of free slots regardless of a drain, which is what tasks with `whileDrained` may use.
+   */
   get freeWhileDrained(): number {
     return this.#isRebooting ? 0 : Math.max(0, this.callsMax - this.#calls.open.length);
   }
@@ -131,13 +132,15 @@ export class CallDispatcher {
     return this.#deps.callsMax;
   }
 
-  /** The headroom for idle calls. */
+  /**
+   * Whether the host has headroom (spare capacity) for the calls of idle tasks, and if not, why.
+   */
   get room(): HeadroomRecord {
     const others = this.#calls.open.filter(({ request }) => request.idle !== true);
     return this.#deps.headroom.recordWith(others.length);
   }
 
-  /** Tells idle calls to stop if they are in the way, and may be stopped. */
+  /** Aborts the preemptible calls of idle tasks if the host no longer has headroom for them. */
   preempt(): void {
     if (this.#deps.headroom.work.running === 0 || this.room.idle) return;
     const inTheWay = this.#calls.open.filter(isPreemptible);
@@ -152,6 +155,10 @@ export class CallDispatcher {
     else this.#checkDrain(stream, false);
   }
 
+  /**
+   * Whether the store must confirm the caller first: if a different or stale caller arrives for a
+   * task with a recorded call, or if a call to be recorded looks stale or may preempt an idle one.
+   */
   #needsConfirmation(request: CallRequest): boolean {
     const { task, fence, worker, idle } = request;
     const newest = this.#calls.newest(task);
@@ -162,12 +169,14 @@ export class CallDispatcher {
     return Boolean(worker) && (isStale || displaces);
   }
 
+  /** Asks the store whether the caller holds the task, and then goes on admitting or refuses. */
   async #confirm(stream: CallStream): Promise<void> {
     const { request } = stream;
     const { confirm, clock } = this.#deps;
     const highest = this.#calls.highestFence(request.task);
     const answer = confirm(request).catch(() => undefined);
     const revision = await within(answer, { ms: CONFIRM_MS, clock });
+    // The store did not answer, so give the task's running calls more time to find a caller.
     if (revision === undefined) for (const call of this.#calls.of(request.task)) call.prolong();
     if (stream.cancelled) return;
     if (!revision) return refuse(stream, revision === 0 ? NOT_HOLDER : UNCONFIRMED, true);
@@ -177,9 +186,10 @@ export class CallDispatcher {
     this.#checkDrain(stream, isLatest && request.fence < highest);
   }
 
+  /** On a drained node, looks up whether the task is exempt. Then continues with `#admit`. */
   #checkDrain(stream: CallStream, overridesFence: boolean): void {
     const { request } = stream;
-    // Only recorded calls can be exempt. One that continues must not wait for the store.
+    // Only recorded calls can be exempt, and a takeover must not have to wait for the store.
     if (!this.isDrained || !request.worker || this.#calls.newest(request.task)?.isFor(request)) {
       this.#admit(stream, false, overridesFence);
       return;
@@ -190,6 +200,7 @@ export class CallDispatcher {
     });
   }
 
+  /** Lets the request take over an existing call, refuses it, or starts a new call for it. */
   #admit(stream: CallStream, isExempt: boolean, overridesFence: boolean): void {
     const { request } = stream;
     const { task, fence } = request;
@@ -207,7 +218,7 @@ export class CallDispatcher {
       this.#recordTakeover(newest);
       return;
     }
-    const slotRefusal = !this.open ? GONE : isStale ? STALE : this.#claim(request, isExempt);
+    const slotRefusal = !this.open ? GONE : isStale ? STALE : this.#claimSlot(request, isExempt);
     if (slotRefusal) {
       this.#refuseWhenStored(stream, slotRefusal);
       return;
@@ -225,7 +236,10 @@ export class CallDispatcher {
     if (!request.idle) this.preempt();
   }
 
-  /** The record of a call that was taken over may be that of an earlier attempt, or be missing. */
+  /**
+   * Records a running call again after a takeover, because its record may be missing or belong to
+   * an earlier attempt.
+   */
   #recordTakeover(call: ServedCall): void {
     const runs = isBegun(call.state) && call.state !== "ended";
     if (runs && call.isRecorded) void this.#record(call, () => true);
@@ -308,8 +322,11 @@ export class CallDispatcher {
     return { status: status.INVALID_ARGUMENT, code: "AGENT_PROTOCOL", text };
   }
 
-  /** Why a new call gets no slot, if so. Otherwise drops the task's older call that still waits. */
-  #claim(request: CallRequest, isExempt: boolean): Refusal | undefined {
+  /**
+   * Returns a refusal if a new call can get no slot. Otherwise returns `undefined`, after dropping
+   * an older call of the same task that is still waiting for a slot.
+   */
+  #claimSlot(request: CallRequest, isExempt: boolean): Refusal | undefined {
     const { task, idle } = request;
     const newest = this.#calls.of(task).at(-1);
     if (newest?.isOfCaller(request)) return busy("The agent is already serving this attempt.");
@@ -328,7 +345,8 @@ export class CallDispatcher {
   }
 
   /**
-   * Stores the end of the task's earlier call first, or its record would look open to the caller.
+   * Refuses a call, but only after pending writes for its task are stored. Otherwise the caller
+   * could read the record of the task's earlier call, and believe that it is still running.
    */
   #refuseWhenStored(stream: CallStream, refusal: Refusal): void {
     const [{ recorder }, { task }] = [this.#deps, stream.request];
@@ -352,7 +370,7 @@ export class CallDispatcher {
       .find((call) => isPreemptible(call) && !call.signal.aborted);
   }
 
-  /** Takes a call to its end. Never rejects. */
+  /** Waits for the `older` call to end, runs the method, and frees the slot. Never rejects. */
   async #serve(call: ServedCall, older: ServedCall | undefined): Promise<void> {
     const { recorder, headroom, clock } = this.#deps;
     if (older) {
@@ -373,15 +391,18 @@ export class CallDispatcher {
     this.#afterCall();
   }
 
-  /** Runs the method of an admitted call, or refuses it. Resolves to what its record is to say. */
+  /** Runs the method of an admitted call, or refuses it. Resolves to the outcome to be recorded. */
   async #run(call: ServedCall): Promise<MethodEnd | undefined> {
     const offered = call.request;
+    // If this call has rebooted the node, its stored result is used and the method does not run
+    // again.
     const rebooted = this.#deps.restarts()?.resultOf(offered);
     const checked = offered.hasCodec ? await this.#checkCodec(call, rebooted?.result) : rebooted;
     const refusal = checked && "code" in checked ? checked : await this.#lastRefusal(call);
     if (refusal) return void call.refuse(refusal);
     const promised = checked && "result" in checked ? checked.result : undefined;
     const end = call.run(rebooted ? () => promised : this.#methodOf(call));
+    // Another attempt has taken the call over during the checks above.
     if (call.request !== offered) this.#recordTakeover(call);
     return end;
   }
@@ -414,6 +435,7 @@ export class CallDispatcher {
     return later(this.#whyClosed(call.isExempt) ?? unrecorded);
   }
 
+  /** The free slots as the waitlist should see them: during a drain, only exempt tasks count. */
   #slots(): WaitlistSlots {
     if (!this.isDrained) return this;
     return {
@@ -423,7 +445,9 @@ export class CallDispatcher {
     };
   }
 
-  /** Assumes yes if the store does not answer in time. */
+  /**
+   * Asks the store whether the task still wants this call. Assumes so if the store does not answer.
+   */
   async #isWanted(call: ServedCall): Promise<boolean> {
     const { isWanted, clock } = this.#deps;
     const answer = isWanted(call).catch(() => true);

@@ -1,10 +1,14 @@
 /**
- * The log of a method, on its way from the agent to its task.
+ * Carries the lines that a method logs on an agent to the log of its task, without duplicates even
+ * if the worker changes during the call.
  *
- * The agent numbers the lines and keeps the last {@link LOG_BYTES_MAX}, whether or not it has sent
- * them. It sends them to each worker that attaches, and stores them with an end that no worker has
- * confirmed. The task's log records how many lines it has got, so a worker skips those, and marks
- * the lines that the agent no longer had.
+ * The agent ({@link CallLog}) numbers the lines and keeps the last {@link LOG_BYTES_MAX} bytes,
+ * whether or not it has sent them. It sends them to every worker that attaches to the call. If no
+ * worker confirms the call's outcome, the agent stores the lines with that outcome.
+ *
+ * The worker ({@link relayLog}) receives a `LogTail`: some lines and the number of the first one.
+ * The task's log remembers how many lines of the call it has. So the worker skips those, and adds a
+ * notice if the agent has already dropped lines that the log lacks.
  */
 
 import { LOG_LINE_BYTES, lastLogLines } from "../../task/attempts/log.ts";
@@ -36,6 +40,8 @@ export class CallLog {
 
   /** Adds one or more lines, and drops the oldest. */
   add(text: string): void {
+    // `before` counts the leading lines of `text` that do not fit; all older lines must go then
+    // too.
     const { before, lines } = lastLogLines(text, LINES_MAX);
     if (before > 0) this.#drop(this.#lines.length);
     this.#first += before;
@@ -50,14 +56,19 @@ export class CallLog {
     this.#drop(surplus);
   }
 
-  /** The kept lines from this number on. */
+  /**
+   * The kept lines from this line number on. `call` is an id that changes when numbering restarts.
+   */
   from(line: number): LogTail {
     const first = Math.max(line, this.#first);
     const call = `${this.#id}${this.#restarts || ""}`;
     return { call, first, lines: this.#lines.slice(first - this.#first) };
   }
 
-  /** Forgets all lines and starts to count anew, once a caller without `countsLog` has them. */
+  /**
+   * Discards all lines and numbers from 0 again. This is called once the lines have been sent to a
+   * worker that does not count them (its request lacks `countsLog`).
+   */
   restart(): void {
     this.#drop(this.#lines.length);
     this.#first = 0;
@@ -70,6 +81,7 @@ export class CallLog {
   }
 }
 
+/** The size of a stored line: its JSON text plus a fixed overhead. */
 function sizeOf(line: string): number {
   return Buffer.byteLength(JSON.stringify(line)) + LOG_LINE_BYTES;
 }

@@ -3,21 +3,26 @@ import type { AttemptFacts, TaskContext } from "../../task/define/task-kind.ts";
 import type { NodeSelector } from "../../task/nodes/node-selector.ts";
 import type { AgentDirectory } from "./agent-directory.ts";
 
-/** A call that a task wants to make. */
+/** Everything that a worker needs to call one method of an agent for a task's attempt. */
 export interface CallOptions {
+  /** This process's list of live agents. */
   readonly directory: AgentDirectory;
   /** The name of its agent, or what selects one. */
   readonly choice: string | NodeSelector;
-  /** If `choice` excludes some nodes: after how long a waiting task chooses again. */
+  /** Set if `choice` avoids some nodes: how long the task waits before it reconsiders that. */
   readonly reviewMs?: number;
   readonly method: string;
   readonly input: Buffer;
   /** How often the attempt has made the same call before. */
   readonly repeat: number;
-  /** Isolated handlers and those of `runHandler` lack the `AttemptFacts`. */
+  /**
+   * The attempt's context. `AttemptFacts` are the worker's internal additions, which are missing in
+   * isolated handlers and under `runHandler`.
+   */
   readonly context: TaskContext<never> & Partial<AttemptFacts>;
   readonly tls: TlsFiles | undefined;
+  /** What the task does if no matching agent is available. */
   readonly ifAbsent: "wait" | "fail";
-  /** The agent records the call; see `task/nodes/acceptances.ts`. */
+  /** Whether the agent notes in the store that it has accepted the call, before the method runs. */
   readonly isRecorded?: boolean;
 }

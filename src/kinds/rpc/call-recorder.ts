@@ -1,7 +1,16 @@
 /**
- * Writes an agent's `accepted/` records (`task/nodes/acceptances.ts`): one before each method
- * begins, and the method's end unless a worker stores the outcome first. It retries while the store
- * is away.
+ * Records an agent's calls in the store, so that a worker can learn what became of a call even if
+ * the connection breaks.
+ *
+ * Before a method begins, the agent writes an `Acceptance`, a record under `accepted/` that says
+ * that this agent has the task. When the method ends, the worker normally receives the outcome and
+ * stores it with the task. If it has not done so shortly afterwards, the agent adds the outcome
+ * (the *end*) to the record. Writes for one task run in order, and are retried while the store is
+ * unavailable.
+ *
+ * A record identifies its call by the agent's `incarnation` (one run of its process), the task's
+ * `edition` (which changes when the task starts over), `outcomes` (how many attempts had an outcome
+ * before) and `call`, a digest of the method and input.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -51,14 +60,17 @@ export class CallRecorder {
   readonly #deps: CallRecorderDeps;
   /** By task, the records whose end is not stored yet. */
   readonly #open = new Map<string, SeenRecord>();
-  /** By task, the last of its writes, which happen one after the other. */
+  /** By task id, the last queued write. Waking `hurry` cuts short its wait for the worker. */
   readonly #writes = new Map<string, { readonly done: Promise<unknown>; readonly hurry: Wakeup }>();
 
   constructor(deps: CallRecorderDeps) {
     this.#deps = deps;
   }
 
-  /** Records a call as accepted, unless its attempt has that record. False if there is none. */
+  /**
+   * Records a call as accepted, unless the same attempt has already recorded it. Resolves to
+   * whether the record exists; if not, a new call must be refused.
+   */
   async accept(
     request: CallRequest,
     incarnation: string,
@@ -68,7 +80,7 @@ export class CallRecorder {
     const { task: id, method, input, fence, begun = 1 } = request;
     const { worker = "", revision = 0, order = "" } = request;
     const digest = callDigest(method, input, request.repeat);
-    const accepted = await this.#write(id, async () => {
+    const accepted = await this.#enqueueWrite(id, async () => {
       const call = this.#knownCall(request, digest, incarnation);
       const epoch = this.#epoch;
       const known = this.#open.get(id);
@@ -83,10 +95,12 @@ export class CallRecorder {
     return accepted !== undefined;
   }
 
-  /** Stores how a call has ended. If the end `isSent`, its worker gets a moment to do so first. */
+  /**
+   * Stores a call's outcome. If it was sent to a worker (`isSent`), that worker may do so first.
+   */
   ended(task: string, end: MethodEnd, isSent: boolean): void {
     if (!this.#open.has(task) && !this.isWriting(task)) return;
-    void this.#write(task, async (hurry) => {
+    void this.#enqueueWrite(task, async (hurry) => {
       const seen = this.#open.get(task);
       if (!seen) return;
       if (isSent) await hurry.waitFor(CONFIRM_MS, this.#deps.clock);
@@ -112,12 +126,13 @@ export class CallRecorder {
   }
 
   /**
-   * Writes what a restored store lacks of a call that has begun. Resolves to how its task stands,
-   * or to `undefined` if the store has failed.
+   * After the store has lost writes, writes the record or outcome of a begun call again. Resolves
+   * to the task's `Standing`, which tells whether the task still needs the call (`due`) or is past
+   * it (`settled`), among others. Resolves to `undefined` if the store has failed.
    */
   restore(served: ServedCall, incarnation: string): Promise<Standing["is"] | undefined> {
     const name = { agent: this.#deps.agent, id: served.request.task };
-    return this.#write(name.id, async () => {
+    return this.#enqueueWrite(name.id, async () => {
       const [epoch, { store }] = [this.#epoch, this.#deps];
       const known = this.#knownCall(served.request, served.digest, incarnation);
       const standing = await readStanding(store, name.id, known);
@@ -135,8 +150,8 @@ export class CallRecorder {
   }
 
   /**
-   * Ends the records of this incarnation that a restore has brought back, except those of `known`
-   * tasks.
+   * A restore can bring back records of calls that ended long ago. This marks the open records of
+   * this incarnation as lost, except those of the `known` tasks and of calls that run now.
    *
    * @throws what the store throws.
    */
@@ -146,7 +161,7 @@ export class CallRecorder {
     for (const accepted of await listAcceptances(store, agent)) {
       const { id, record } = accepted;
       if (known.has(id) || !isUnderWay(accepted) || record.incarnation !== incarnation) continue;
-      await this.#write(id, async () => {
+      await this.#enqueueWrite(id, async () => {
         if (this.#open.has(id) || epoch !== this.#epoch) return;
         await this.#storeEnd(accepted, { is: "lost", code: "AGENT_GONE" });
       });
@@ -168,7 +183,8 @@ export class CallRecorder {
     return storeEnd(store, this.#deps, accepted, end, giveUp);
   }
 
-  #write<T>(task: string, write: (hurry: Wakeup) => Promise<T>): Promise<T | undefined> {
+  /** Runs `write` after the task's earlier writes. An error is published, and gives `undefined`. */
+  #enqueueWrite<T>(task: string, write: (hurry: Wakeup) => Promise<T>): Promise<T | undefined> {
     const hurry = new Wakeup();
     const done = (this.isWriting(task) ? this.flush(task).then(() => write(hurry)) : write(hurry))
       .catch((error: unknown) => void publish("etask:loop:failed", { loop: "call records", error }))

@@ -1,12 +1,15 @@
 /**
- * What an agent does when its store has lost writes in a failover or restore (`store/epochs.ts`).
+ * Repairs an agent's call records after the store has lost writes in a failover or restore.
  *
- * Its methods go on, and the calls that it remembers are the truth. So it compares each with the
- * store, and writes the records and ends that were lost (`CallRecorder.restore`). A record that has
- * come back for a call which it no longer has is ended as lost.
+ * An agent records in the store each call that it accepts, and how it ended. Its methods keep
+ * running through a loss, so the calls in its memory are more accurate than the store. It compares
+ * each of them with the store and writes the missing records and outcomes again. If the restore has
+ * brought back the record of a call that the agent no longer has, that call is marked as lost. The
+ * comparison repeats with a growing pause until no call is left.
  *
- * A task whose start was lost looks new, and a worker would not search for its call. So the agent's
- * key lists these tasks as `recalls` until a worker has come for them; see `recalled-calls.ts`.
+ * If the store has lost the start of a task, the task looks new, and a worker would not search for
+ * its call. So the agent lists these tasks in its own key in the store, in the field `recalls`,
+ * until a worker has attached to their calls.
  */
 
 import { type Runtime, runLoop } from "../../base/async/loop.ts";
@@ -58,7 +61,7 @@ export class CallRecovery {
     return this.#calls.slice(0, RECALLS_MAX).map(({ request }) => recallOf(request.task));
   }
 
-  /** Call this at the end of an epoch, before anything is read of the next one. */
+  /** Call this when the store has lost writes, before anything more is read from it. */
   noteLoss(): void {
     const calls = [...this.#deps.dispatcher.noteLoss(), ...this.#calls];
     this.#calls = [...new Set(calls)].filter(({ isRecorded }) => isRecorded);
@@ -93,9 +96,11 @@ export class CallRecovery {
     const { recorder, dispatcher, records } = this.#deps;
     const calls = this.#calls;
     this.#comparisons += 1;
-    // While the key is that of an earlier incarnation, a worker would take any new record for lost.
+    // The agent must be registered first. While the restored key still names an earlier run of the
+    // agent, a worker would consider any new record lost.
     if (!(await this.#report())) return;
     const remains = await mapConcurrent(calls, (call) => this.#restore(call));
+    // Another loss has happened meanwhile, so the comparison starts over.
     if (calls !== this.#calls) return;
     const left = calls.filter((_, index) => remains[index]);
     this.#calls = left;
@@ -105,7 +110,10 @@ export class CallRecovery {
     if (isDone) this.#comparisons = undefined;
   }
 
-  /** Resolves to whether the call still waits for a worker. */
+  /**
+   * Writes one call's record again. Resolves to whether the call must stay on the list. It leaves
+   * the list when a newer call replaces it, a worker attaches, or its task no longer needs it.
+   */
   async #restore(call: ServedCall): Promise<boolean> {
     const { recorder, dispatcher, clock, graceMs } = this.#deps;
     if (!isBegun(call.state)) return call.state !== "refused";
@@ -114,9 +122,12 @@ export class CallRecovery {
     if (standing === undefined) return true;
     const runs = call.state !== "ended";
     if (standing === "settled" || !call.predatesLoss || !(runs || call.end)) return false;
+    // If the store has lost the task itself, an ended call is kept for `graceMs`: it may be
+    // recreated.
     return standing === "due" || runs || clock.monotonic() < this.#lostAt + graceMs;
   }
 
+  /** Publishes `recalls` if they have changed. Resolves to false if the agent is not registered. */
   async #report(): Promise<boolean> {
     const [calls, text] = [this.#calls, this.recalls.join()];
     if (text === this.#reported) return true;

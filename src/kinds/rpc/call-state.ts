@@ -1,5 +1,6 @@
 /**
- * The state of a call, at its agent and as its worker knows it.
+ * The state machine of one call from a worker to a method of an agent. Both sides use it: the agent
+ * for the true state, and the worker for what it has learned from the agent's messages.
  *
  * ```
  * offered → waiting → admitted → begun → rebooting → ended
@@ -28,13 +29,21 @@ export type CallState =
 /** What can happen to a call. */
 export type CallChange = "wait" | "admit" | "begin" | "announce" | "end" | "refuse";
 
-/** A worker misses messages when a stream breaks, so states may be skipped. */
-const STARTS = { begin: "begun", announce: "rebooting", end: "ended", refuse: "refused" } as const;
+/**
+ * The changes that are allowed in every state before `begun`. They can skip states, because a
+ * worker misses messages when a stream breaks.
+ */
+const CHANGES_BEFORE_BEGIN = {
+  begin: "begun",
+  announce: "rebooting",
+  end: "ended",
+  refuse: "refused",
+} as const;
 
 const NEXT: Readonly<Record<CallState, Partial<Record<CallChange, CallState>>>> = {
-  offered: { wait: "waiting", admit: "admitted", ...STARTS },
-  waiting: { admit: "admitted", ...STARTS },
-  admitted: STARTS,
+  offered: { wait: "waiting", admit: "admitted", ...CHANGES_BEFORE_BEGIN },
+  waiting: { admit: "admitted", ...CHANGES_BEFORE_BEGIN },
+  admitted: CHANGES_BEFORE_BEGIN,
   begun: { announce: "rebooting", end: "ended", refuse: "ended" },
   rebooting: { end: "ended", refuse: "ended" },
   ended: {},
@@ -57,7 +66,10 @@ export function reportOf(state: CallState): AcceptedMessage | undefined {
   return isBegun(state) ? { endsAgent: state === "rebooting" } : undefined;
 }
 
-/** What a message from the agent says of the method's start. */
+/**
+ * The change that a worker infers from an agent's message. Any message other than `accepted`, such
+ * as progress or a result, proves that the method has begun.
+ */
 export function changeOfEvent(message: CallEvent, state: CallState): CallChange {
   // compat(api): an agent of 0.4.0 also sends a failure for a waiting call that is cancelled.
   if (message.event === "failure" && state === "waiting") return "wait";
@@ -67,9 +79,9 @@ export function changeOfEvent(message: CallEvent, state: CallState): CallChange 
 }
 
 /**
- * What the status at the end of a stream says. compat(api): agents written for 0.4.0 never send
- * `notBegun`. They refuse a call before any other message, but send `AGENT_GONE` for running
- * methods too.
+ * The change that a worker infers from the gRPC status that ends a stream: `refuse` if the method
+ * has certainly not begun, else `end`. compat(api): agents written for 0.4.0 never send `notBegun`.
+ * They refuse a call before any other message, but send `AGENT_GONE` for running methods too.
  */
 export function changeOfStatus(
   { code, notBegun }: { readonly code: string | undefined; readonly notBegun: boolean },

@@ -1,14 +1,19 @@
 /**
- * The calls that an agent has, and what it remembers of earlier ones: the highest fence of each
- * recent task, and the newest ended calls, for attempts that ask again because the result was lost.
+ * An agent's in-memory table of its calls. Besides the open calls, it remembers two things.
+ *
+ * The first is the highest *fence* of each recent task. A fence is a number that grows with each
+ * attempt, so the agent can refuse a call from an outdated attempt. The second is the most recently
+ * ended calls, so that an attempt whose result was lost on the way gets it without running the
+ * method again.
  */
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import { remember } from "../../base/collections/remember.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import type { ServedCall } from "./served-call.ts";
 
-/** Bounds of what is remembered. */
+/** Most tasks whose fence or ended call is remembered. */
 const TASKS_MAX = 10_000;
+/** Largest total size of the remembered outcomes. */
 const BYTES_MAX = 33_554_432;
 
 /** The calls of one agent. */
@@ -18,9 +23,10 @@ export class CallTable {
   readonly #clock: Clock;
   readonly #keepMs: number;
   readonly #fences = new Map<string, number>();
+  /** By task id, its last ended call, with the size of the outcome and the time. Oldest first. */
   readonly #ended = new Map<string, { call: ServedCall; bytes: number; at: number }>();
-  #bytes = 0;
-  readonly #awaited = new WeakMap<ServedCall, Deferred<true>>();
+  #endedBytes = 0;
+  readonly #removals = new WeakMap<ServedCall, Deferred<true>>();
 
   constructor(clock: Clock, keepMs: number) {
     this.#clock = clock;
@@ -45,8 +51,9 @@ export class CallTable {
   }
 
   /**
-   * Forgets the fences, which a store that has lost writes may issue again. Returns all calls: the
-   * open ones, and then the newest first.
+   * Call this when the store has lost writes. It discards the fences, because the store may issue
+   * the same numbers again, and marks all calls as `predatesLoss`. Returns the open calls, followed
+   * by the ended ones, newest first.
    */
   noteLoss(): ServedCall[] {
     this.#fences.clear();
@@ -64,36 +71,37 @@ export class CallTable {
   add(call: ServedCall): void {
     const { task, fence } = call.request;
     this.noteFence(task, fence);
-    this.#forget(task);
+    this.#dropEnded(task);
     this.open = [...this.open, call];
   }
 
   /** Frees the slot of a call. Its outcome is kept for `keepMs`, if another attempt may want it. */
   remove(call: ServedCall): void {
     this.open = this.open.filter((each) => each !== call);
-    this.#awaited.get(call)?.resolve(true);
+    this.#removals.get(call)?.resolve(true);
     const { bytes, isKept, signal, request } = call;
     if (!isKept || bytes === undefined || signal.aborted) return;
     const at = this.#clock.monotonic();
-    this.#forget(request.task);
+    this.#dropEnded(request.task);
     this.#ended.set(request.task, { call, bytes, at });
-    this.#bytes += bytes;
+    this.#endedBytes += bytes;
+    // Evicts the oldest ended calls until the rest fit the bounds and have not expired.
     for (const [oldest, kept] of this.#ended) {
-      const fits = this.#ended.size <= TASKS_MAX && this.#bytes <= BYTES_MAX;
+      const fits = this.#ended.size <= TASKS_MAX && this.#endedBytes <= BYTES_MAX;
       if (fits && kept.at + this.#keepMs > at) return;
-      this.#forget(oldest);
+      this.#dropEnded(oldest);
     }
   }
 
   /** Resolves when an open call has freed its slot. */
   untilRemoved(call: ServedCall): Promise<true> {
-    const removed = this.#awaited.get(call) ?? createDeferred<true>();
-    this.#awaited.set(call, removed);
+    const removed = this.#removals.get(call) ?? createDeferred<true>();
+    this.#removals.set(call, removed);
     return removed.promise;
   }
 
-  #forget(task: string): void {
-    this.#bytes -= this.#ended.get(task)?.bytes ?? 0;
+  #dropEnded(task: string): void {
+    this.#endedBytes -= this.#ended.get(task)?.bytes ?? 0;
     this.#ended.delete(task);
   }
 }

@@ -1,12 +1,15 @@
 /**
- * Publishes in an agent's key that it has capacity for calls, once it had to refuse some.
+ * Tells waiting tasks that an agent has capacity again, by updating the agent's key in the store.
  *
- * A refused task waits for the key to change. So after a refusal the key is updated: immediately,
- * unless it already says that there is no capacity; again when there is capacity; and then as long
- * as there are waiting tasks that could start. While the key says that the agent is full, it must
- * not change, or tasks that are about to wait for that would come back, be refused, and so on. If
- * nobody waits for the agent, only changes of the host's headroom for idle work are published. If
- * the process dies, its key goes, which counts as a change as well.
+ * A task whose call was refused waits for that key to change. So after a refusal the key is written
+ * at once, unless it already shows that the agent is full. It is written again when capacity
+ * returns, and after each further call as long as tasks are waiting that could start. While the key
+ * shows that the agent is full it must not change, or the waiting tasks would come back only to be
+ * refused again.
+ *
+ * Capacity has two parts: free slots, and headroom (`room`), which is the spare host capacity that
+ * idle tasks need. If no task waits, only changes of the headroom are published. If the process
+ * dies, its key is deleted, which also counts as a change.
  */
 
 import { type Runtime, runLoop } from "../../base/async/loop.ts";
@@ -38,10 +41,12 @@ export interface ReportingAgent {
 export class CapacityReporter {
   readonly #wakeup = new Wakeup();
   #mustReport = false;
-  /** Whether tasks are waiting, as far as is known; some may have waited before the agent came. */
-  #isAwaited = true;
-  /** The kinds of calls for which there is no capacity according to the key. */
-  #full = "";
+  /**
+   * Whether tasks may be waiting. True at first, since they may have waited before the agent came.
+   */
+  #mayHaveWaiters = true;
+  /** For which calls the key shows no capacity: `"all"`, `"idle"`, or `""` for none. */
+  #publishedFull = "";
 
   /** Makes the key change soon, whatever it says: a call was refused, or the host has changed. */
   notify(): void {
@@ -49,15 +54,15 @@ export class CapacityReporter {
     this.#wakeup.wake();
   }
 
-  /** The agent has a new key, which says that there is capacity for everything or for nothing. */
+  /** Call this after the agent has registered a new key that shows `free` slots. */
   renewed(free = 1): void {
-    this.#full = free === 0 ? "all" : "";
-    this.#isAwaited = true;
+    this.#publishedFull = free === 0 ? "all" : "";
+    this.#mayHaveWaiters = true;
   }
 
   /** A call has ended. */
   freed(): void {
-    if (this.#isAwaited) this.#wakeup.wake();
+    if (this.#mayHaveWaiters) this.#wakeup.wake();
   }
 
   /** Updates the key until `signal` aborts. Never rejects. */
@@ -67,14 +72,16 @@ export class CapacityReporter {
         await this.#wakeup.wait(signal);
         if (signal.aborted) return;
         const { free, callsMax } = agent.slots;
-        // Idle work can wait a little longer than urgent calls.
-        const isSlow = free < callsMax / 2 || this.#full === "idle";
-        // A call that was refused beside a free slot would come back at once, and in vain.
-        if (free > 0 && (isSlow || (this.#mustReport && this.#full === ""))) {
+        // The update is delayed if the agent is more than half full, or only idle tasks lack
+        // capacity.
+        const isSlow = free < callsMax / 2 || this.#publishedFull === "idle";
+        // It is also delayed after a refusal despite a free slot: the call would return at once, in
+        // vain.
+        if (free > 0 && (isSlow || (this.#mustReport && this.#publishedFull === ""))) {
           await untilOver({ ms: PAUSE_MS, clock: runtime.clock, signals: [signal] });
         }
         try {
-          await this.#check(agent);
+          await this.#reportIfNeeded(agent);
         } catch (error) {
           this.renewed();
           this.notify();
@@ -84,20 +91,20 @@ export class CapacityReporter {
     });
   }
 
-  async #check({ slots, report, waits }: ReportingAgent): Promise<void> {
+  async #reportIfNeeded({ slots, report, waits }: ReportingAgent): Promise<void> {
     const mustReport = this.#mustReport;
     this.#mustReport = false;
     // A call that ends during this check needs another one.
-    this.#isAwaited = true;
+    this.#mayHaveWaiters = true;
     const waiting = await waits();
     const { free, room } = slots;
     const full = free === 0 ? "all" : !room.idle ? "idle" : "";
     const canRun = full === "" ? waiting !== undefined : full === "idle" && waiting === "ordinary";
-    const hasChanged = full !== this.#full && (mustReport || this.#full !== "");
+    const hasChanged = full !== this.#publishedFull && (mustReport || this.#publishedFull !== "");
     if (hasChanged || canRun || (mustReport && full === "")) {
-      this.#full = full;
+      this.#publishedFull = full;
       await report({ free, room });
     }
-    this.#isAwaited = waiting !== undefined || this.#full !== "";
+    this.#mayHaveWaiters = waiting !== undefined || this.#publishedFull !== "";
   }
 }

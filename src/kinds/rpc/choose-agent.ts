@@ -1,4 +1,14 @@
-/** Chooses the agent for a call among those that match the task's name or labels. */
+/**
+ * Chooses which agent a worker calls, among those that match the task's agent name or labels.
+ *
+ * There are two steps. {@link narrowChoice} uses the task's history to adjust its selector: it pins
+ * the task to a node that may still have its call (`only`), or excludes nodes on which it has
+ * failed (`except`). {@link chooseAgent} then picks the best matching agent by rank: ready before
+ * busy, busy before drained, and unreachable last.
+ *
+ * An agent is `open` if it is registered and not leaving. An `Acceptance` is the record that an
+ * agent writes to the store when it accepts a call.
+ */
 import { firstFew } from "../../base/text/first-few.ts";
 import { judgeNode } from "../../broker/nodes/judge-node.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
@@ -15,7 +25,7 @@ import { isStartFailure } from "./start-failures.ts";
 
 /** How long a retry waits for a busy node rather than go back to one on which it has failed. */
 const BUSY_NODE_WAIT_MS = 3_600_000;
-/** The same wait if the retry has failed on the busy node too, but longer ago. */
+/** How long a retry waits for a busy node on which it has also failed, though longer ago. */
 const SECOND_TRY_MS = 10_000;
 /** The bounds of the pause after which a waiting retry looks at the nodes again. */
 const REVIEW_MS_MIN = 2_000;
@@ -23,9 +33,10 @@ const REVIEW_MS_MAX = 60_000;
 const AVOIDED_MAX = 16;
 
 /**
- * Narrows the labels of a task to the nodes that this attempt should use: the one that has a call
- * from before a restore, or may still run one that was presumed lost, or else those on which the
- * task has not failed, and that can start its program.
+ * Narrows a task's label selector for this attempt. In order of priority, it selects: the node that
+ * reports a call of the task from before a restore of the store; a node that may still run a call
+ * that was presumed lost; or the nodes that can start the task's program and on which it has not
+ * failed. `records` are those of the task's earlier calls.
  */
 export async function narrowChoice(
   options: CallOptions,
@@ -37,8 +48,10 @@ export async function narrowChoice(
   const recalling = recallingAgent(options);
   if (recalling?.open) return { choice: { ...choice, only: recalling.name } };
   const open = directory.find(choice).filter((agent) => agent.open);
-  if (!context.calls?.isRepeat) return { choice: without(choice, brokenAmong(open, [], options)) };
-  // Its agent would have stored the end of the method, and a drained node has no calls.
+  if (!context.calls?.isRepeat)
+    return { choice: without(choice, nodesUnableToStart(open, [], options)) };
+  // A call that was marked as lost may still run if the same agent process is back: had the method
+  // ended, the agent would have stored that. A fully drained node runs no calls.
   const mayRun = ({ name, record: life }: KnownAgent) =>
     records.some(({ agent, record }) => {
       const isLost = record.end?.is === "lost" && record.incarnation === life.incarnation;
@@ -48,7 +61,10 @@ export async function narrowChoice(
   return only ? { choice: { ...choice, only } } : avoidFailures(choice, open, options);
 }
 
-/** Keeps a retry from the nodes on which it has failed, while a better one is at most busy. */
+/**
+ * Excludes the nodes on which the task has failed, provided that another node is ready, or is busy
+ * and the task has not yet waited too long for it.
+ */
 async function avoidFailures(
   choice: NodeSelector,
   open: readonly KnownAgent[],
@@ -59,8 +75,8 @@ async function avoidFailures(
   const waitedMs = options.directory.runtime.clock.now() - dueAt;
   // The attempt itself gets the other half of the time that is left.
   const busyWaitMs = Math.min(BUSY_NODE_WAIT_MS, (deadlineAt - dueAt) / 2);
-  const broken = brokenAmong(usable, waitedMs < busyWaitMs ? notStartedAt : [], options);
-  // If it has failed on all of them, the node of its oldest failure comes first.
+  const broken = nodesUnableToStart(usable, waitedMs < busyWaitMs ? notStartedAt : [], options);
+  // Tries to avoid all failed nodes. If none is left, allows them one by one, oldest failure first.
   for (let except = failedAt; except.length > 0; except = except.slice(0, -1)) {
     const waitMs = except === failedAt ? busyWaitMs : Math.min(busyWaitMs, SECOND_TRY_MS);
     const avoided = [...except, ...broken];
@@ -73,13 +89,19 @@ async function avoidFailures(
   return { choice: without(choice, broken), reviewMs: reviewMsOf(waitedMs, busyWaitMs) };
 }
 
-/** The pause grows with the wait, so that a long one costs little, and ends with it. */
+/**
+ * How long until the task chooses again: a quarter of the time waited so far, within bounds, so
+ * that a long wait costs little. It never goes past the end of the wait, `waitMs`.
+ */
 function reviewMsOf(waitedMs: number, waitMs: number): number {
   const pauseMs = Math.min(Math.max(REVIEW_MS_MIN, waitedMs / 4), REVIEW_MS_MAX);
   return waitedMs < waitMs ? Math.min(pauseMs, Math.ceil(waitMs - waitedMs)) : REVIEW_MS_MIN;
 }
 
-/** A drained agent without a free slot looks merely busy. Only the record of the drain tells. */
+/**
+ * Removes busy agents that are being drained. Their own key shows them only as busy, so this reads
+ * the drains from the store.
+ */
 async function withoutDraining(open: readonly KnownAgent[], options: CallOptions) {
   const { context, directory } = options;
   const isBusy = (agent: KnownAgent) => rankOf(agent, options) === BUSY;
@@ -90,10 +112,11 @@ async function withoutDraining(open: readonly KnownAgent[], options: CallOptions
 }
 
 /**
- * The nodes that could not start the program, for this task or lately for others. They are always
- * free, so they would get every call. None, unless another node can take the call sooner or later.
+ * The nodes that could not start the method's program, for this task (`notStartedAt`) or lately for
+ * others. Such nodes fail at once and so are always free, which would attract every call. The list
+ * is empty if no other node could take the call, now or once it has a free slot.
  */
-function brokenAmong(
+function nodesUnableToStart(
   open: readonly KnownAgent[],
   notStartedAt: readonly string[],
   options: CallOptions,
@@ -143,8 +166,8 @@ export async function chooseAgent(options: CallOptions): Promise<KnownAgent | un
   const able = directory.find(choice).filter((it) => it.open && !inabilityOf([it], options));
   if (able.length === 0) return void (await requireAbleNode(options));
   if (able.length > 1) for (const agent of able) agent.recheck(tls, context.store);
-  const candidates = least(
-    least(able, (agent) => rankOf(agent, options)),
+  const candidates = minimaBy(
+    minimaBy(able, (agent) => rankOf(agent, options)),
     ({ calls }) => calls,
   );
   const agent = candidates[Math.floor(directory.runtime.random.next() * candidates.length)];
@@ -158,9 +181,16 @@ export function wouldAccept(agent: KnownAgent, options: CallOptions): boolean {
   return isAble && agent.isReady(options.context.idle) && rankOf(agent, options) <= DRAINED_OK;
 }
 
+/**
+ * The ranks of agents, best first. `RESERVED` is the agent that was set aside for this task, and
+ * `DRAINED_OK` a drained agent that accepts it because of `whileDrained`.
+ */
 const [RESERVED, READY, DRAINED_OK, BUSY, DRAINED, UNREACHABLE] = [0, 1, 2, 3, 4, 5];
 
-/** A full agent is offered the call, too, so that it reports when it has capacity again. */
+/**
+ * An agent's rank for this call. A full agent is still a candidate, because refusing a call is what
+ * makes it report when it has capacity again.
+ */
 function rankOf(agent: KnownAgent, { context: { calls, idle } }: CallOptions): number {
   const { drained, freeWhileDrained, free } = agent.record;
   const { condition } = judgeNode({
@@ -175,12 +205,15 @@ function rankOf(agent: KnownAgent, { context: { calls, idle } }: CallOptions): n
   return freeWhileDrained && calls?.whileDrained ? DRAINED_OK : DRAINED;
 }
 
-function least<T>(all: readonly T[], measure: (each: T) => number): T[] {
+function minimaBy<T>(all: readonly T[], measure: (each: T) => number): T[] {
   const best = Math.min(...all.map(measure));
   return all.filter((each) => measure(each) === best);
 }
 
-/** Throws if the live agents cannot take the call, and no node is expected that can. */
+/**
+ * Throws if matching agents are live but none supports the call, unless a matching node is offline
+ * and might support it when it returns.
+ */
 async function requireAbleNode(options: CallOptions): Promise<void> {
   const { directory, choice, context } = options;
   const byLabels = typeof choice === "string" ? choice : { labels: choice.labels };

@@ -1,3 +1,8 @@
+/**
+ * Reads the gRPC stream of one call on the worker's side. The agent sends `accepted`, then any
+ * progress and log messages, and finally a result or failure. `ClientCall` tracks the call's state,
+ * passes progress and log lines to the task, and resolves `ending` with the outcome.
+ */
 import { type ClientReadableStream, Metadata, type ServiceError, status } from "@grpc/grpc-js";
 import { createDeferred } from "../../base/async/deferred.ts";
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
@@ -8,11 +13,14 @@ import { errorOf } from "./failure-message.ts";
 import { type CallEvent, decodeValue } from "./protocol.ts";
 import { AgentProtocolError } from "./rpc-errors.ts";
 
-/** An agent that was reached accepts or refuses a call immediately. */
+/** Longest wait for the agent's first message, which normally comes at once. */
 const ACCEPT_MS_MAX = 20_000;
-/** The same for a call that is recorded, which can be withdrawn safely. */
+/**
+ * The shorter wait for a call that the agent records in the store. Giving up early is safe there,
+ * because the record shows whether the call was accepted.
+ */
 const RECORDED_MS_MAX = 5_000;
-/** After the result only the end of the stream is left. */
+/** Longest wait for the stream to close after the outcome has arrived. */
 const END_MS_MAX = 5_000;
 
 /** How a call ended: with its handler's outcome, or with a status. */
@@ -30,8 +38,9 @@ export class ClientCall {
   readonly #events: LinkEvents;
   readonly #cancelAcceptTimer: CancelTimer;
   #state: CallState = "offered";
-  /** Of the stream: whether `ending` has resolved, and whether the status has arrived. */
+  /** Whether `ending` has resolved. */
   #settled = false;
+  /** Whether the stream's final gRPC status has arrived. */
   #closed = false;
 
   constructor(
@@ -49,7 +58,7 @@ export class ClientCall {
       this.#closed = true;
     });
     stream.on("error", (error: ServiceError) => this.#end({ kind: "status", error }));
-    stream.on("end", () => this.#lost("The stream ended without a result."));
+    stream.on("end", () => this.#endAsUnavailable("The stream ended without a result."));
     const ms = isRecorded ? RECORDED_MS_MAX : ACCEPT_MS_MAX;
     this.#cancelAcceptTimer = clock.after(ms, () =>
       this.break(`The call was not accepted within ${ms} ms.`),
@@ -68,7 +77,7 @@ export class ClientCall {
 
   /** Ends the call as if its connection had broken. */
   break(details: string): void {
-    this.#lost(details);
+    this.#endAsUnavailable(details);
     this.cancel();
   }
 
@@ -78,8 +87,8 @@ export class ClientCall {
   }
 
   /**
-   * The result is no longer needed: cancels a call that has not ended. One that has ended may close
-   * properly, because servers close connections on which many streams are reset.
+   * Releases the stream. A call without an outcome is cancelled. A finished call gets time to close
+   * normally, because servers drop connections on which many streams are reset.
    */
   close(): void {
     if (!this.#settled) this.cancel();
@@ -97,7 +106,7 @@ export class ClientCall {
     if (isBegun(this.#state) && !isBegun(before)) this.#events.begun();
     if (this.#state === "rebooting" && before !== "rebooting") this.#events.endsAgent();
     try {
-      this.#notify(event);
+      this.#deliver(event);
     } catch (cause) {
       const text = "The agent sent an unreadable message.";
       this.#end({ kind: "failure", error: new AgentProtocolError(text, { cause }) });
@@ -105,7 +114,7 @@ export class ClientCall {
     }
   }
 
-  #notify(event: CallEvent): void {
+  #deliver(event: CallEvent): void {
     switch (event.event) {
       case "progress": {
         const { percent, detail } = event.progress;
@@ -129,7 +138,7 @@ export class ClientCall {
     }
   }
 
-  #lost(details: string): void {
+  #endAsUnavailable(details: string): void {
     const facts = { code: status.UNAVAILABLE, details, metadata: new Metadata() };
     this.#end({ kind: "status", error: Object.assign(new Error(details), facts) });
   }

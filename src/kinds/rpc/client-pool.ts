@@ -1,3 +1,6 @@
+/**
+ * Shares gRPC clients between calls to the same address, so that each call need not connect anew.
+ */
 import type { Client } from "@grpc/grpc-js";
 import type { TlsFiles, TlsMaterial } from "../../base/security/tls-files.ts";
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
@@ -36,6 +39,8 @@ export class ClientPool {
 
   #take(address: string): Pooled {
     let pooled = this.#clients.get(address);
+    // The current certificates: the same object until their files change. `FILES_MS` limits
+    // rereads.
     const material = this.#tls?.(FILES_MS);
     // Renewed certificates need a new client; the old one closes after its last call.
     if (!pooled || pooled.material !== material) {

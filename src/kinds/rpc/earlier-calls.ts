@@ -1,8 +1,16 @@
 /**
- * What the records of a task's earlier calls (`task/nodes/acceptances.ts`) mean for this attempt.
+ * Before an attempt calls an agent, checks whether the task already has a call somewhere, for
+ * example because its previous worker died while the method was running.
  *
- * If a record is of this very call, the attempt follows it, or uses its stored result. If another
- * call of the task still runs, the attempt waits for it. Only otherwise does it choose a node.
+ * An agent writes a record (an `Acceptance`) to the store for each call that it accepts. If a
+ * record belongs to the very call that this attempt wants to make, the attempt *follows* it: it
+ * attaches to the running method or uses the stored result. If a different call of the task still
+ * runs, the attempt *awaits* its end. Only otherwise does it choose a node and make a new call.
+ *
+ * A record names its attempt by the task's `edition`, which changes when the task starts over, and
+ * by `outcomes`, the number of attempts that had an outcome before. `context.calls` is what the
+ * worker knows of the task's calls: `agents` may have a record, and `isRepeat` means that the task
+ * has run before.
  */
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import {
@@ -32,13 +40,16 @@ export async function readEarlierCalls(options: CallOptions): Promise<EarlierCal
     await directory.listed(context.signal);
   }
   const earlier = await readRecordsOf(options);
+  // After a restore of the store, an agent may announce ("recall") a call whose record was lost. In
+  // that case, wait for the agent to write the record again, and read once more.
   if (earlier.followed || !(await untilRecalled(options))) return earlier;
   return readRecordsOf(options);
 }
 
 /**
- * Checks that a task with `atMostOnce` has not begun with another call. A deploy may have changed
- * the method, the node or the input's defaults, so that the record is not that of this call.
+ * Checks that a task with `atMostOnce` has not already begun a different call in this attempt. That
+ * can happen if a deploy has changed the method, the node or the input's defaults, so that the
+ * existing record no longer matches.
  *
  * @throws OutcomeUnknownError (`OUTCOME_UNKNOWN`) if it has.
  */
@@ -64,13 +75,15 @@ async function readRecordsOf(options: CallOptions): Promise<EarlierCalls> {
     return { records: [] };
   }
   const readAt = (agent: string) => readAcceptance(store, { agent, id });
+  // Reads at the likely agents first, and searches all nodes only if a repeated task may be
+  // elsewhere.
   const read = async () => {
     const own = await Promise.all(agents.map(readAt));
     const found = own.filter((call) => call !== undefined);
     if (isNamed || !calls.isRepeat || found.some((call) => isRecordOf(options, call))) return found;
     return searchAcceptances(store, id);
   };
-  // A node that is back has ended the call for which the task would wait.
+  // Before waiting for a call, check whether it is in fact over, as when its node has restarted.
   const judged = async (call: Acceptance) => {
     if (!mustAwait(options, call)) return call;
     const verdict = await judgeCall(store, call, undefined, directory.runtime.clock.now());
@@ -88,9 +101,10 @@ async function readRecordsOf(options: CallOptions): Promise<EarlierCalls> {
 }
 
 /**
- * Whether to wait for another call's end. A manual retry waits for the call from before it. An
- * agent aborts any other old call when the new one arrives, but a task with labels may go
- * elsewhere.
+ * Whether the attempt must wait for another call of its task to end. After a manual retry, it waits
+ * for the call from before the retry. Otherwise only a task that chooses by labels waits: it might
+ * go to a different node and so run twice at once, whereas a named agent aborts the old call itself
+ * when the new one arrives.
  */
 function mustAwait({ context, choice }: CallOptions, call: Acceptance): boolean {
   const { edition, outcomes, retriedAs } = call.record;

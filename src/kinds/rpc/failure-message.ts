@@ -1,4 +1,8 @@
-/** Converts errors between an agent's handler and the task that called it. */
+/**
+ * Sends an error from an agent's method to the task that called it. The agent turns the thrown
+ * value into a `FailureMessage`, and the worker rebuilds an `Error` from that. The error's retry
+ * hints, `final` and `retryAfterMs`, travel with it.
+ */
 
 import { fieldsIn } from "../../base/values/json.ts";
 import { errorFieldsOf, failureWithFields } from "../../task/attempts/error-fields.ts";
@@ -26,7 +30,10 @@ export function failureMessage(thrown: unknown): FailureMessage {
 
 const RETRY_AFTER_MS_MAX = 30 * 86_400_000;
 
-/** The caller knows the node, and a method has no steps. */
+/**
+ * Converts a failure and its causes. `node` and `step` are left out, because the worker knows which
+ * node it called, and a method has no workflow steps.
+ */
 function messageOf(given: TaskFailure): FailureMessage {
   const { cause, errors, fields, node: _node, step: _step, ...failure } = given;
   return {
@@ -46,7 +53,9 @@ export function errorOf(message: FailureMessage): Error {
   });
 }
 
-/** In messages, missing values are empty. */
+/**
+ * The reverse of `messageOf`. Protobuf decodes missing fields as empty values, which are dropped.
+ */
 function failureIn(given: FailureMessage): TaskFailure {
   const { name, message, code, stack, cause, errors, exitCode, signal, noAlert } = given;
   const fields = given.fieldsJson
@@ -65,7 +74,10 @@ function failureIn(given: FailureMessage): TaskFailure {
   };
 }
 
-/** Gives the error about a stopped method the exit of its program as the cause, if there is one. */
+/**
+ * Sets the `cause` of an error that says that a method was stopped. `exit` is the agent's report of
+ * how the method's program exited; without one, the error is returned unchanged.
+ */
 export function causedByExit<Thrown extends Error>(error: Thrown, exit: unknown): Thrown {
   if (typeof (exit as Partial<TaskFailure> | undefined)?.message !== "string") return error;
   const value = rebuildError(exitOf(exit as TaskFailure));

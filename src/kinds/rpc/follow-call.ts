@@ -1,10 +1,15 @@
 /**
- * Follows a call that its agent records (`task/nodes/acceptances.ts`).
+ * The worker's side of a *recorded* call: one for which the agent writes a record (an `Acceptance`)
+ * to the store before the method begins.
  *
- * The stream reports the method's outcome sooner, but only the record is reliable. Whenever the
- * stream fails, the record is read. Without one, the call was not accepted. With one, the node has
- * the task until that life (one run of the agent's process) is known to have ended, even if it is
- * unreachable.
+ * Normally the worker *offers* the call on a gRPC stream and gets the result on that stream. If the
+ * stream fails, the worker reads the record. No record means that the call was not accepted, so the
+ * task can try again. If there is one, the worker *follows* the call: it alternately rereads the
+ * record and reconnects to the agent, until either gives an outcome. An unreachable node keeps the
+ * task until the agent process that accepted it is known to have ended.
+ *
+ * A method may announce that it ends its agent, as by a reboot. The worker then frees the task's
+ * slot while it waits.
  */
 import { untilOver, within } from "../../base/async/within.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
@@ -43,7 +48,10 @@ export function isRecordOf(
   return decides(record, { edition, outcomes, call: callDigest(method, input, repeat) });
 }
 
-/** Offers a call, and resolves to its result. Throws like `callAgent`. */
+/**
+ * Makes a new call, and resolves to its result. `seen` is the revision of an earlier call's record
+ * at this agent, or 0. Throws like `callAgent`.
+ */
 export function offerRecorded(
   options: CallOptions,
   agent: KnownAgent,
@@ -59,8 +67,9 @@ export function followRecorded(options: CallOptions, accepted: Acceptance): Prom
   return call.run(() => call.follow(accepted));
 }
 
-/** What a stream's end suggests about the call, unless the record or a reboot says otherwise. */
+/** What the end of a stream suggests has happened to the call. The record takes precedence. */
 interface Hint {
+  /** The agent seems to be gone or restarted. */
   readonly loss?: CallLoss;
   /** The agent has told the method to stop. */
   readonly stop?: Error;
@@ -68,12 +77,13 @@ interface Hint {
 
 class RecordedCall {
   readonly #options: CallOptions;
+  /** The worker's bookkeeping of this attempt's calls; `note` tells it the state of this one. */
   readonly #calls: AgentCalls;
   readonly #agent: string;
   #attachedAt = Number.NEGATIVE_INFINITY;
-  /** The method's log has come by a stream. */
+  /** Whether a stream was attached to the running method, and so has delivered its log. */
   #hasListened = false;
-  /** Set once the method has announced that it ends its agent. */
+  /** Takes the worker's slot back. It is set while the slot is freed for an announced reboot. */
   #retakeSlot: (() => Promise<void>) | undefined;
 
   constructor(options: CallOptions, agent: string) {
@@ -96,6 +106,7 @@ class RecordedCall {
     return this.#withRetry(() => readAcceptance(store, { agent: this.#agent, id }));
   }
 
+  /** Sends the call. If the stream gives no outcome, the record decides whether it was accepted. */
   async offer(agent: KnownAgent, seen: number): Promise<unknown> {
     this.#calls.note(this.#agent, { is: "offered", seen });
     const end = await this.#link(agent, this.#calls.begun + 1);
@@ -109,11 +120,13 @@ class RecordedCall {
       const found = isOwnRecord ? read : await this.#readAgain();
       return this.follow(found, found.record.end ? {} : await this.#hintAfter(agent, end));
     }
-    // A stale read does no harm here, because the record guards the outcome.
+    // No record, so the call was not accepted. If the read was stale and a record does exist, the
+    // commit of the attempt's outcome fails, because it is conditional on that record.
     if (agent.trust !== "lost") agent.trust = "suspect";
     throw new NotAccepted(end.error);
   }
 
+  /** Polls the record and reconnects to the agent until the call has an outcome. */
   async follow(first: Acceptance, before: Hint = {}): Promise<unknown> {
     const { directory, context } = this.#options;
     const { clock } = directory.runtime;
@@ -126,6 +139,7 @@ class RecordedCall {
       this.#calls.note(this.#agent, { is: "open" });
       if (signal.aborted) giveUpAt = Math.min(giveUpAt, clock.monotonic() + NOTIFY_MS);
       if (isLeftToNext(signal) || clock.monotonic() > giveUpAt) throw signal.reason;
+      // `judgeCall` ends the record if the agent is known to be lost; the next pass reads that end.
       const judged = await this.#withRetry(() => judgeCall(store, found, hint.loss, clock.now()));
       if (judged === "ended") continue;
       if (judged === "ends agent") {
@@ -162,6 +176,9 @@ class RecordedCall {
     }
   }
 
+  /**
+   * Opens one stream. `begun` is how often a method will have begun for the task, including now.
+   */
   async #link(agent: KnownAgent, begun: number): Promise<LinkEnd> {
     const end = await link(this.#options, agent, {
       begun: () => {
@@ -182,6 +199,9 @@ class RecordedCall {
     return end;
   }
 
+  /**
+   * Interprets a stream that ended without an outcome, and asks the agent if the connection broke.
+   */
   async #hintAfter(agent: KnownAgent, end: LinkEnd & { kind: "status" | "broken" }): Promise<Hint> {
     const { signal } = this.#options.context;
     const { code } = end.error as { code?: string };
@@ -200,6 +220,7 @@ class RecordedCall {
     return found === "gone" && !endsAgent ? { loss: "AGENT_GONE" } : {};
   }
 
+  /** Returns the result that the record holds, or throws the error that its `end` stands for. */
   #resultOf({ record }: Acceptance, end: MethodEnd): unknown {
     // A copy of the store has no addresses.
     const text = `agent ${this.#agent}${record.address ? ` at ${record.address}` : ""}`;
