@@ -8,8 +8,11 @@ export type LeaseId = string;
 export interface Entry {
   readonly key: string;
   readonly value: Uint8Array;
+  /** The revision at which the key was created. It is new after a deletion. */
   readonly createRevision: Revision;
+  /** The revision of the key's last write. */
   readonly modRevision: Revision;
+  /** How often the key has been written since its creation, starting at 1. */
   readonly version: number;
   /** The lease that the key is attached to, if any. */
   readonly lease?: LeaseId;

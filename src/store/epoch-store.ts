@@ -1,7 +1,12 @@
 /**
- * A worker or Beat writes through this view, so that it writes nothing more once the store has lost
- * writes in a restore or failover, which ends an *epoch* (`epochs.ts`). New commits are refused
- * here. Those that are already queued or being repeated are refused by `resolving-store.ts`.
+ * A store can lose its newest writes in a restore or failover. An *epoch* is a period without such
+ * a loss (`epochs.ts`). After a loss, what a worker or Beat has in memory may rest on writes that
+ * no longer exist, so it must not write any more.
+ *
+ * It therefore commits through this wrapper, which is bound to the epoch in which it was created.
+ * During that epoch, commits pass through. Afterwards new commits are refused here. Commits that
+ * are already queued or being retried further down are refused by `resolving-store.ts`, which
+ * recognizes them because this wrapper registers each one in the epoch's set `underWay`.
  */
 import { isEtaskError } from "../base/errors.ts";
 import type { Epoch } from "./epochs.ts";
@@ -14,7 +19,7 @@ export type AfterEpoch = (parts: readonly Part[], error: unknown) => Promise<Par
 
 /** A store whose commits belong to the epoch in which it was created. */
 export class EpochStore extends PassingStore {
-  /** Aborts with the epoch; never, if the store cannot go back in time. */
+  /** Aborts when the epoch ends. It never aborts on a store that has no epochs. */
   readonly ended: AbortSignal;
   /** Gets the commits that the end of the epoch has refused. By default, they reject. */
   afterEpoch: AfterEpoch = (_parts, error) => Promise.reject(error);
@@ -36,7 +41,8 @@ export class EpochStore extends PassingStore {
     const underWay = this.#epoch?.underWay;
     if (!underWay) return this.below.commit(parts);
     if (this.ended.aborted) return this.afterEpoch(parts, this.ended.reason);
-    // A copy, because a caller may send the same array twice at once.
+    // Registers a copy, because a caller may commit the same array twice concurrently, and each
+    // call needs its own member of the set.
     const call = [...parts];
     underWay.add(call);
     return this.below.commit(parts).then(

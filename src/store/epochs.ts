@@ -24,7 +24,7 @@ import type { Revision } from "./entry.ts";
 import { keyAbsent, keyPresent, type Part } from "./part.ts";
 import { HistoryLostError, StoreUnavailableError } from "./store-errors.ts";
 
-/** The result of a proof. */
+/** The result of checking whether the store has kept all writes that this process has seen. */
 export type ProofVerdict = "kept" | "lost" | "unknown";
 
 /** A time in which the store has lost nothing that this process has seen. */
@@ -33,7 +33,11 @@ export interface Epoch {
   readonly ended: AbortSignal;
   /** The store's revision when the loss before this epoch was noticed; 0 for the first epoch. */
   readonly since: Revision;
-  /** The commits that belong to it and have no answer yet. */
+  /**
+   * The commits that were made through an `EpochStore` of this epoch and have no answer yet. Each
+   * is a list of parts. A `Part` is one conditional transaction: writes that are applied only if
+   * its guards (conditions on keys) hold.
+   */
   readonly underWay: Set<readonly Part[]>;
 }
 
@@ -65,7 +69,11 @@ export interface Epochs {
   /** Calls `listener` after the end of each epoch, until the returned function is called. */
   onLoss(listener: (loss: Loss) => void): () => void;
 
-  /** @throws HistoryLostError (`HISTORY_LOST`) if a part belongs to an epoch that has ended. */
+  /**
+   * Checks parts before they are sent.
+   *
+   * @throws HistoryLostError (`HISTORY_LOST`) if a part was under way when its epoch ended.
+   */
   refuseVoided(parts: readonly Part[]): void;
 }
 
@@ -130,26 +138,32 @@ export function requireEpoch({ ended }: Epoch): void {
   throw new StoreUnavailableError(`Not sent: ${(ended.reason as Error).message}`, "no");
 }
 
-/** A symbol, so that the copies which the layers of a store make of a part keep it. */
+/**
+ * The property in which {@link tiedTo} stores a part's epoch. Store wrappers copy parts with the
+ * spread syntax, which preserves a symbol property.
+ */
 const ENDS_WITH: unique symbol = Symbol("epoch");
 
 type TiedPart = Part & { readonly [ENDS_WITH]?: Pick<Epoch, "ended"> };
 
 /**
- * Makes a part fail like a broken guard once `epoch` has ended. Its witness still shows whether an
- * earlier copy was applied. This is for producers, whose store outlasts epochs.
+ * Returns a copy of `part` that is applied only during `epoch`. Afterwards it is reported as not
+ * applied, as if one of its guards had failed. If an earlier try of the part was applied and only
+ * the answer was lost, the part's `witness` key still reveals that.
  *
- * An `EpochStore` rejects with `HISTORY_LOST` instead. That would fail the other callers of a group
- * commit, and hide the witness's answer from a producer. A worker, however, needs the rejection: it
- * must not mistake the end of its epoch for a failed guard.
+ * This is for producers, which keep using their store across epochs. An `EpochStore` rejects with
+ * `HISTORY_LOST` instead. That would fail the other callers whose parts share the commit, and would
+ * not tell the producer whether an earlier try was applied. A worker, however, needs the rejection:
+ * it must not mistake the end of its epoch for a failed guard.
  */
 export function tiedTo(epoch: Pick<Epoch, "ended"> | undefined, part: Part): Part {
   return epoch ? ({ ...part, [ENDS_WITH]: epoch } as TiedPart) : part;
 }
 
 /**
- * Gives parts whose epoch has ended ({@link tiedTo}) guards that cannot hold. Without such parts it
- * returns the same array, which the driver then need not check again.
+ * Prepares parts for sending. A part whose epoch has ended ({@link tiedTo}) gets contradictory
+ * guards, so that the store does not apply it. Normally there is no such part, and the same array
+ * is returned, which the driver then need not validate again.
  */
 export function asSendable(parts: readonly TiedPart[]): readonly Part[] {
   if (!parts.some(hasEnded)) return parts;
@@ -163,6 +177,7 @@ function hasEnded(part: TiedPart): boolean {
   return part[ENDS_WITH]?.ended.aborted === true;
 }
 
+/** The property in which {@link answeredIn} stores the epoch of a result. */
 const ANSWERED_IN: unique symbol = Symbol("answered in");
 
 /**
@@ -174,7 +189,10 @@ export function answeredIn<Result>(epoch: Epoch | undefined, results: Result[]):
   return epoch?.since ? results.map((result) => ({ ...result, [ANSWERED_IN]: epoch })) : results;
 }
 
-/** The epoch to which the revision of a result belongs; if it has no marker, that of the call. */
+/**
+ * The epoch that {@link answeredIn} has attached to a result. If it is `undefined`, the result's
+ * revision belongs to the epoch in which the caller made the commit.
+ */
 export function epochOf(result: object): Epoch | undefined {
   return (result as { readonly [ANSWERED_IN]?: Epoch })[ANSWERED_IN];
 }

@@ -1,6 +1,12 @@
 /**
  * *Extras* are guards and writes that a caller adds to the commit of an operation, so that both
- * apply atomically. For example, a request is deleted by the enqueue that carries it out.
+ * apply atomically. For example, a stored request to enqueue a task is deleted by the same commit
+ * that enqueues the task.
+ *
+ * A `Part` is one conditional transaction: writes that are applied only if its guards (conditions
+ * on keys) hold. The operation builds its parts as usual, and commits them with {@link commitWith}.
+ * That appends the extras to each part, tells the owner of the extras the outcome, and returns the
+ * results to the operation as if there had been no extras.
  */
 import { PART_OPS_MAX } from "./limits.ts";
 import type { Guard, Part, Write } from "./part.ts";
@@ -19,9 +25,12 @@ export interface ExtrasOutcome {
 /** An operation that takes extras must keep its part small enough for their guards. */
 export interface Extras {
   readonly guards: readonly Guard[];
-  /** Only for a commit of one part. */
+  /** Allowed only if the commit has a single part, because a commit may write a key only once. */
   readonly writes: readonly Write[];
-  /** May throw, which ends the operation. After `"drop"`, the commit is sent without the extras. */
+  /**
+   * Called with the outcome of the commit. Returning `"drop"` sends the commit again without these
+   * extras. Throwing ends the operation with that error.
+   */
   settle(outcome: ExtrasOutcome): "drop" | undefined;
 }
 
@@ -29,10 +38,10 @@ export interface Extras {
 export type ExtrasFor = (id: string) => Extras | undefined;
 
 /**
- * Commits parts with extras, and returns the results that they would have by themselves.
+ * Commits parts with up to two sets of extras, and returns the results of the parts alone.
  *
- * Each call builds new parts, so it cannot continue an earlier call whose outcome stayed unknown
- * (`resolving-store.ts`).
+ * `resolving-store.ts` lets a caller continue a commit whose outcome stayed unknown by passing the
+ * same part objects again. That does not work here, because each call builds new parts.
  */
 export function commitWith(
   store: Store,
@@ -59,6 +68,8 @@ async function commitExtended(
     ...(keys.length > 0 && { otherwise: [...(part.otherwise ?? []), ...keys] }),
   }));
   const results = await commitWith(store, extended, more);
+  // A failed part returns the entries at its `otherwise` keys: first its own, then those of the
+  // extra guards.
   const ownReads = (index: number) => parts[index]?.otherwise?.length ?? 0;
   const applied = results.some((result) => result.applied);
   const found = results[0]?.reads.slice(ownReads(0)) ?? [];

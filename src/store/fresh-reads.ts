@@ -35,6 +35,10 @@ interface Seen {
   revision: Revision;
 }
 
+/**
+ * Kept per epoch (a period in which the store has lost no writes), or per underlying store if that
+ * has no epochs. So all wrappers of one store share the revision.
+ */
 const SEEN = new WeakMap<Epoch | Store, Seen>();
 
 /** The store, wrapped unless its reads are already fresh. */
@@ -42,7 +46,10 @@ export function withFreshReads(store: Store): Store {
   return store.hasLosslessWatches || store.hasFreshReads ? store : new FreshReadsStore(store);
 }
 
-/** For a read that follows `HISTORY_LOST`. Without epochs, the first one after a restore fails. */
+/**
+ * Runs a read that follows a `HISTORY_LOST` error. On a store without epochs, the first read after
+ * a restore fails as too old and resets the remembered revision, so it is tried twice.
+ */
 export function readAfterLoss<T>(store: Store, read: () => Promise<T>): Promise<T> {
   if (store.epochs) return read();
   return read().catch((error: unknown) => (isUnavailable(error) ? read() : Promise.reject(error)));
@@ -66,6 +73,7 @@ class FreshReadsStore extends PassingStore {
     const minRevision = seen.revision;
     for (let answers = 0; answers < STALE_ANSWERS_MAX; answers += 1) {
       const page = await this.below.range(range, options);
+      // If the epoch has changed during the read, start again with the new epoch's revision.
       if (seen !== this.#seen()) return this.range(range, options);
       if (page.revision >= minRevision) {
         raise(seen, page.revision);
@@ -73,7 +81,8 @@ class FreshReadsStore extends PassingStore {
       }
       newest = Math.max(newest, page.revision);
     }
-    // A proxy may have hidden a restore from the driver.
+    // Every answer was too old, so the store may have been restored. Even a driver with epochs is
+    // asked to check for that, because a proxy may have hidden the restore from it.
     if (this.epochs) await this.epochs.prove();
     else await this.#forgetIfRestored(seen, newest);
     if (seen !== this.#seen()) return this.range(range, options);
@@ -96,13 +105,17 @@ class FreshReadsStore extends PassingStore {
     };
     const batches = this.below.watch(range, onSkip ? { ...options, onSkip: noteSkip } : options);
     return mapIterable(batches, (batch) => {
-      // An empty batch may only repeat `after`, which a client can make up.
+      // An empty batch may merely repeat `after`. That comes from the caller, so it is no evidence
+      // that the store has reached this revision.
       if (batch.revision > after) raise(seen, batch.revision);
       return batch;
     });
   }
 
-  /** Gets the real revision from a commit that changes nothing: unlike a read, it cannot lag. */
+  /**
+   * Lowers the remembered revision if the store has really gone back. The real revision comes from
+   * a commit that changes nothing, because a commit cannot lag as a read can.
+   */
   async #forgetIfRestored(seen: Seen, readAt: Revision): Promise<void> {
     const before = seen.revision;
     const results = await this.below
@@ -113,7 +126,10 @@ class FreshReadsStore extends PassingStore {
     if (revision < before && seen.revision === before) seen.revision = revision;
   }
 
-  /** Call this before a request, so that an answer from before a restore stays in its own epoch. */
+  /**
+   * The highest revision seen in the current epoch. Call this before a request, so that a late
+   * answer from before a restore raises only the revision of its own epoch.
+   */
   #seen(): Seen {
     const epoch = this.epochs?.current;
     const history = epoch ?? this.origin;

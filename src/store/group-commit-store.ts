@@ -1,3 +1,11 @@
+/**
+ * A wrapper around a store that merges concurrent calls of `commit` into fewer, larger commits.
+ * `openStore` puts it around every driver.
+ *
+ * A *call* is one caller's `commit(parts)`. A `Part` is one conditional transaction: writes that
+ * are applied only if its guards (conditions on keys) hold. A *flight* is one merged commit that
+ * has been sent to the store below and awaits its answer.
+ */
 import { createDeferred, type Deferred } from "../base/async/deferred.ts";
 import { isEtaskError } from "../base/errors.ts";
 import { outside } from "../base/events/outside.ts";
@@ -27,7 +35,7 @@ import {
  *
  * A durable commit costs one fsync, however much it carries. So the calls of concurrent callers are
  * collected for one turn of the event loop and sent together. While {@link BUSY_FLIGHTS} commits
- * are in flight, calls accumulate until one lands or {@link WORTH_A_FLIGHT} is reached: a store
+ * are in flight, calls accumulate until one lands or {@link EXTRA_FLIGHT_MIN} is reached: a store
  * writes one commit after the other, so while one is being written and the next is waiting, a small
  * third one would gain nothing and cost a message. Beside {@link MANY_FLIGHTS} only full commits
  * are sent. Callers notice nothing of this but the time that it takes.
@@ -85,7 +93,7 @@ export const QUEUED_MS_MAX = 10_000;
 const BUSY_FLIGHTS = 2;
 
 /** Parts or bytes that justify one more commit when the store is busy. */
-const WORTH_A_FLIGHT = { parts: 32, bytes: 65_536 };
+const EXTRA_FLIGHT_MIN = { parts: 32, bytes: 65_536 };
 
 /** From this many commits in flight on, only full ones are sent. */
 const MANY_FLIGHTS = 4;
@@ -103,11 +111,15 @@ class GroupCommitStore extends PassingStore {
   readonly #clock: Clock;
   readonly #limits: AllLimits;
   readonly #keys = new KeyLocks<Call>();
+  /** The ready calls that put at least one key. */
   readonly #puts: ReadyCalls;
+  /** The ready calls that only delete. */
   readonly #deletes: ReadyCalls;
+  /** All calls that have not been sent, whether ready or waiting for keys, oldest first. */
   readonly #waiting = new WaitingCalls();
   #flushDue = false;
   #closing: Promise<void> | undefined;
+  /** Set by `close`; resolves when no call is queued or in flight. */
   #drained: Deferred<void> | undefined;
 
   constructor(store: Store, options: GroupCommitOptions) {
@@ -126,6 +138,8 @@ class GroupCommitStore extends PassingStore {
       const queue = parts.every(onlyDeletes) ? this.#deletes : this.#puts;
       const arrivedMs = this.#clock.monotonic();
       const call = new Call({ parts, bytes, queue, arrivedMs, resolve, reject }, this.#keys);
+      // The constructor has requested the locks on the call's keys. If some are not granted yet,
+      // the call becomes ready when the conflicting calls release them.
       this.#waiting.add(call);
       if (call.locks.awaited === 0) this.#makeReady(call);
     });
@@ -164,6 +178,7 @@ class GroupCommitStore extends PassingStore {
     this.#clock.nextTurn(this.#flush);
   }
 
+  /** Sends as many commits as are allowed and worthwhile. Runs once per turn of the event loop. */
   readonly #flush = (): void => {
     this.#flushDue = false;
     for (const queue of [this.#puts, this.#deletes]) {
@@ -174,7 +189,7 @@ class GroupCommitStore extends PassingStore {
         void this.#sendFlight(queue, batch);
       }
     }
-    this.#noticeDrained();
+    this.#resolveIfDrained();
   };
 
   /** The ready calls of a queue that fit into one commit, oldest first. */
@@ -184,6 +199,7 @@ class GroupCommitStore extends PassingStore {
     let bytes = 0;
     const { commitPartsMax } = this.#limits;
     for (let call = queue.first; call !== undefined; call = queue.first) {
+      // `#abandonOld` has rejected this call already, so only its locks remain to be released.
       if (call.abandoned) {
         queue.dropFirst();
         this.#keys.release(call.locks, call.parts, this.#makeReady);
@@ -211,7 +227,8 @@ class GroupCommitStore extends PassingStore {
   #onAnswered(queue: ReadyCalls, batch: readonly Call[]): void {
     for (const call of batch) this.#keys.release(call.locks, call.parts, this.#makeReady);
     this.#sendEarly(queue);
-    // In the next turn of the event loop, so that the callers just answered can add to it.
+    // Flushes in the next turn of the event loop, so that the callers who were just answered can
+    // add their next calls first.
     if (queue.first !== undefined || this.#drained !== undefined) this.#scheduleFlush();
   }
 
@@ -269,7 +286,7 @@ class GroupCommitStore extends PassingStore {
     await this.below.close();
   }
 
-  #noticeDrained(): void {
+  #resolveIfDrained(): void {
     if (this.#idle()) this.#drained?.resolve();
   }
 
@@ -288,7 +305,7 @@ function isWorthSending(queue: ReadyCalls, limits: AllLimits): boolean {
   const { flights, busyFlights, parts, bytes } = queue;
   if (flights < busyFlights) return true;
   if (flights >= MANY_FLIGHTS) return fillsCommit(queue, limits);
-  return parts >= WORTH_A_FLIGHT.parts || bytes >= WORTH_A_FLIGHT.bytes;
+  return parts >= EXTRA_FLIGHT_MIN.parts || bytes >= EXTRA_FLIGHT_MIN.bytes;
 }
 
 function onlyDeletes(part: Part): boolean {
@@ -303,6 +320,7 @@ function mergedParts(calls: readonly Call[]): readonly Part[] {
   return parts;
 }
 
+/** Gives each call its own slice of the merged commit's results. */
 function settle(calls: readonly Call[], results: PartResult[]): void {
   let from = 0;
   for (const call of calls) {

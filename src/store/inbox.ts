@@ -1,12 +1,17 @@
 /**
  * # Writing to the store in the user's own database transaction
  *
- * With `tx`, a task must exist only if the user's transaction commits. That transaction does not
- * write to the store. It inserts a row into the table `inbox`, and after the commit the store
- * *takes it in*: it moves the row to its keys. Only a store in the user's database has an inbox.
+ * A user can pass their open database transaction as the option `tx`, for example to an enqueue.
+ * The task must then exist only if that transaction commits. So the transaction does not write the
+ * store's keys. It inserts a row into the table `inbox`, and after the commit the store *takes the
+ * row in*: it moves the row's content to the keys. This file defines the interface to that inbox,
+ * which only a store in the user's own database has.
  *
- * - A *deposit* is such a row with ready-made entries, as for a plain enqueue.
- * - A *request* is a deposit that a process must still carry out, such as a cancel.
+ * There are two sorts of row:
+ *
+ * - A *deposit* contains ready-made keys and values, as for a plain enqueue.
+ * - A *request* is a deposit that describes an operation, such as a cancel. After it is taken in,
+ *   an etask process must still carry it out.
  */
 import type { Entry, Revision } from "./entry.ts";
 
@@ -60,9 +65,10 @@ export interface StoreRequests {
   takeIn(): Promise<void>;
 
   /**
-   * Whether this process knows that the store has ever had a request. Such a store refuses each
-   * part with a guard on the key `request/`. The flag is up to date after a commit with that guard,
-   * and after a read of a task or its log.
+   * Whether this process knows that the store has ever had a request. From its first request on, a
+   * store fails every guard on the key `request/`, so a commit can use that guard to require that
+   * there are no requests. The flag is up to date after such a commit, and after a read of a task
+   * or its log.
    */
   readonly isUsed: boolean;
 
@@ -73,8 +79,9 @@ export interface StoreRequests {
   search(filter: RequestFilter): Promise<FoundRequests>;
 
   /**
-   * The first requests of the transactions that are queued behind a large transaction, small ones
-   * first. `skipped` lists transactions to leave out.
+   * Keeps one transaction with many requests from delaying all others. Returns the first requests
+   * of the transactions that are queued behind a large one, small transactions first. `skipped`
+   * lists transactions to leave out.
    */
   behindLarge(skipped: readonly string[]): Promise<readonly WaitingRequest[]>;
 
@@ -82,7 +89,10 @@ export interface StoreRequests {
   takeInAhead(requests: readonly WaitingRequest[]): Promise<void>;
 }
 
-/** Selects requests by the id of their task, or by its name and the key of its claim. */
+/**
+ * Selects requests by the id of their task, or by the task's name and the key of its *claim*: the
+ * value that an option such as `unique` reserves for the task.
+ */
 export interface RequestFilter {
   readonly ids: readonly string[];
   readonly names: readonly string[];
@@ -102,7 +112,9 @@ export interface FoundRequests extends ReadonlyArray<WaitingRequest> {
 
 /** A request that has committed, and has not been carried out. */
 export interface WaitingRequest {
+  /** The request's sequence number in the inbox, as decimal text. */
   readonly number: string;
+  /** The id of the database transaction that made the request. */
   readonly transaction: string;
   readonly value: Uint8Array;
   /** Its key, and the revision of that key. Absent until the request is taken in. */

@@ -1,3 +1,12 @@
+/**
+ * The group commit (`group-commit-store.ts`) merges concurrent calls of `commit`. Calls that
+ * conflict on a key must stay apart and in order, and these in-memory locks ensure that.
+ *
+ * An *owner* is one such call, with its parts. A `Part` is one conditional transaction: writes that
+ * are applied only if its guards (conditions on keys) hold. A part *reads* the keys of its guards
+ * and of `otherwise`. The owner calls `lock` on arrival, is sent once it has all its locks, and
+ * calls `release` after the answer.
+ */
 import type { Part } from "./part.ts";
 
 /**
@@ -23,14 +32,15 @@ import type { Part } from "./part.ts";
 export class KeyLocks<Owner> {
   readonly #keys = new Map<string, CallLocks<Owner> | KeyLock<Owner>>();
   /** The only owner, whose keys are not in the map. */
-  #only: { readonly locks: CallLocks<Owner>; readonly parts: readonly Part[] } | undefined;
+  #soleOwner: { readonly locks: CallLocks<Owner>; readonly parts: readonly Part[] } | undefined;
 
   /** Requests every key of `parts`; the owner has all of them once `awaited` is 0. */
   lock(owner: Owner, parts: readonly Part[]): CallLocks<Owner> {
     const locks = new CallLocks<Owner>();
-    if (this.#only) this.#lockAll(this.#only.locks, this.#only.parts);
-    const isOnly = !this.#only && this.#keys.size === 0;
-    this.#only = isOnly ? { locks, parts } : undefined;
+    // A second owner has arrived, so the keys of the first must now be entered in the map.
+    if (this.#soleOwner) this.#lockAll(this.#soleOwner.locks, this.#soleOwner.parts);
+    const isOnly = !this.#soleOwner && this.#keys.size === 0;
+    this.#soleOwner = isOnly ? { locks, parts } : undefined;
     if (isOnly) return locks;
     this.#lockAll(locks, parts);
     if (locks.awaited > 0) locks.waiting = owner;
@@ -39,8 +49,8 @@ export class KeyLocks<Owner> {
 
   /** Releases the keys of `parts`, and calls `granted` for each owner that now has all keys. */
   release(locks: CallLocks<Owner>, parts: readonly Part[], granted: (next: Owner) => void): void {
-    if (this.#only?.locks === locks) {
-      this.#only = undefined;
+    if (this.#soleOwner?.locks === locks) {
+      this.#soleOwner = undefined;
       return;
     }
     for (const { writes } of parts) {
@@ -49,13 +59,13 @@ export class KeyLocks<Owner> {
         if (keyLock === locks) this.#keys.delete(key);
         else if (keyLock instanceof KeyLock && keyLock.writer === locks) {
           keyLock.writer = undefined;
-          this.#advance(keyLock, granted);
+          this.#grantWaiting(keyLock, granted);
         }
       }
     }
     for (const keyLock of locks.reads ?? []) {
       keyLock.readers -= 1;
-      this.#advance(keyLock, granted);
+      this.#grantWaiting(keyLock, granted);
     }
   }
 
@@ -70,24 +80,28 @@ export class KeyLocks<Owner> {
   #lockWrite(locks: CallLocks<Owner>, key: string): void {
     const holder = this.#keys.get(key);
     if (holder === undefined) this.#keys.set(key, locks);
-    else if (holder !== locks) this.#queue(this.#shared(key, holder), locks, true);
+    else if (holder !== locks) this.#grantOrQueue(this.#keyLockOf(key, holder), locks, true);
   }
 
   #lockRead(locks: CallLocks<Owner>, key: string): void {
     const holder = this.#keys.get(key);
     // The same parts write this key, so they have it already.
     if (holder === locks) return;
-    this.#queue(this.#shared(key, holder), locks, false);
+    this.#grantOrQueue(this.#keyLockOf(key, holder), locks, false);
   }
 
-  #shared(key: string, holder: CallLocks<Owner> | KeyLock<Owner> | undefined): KeyLock<Owner> {
+  /** The key's full {@link KeyLock}. Creates it if the key is free, or only has a single writer. */
+  #keyLockOf(key: string, holder: CallLocks<Owner> | KeyLock<Owner> | undefined): KeyLock<Owner> {
     if (holder instanceof KeyLock) return holder;
     const keyLock = new KeyLock(key, holder);
     this.#keys.set(key, keyLock);
     return keyLock;
   }
 
-  #queue(keyLock: KeyLock<Owner>, locks: CallLocks<Owner>, write: boolean): void {
+  /**
+   * Grants the lock at once if it is available and nobody waits for it, else queues the request.
+   */
+  #grantOrQueue(keyLock: KeyLock<Owner>, locks: CallLocks<Owner>, write: boolean): void {
     // The same parts have named this key before; writes are locked first.
     if (keyLock.latest === locks) return;
     keyLock.latest = locks;
@@ -102,7 +116,11 @@ export class KeyLocks<Owner> {
     keyLock.last = lock;
   }
 
-  #advance(keyLock: KeyLock<Owner>, granted: (next: Owner) => void): void {
+  /**
+   * After a release, grants the waiting locks in order as far as they are compatible. Calls
+   * `granted` for each owner that then has all its keys.
+   */
+  #grantWaiting(keyLock: KeyLock<Owner>, granted: (next: Owner) => void): void {
     let lock = keyLock.first;
     while (lock !== undefined && keyLock.admits(lock.write)) {
       const { locks, write } = lock;
@@ -131,6 +149,7 @@ export class CallLocks<Owner> {
   reads: KeyLock<Owner>[] | undefined;
 }
 
+/** A request for a key's lock that waits in that key's queue. */
 interface Lock<Owner> {
   readonly locks: CallLocks<Owner>;
   readonly write: boolean;
@@ -154,6 +173,7 @@ class KeyLock<Owner> {
     this.latest = writer;
   }
 
+  /** Whether a write lock, or else a read lock, is compatible with the present holders. */
   admits(write: boolean): boolean {
     return this.writer === undefined && (!write || this.readers === 0);
   }

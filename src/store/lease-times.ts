@@ -1,3 +1,7 @@
+/**
+ * Lets diagnosis ask a store how long a lease has left, for example to explain when a silent worker
+ * will count as lost.
+ */
 import type { LeaseId } from "./entry.ts";
 
 /** How long a lease lasts, by the store's clock. */

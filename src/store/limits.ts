@@ -1,3 +1,12 @@
+/**
+ * The size limits of the stores, and the validation of a commit against them. Every driver calls
+ * {@link checkCommit} before it writes.
+ *
+ * A commit is a list of parts. A `Part` is one conditional transaction: writes that are applied
+ * only if its guards (conditions on keys) hold. A part's *reads* are the keys that it returns if a
+ * guard fails (`otherwise`). Its *witness* is one of its written keys, which a retry reads to find
+ * out whether the first try was applied.
+ */
 import type { Part, Write } from "./part.ts";
 import { type CommitExcess, InvalidCommitError } from "./store-errors.ts";
 
@@ -11,8 +20,9 @@ export const NAMESPACE_LENGTH_MAX = 128;
 export const VALUE_BYTES_MAX = 1_200_000;
 
 /**
- * Most parts of one commit on etcd, where it may be a transaction that nests one for each part;
- * each nested one may use what the outer one leaves of `--max-txn-ops` (default 128): 96 + 32.
+ * Most parts of one commit on etcd. There, a commit may be a transaction that nests one transaction
+ * for each part. The outer and the nested one share `--max-txn-ops` (default 128), so 96 parts
+ * leave 32 operations for each part.
  */
 export const COMMIT_PARTS_MAX = 96;
 
@@ -77,8 +87,9 @@ export function limitsOf({ limits }: { readonly limits?: StoreLimits | undefined
 export const PAGE_BYTES = 16_777_216;
 
 /**
- * Largest commit that combines several parts. Proxies accept 1 MiB by default, small parts should
- * not wait for the transfer of many large ones, and decorators below may lengthen the keys.
+ * Largest size up to which independent parts are combined into one commit. It is well below the
+ * limit of a commit, because proxies accept 1 MiB by default, small parts should not wait for the
+ * transfer of many large ones, and store wrappers may still add a prefix to the keys.
  */
 export const TOGETHER_BYTES_MAX: number = COMMIT_BYTES_MAX / 2;
 
@@ -91,6 +102,7 @@ export const LEASE_TTL_MS_MIN = 1_000;
 /** Longest lease. */
 export const LEASE_TTL_MS_MAX = 3_600_000;
 
+/** The overhead that is counted for each guard, write and read. */
 const OP_BYTES = 32;
 const NO_KEYS: readonly string[] = [];
 const KEY_PATTERN = /^[\x20-\x7e]+$/;
@@ -191,7 +203,7 @@ function checkPart(part: Part, { valueBytesMax }: AllLimits): void {
       throw tooLarge(message, { of: "record", bytes, bytesMax: valueBytesMax, values });
     }
   }
-  if (witness !== undefined && !puts(writes, witness)) {
+  if (witness !== undefined && !putsKey(writes, witness)) {
     throw new InvalidCommitError(`The witness ${witness} is not a key that its part puts.`);
   }
 }
@@ -206,7 +218,7 @@ function valuesIn(writes: readonly Write[]): CommitExcess["values"] {
   );
 }
 
-function puts(writes: readonly Write[], key: string): boolean {
+function putsKey(writes: readonly Write[], key: string): boolean {
   for (const write of writes) if (write.key === key) return write.op === "put";
   return false;
 }

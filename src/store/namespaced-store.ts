@@ -50,33 +50,33 @@ class NamespacedStore extends PassingStore {
     this.#prefix = prefix;
   }
 
-  /** Deposits would lie outside of the namespace. */
+  /** Writing in the user's database transaction is not offered: the inbox would omit the prefix. */
   override get inbox(): undefined {
     return undefined;
   }
 
   override async get(key: string): Promise<Entry | undefined> {
     const entry = await this.below.get(this.#prefix + key);
-    return entry && this.#inner(entry);
+    return entry && this.#unprefixed(entry);
   }
 
   override async range(range: KeyRange, options?: RangeOptions): Promise<RangePage> {
-    const page = await this.below.range(this.#outerRange(range), options);
-    return { ...page, entries: page.entries.map((entry) => this.#inner(entry)) };
+    const page = await this.below.range(this.#prefixedRange(range), options);
+    return { ...page, entries: page.entries.map((entry) => this.#unprefixed(entry)) };
   }
 
   override async commit(parts: readonly Part[]): Promise<PartResult[]> {
     // Checked here, because with the prefix the store below cannot recognize an empty key.
     checkCommit(parts, limitsOf(this));
     const results = await this.below.commit(parts.map((part) => prefixedPart(this.#prefix, part)));
-    return results.map((result) => this.#innerResult(result));
+    return results.map((result) => this.#unprefixedResult(result));
   }
 
   override watch(range: KeyRange, options: WatchOptions): AsyncIterable<WatchBatch> {
-    const batches = this.below.watch(this.#outerRange(range), options);
+    const batches = this.below.watch(this.#prefixedRange(range), options);
     return mapIterable(batches, ({ revision, events }) => ({
       revision,
-      events: events.map((event) => this.#innerEvent(event)),
+      events: events.map((event) => this.#unprefixedEvent(event)),
     }));
   }
 
@@ -85,20 +85,21 @@ class NamespacedStore extends PassingStore {
   }
 
   // Both ends get the prefix: whatever follows it, the result sorts below the end of the namespace.
-  #outerRange({ start, end }: KeyRange): KeyRange {
+  #prefixedRange({ start, end }: KeyRange): KeyRange {
     return { start: this.#prefix + start, end: this.#prefix + end };
   }
 
-  #inner(entry: Entry): Entry {
+  /** The entry as our callers see it, without the prefix in its key. */
+  #unprefixed(entry: Entry): Entry {
     return { ...entry, key: entry.key.slice(this.#prefix.length) };
   }
 
-  #innerResult(result: PartResult): PartResult {
+  #unprefixedResult(result: PartResult): PartResult {
     if (result.reads.length === 0) return result;
-    return { ...result, reads: result.reads.map((entry) => entry && this.#inner(entry)) };
+    return { ...result, reads: result.reads.map((entry) => entry && this.#unprefixed(entry)) };
   }
 
-  #innerEvent(event: WatchEvent): WatchEvent {
+  #unprefixedEvent(event: WatchEvent): WatchEvent {
     const key = event.key.slice(this.#prefix.length);
     return event.type === "put"
       ? { ...event, key, entry: { ...event.entry, key } }
@@ -106,6 +107,7 @@ class NamespacedStore extends PassingStore {
   }
 }
 
+/** A copy of a part (one conditional transaction) with the prefix added to every key in it. */
 function prefixedPart(prefix: string, part: Part): Part {
   const outer = (key: string) => prefix + key;
   const guards = part.guards.map((guard) => ({ ...guard, key: outer(guard.key) }));

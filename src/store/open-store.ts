@@ -1,3 +1,12 @@
+/**
+ * Turns a store URL into an open `Store`. It loads the driver for the URL's scheme, and wraps it in
+ * these layers, from the inside out:
+ *
+ * - `withFreshReads` repeats a read that is older than what this process has already seen.
+ * - `createResolvingStore` finds out whether a commit whose answer was lost has been applied.
+ * - `MeasuredStore` publishes the duration of calls.
+ * - `createGroupCommitStore` merges concurrent commits.
+ */
 import type { Runtime } from "../base/async/loop.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import type { Events } from "../base/events/event-payloads.ts";
@@ -65,7 +74,9 @@ export async function openStore(
   return openDetached(url, options);
 }
 
-/** Like {@link openStore}, for a caller that only reads, and whose role may do no more. */
+/**
+ * Like {@link openStore}, for a caller that only reads. It works with a read-only database role.
+ */
 export function openStoreToRead(url: string | StoreConfig, runtime: Runtime): Promise<Store> {
   return openDetached(url, { ...runtime, inline: true, tend: false, isReader: true });
 }
@@ -74,7 +85,10 @@ interface DriverOptions extends OpenStoreOptions {
   readonly isReader?: boolean;
 }
 
-/** Opens outside of the async context: an app may open during a request, and outlives it. */
+/**
+ * Opens the store outside of the caller's async context. An app may open its store during an HTTP
+ * request, and the store's timers and sockets must not keep that request's context.
+ */
 function openDetached(url: string | StoreConfig, options: DriverOptions): Promise<Store> {
   const clock = outsideClock(options.clock ?? systemClock);
   return outside(() => openDecorated(url, { ...options, clock }));
@@ -122,6 +136,7 @@ async function openDriver(
         throwReplaced,
       );
       const { inline = false, tend = true, isReader = false } = options;
+      // The thread that renews a worker's lease opens its store with these options.
       const isLeaseThread = inline && !tend && !isReader;
       return openPostgresStore(location, { ...runtime, url, tend, isLeaseThread, isReader });
     }

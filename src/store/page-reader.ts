@@ -33,11 +33,17 @@ export type RangeSource = Pick<Store, "range">;
 interface Stretch {
   readonly column: number;
   readonly steps: number;
-  /** It started at the end of a key that may be long and random, so `column` moves left faster. */
+  /**
+   * The column is a guess near the end of a key that may be long and random. While such a stretch
+   * finds nothing, its column moves left by two instead of one.
+   */
   readonly jumps?: boolean;
 }
 
-/** A stretch starts within a step, so it takes two to cover a whole one. */
+/**
+ * The steps of a new stretch. Its start key lies somewhere within the first step, so it takes two
+ * steps to cover a whole one.
+ */
 const STEPS_FIRST = 2;
 /** Below this share of the wanted entries, the next stretch uses a column further left. */
 const FEW_SHARE = 1 / 8;
@@ -85,13 +91,18 @@ export class PageReader implements RangeSource {
     { limit = RANGE_LIMIT_MAX, revision, keysOnly }: Omit<RangeOptions, "count">,
   ): Promise<RangePage> {
     const entries: Entry[] = [];
+    // If a first page was read from this start before, its last key shows where the entries are.
+    // The `anchor` is the key from which the end of the stretch is computed.
     const pageEnd = this.#firstPages.get(start);
     let anchor = pageEnd ?? start;
-    // The last stretch applies only if `start` reaches its column; else it is in another group.
-    const follows = pageEnd === undefined && this.#stretch && this.#stretch.column <= start.length;
-    let stretch = (follows && this.#stretch) || firstStretch(anchor);
+    // Reuses the previous page's stretch, unless `start` is too short to have its column. Such a
+    // start belongs to another group of keys.
+    const reusesStretch =
+      pageEnd === undefined && this.#stretch && this.#stretch.column <= start.length;
+    let stretch = (reusesStretch && this.#stretch) || firstStretch(anchor);
     let asOf = revision === undefined ? {} : { revision };
     let bytes = 0;
+    // The current stretch is `from` to `to`, and `next` is where its next read starts.
     for (let from = start, next = start; ; ) {
       const to = endOf(anchor, stretch, end);
       // At least one, because finding out whether there is more takes an entry.
@@ -100,17 +111,21 @@ export class PageReader implements RangeSource {
       const options = { limit: readLimit, ...asOf, ...(keysOnly && { keysOnly }) };
       const read = await this.#store.range({ start: next, end: to }, options);
       entries.push(...read.entries);
-      bytes += this.#weigh(read.entries);
+      bytes += this.#measureAndAdapt(read.entries);
+      // All further reads use the same revision, so that the page is consistent.
       asOf = { revision: read.revision };
       const last = read.entries.at(-1);
+      // The stretch has more entries and the page is not full: continue within the stretch.
       if (read.more && last && entries.length < limit && bytes < PAGE_BYTES) {
         next = afterKey(last.key);
         continue;
       }
       const more = read.more || entries.length > limit;
+      // The page is complete if it is full or the range has ended. Otherwise read the next stretch.
       if (more || to === end) {
         if (pageEnd !== undefined || (more && from === start && to === end)) {
-          // A range that fits into one page is cheaper to read at once.
+          // Remembers where a full first page ends. A range that fits into one page is dropped
+          // instead, because it is cheaper to read at once.
           this.#remember(start, more ? entries.at(-1) : undefined);
         }
         entries.splice(limit);
@@ -125,7 +140,7 @@ export class PageReader implements RangeSource {
   }
 
   /** Returns the size of the entries, and adapts the next read to it. */
-  #weigh(entries: readonly Entry[]): number {
+  #measureAndAdapt(entries: readonly Entry[]): number {
     let bytes = 0;
     for (const { key, value } of entries) bytes += key.length + value.byteLength;
     if (entries.length > 0) {
@@ -141,7 +156,7 @@ export class PageReader implements RangeSource {
   }
 }
 
-/** The end of a stretch that starts at `near`, within a range that ends at `end`. */
+/** The end key of a stretch that starts at `anchor`, but no later than the range's `end`. */
 function endOf(anchor: string, { column, steps }: Stretch, end: string): string {
   const head = anchor.slice(0, column).padEnd(column, "0");
   const from = anchor[column] ?? "0";
@@ -154,7 +169,7 @@ function endOf(anchor: string, { column, steps }: Stretch, end: string): string 
 
 /** The stretch after one that ended at `to` and returned this share of the wanted entries. */
 function nextStretch({ column, steps, jumps }: Stretch, to: string, found: number): Stretch {
-  // It was cut short at the last digit or letter, so its result says little.
+  // The stretch was cut short at the last digit or letter, so its result says little.
   if (to.length <= column) return { column, steps: STEPS_FIRST };
   if (found >= FEW_SHARE) return { column, steps: steps * 2 };
   const jumped = jumps === true && found === 0;
@@ -162,8 +177,9 @@ function nextStretch({ column, steps, jumps }: Stretch, to: string, found: numbe
 }
 
 /**
- * The first stretch after a key. If the key contains a time, the stretch covers some 30 or 100 ms:
- * whatever follows the time is random, or another name.
+ * Guesses the first stretch after a key. If the key contains a time, as a ULID or as 13 digits of
+ * milliseconds, the column is a digit of that time, and the stretch covers some 30 or 100 ms. A
+ * column further right would be useless, because a random text or another name follows the time.
  */
 function firstStretch(key: string): Stretch {
   const ulid = /[0-9A-Z]{26}/.exec(key);

@@ -1,10 +1,12 @@
 import type { Entry, LeaseId, Revision } from "./entry.ts";
 
 /**
- * A guarded set of writes, as a value that somebody will commit.
+ * One conditional transaction: if all `guards` hold, all `writes` are applied atomically.
+ * `Store.commit` takes a list of parts, each of which succeeds or fails by itself. For example, `{
+ * guards: [keyAbsent("a")], writes: [put("a", value)] }` creates a key unless it exists.
  *
- * Broker, backend and beat build parts; one place commits them. A part is immutable and holds no
- * connection, so tests can build, compare and log it.
+ * A part is plain, immutable data and holds no connection. So code can build one and leave the
+ * commit to its caller, and tests can compare and log it.
  */
 export interface Part {
   /** Unless all hold, none of `writes` is made. Judged on the state before the commit. */
@@ -14,17 +16,19 @@ export interface Part {
   /** Keys to read if the guards do not hold, as of the same revision. */
   readonly otherwise?: readonly string[];
   /**
-   * The key of one of this part's puts whose value is unique, because it contains a nonce. After a
-   * lost answer the part is sent again. If its guards fail then, and this key has exactly this
-   * part's value, the first copy had been applied, and the result says so.
+   * A key that shows whether this part was applied, in case the store's answer is lost. It must be
+   * a key that the part puts, with a value that is unique because it contains a nonce.
    *
-   * Without a witness, a part may be reported as not applied although its first copy was. So leave
-   * it out only where that is harmless (deletions), never where somebody acts on the answer.
+   * After a lost answer the part is sent again. If the first try was applied, the guards usually
+   * fail now. But if the witness key has exactly this part's value, the result is still "applied".
+   *
+   * Without a witness, such a part is reported as not applied. So leave it out only where that is
+   * harmless (deletions), never where somebody acts on the answer.
    */
   readonly witness?: string;
   /**
-   * The part stands for many commits, and may have `MERGED_OPS_MAX` guards and writes. Only for a
-   * store with requests, because etcd would refuse it.
+   * The part combines the work of many commits, and may have up to `MERGED_OPS_MAX` guards and
+   * writes. Only for a store whose inbox has requests (`inbox.ts`), because etcd would refuse it.
    *
    * @internal
    */

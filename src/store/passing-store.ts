@@ -19,7 +19,10 @@ import type {
 import type { StoreConfig } from "./store-url.ts";
 import type { StoreUpkeep } from "./upkeep.ts";
 
-/** Passes all calls to the store below. Decorators override the ones that they change. */
+/**
+ * The base class of store decorators. It forwards every call and property to the wrapped store,
+ * `below`, so a subclass overrides only what it changes. `Store` documents the members.
+ */
 export class PassingStore implements Store {
   protected readonly below: Store;
 
@@ -27,7 +30,10 @@ export class PassingStore implements Store {
     this.below = below;
   }
 
-  /** The undecorated store at the bottom: knowledge about its keys holds for every layer. */
+  /**
+   * The driver at the bottom of all decorators. Caches use it as their key, so that all decorators
+   * of one store share them.
+   */
   get origin(): Store {
     return originOf(this.below);
   }

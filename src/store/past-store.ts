@@ -32,12 +32,12 @@ export class PastStore extends PassingStore {
     return this.#found;
   }
 
-  /** Nothing is added to the past. */
+  /** The view is read-only, so it has no inbox for writes in the user's database transaction. */
   override get inbox(): undefined {
     return undefined;
   }
 
-  /** @internal Renewals have no history. */
+  /** @internal The store keeps no history of lease renewals, so past lease times are unknown. */
   override get leaseTimes(): undefined {
     return undefined;
   }

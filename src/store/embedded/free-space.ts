@@ -1,3 +1,4 @@
+/** Lets the embedded store test whether its directory has free disk space, by a trial write. */
 import { closeSync, openSync, unlinkSync, writeSync } from "node:fs";
 import { join } from "node:path";
 import { threadId } from "node:worker_threads";

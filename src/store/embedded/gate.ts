@@ -1,3 +1,11 @@
+/**
+ * The *gate* of the embedded store is a lock that all processes on one directory share. `tables.ts`
+ * holds it while it opens the LMDB data file and during every write transaction, because LMDB can
+ * lose data if the two overlap. "The binding" is the npm package `lmdb`.
+ *
+ * `insideExitGate` is a separate mechanism within one process: it keeps the process from exiting
+ * while a thread is in a native LMDB call.
+ */
 import { systemRandom } from "../../base/values/random.ts";
 import { insideExitGate } from "./exit-gate.ts";
 import { lmdb } from "./lmdb.ts";
@@ -69,7 +77,7 @@ interface NativeAddon {
 const { nativeAddon } = lmdb as unknown as { readonly nativeAddon: NativeAddon };
 
 /** `MDB_NOSUBDIR`: the path names the file itself, not a directory. */
-const FILE_ITSELF = 0x4000;
+const NO_SUBDIRECTORY = 0x4000;
 
 /** A key buffer that the binding requires even if no key is ever read. */
 const keyBytes = new Uint8Array(4_096);
@@ -81,10 +89,14 @@ const READ_ONLY = 0x20000;
 const EAGAIN = 11;
 
 /** Most attempts to open a file that cannot be opened, or whose lock does not work. */
-const OPENINGS_MAX = 3;
-/** Nobody opens the file outside the gate, so at most one process, the last, can be closing it. */
-const LOCKINGS_MAX = 10;
-const GATE_LOCKINGS_MAX = 1_000;
+const OPEN_TRIES_MAX = 3;
+/**
+ * Most attempts to get working locks on the data file. Few are needed: nobody opens that file
+ * outside the gate, so at most one process, the last, can be closing it.
+ */
+const LOCK_TRIES_MAX = 10;
+/** The same limit for the gate's own file, which any process may open or close at any time. */
+const GATE_LOCK_TRIES_MAX = 1_000;
 
 /** Pause before the next attempt; random, so that concurrent attempts drift apart. */
 const PAUSE_MS_MAX = 10;
@@ -93,7 +105,7 @@ const PAUSE_MS_MAX = 10;
 export function openGate(directory: string): Gate {
   const options = { mapSize: 2 ** 20, maxReaders: 126, permissionsMode: 0o600 };
   const path = `${directory}/${GATE_FILE}`;
-  const file = insideExitGate(() => openFile({ path, ...options }, GATE_LOCKINGS_MAX));
+  const file = insideExitGate(() => openFile({ path, ...options }, GATE_LOCK_TRIES_MAX));
   return {
     enter: (act) => insideExitGate(() => locked(file, act)),
     close: () => insideExitGate(() => file.close()),
@@ -102,33 +114,35 @@ export function openGate(directory: string): Gate {
 
 /** Runs `open` while the file is already open with working locks. @throws what LMDB throws. */
 export function withFile<T>(options: FileOptions, open: () => T): T {
-  const file = openFile(options, LOCKINGS_MAX);
+  const file = openFile(options, LOCK_TRIES_MAX);
   try {
-    requireOwnId(file);
+    requireUniquePid(file);
     return open();
   } finally {
     file.close();
   }
 }
 
-function openFile(options: FileOptions, lockingsMax: number): Environment {
+/** Opens an LMDB file and tests its write lock. If either step fails, tries again after a pause. */
+function openFile(options: FileOptions, lockTriesMax: number): Environment {
   for (let tries = 1; ; tries++) {
     const file = new nativeAddon.Env();
     let opened = false;
     try {
-      file.open({ ...options, keyBytes }, FILE_ITSELF, 0);
+      file.open({ ...options, keyBytes }, NO_SUBDIRECTORY, 0);
       opened = true;
       locked(file, () => {});
       return file;
     } catch (error) {
       if (opened) file.close();
-      if (tries >= (opened ? lockingsMax : OPENINGS_MAX)) throw error;
+      if (tries >= (opened ? lockTriesMax : OPEN_TRIES_MAX)) throw error;
     }
     pause(systemRandom.next() * PAUSE_MS_MAX);
   }
 }
 
-function requireOwnId(file: Environment): void {
+/** Throws if another process with our PID has the file open. Beginning a read detects that. */
+function requireUniquePid(file: Environment): void {
   try {
     new nativeAddon.Txn(file, READ_ONLY).abort();
   } catch (error) {
@@ -155,6 +169,7 @@ function locked<T>(file: Environment, act: () => T): T {
   }
 }
 
+/** Blocks the thread for `ms`, because opening is synchronous. */
 function pause(ms: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT)), 0, 0, ms);
 }

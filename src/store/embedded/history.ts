@@ -1,3 +1,12 @@
+/**
+ * Reads and trims the history of the embedded store. Every change is appended to the LMDB table
+ * `log` under its revision, in one or more records. Watches and reads of past revisions use that
+ * log.
+ *
+ * History is removed in two steps. *Compacting* only stores the revision below which reads are
+ * refused. *Trimming*, which the write loop does in the background, deletes the log records that
+ * are compacted, too old or too many.
+ */
 import type { Revision } from "../store.ts";
 import { storedRevision } from "./change.ts";
 import { compactRevision } from "./reading.ts";
@@ -31,7 +40,10 @@ const OVERSIZED_KEPT_MS = 30_000;
 /** One step of trimming ends with the revision that reaches this many records. */
 const TRIM_RECORDS_MAX = 1_000;
 
-/** Trimming starts when the oldest history exceeds its age by this factor: rarely, then in bulk. */
+/**
+ * Trimming starts only when the oldest record is this many times as old as the retention time. It
+ * therefore runs rarely, and removes many records at once.
+ */
 const TRIM_SLACK = 1.1;
 
 /** A bounded number of the revisions above `after`, in order. Call it within a snapshot. */
@@ -64,10 +76,10 @@ export function compactHistory(tables: Tables, revision: Revision): void {
 
 /** Whether there is history to remove: compacted, older than `historyMs`, or too large. */
 export function trimIsDue(tables: Tables, now: number, historyMs: number): boolean {
-  const keptMs = keptMsOf(tables, historyMs, HISTORY_BYTES_MAX);
+  const retentionMs = retentionMsOf(tables, historyMs, HISTORY_BYTES_MAX);
   for (const { key, value } of tables.log.getRange({ limit: 1 })) {
     if (logRevision(key) <= compactRevision(tables)) return true;
-    return logTime(value) < now - keptMs * TRIM_SLACK || excessRecords(tables) > 0;
+    return logTime(value) < now - retentionMs * TRIM_SLACK || excessRecords(tables) > 0;
   }
   return false;
 }
@@ -82,16 +94,17 @@ export function trimHistory(
   historyMs: number,
   bytesMax: number = HISTORY_BYTES_MAX,
 ): boolean {
-  const keptMs = keptMsOf(tables, historyMs, bytesMax);
+  const retentionMs = retentionMsOf(tables, historyMs, bytesMax);
   const compacted = compactRevision(tables);
-  const tooMany = excessRecords(tables);
+  const excessCount = excessRecords(tables);
   const keys: Buffer[] = [];
   let last = 0;
   let more = false;
   for (const { key, value } of tables.log.getRange({})) {
     const revision = logRevision(key);
     if (revision !== last) {
-      const isDue = revision <= compacted || logTime(value) < now - keptMs || keys.length < tooMany;
+      const isDue =
+        revision <= compacted || logTime(value) < now - retentionMs || keys.length < excessCount;
       more = isDue && keys.length >= TRIM_RECORDS_MAX;
       if (!isDue || more) break;
       last = revision;
@@ -103,11 +116,13 @@ export function trimHistory(
   return more;
 }
 
+/** By how many records the log exceeds its maximum; negative if it is below. */
 function excessRecords(tables: Tables): number {
   return logStats(tables).entryCount - HISTORY_RECORDS_MAX;
 }
 
-function keptMsOf(tables: Tables, historyMs: number, bytesMax: number): number {
+/** How long history is retained: normally `historyMs`, but less while the log is oversized. */
+function retentionMsOf(tables: Tables, historyMs: number, bytesMax: number): number {
   const { pageSize, treeLeafPageCount, overflowPages } = logStats(tables);
   const isOversized = (treeLeafPageCount + overflowPages) * pageSize > bytesMax;
   return isOversized ? Math.min(historyMs, OVERSIZED_KEPT_MS) : historyMs;

@@ -1,3 +1,8 @@
+/**
+ * The leases of the embedded store. A lease expires unless it is renewed in time, and the keys that
+ * are attached to it are then deleted. The write loop calls these functions to grant, renew and end
+ * leases in the LMDB tables.
+ */
 import type { LeaseTime } from "../lease-times.ts";
 import type { Lease, LeaseId } from "../store.ts";
 import { attachment, makeChange } from "./change.ts";
@@ -18,7 +23,10 @@ import { bytesOf, type Tables } from "./tables.ts";
  * Call everything here within a transaction, except the functions that only read.
  */
 
-/** Processors may disagree slightly on the same clock; a reboot makes a larger difference. */
+/**
+ * A renewal may lie this far in the future without counting as one from an earlier boot, because
+ * CPUs may disagree slightly on the monotonic clock.
+ */
 const CLOCK_SKEW_MS = 1_000;
 
 /** Our lease ids are not longer; callers may pass text of any length. */
@@ -33,7 +41,7 @@ export function grantLease(tables: Tables, id: LeaseId, ttlMs: number, now: numb
 /** Whether `id` names a lease that has not expired, whether or not it was ended yet. */
 export function leaseLives(tables: Tables, id: LeaseId, now: number): boolean {
   const record = leaseRecord(tables, id);
-  return record !== undefined && lives(record, now);
+  return record !== undefined && isUnexpired(record, now);
 }
 
 /** How long a lease lasts; `undefined` if it was ended. */
@@ -41,13 +49,13 @@ export function leaseTime(tables: Tables, id: LeaseId, now: number): LeaseTime |
   const record = leaseRecord(tables, id);
   if (record === undefined) return undefined;
   const { ttlMs, renewedAt } = record;
-  return { ttlMs, leftMs: lives(record, now) ? renewedAt + ttlMs - now : 0 };
+  return { ttlMs, leftMs: isUnexpired(record, now) ? renewedAt + ttlMs - now : 0 };
 }
 
 /** Renews a lease; returns false if it has expired. */
 export function extendLease(tables: Tables, id: LeaseId, now: number): boolean {
   const record = leaseRecord(tables, id);
-  if (record === undefined || !lives(record, now)) return false;
+  if (record === undefined || !isUnexpired(record, now)) return false;
   tables.leases.putSync(id, encodeLease({ ttlMs: record.ttlMs, renewedAt: now }));
   return true;
 }
@@ -55,6 +63,8 @@ export function extendLease(tables: Tables, id: LeaseId, now: number): boolean {
 /** Ends a lease: deletes its keys at one revision, logged at `time`, and then the lease itself. */
 export function endLease(tables: Tables, id: LeaseId, time: number): void {
   if (leaseRecord(tables, id) === undefined) return;
+  // The table `attached` lists a lease's keys as `{id}/{key}`. Keys are printable ASCII, so "\x7f"
+  // sorts after all of them.
   const start = attachment(id, "");
   const keys = [...tables.attached.getKeys({ start, end: attachment(id, "\x7f") })];
   const writes = keys.map((text) => {
@@ -68,8 +78,9 @@ export function endLease(tables: Tables, id: LeaseId, time: number): void {
 /** Expired leases that nobody has ended yet. */
 export function expiredLeases(tables: Tables, now: number): LeaseId[] {
   const expired: LeaseId[] = [];
+  // A space is the lowest printable character, so this visits all leases.
   for (const { key, value } of tables.leases.getRange({ start: " " })) {
-    if (!lives(decodeLease(value), now)) expired.push(key);
+    if (!isUnexpired(decodeLease(value), now)) expired.push(key);
   }
   return expired;
 }
@@ -80,6 +91,6 @@ function leaseRecord(tables: Tables, id: LeaseId): LeaseRecord | undefined {
   return record && decodeLease(record);
 }
 
-function lives({ ttlMs, renewedAt }: LeaseRecord, now: number): boolean {
+function isUnexpired({ ttlMs, renewedAt }: LeaseRecord, now: number): boolean {
   return now < renewedAt + ttlMs && now >= renewedAt - CLOCK_SKEW_MS;
 }

@@ -1,3 +1,12 @@
+/**
+ * Connects the two halves of the embedded store's write path: the `StoreWriter`, which queues the
+ * requests of callers, and the `WriteLoop`, which runs them in LMDB transactions. The loop normally
+ * runs in a worker thread ({@link threadLink}). A store that is opened with `inline` runs it in the
+ * caller's own thread ({@link inlineLink}).
+ *
+ * Both links pass the loop's answers to `writer.settle`, and call `onChange` when the store may
+ * have a new revision, so that the watches of this process look for changes.
+ */
 import type { Worker } from "node:worker_threads";
 import { createDeferred } from "../../base/async/deferred.ts";
 import { startThread } from "../../base/thread.ts";
@@ -47,6 +56,7 @@ export function threadLink(
   worker.unref();
   return {
     send: (requests) => {
+      // The encoded commits are transferred to the thread instead of being copied.
       const buffers = requests.flatMap((request) =>
         request.op === "commit" ? [request.packed.bytes.buffer] : [],
       );
@@ -74,6 +84,7 @@ export function inlineLink(
   writer: StoreWriter,
   onChange: () => void,
 ): WriterLink {
+  // The notice is a file whose modification wakes the watches of other processes.
   const notice = createNotice(options.directory);
   const loop = new WriteLoop(tables, {
     clock: options.clock,
@@ -87,6 +98,7 @@ export function inlineLink(
       writer.settle(answers);
     },
   });
+  // Starts the periodic removal of expired leases and old history.
   if (options.tend) loop.start();
   return {
     send: (requests) => loop.push(requests),

@@ -1,3 +1,11 @@
+/**
+ * The binary encoding in which the embedded store sends a commit to its writing thread. The
+ * caller's thread uses {@link packParts}, and the writing thread {@link unpackParts}.
+ *
+ * A commit is a list of parts. A `Part` is one conditional transaction: writes that are applied
+ * only if its guards (conditions on keys) hold. Its reads (`otherwise`) are the keys whose entries
+ * are returned if a guard fails.
+ */
 import type { Guard, Part, Write } from "../part.ts";
 import type { KeyBytes } from "./tables.ts";
 
@@ -26,7 +34,7 @@ export interface PackedKey extends KeyBytes {
   record: Buffer | undefined | null;
 }
 
-/** A decoded part. Witnesses are left out, because the writer has no use for them. */
+/** A decoded part. `Part.witness` is left out, because only the retry of a commit uses it. */
 export interface UnpackedPart {
   readonly guards: readonly Guard<PackedKey>[];
   readonly writes: readonly Write<PackedKey>[];
@@ -35,7 +43,10 @@ export interface UnpackedPart {
 
 const GUARD_KINDS = ["absent", "present", "unchanged", "created"] as const;
 
-/** Added to the length of a key that appears for the first time. */
+/**
+ * A key starts with a 16-bit number. At the key's first appearance, that is `NEW_KEY` plus its
+ * length, and the text follows. A smaller number is the index of a key that appeared earlier.
+ */
 const NEW_KEY = 0x8000;
 
 /** Upper bound for a guard, read or write without its key and value. */
@@ -46,17 +57,17 @@ let scratch = Buffer.allocUnsafeSlow(65_536);
 
 /** Packs parts; `bytes` has memory of its own, so it can be transferred to a thread. */
 export function packParts(parts: readonly Part[]): PackedParts {
-  const known = new Map<string, number>();
+  const keyIndexes = new Map<string, number>();
   const leases: string[] = [];
   let at = 0;
   const packKey = (key: string, extra = 0) => {
     reserve(at + key.length + extra + OVERHEAD_BYTES);
-    const index = known.get(key);
+    const index = keyIndexes.get(key);
     if (index !== undefined) {
       at = scratch.writeUInt16LE(index, at);
       return;
     }
-    known.set(key, known.size);
+    keyIndexes.set(key, keyIndexes.size);
     at = scratch.writeUInt16LE(NEW_KEY + key.length, at);
     at += scratch.write(key, at, "latin1");
   };
@@ -80,6 +91,7 @@ export function packParts(parts: readonly Part[]): PackedParts {
       const { key, value, lease } = write;
       packKey(key, value.byteLength);
       at = scratch.writeUInt32LE(1 + value.byteLength, at);
+      // `push` returns the new length, which is 1 + the index of this lease.
       at = scratch.writeUInt16LE(lease === undefined ? 0 : leases.push(lease), at);
       scratch.set(value, at);
       at += value.byteLength;
@@ -102,7 +114,7 @@ export function unpackParts({ count, bytes: packed, leases }: PackedParts): Unpa
   const bytes = Buffer.from(packed.buffer, packed.byteOffset, packed.byteLength);
   const keys: PackedKey[] = [];
   let at = 0;
-  const number = () => bytes[at++] ?? 0;
+  const nextByte = () => bytes[at++] ?? 0;
   const unpackKey = (): PackedKey => {
     const length = bytes.readUInt16LE(at) - NEW_KEY;
     at += 2;
@@ -114,7 +126,7 @@ export function unpackParts({ count, bytes: packed, leases }: PackedParts): Unpa
   };
   const guard = (): Guard<PackedKey> => {
     const key = unpackKey();
-    const is = GUARD_KINDS[number()] as Guard["is"];
+    const is = GUARD_KINDS[nextByte()] as Guard["is"];
     if (is === "absent" || is === "present") return { key, is };
     const revision = bytes.readDoubleLE(at);
     at += 8;
@@ -134,7 +146,7 @@ export function unpackParts({ count, bytes: packed, leases }: PackedParts): Unpa
     return lease === undefined ? { op: "put", key, value } : { op: "put", key, value, lease };
   };
   return times(count, () => {
-    const [guards, writes, reads] = [number(), number(), number()];
+    const [guards, writes, reads] = [nextByte(), nextByte(), nextByte()];
     return {
       guards: times(guards, guard),
       writes: times(writes, write),

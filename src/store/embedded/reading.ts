@@ -1,3 +1,11 @@
+/**
+ * Synchronous reads of the embedded store's LMDB tables: one key, or one page of a key range.
+ *
+ * The table `entries` holds only the present state. To read at a past revision, an `Undone` scans
+ * the log of changes for the keys that have changed since, and notes the *record* (the encoded
+ * entry) that each had at that revision. The page then takes these old records in place of the
+ * present ones.
+ */
 import { requireInteger } from "../../base/values/options.ts";
 import { KEY_BYTES_MAX, PAGE_BYTES, RANGE_LIMIT_MAX } from "../limits.ts";
 import { type KeyRange, keyRange, withoutValue } from "../range.ts";
@@ -51,7 +59,10 @@ export interface PastQuery extends RangeQuery {
   readonly revision: Revision;
 }
 
-/** Size of the log that a read undoes at once: some hundred changes, as between two pages. */
+/**
+ * Most bytes of the log that one synchronous read scans. That covers some hundred changes, as many
+ * as happen between the reads of two consecutive pages.
+ */
 const UNDONE_BYTES_MAX = 65_536;
 
 /**
@@ -108,7 +119,10 @@ function readPage(
   return { entries, more, count: countKeys(tables, range) - grownSince(range, undone) };
 }
 
-/** Number of keys that the range has gained, so that counting a past state visits only changes. */
+/**
+ * How many more keys the range has now than at the past revision. Subtracting this from the present
+ * count gives the past count, without visiting the unchanged keys.
+ */
 function grownSince(range: KeyRange, undone: Undone | undefined): number {
   let grown = 0;
   for (const [, { before, isThere }] of undone?.keys.within(range) ?? []) {
@@ -130,12 +144,14 @@ function* pastRecords(tables: Tables, range: KeyRange, { keys }: Undone): Iterab
   let next = changed.next();
   for (const newest of newestRecords(tables, range)) {
     const [key] = newest;
+    // Both sequences are in key order. First yield the changed keys that precede this one.
     for (; !next.done && next.value[0] < key; next = changed.next()) yield* pastRecord(next.value);
     if (next.done || next.value[0] !== key) yield newest;
   }
   for (; !next.done; next = changed.next()) yield* pastRecord(next.value);
 }
 
+/** The past record of a changed key, as a list that is empty if the key did not exist then. */
 function pastRecord([key, { before }]: [string, Changed]): KeyedRecord[] {
   return before ? [[key, before]] : [];
 }

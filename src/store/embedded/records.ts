@@ -1,3 +1,7 @@
+/**
+ * Encodes and decodes the values ("records") that the embedded store keeps in its LMDB tables: the
+ * current entry of each key, the log of changes, and leases.
+ */
 import type { KeyRange } from "../range.ts";
 import type { Entry, LeaseId, Revision, WatchEvent } from "../store.ts";
 import type { KeyBytes } from "./tables.ts";
@@ -45,6 +49,10 @@ const LENGTH_BYTES = 4;
 /** Added to the first byte of an entry that was rewritten; lease ids have at most 64 characters. */
 const REWRITTEN = 0x80;
 
+/**
+ * Byte offsets in an entry that was rewritten. In an entry that was written only once, the lease id
+ * starts at `CREATE_AT` instead.
+ */
 const CREATE_AT = 1 + NUMBER_BYTES;
 const VERSION_AT = CREATE_AT + NUMBER_BYTES;
 const HEAD_BYTES_MAX = VERSION_AT + NUMBER_BYTES;
@@ -95,12 +103,16 @@ export function decodeEntry(key: string, record: Uint8Array): Entry {
   return lease === undefined ? entry : { ...entry, lease };
 }
 
+/** The offset of the value in an entry record, which follows from the record's first byte. */
 function valueStart(record: Uint8Array): number {
   const first = record[0] ?? 0;
   return first >= REWRITTEN ? HEAD_BYTES_MAX + first - REWRITTEN : CREATE_AT + first;
 }
 
-/** The key of a log record. Records sort by revision, and by `part` within one revision. */
+/**
+ * The key of a log record. The changes of one revision may be split over several records, which
+ * `part` numbers from 0. Records sort by revision, and then by that number.
+ */
 export function historyKey(revision: Revision, part: number): Buffer {
   const key = Buffer.allocUnsafe(LOG_KEY_BYTES);
   key.writeDoubleBE(revision, 0);
@@ -166,6 +178,7 @@ export function decodeHistory(
   const bounds = boundsOf(range);
   const found: KeyedRecord[] = [];
   for (let at = NUMBER_BYTES; at < bytes.length; ) {
+    // A change is three length-prefixed fields: the key, the entry after, and the entry before.
     const keyAt = at + LENGTH_BYTES;
     const keyEnd = fieldEnd(bytes, at);
     const afterEnd = fieldEnd(bytes, keyEnd);
@@ -190,16 +203,16 @@ export function concernedBy<Watcher extends { readonly range: KeyRange }>(
 ): Watcher[] {
   const bytes = asBuffer(record);
   const concerned: Watcher[] = [];
-  let others = watchers.map((watcher) => ({ watcher, bounds: boundsOf(watcher.range) }));
-  for (let at = NUMBER_BYTES; at < bytes.length && others.length > 0; ) {
+  let unmatched = watchers.map((watcher) => ({ watcher, bounds: boundsOf(watcher.range) }));
+  for (let at = NUMBER_BYTES; at < bytes.length && unmatched.length > 0; ) {
     const keyAt = at + LENGTH_BYTES;
     const keyEnd = fieldEnd(bytes, at);
     const before = concerned.length;
-    for (const { watcher, bounds } of others) {
+    for (const { watcher, bounds } of unmatched) {
       if (isKeyIn(bytes, keyAt, keyEnd, bounds)) concerned.push(watcher);
     }
     if (concerned.length > before)
-      others = others.filter(({ watcher }) => !concerned.includes(watcher));
+      unmatched = unmatched.filter(({ watcher }) => !concerned.includes(watcher));
     at = fieldEnd(bytes, fieldEnd(bytes, keyEnd));
   }
   return concerned;
@@ -210,7 +223,7 @@ function fieldEnd(bytes: Buffer, at: number): number {
   return at + LENGTH_BYTES + bytes.readUInt32BE(at);
 }
 
-/** A range with the first byte of both ends, which rules out most keys. */
+/** A range with the first bytes of its start and end. Comparing these rules out most keys. */
 interface Bounds {
   readonly range: KeyRange;
   readonly low: number;

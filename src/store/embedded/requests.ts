@@ -1,3 +1,11 @@
+/**
+ * The messages between the embedded store's callers and its write loop, which normally runs in a
+ * separate thread. Callers send {@link Request}s. The loop runs several of them in one LMDB
+ * transaction, and then sends a {@link Written} with one {@link Answer} for each.
+ *
+ * A commit is a list of parts. A `Part` is one conditional transaction: writes that are applied
+ * only if its guards (conditions on keys) hold.
+ */
 import type { Entry, Lease, LeaseId, Revision } from "../store.ts";
 import type { TransactionFailure } from "./failure.ts";
 import type { PackedParts } from "./packing.ts";
@@ -14,7 +22,7 @@ export type Request =
 export interface RequestOutcome {
   /** Revision of the writes. */
   readonly revision: Revision;
-  /** Revision at which the guards were judged. */
+  /** The revision at which the guards were evaluated: the newest one before this commit. */
   readonly judged: Revision;
   readonly refused: readonly RequestRefusal[];
 }

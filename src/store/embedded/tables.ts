@@ -1,3 +1,11 @@
+/**
+ * Opens the LMDB file of the embedded store and its tables (LMDB's named databases), and wraps all
+ * reads and writes of them. "The binding" is the npm package `lmdb`.
+ *
+ * Two locks appear here. The `Gate` is shared by all processes, and keeps one from opening the file
+ * while another writes to it. `insideExitGate` keeps this process from exiting while one of its
+ * threads is in a native call.
+ */
 import { statSync } from "node:fs";
 import type { Database, RootDatabase } from "lmdb";
 import { KEY_BYTES_MAX } from "../limits.ts";
@@ -25,7 +33,7 @@ export interface DataFile {
   readonly directory: string;
   readonly gate: Gate;
   readonly root: RootDatabase<Buffer, string>;
-  /** Identifies the file, whatever stands at its path later. */
+  /** The inode at opening. A different inode at the path later means that the file was replaced. */
   readonly inode: number;
 }
 
@@ -56,7 +64,7 @@ export interface Tables extends DataFile {
   readonly entries: Database<Buffer, string>;
   /** The same table with keys as bytes. */
   readonly entriesByBytes: EntriesByBytes;
-  /** Revision and part to changes: the history. */
+  /** The history: the changes of each revision, keyed by the revision and a record number. */
   readonly log: Database<Buffer, Buffer>;
   /** Lease id to lease. */
   readonly leases: Database<Buffer, string>;
@@ -91,20 +99,22 @@ export const DATA_FILE = "etask.mdb";
 /** LMDB's lock and table of readers. */
 export const LOCK_FILE = "etask.mdb-lock";
 
+/** The address space that is reserved for the file: 16 GiB. */
 const MAP_BYTES = 2 ** 34;
 
 /** Most concurrent readers, counting threads of all processes; LMDB refuses more. */
 const READERS_MAX = 1_024;
 
 /**
- * Log records from this size on are compressed (LZ4): many changes at once resemble each other and
- * shrink to a fifth. The first byte of a record never equals one of the binding's markers.
+ * Log records from this size on are compressed (LZ4): the changes of a large commit resemble each
+ * other, and shrink to a fifth. The binding recognizes a compressed value by its first byte, and no
+ * uncompressed record of ours starts with such a byte.
  */
 const LOG_COMPRESSED_BYTES_MIN = 1_024;
 
 /**
- * Keys as text or as its bytes. Bounds of a range may be longer than any key; the rest is cut off,
- * because it cannot matter.
+ * The binding's key encoder. It accepts a key as a string or as {@link KeyBytes}. The bound of a
+ * range may be longer than any key, and is then cut off, which cannot change the result.
  */
 const textKeys = {
   writeKey: (key: string | KeyBytes, target: Buffer, start: number) => {
@@ -180,7 +190,9 @@ export function snapshot<T>({ root }: DataFile, read: () => T): T {
   });
 }
 
-/** Where a transaction failed. Before `"commit"`, nothing was written for certain. */
+/**
+ * Where a transaction failed. In `"begin"` and `"body"`, it is certain that nothing was written.
+ */
 export type TransactionPhase = "begin" | "body" | "commit";
 
 /** A transaction failed; `phase` says in which step. */

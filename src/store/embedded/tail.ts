@@ -1,3 +1,11 @@
+/**
+ * Feeds the watches of an embedded store from its log of changes. A watch (`watch.ts`) calls `join`
+ * once. It then calls `read` until it is up to date, and `wait` to sleep until its key range
+ * changes.
+ *
+ * New revisions are discovered by `check`, which runs after a write of this process, after a
+ * *notice* (another process has touched a file to announce its write), and on a polling timer.
+ */
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
 import type { KeyRange } from "../range.ts";
 import type { Revision } from "../store.ts";
@@ -15,8 +23,8 @@ import { snapshot, type Tables } from "./tables.ts";
  * Most revisions, and most bytes, kept in memory. Watches are rarely further behind, and every
  * garbage collection copies what is kept.
  */
-const KEPT_REVISIONS_MAX = 256;
-const KEPT_BYTES_MAX = 4_194_304;
+const CACHED_REVISIONS_MAX = 256;
+const CACHED_BYTES_MAX = 4_194_304;
 
 /** If the log is this many revisions ahead, each watch reads it by itself. */
 const FAR_AHEAD = 4_096;
@@ -34,6 +42,7 @@ export interface Rest {
   readonly until: Revision;
 }
 
+/** A watch that is suspended in `wait`. Its position advances past irrelevant changes. */
 interface Sleeper extends Rest {
   position: Revision;
   readonly wake: () => void;
@@ -61,12 +70,15 @@ export class Tail {
   readonly #clock: Clock;
   readonly #directory: string;
   readonly #waiting = new Set<Sleeper>();
-  #watches = 0;
+  #watchCount = 0;
   /** Number of watches that keep the process alive. */
   #foregroundWatches = 0;
-  #kept: LoggedRevision[] = [];
-  #keptBytes = 0;
+  /** The newest revisions of the log, oldest first. */
+  #cached: LoggedRevision[] = [];
+  #cachedBytes = 0;
+  /** The newest revision that has been read from the log, or skipped. */
   #newest: Revision = 0;
+  /** Whether the log may have revisions after `#newest`. */
   #stale = true;
   #closed = false;
   /** The error that ended all watches. */
@@ -87,19 +99,20 @@ export class Tail {
    */
   join(after: Revision, background = false): () => void {
     this.#requireOpen();
+    // `reading` turns LMDB's errors into the store's errors.
     reading(() => {
       snapshot(this.#tables, () => requireKnown(this.#tables, after));
-      if (this.#watches === 0) this.#begin();
+      if (this.#watchCount === 0) this.#begin();
     });
     const count = (change: number) => {
-      this.#watches += change;
+      this.#watchCount += change;
       if (!background) this.#foregroundWatches += change;
       this.#notices?.hold(this.#foregroundWatches > 0);
     };
     count(1);
     return () => {
       count(-1);
-      if (this.#watches === 0) this.#end();
+      if (this.#watchCount === 0) this.#end();
     };
   }
 
@@ -159,14 +172,16 @@ export class Tail {
   #read(after: Revision): readonly LoggedRevision[] {
     if (this.#stale && after >= this.#newest) this.#refresh();
     if (after >= this.#newest) return [];
-    const first = this.#kept[0]?.revision ?? this.#newest + 1;
-    if (after >= first - 1) return this.#kept.slice(after - first + 1);
+    const first = this.#cached[0]?.revision ?? this.#newest + 1;
+    // The cached revisions are consecutive, so the index follows from the revision.
+    if (after >= first - 1) return this.#cached.slice(after - first + 1);
     return snapshot(this.#tables, () => {
       requireKnown(this.#tables, after);
       return readHistory(this.#tables, after);
     });
   }
 
+  /** Reads the next new revisions into the cache, and wakes the watches that they concern. */
   #refresh(): void {
     const before = this.#newest;
     let read: readonly LoggedRevision[] | undefined;
@@ -178,7 +193,7 @@ export class Tail {
       else read = readHistory(this.#tables, before);
       return newest;
     });
-    if (read) this.#keep(read);
+    if (read) this.#addToCache(read);
     // The log is read piece by piece, as the woken watches may not need the rest.
     this.#stale = this.#newest < newest;
     if (this.#stale) this.#clock.nextTurn(() => this.check());
@@ -213,28 +228,33 @@ export class Tail {
     for (const { wake } of concerned) wake();
   }
 
+  /**
+   * Empties the cache and continues at `revision`. Watches behind it read the log by themselves.
+   */
   #skipTo(revision: Revision): void {
-    this.#kept = [];
-    this.#keptBytes = 0;
+    this.#cached = [];
+    this.#cachedBytes = 0;
     this.#newest = revision;
   }
 
-  #keep(revisions: readonly LoggedRevision[]): void {
+  /** Appends revisions to the cache, and evicts the oldest ones beyond its limits. */
+  #addToCache(revisions: readonly LoggedRevision[]): void {
     for (const logged of revisions) {
-      this.#kept.push(logged);
-      this.#keptBytes += logged.bytes;
+      this.#cached.push(logged);
+      this.#cachedBytes += logged.bytes;
       this.#newest = logged.revision;
     }
     let dropped = 0;
-    for (const { bytes } of this.#kept) {
-      const tooMany = this.#kept.length - dropped > KEPT_REVISIONS_MAX;
-      if (!tooMany && this.#keptBytes <= KEPT_BYTES_MAX) break;
-      this.#keptBytes -= bytes;
+    for (const { bytes } of this.#cached) {
+      const tooMany = this.#cached.length - dropped > CACHED_REVISIONS_MAX;
+      if (!tooMany && this.#cachedBytes <= CACHED_BYTES_MAX) break;
+      this.#cachedBytes -= bytes;
       dropped += 1;
     }
-    this.#kept.splice(0, dropped);
+    this.#cached.splice(0, dropped);
   }
 
+  /** Starts to follow the log, when the first watch joins. */
   #begin(): void {
     this.#skipTo(snapshot(this.#tables, () => storedRevision(this.#tables)));
     this.#notices = watchNotice(this.#directory, () => this.check());
@@ -252,7 +272,10 @@ export class Tail {
     });
   }
 
-  /** A file that was replaced never changes again, so watches would wait for ever. */
+  /**
+   * Fails all watches if the data file was replaced. The file that we have open would never change
+   * again, so they would wait for ever.
+   */
   #requireInPlace(): void {
     try {
       requireInPlace(this.#tables);
@@ -262,6 +285,7 @@ export class Tail {
     }
   }
 
+  /** Stops following the log, when the last watch leaves. */
   #end(): void {
     this.#notices?.close();
     this.#cancelPoll();

@@ -1,17 +1,22 @@
+/**
+ * Supports reads of a past revision in the embedded store, which holds only the present entries and
+ * a log of changes. Each logged change includes the entry as it was before. So the first change of
+ * a key after a revision shows what the key held at that revision.
+ */
 import { OrderedMap } from "../memory/ordered-map.ts";
 import type { KeyRange } from "../range.ts";
 import type { Revision } from "../store.ts";
 import { decodeHistory, historyKey, logRevision } from "./records.ts";
 import type { Tables } from "./tables.ts";
 
-/** What a changed key costs beside its text and its record. */
-const KEY_BYTES = 100;
+/** Estimated memory overhead of one changed key, in addition to its text and its record. */
+const KEY_OVERHEAD_BYTES = 100;
 
 /** A key that has changed since a revision. */
 export interface Changed {
-  /** Its record at that revision; `undefined` if it was absent. */
+  /** The key's encoded entry at that revision; `undefined` if the key did not exist. */
   readonly before: Uint8Array | undefined;
-  /** Whether it is there now. */
+  /** Whether the key exists after the last change that has been scanned. */
   isThere: boolean;
 }
 
@@ -25,6 +30,7 @@ export class Undone {
   readonly keys: OrderedMap<Changed> = new OrderedMap();
   /** Memory that the keys take, roughly. */
   bytes = 0;
+  /** The log has been scanned up to and including this revision. */
   #scannedTo: Revision;
   readonly #isSingleKey: boolean;
 
@@ -43,12 +49,13 @@ export class Undone {
     let bytes = 0;
     for (const { key, value } of log.getRange(rest)) {
       const revision = logRevision(key);
-      // A revision may have several records.
+      // Stops only between revisions, because one revision may have several log records.
       if (revision !== this.#scannedTo && bytes >= bytesMax) return false;
       this.#scannedTo = revision;
       bytes += value.byteLength;
       this.#add(value);
       if (!this.#isSingleKey || this.keys.size === 0) continue;
+      // The only key's old entry has been found, so later calls need not scan either.
       this.#scannedTo = Number.POSITIVE_INFINITY;
       return true;
     }
@@ -66,7 +73,7 @@ export class Undone {
       // Copied, because it is a view of the whole log record.
       const before = entry && Buffer.from(entry);
       this.keys.set(key, { before, isThere });
-      this.bytes += KEY_BYTES + key.length + (before?.byteLength ?? 0);
+      this.bytes += KEY_OVERHEAD_BYTES + key.length + (before?.byteLength ?? 0);
     }
   }
 }

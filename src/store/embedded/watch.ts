@@ -1,3 +1,9 @@
+/**
+ * Implements `Store.watch` for the embedded store. A watch keeps a *position*, the revision up to
+ * which it has examined the log of changes. It reads the revisions after that from the `Tail`,
+ * which all watches share, and yields the changes within its key range. When it is up to date, it
+ * sleeps until the tail or the abort signal wakes it.
+ */
 import { onAbort } from "../../base/async/aborted.ts";
 import { type Clock, nextTurn } from "../../base/time/clock.ts";
 import { requireInteger } from "../../base/values/options.ts";
@@ -9,7 +15,10 @@ import type { Tail } from "./tail.ts";
 /** Once a batch has this many events, it ends after the current revision. */
 const BATCH_EVENTS_MAX = 1_000;
 
-/** After this many revisions without a change of its range, a watch reports its position. */
+/**
+ * After this many revisions without a change in its range, a watch yields an empty batch, so that
+ * the consumer learns how far it has got.
+ */
 const SILENT_REVISIONS_MAX = 1_000;
 
 /** The changes of a range after a revision, as specified by `Store.watch`. */
@@ -25,19 +34,19 @@ export async function* watchRange(
   const leave = tail.join(position, background);
   let delivered = position;
   let wake = () => {};
-  const forget = signal && onAbort(signal, () => wake());
+  const removeAbortListener = signal && onAbort(signal, () => wake());
   try {
     while (!aborted()) {
       const { revision, events } = nextBatch(tail, range, position);
       const until = delivered + SILENT_REVISIONS_MAX;
-      const sawAll = revision === position;
+      const isUpToDate = revision === position;
       position = revision;
       if (events.length > 0 || position >= until) {
         delivered = position;
         yield { revision, events };
-      } else if (sawAll) {
-        position = await tail.wait({ range, position, until }, (given) => {
-          wake = given;
+      } else if (isUpToDate) {
+        position = await tail.wait({ range, position, until }, (wakeWatch) => {
+          wake = wakeWatch;
         });
       } else if (!tail.endsAt(position)) {
         // Skipping many unrelated changes must not block the event loop.
@@ -45,7 +54,7 @@ export async function* watchRange(
       }
     }
   } finally {
-    forget?.();
+    removeAbortListener?.();
     leave();
   }
 }

@@ -1,3 +1,11 @@
+/**
+ * Performs all writes of an embedded store: commits, lease operations and compaction. `writer.ts`
+ * sends the requests and receives the answers.
+ *
+ * A commit is a list of parts. A `Part` is one conditional transaction: writes that are applied
+ * only if its guards (conditions on keys) hold. To *judge* a part is to evaluate its guards. To
+ * *tend* the store is to remove its expired leases and old history.
+ */
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
 import type { Random } from "../../base/values/random.ts";
 import { COMMIT_PARTS_MAX } from "../limits.ts";
@@ -56,7 +64,10 @@ const BATCH_BYTES = 4_194_304;
 /** Interval of the checks for expired leases and old history, while nothing delays them. */
 const TEND_MS = 500;
 
-/** Every so many checks, dead readers are cleared, which keep LMDB from reusing pages. */
+/**
+ * Every so many checks, the read locks of dead processes are cleared. Such locks keep LMDB from
+ * reusing pages.
+ */
 const READER_CHECK_EVERY = 20;
 
 /** Most leases ended in one transaction. */
@@ -112,6 +123,7 @@ export class WriteLoop {
     });
   }
 
+  /** Runs the oldest requests in one transaction, and reports their answers. */
   #write(): void {
     const batch = this.#takeBatch();
     const { answers, changed } = this.#transact((moment) =>
@@ -119,6 +131,7 @@ export class WriteLoop {
     );
     this.#options.onWritten({
       changed,
+      // A single answer is the failure of the whole transaction, which every request gets.
       answers: Array.isArray(answers) ? answers : batch.map(() => answers),
     });
   }
@@ -155,7 +168,8 @@ export class WriteLoop {
         return done;
       case "compact": {
         const newest = storedRevision(tables);
-        if (request.revision > newest) return { ok: false, failure: tooNew(request, newest) };
+        if (request.revision > newest)
+          return { ok: false, failure: futureRevisionFailure(request, newest) };
         compactHistory(tables, request.revision);
         return done;
       }
@@ -172,6 +186,7 @@ export class WriteLoop {
       return transaction(this.#tables, () => {
         // Read while holding the lock, because leases may have expired while waiting for it.
         const moment = { wall: clock.now(), monotonic: clock.monotonic() };
+        // Throws if the data file was replaced, and records its size for the detection of damage.
         noteSize(this.#tables, requireInPlace(this.#tables));
         const before = storedRevision(this.#tables);
         const answers = write(moment);
@@ -179,10 +194,12 @@ export class WriteLoop {
       });
     } catch (error) {
       const failure = transactionFailure(this.#tables, error);
+      // A failed transaction may have reached the disk, so watches must look for changes.
       return { answers: { ok: false, failure }, changed: true };
     }
   }
 
+  /** Looks for expired leases and old history, and takes the write lock only if there are any. */
   #tend(): void {
     const { clock, historyMs } = this.#options;
     const tables = this.#tables;
@@ -213,7 +230,7 @@ export class WriteLoop {
     if (changed) this.#options.onWritten({ changed, answers: [] });
   }
 
-  /** One step per turn of the event loop, so that requests are handled in between. */
+  /** Removes old history, one step per turn of the event loop so that requests run in between. */
   #trim(): void {
     if (this.#closed) return;
     let more = false;
@@ -230,7 +247,10 @@ export function requestBytes(request: Request): number {
   return request.op === "commit" ? request.packed.bytes.byteLength : 0;
 }
 
-function tooNew({ revision }: { revision: number }, newest: number): TransactionFailure {
+function futureRevisionFailure(
+  { revision }: { revision: number },
+  newest: number,
+): TransactionFailure {
   const message = `revision must be a whole number from 0 to ${newest}; got ${revision}.`;
   return { code: "INVALID_OPTIONS", message };
 }
@@ -250,7 +270,7 @@ function applyCommit(tables: Tables, packed: PackedParts, moment: Moment): Answe
   const writes: Write<PackedKey>[] = [];
   const refused: RequestRefusal[] = [];
   for (const [index, part] of unpackParts(packed).entries()) {
-    if (holds(tables, part)) writes.push(...part.writes);
+    if (allGuardsHold(tables, part)) writes.push(...part.writes);
     else refused.push({ index, reads: part.otherwise.map((key) => entryAt(tables, key)) });
   }
   for (const write of writes) {
@@ -262,14 +282,17 @@ function applyCommit(tables: Tables, packed: PackedParts, moment: Moment): Answe
   return { ok: true, result: { revision, judged, refused } };
 }
 
-function holds(tables: Tables, { guards }: UnpackedPart): boolean {
+function allGuardsHold(tables: Tables, { guards }: UnpackedPart): boolean {
   return guards.every((guard) => {
     const record = recordAt(tables, guard.key);
     return guardHolds(guard, record && decodeHead(record));
   });
 }
 
-/** Copies the entry: a view would send the whole shared buffer to the caller's thread. */
+/**
+ * The entry at a key, as a copy. Posting a view of the record to the caller's thread would clone
+ * the whole underlying buffer.
+ */
 function entryAt(tables: Tables, key: PackedKey): Entry | undefined {
   const record = recordAt(tables, key);
   return record && decodeEntry(textOf(key), new Uint8Array(record));

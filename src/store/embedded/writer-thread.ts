@@ -1,3 +1,8 @@
+/**
+ * The entry point of the worker thread in which an embedded store writes. It opens the LMDB file,
+ * passes the parent's requests to a `WriteLoop`, and posts the answers back. After each change it
+ * touches the *notice* file, which wakes the watches of other processes.
+ */
 import { parentPort, workerData } from "node:worker_threads";
 import { systemClock } from "../../base/time/clock.ts";
 import { systemRandom } from "../../base/values/random.ts";
@@ -34,7 +39,9 @@ function run({ directory, historyMs, tend }: WriterOptions): void {
     notice.close();
     void closeDataFile(tables).then(() => port.close());
   });
+  // Starts the periodic removal of expired leases and old history.
   if (tend) loop.start();
+  // This first, empty message tells the parent that the store is open.
   post({ changed: false, answers: [] });
 }
 

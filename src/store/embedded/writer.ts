@@ -1,3 +1,8 @@
+/**
+ * The embedded store writes through a write loop (`write-loop.ts`), which normally runs in another
+ * thread. {@link StoreWriter} turns each write into a message to that loop, and returns a promise
+ * of the answer. The loop answers in order, so answers are matched to requests by position.
+ */
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { StoreBusyError, StoreUnavailableError } from "../store-errors.ts";
@@ -8,7 +13,7 @@ import { requestBytes } from "./write-loop.ts";
 /** Connects callers to the writing loop. */
 export interface WriterLink {
   send(requests: readonly Request[]): void;
-  /** Says whether answers are awaited, so that the process must not exit by itself. */
+  /** Sets whether the link keeps the process alive, which it must while answers are awaited. */
   hold(awaited: boolean): void;
   /** Resolves when all sent requests are answered and the loop has ended. */
   close(): Promise<void>;
@@ -22,10 +27,12 @@ const PENDING_BYTES_MAX = 67_108_864;
 const ANSWER_MS_MAX = 15_000;
 const OVERDUE_CHECK_MS = 1_000;
 
+/** A request that the loop has not answered yet. */
 interface Pending {
   readonly answered: Deferred<Results[keyof Results]>;
   readonly since: number;
   readonly bytes: number;
+  /** The caller has already got a timeout error, so the answer will be dropped. */
   overdue: boolean;
 }
 
@@ -41,11 +48,14 @@ export class StoreWriter {
   readonly #clock: Clock;
   readonly #link: WriterLink;
   readonly #pending: Pending[] = [];
+  /** Requests that have not been sent yet. A microtask sends them as one message. */
   #outbox: Request[] = [];
-  #bytes = 0;
-  #watching = false;
+  /** The total size of the pending requests. */
+  #pendingBytes = 0;
+  #isOverdueTimerSet = false;
   #closing = false;
-  #lost: string | undefined;
+  /** Once the loop has ended: the error message for all further requests. */
+  #stopMessage: string | undefined;
 
   constructor(clock: Clock, connect: (writer: StoreWriter) => WriterLink) {
     this.#clock = clock;
@@ -56,9 +66,9 @@ export class StoreWriter {
   async request<Op extends Request["op"]>(
     request: Extract<Request, { op: Op }>,
   ): Promise<Results[Op]> {
-    if (this.#lost !== undefined) throw new StoreUnavailableError(this.#lost, "no");
+    if (this.#stopMessage !== undefined) throw new StoreUnavailableError(this.#stopMessage, "no");
     const bytes = requestBytes(request);
-    const full = this.#bytes + bytes > PENDING_BYTES_MAX && this.#pending.length > 0;
+    const full = this.#pendingBytes + bytes > PENDING_BYTES_MAX && this.#pending.length > 0;
     if (full || this.#pending.length >= PENDING_REQUESTS_MAX) {
       throw new StoreBusyError(
         `${this.#pending.length} requests are already waiting to be written. Try again later.`,
@@ -66,7 +76,7 @@ export class StoreWriter {
     }
     const answered = createDeferred<Results[keyof Results]>();
     const since = this.#clock.monotonic();
-    this.#bytes += bytes;
+    this.#pendingBytes += bytes;
     if (this.#pending.push({ answered, since, bytes, overdue: false }) === 1) this.#link.hold(true);
     this.#watchOverdue();
     if (this.#outbox.push(request) === 1) queueMicrotask(() => this.#flush());
@@ -79,7 +89,7 @@ export class StoreWriter {
     if (answers.length === 0) return;
     for (const [index, pending] of this.#pending.splice(0, answers.length).entries()) {
       const answer = answers[index];
-      this.#bytes -= pending.bytes;
+      this.#pendingBytes -= pending.bytes;
       if (answer === undefined || pending.overdue) continue;
       if (answer.ok) pending.answered.resolve(answer.result);
       else pending.answered.reject(toError(answer.failure));
@@ -90,12 +100,12 @@ export class StoreWriter {
 
   /** Called when the loop ended without answering. */
   lose(reason: string): void {
-    if (this.#lost !== undefined) return;
-    this.#lost = `The embedded store's writer stopped: ${reason}. Reopen the store.`;
-    this.#bytes = 0;
+    if (this.#stopMessage !== undefined) return;
+    this.#stopMessage = `The embedded store's writer stopped: ${reason}. Reopen the store.`;
+    this.#pendingBytes = 0;
     for (const pending of this.#pending.splice(0)) {
       if (!pending.overdue)
-        pending.answered.reject(new StoreUnavailableError(this.#lost, "unknown"));
+        pending.answered.reject(new StoreUnavailableError(this.#stopMessage, "unknown"));
     }
   }
 
@@ -110,14 +120,15 @@ export class StoreWriter {
     if (this.#outbox.length === 0) return;
     const requests = this.#outbox;
     this.#outbox = [];
-    if (this.#lost === undefined) this.#link.send(requests);
+    if (this.#stopMessage === undefined) this.#link.send(requests);
   }
 
+  /** While requests are pending, periodically rejects those that have waited too long. */
   #watchOverdue(): void {
-    if (this.#watching) return;
-    this.#watching = true;
+    if (this.#isOverdueTimerSet) return;
+    this.#isOverdueTimerSet = true;
     this.#clock.after(OVERDUE_CHECK_MS, () => {
-      this.#watching = false;
+      this.#isOverdueTimerSet = false;
       const limit = this.#clock.monotonic() - ANSWER_MS_MAX;
       for (const pending of this.#pending) {
         if (pending.since > limit) break;

@@ -1,3 +1,8 @@
+/**
+ * Sends the single-response gRPC calls of the etcd driver: reads, commits, lease grants and status
+ * requests. {@link Caller} chooses a server, adds the authentication token, retries at other
+ * servers, and turns the final failure into a `StoreError`.
+ */
 import { sharedAbort } from "../../base/async/shared-abort.ts";
 import { Turnstile } from "../../base/async/turnstile.ts";
 import { publish } from "../../base/events/events.ts";
@@ -24,10 +29,10 @@ const PAUSE_MAX_MS = 1_000;
  */
 const READS_AT_ONCE = 256;
 /**
- * An answer that keeps arriving may take this many times the budget: a slow link needs long for a
- * large page, but a trickle of single bytes must not hold a caller for ever.
+ * A response whose bytes keep arriving may take this many times `operationMs`. A slow link needs
+ * long for a large page, but a trickle of single bytes must not hold a caller for ever.
  */
-const ARRIVING_MAX = 6;
+const SLOW_RESPONSE_FACTOR = 6;
 const AUTHENTICATE = "Auth/Authenticate";
 const ANONYMOUS: Headers = { hasleader: "true" };
 
@@ -60,8 +65,10 @@ export class Caller {
   readonly #options: CallerOptions;
   readonly #closing = sharedAbort();
   readonly #underWay = new Set<Promise<unknown>>();
+  /** A semaphore that limits the number of concurrent reads. */
   readonly #reads = new Turnstile(READS_AT_ONCE);
   #headers: Headers = ANONYMOUS;
+  /** The login in progress, which all calls that need a new token share. */
   #renewal: Promise<void> | undefined;
   /** Called after a server failed, in order to look for others. */
   onEndpointFailed: () => void = () => {};
@@ -77,8 +84,9 @@ export class Caller {
     return this.#options.credentials !== undefined;
   }
 
+  /** The time limit of a try whose response keeps arriving. */
   get #mostMs(): number {
-    return ARRIVING_MAX * this.#options.operationMs;
+    return SLOW_RESPONSE_FACTOR * this.#options.operationMs;
   }
 
   /** The current headers for each call and stream. */
@@ -104,6 +112,7 @@ export class Caller {
     return this.track(this.#askAt(endpoint, call));
   }
 
+  /** Calls one server. If it refuses the token, fetches a new one and calls once more. */
   async #askAt<Answer>(
     endpoint: Endpoint,
     { method, request, purpose, decode }: EtcdCall<Answer>,
@@ -154,18 +163,25 @@ export class Caller {
     }
   }
 
+  /** Starts the call's time budget. A read first waits for a free slot. */
   #run<Answer>(call: EtcdCall<Answer>, pool: EndpointPool): Promise<Answer> {
     const endsAt = this.#options.clock.monotonic() + this.#options.operationMs;
-    if (!call.reads) return this.#try(call, pool, endsAt);
+    if (!call.reads) return this.#callWithRetries(call, pool, endsAt);
     return this.#reads.pass(() => {
       this.#closing.signal.throwIfAborted();
-      if (this.#options.clock.monotonic() < endsAt) return this.#try(call, pool, endsAt);
+      if (this.#options.clock.monotonic() < endsAt)
+        return this.#callWithRetries(call, pool, endsAt);
       const text = "etcd did not answer earlier reads in time, so this one was not sent.";
       throw new StoreUnavailableError(text, "no");
     });
   }
 
-  async #try<Answer>(call: EtcdCall<Answer>, pool: EndpointPool, endsAt: number): Promise<Answer> {
+  /** The retry loop that the comment on this class describes. `endsAt` is the call's deadline. */
+  async #callWithRetries<Answer>(
+    call: EtcdCall<Answer>,
+    pool: EndpointPool,
+    endsAt: number,
+  ): Promise<Answer> {
     const { clock, tryMs } = this.#options;
     const refusedTls = new Set<Endpoint>();
     // etcd refuses any call with an expired token, even the one that asks for a new token.
@@ -187,11 +203,13 @@ export class Caller {
         // The server has asked for another connection, and has not looked at the call.
         if (error.moves && !error.sent && clock.monotonic() < endsAt) continue;
         const verdict = judgeError(error);
-        // Only a full-length timeout counts: the rest of a budget may be too short for any server.
+        // Replaces a connection that timed out, but only after a full `tryMs`: the rest of a budget
+        // may be too short for any server.
         if (isTimeout(error) && timeoutMs >= tryMs) endpoint.renew(call.purpose, transport);
         const failure = () => this.#failure(call, endpoint, verdict, error, tries);
         const tokenLost = wantsToken(verdict.kind) && this.hasUser && !isLogin;
         if (tokenLost) await this.renewToken(headers);
+        // The first retry with a new token needs no pause.
         if (tokenLost && !renewed) {
           renewed = true;
           continue;
@@ -209,7 +227,11 @@ export class Caller {
     }
   }
 
-  /** One try. A call about keys waits until `connection-proofs.ts` has ruled out a restore. */
+  /**
+   * Makes one try. A new connection may lead to an etcd that was restored from a backup. So a read
+   * or commit first waits until the connection is *proven*, that is, checked for lost writes
+   * (`connection-proofs.ts`), and must not move to another connection afterwards.
+   */
   #send<Answer>(call: EtcdCall<Answer>, route: CallRoute): Promise<Answer> {
     const { method, request, decode, epoch } = call;
     const { transport, headers, timeoutMs, mostMs } = route;
@@ -262,6 +284,7 @@ export class Caller {
         hazard: "The store URL has a user, but authentication is disabled in etcd.",
         advice: "Enable it (etcdctl auth enable), or remove the user from the URL.",
       });
+      // A new object, because `renewToken` recognizes a finished renewal by the headers' identity.
       this.#headers = { ...ANONYMOUS };
     }
   }
@@ -271,7 +294,9 @@ export class Caller {
 export interface CallerOptions {
   readonly clock: Clock;
   readonly random: Random;
+  /** The time budget of a call, with all its tries. */
   readonly operationMs: number;
+  /** A try fails after this much silence. */
   readonly tryMs: number;
   readonly credentials: { readonly name: string; readonly password: string } | undefined;
 }
@@ -281,10 +306,14 @@ export interface EtcdCall<Answer> {
   readonly method: string;
   readonly request: Uint8Array;
   readonly decode: (bytes: Uint8Array) => Answer;
+  /** Which of the server's connections to use. */
   readonly purpose: Purpose;
   /** Whether it only reads; such calls are queued when there are many. */
   readonly reads?: boolean;
-  /** For a commit: the epoch in which it was called. It is not sent in a later one. */
+  /**
+   * For a commit: the epoch (a period in which the store has lost no writes) in which it was
+   * called. The commit is not sent once that epoch has ended.
+   */
   readonly epoch?: Epoch;
   /** Whether repeating it does no harm. */
   readonly repeatable: boolean;
@@ -292,7 +321,10 @@ export interface EtcdCall<Answer> {
   readonly lease?: string | undefined;
   /** The keys concerned, with their namespace, for the text of errors. */
   readonly keys?: () => readonly string[];
-  /** Part of tracked work that began before the caller was closed. Default false. */
+  /**
+   * The call is a further step of work that began before `close` (see `track`), so it is sent even
+   * while closing. Default false.
+   */
   readonly continues?: boolean;
 }
 

@@ -1,3 +1,9 @@
+/**
+ * Surveys an etcd cluster for diagnosis, without opening a store. It asks each configured server
+ * for its status, reads the member list, and then asks the members that are not configured. For a
+ * member that cannot be reached, the metrics of the other servers show whether they are still
+ * connected to it.
+ */
 import { Caller } from "./caller.ts";
 import { ConnectionProofs } from "./connection-proofs.ts";
 import { type Endpoint, EndpointPool } from "./endpoints.ts";
@@ -41,7 +47,7 @@ export interface EtcdSilentMember {
 export async function reportCluster(options: EtcdOptions): Promise<EtcdClusterReport> {
   const resolved = resolveEtcdOptions(options);
   const pool = new EndpointPool(resolved.endpoints, resolved.tls, resolved);
-  // No key is read, so there is nothing to prove.
+  // `Caller` needs the check for lost writes, but it never runs here, because no key is read.
   const proofs = new ConnectionProofs(resolved.namespace, async () => {});
   const caller = new Caller(pool, proofs, { ...resolved, operationMs: resolved.tryMs });
   try {
@@ -69,21 +75,24 @@ class Survey {
 
   async make(): Promise<EtcdClusterReport> {
     const { all } = this.#pool;
-    const named = await Promise.all(all.map((endpoint) => this.#reader.describe(endpoint)));
-    const answering = all.filter((_, index) => named[index]?.error === undefined);
+    const configured = await Promise.all(all.map((endpoint) => this.#reader.describe(endpoint)));
+    const answering = all.filter((_, index) => configured[index]?.error === undefined);
     const members = await this.#members(answering);
-    const unnamed = members.filter(({ id }) => !named.some((server) => isMember(server, id)));
-    const reached = await Promise.all(unnamed.map((member) => this.#reach(member)));
+    const unconfigured = members.filter(
+      ({ id }) => !configured.some((server) => isMember(server, id)),
+    );
+    // For each remaining member: its status, or a string that says why it was not reached.
+    const reached = await Promise.all(unconfigured.map((member) => this.#reach(member)));
     const servers = reached.filter((each) => typeof each === "object");
-    const metrics = await this.#metrics(servers.length < unnamed.length ? answering : []);
-    const others = unnamed.flatMap((member, index): EtcdSilentMember[] => {
+    const metrics = await this.#metrics(servers.length < unconfigured.length ? answering : []);
+    const others = unconfigured.flatMap((member, index): EtcdSilentMember[] => {
       const why = reached[index];
       if (typeof why !== "string") return [];
       const id = BigInt(member.id).toString(16);
       const connected = isConnected(metrics, id);
       return [{ id, name: member.name, urls: member.clientURLs, why, connected }];
     });
-    return { servers: [...named, ...servers], others };
+    return { servers: [...configured, ...servers], others };
   }
 
   /** The member list, from the first server that returns it; learners do not. */
@@ -99,7 +108,10 @@ class Survey {
     return [];
   }
 
-  /** A member's status, or why it was not reached; `undefined` if the store URL names it. */
+  /**
+   * Tries each URL that a member advertises. Returns the member's status, or why it was not
+   * reached. Returns `undefined` if the address is a configured one, which has been asked already.
+   */
   async #reach({ id, clientURLs }: Member): Promise<EtcdEndpointStatus | string | undefined> {
     let why = "is not known";
     for (const url of clientURLs) {
@@ -132,6 +144,7 @@ function isMember(server: EtcdEndpointStatus, id: string): boolean {
   return server.error === undefined && server.member === id;
 }
 
+/** Whether any server is connected to the member `id`; `undefined` if no metrics mention it. */
 function isConnected(metrics: readonly EtcdMetrics[], id: string): boolean | undefined {
   const peers = metrics.flatMap((each) => each.peers.get(id) ?? []);
   return peers.length === 0 ? undefined : peers.includes(true);

@@ -1,3 +1,8 @@
+/**
+ * Maintains the etcd driver's list of servers (the `EndpointPool`) in the background: it checks the
+ * configured servers, and discovers the other members of the cluster. A *hazard* is a known defect
+ * of an etcd version, and a *learner* is a member that does not vote yet.
+ */
 import { publish } from "../../base/events/events.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { StoreRefusedError, StoreUnavailableError } from "../store-errors.ts";
@@ -16,6 +21,7 @@ import {
   ServerStatusReader,
 } from "./server-status.ts";
 
+/** The interval between reads of the member list, and the shortest one after a failure. */
 const REFRESH_MS = 60_000;
 const REFRESH_MS_MIN = 5_000;
 /** How long opening waits for further servers after the first one answered. */
@@ -115,6 +121,7 @@ export class Cluster {
     this.#cancelTimer();
   }
 
+  /** Asks a server for its status, and excludes it if its version or its cluster is wrong. */
   async #inspect(endpoint: Endpoint): Promise<void> {
     let status: StatusResponse;
     try {
@@ -141,6 +148,7 @@ export class Cluster {
     if (isLearner) this.#pool.failed(endpoint);
   }
 
+  /** Reads the member list, inspects all known and new servers, and schedules the next refresh. */
   async #refresh(): Promise<void> {
     if (this.#closed || this.#refreshing) return;
     this.#refreshing = true;
@@ -149,7 +157,7 @@ export class Cluster {
       const members = await this.#memberAddresses();
       await Promise.allSettled([
         ...this.#pool.all.map((endpoint) => this.#inspect(endpoint)),
-        ...members.map((address) => this.#consider(address)),
+        ...members.map((address) => this.#addIfUsable(address)),
       ]);
     } catch {
       // The cluster is unreachable or denies the request: keep using the known servers.
@@ -176,7 +184,8 @@ export class Cluster {
     });
   }
 
-  async #consider(address: EtcdAddress): Promise<void> {
+  /** Adds a discovered server to the pool, if it is new and passes the inspection. */
+  async #addIfUsable(address: EtcdAddress): Promise<void> {
     const candidate = this.#pool.candidate(address);
     if (candidate === undefined) return;
     try {

@@ -1,3 +1,11 @@
+/**
+ * Sends the store's commits to etcd as transactions. A commit is a list of parts. A `Part` is one
+ * conditional transaction: writes that are applied only if its guards (conditions on keys) hold.
+ * Each part succeeds or fails independently of the others.
+ *
+ * A commit of several parts is first tried in a cheap *flat* form, which works if all guards hold.
+ * Otherwise it is sent in the general *nested* form.
+ */
 import type { Epoch } from "../epochs.ts";
 import type { Part } from "../part.ts";
 import type { PartResult, Revision } from "../store.ts";
@@ -10,7 +18,10 @@ import {
   encodeTxnRequest,
 } from "./proto/generated/etcd.ts";
 
-/** Commits sent in nested form after a refusal, because more refusals are likely to follow. */
+/**
+ * After a guard has failed in a flat commit, this many commits are sent nested at once, because
+ * more conflicts are likely to follow.
+ */
 const NESTED_AFTER_REFUSAL = 64;
 
 /**
@@ -47,7 +58,12 @@ export class Committer {
     this.#namespace = namespace;
   }
 
-  /** Commits valid parts. @throws StoreError */
+  /**
+   * Commits parts that have been validated. Nothing is sent once `epoch` has ended, which happens
+   * when etcd is found to have lost writes.
+   *
+   * @throws StoreError
+   */
   commit(parts: readonly Part[], epoch: Epoch): Promise<PartResult[]> {
     const flat = this.#triesFlat(parts) ? flatRequest(parts, this.#namespace) : undefined;
     if (flat === undefined) return this.#commitNested(parts, epoch);
@@ -72,6 +88,7 @@ export class Committer {
     return parts.map(() => result);
   }
 
+  /** `continues`: this follows a failed flat try, so it is sent even if the store is closing. */
   #commitNested(parts: readonly Part[], epoch: Epoch, continues = false): Promise<PartResult[]> {
     const namespace = this.#namespace;
     const request = encodeTxnRequest(txnRequest(parts), namespace);
@@ -79,6 +96,7 @@ export class Committer {
     return this.#caller.call({ ...callOf(parts, request, namespace), epoch, decode, continues });
   }
 
+  /** Whether to try the flat form for this commit. Counts down the pause after a conflict. */
   #triesFlat(parts: readonly Part[]): boolean {
     // For a single part both forms are equal, except that the nested one also reads.
     if (parts.length === 1) return false;
@@ -88,6 +106,7 @@ export class Committer {
   }
 }
 
+/** The call for a commit. `lease` and `keys` are only used in error messages. */
 function callOf(
   parts: readonly Part[],
   request: Uint8Array,

@@ -1,7 +1,11 @@
 /**
- * A new connection may lead to an etcd that was restored from a backup. So before it is used for
- * keys, it is *proven*: `witness.ts` looks for the newest changes that this process has seen. If
- * they are lost, the epoch ends (`../epochs.ts`).
+ * A new connection may lead to an etcd that was restored from a backup and has lost writes. So
+ * before `Caller` reads or commits over a connection, it has the connection *proven* here.
+ *
+ * The *witness* (`witness.ts`) remembers the newest changes that this process has seen. A proof
+ * looks them up over the new connection. Normally they are there, and the connection is noted as
+ * proven. If they are lost, or may be, the current *epoch* ends: the period in which the store has
+ * lost no writes (`../epochs.ts`). All other connections must then be proven again.
  */
 import { publish } from "../../base/events/events.ts";
 import { DriverEpochs, type Epoch } from "../epochs.ts";
@@ -27,10 +31,15 @@ export class ConnectionProofs {
   readonly epochs: DriverEpochs;
   readonly #namespace: string;
   #witness = new HistoryWitness();
+  /** The connections that are proven. Replacing the set invalidates all proofs. */
   #proven = new WeakSet<object>();
+  /** The proof in progress on each connection, which concurrent calls share. */
   readonly #underWay = new WeakMap<object, Promise<void>>();
 
-  /** `readAny` makes any read of keys. */
+  /**
+   * `readAny` reads an arbitrary key through `Caller`. `epochs.prove()` uses it to force a new
+   * proof, after it has discarded the old ones.
+   */
   constructor(namespace: string, readAny: () => Promise<unknown>) {
     this.#namespace = namespace;
     this.epochs = new DriverEpochs(() => {
@@ -44,12 +53,18 @@ export class ConnectionProofs {
     return this.#witness.isKnown;
   }
 
-  /** Where to note the answer to a call that began in `epoch`; nowhere if that has ended. */
+  /**
+   * The witness that should record the response to a call that began in `epoch`. `undefined` if
+   * that epoch has ended, because the response may show writes that are lost.
+   */
   witnessIn(epoch: Epoch): HistoryWitness | undefined {
     return epoch.ended.aborted ? undefined : this.#witness;
   }
 
-  /** Whether the transport's connection is proven. Send the call without an `await` in between. */
+  /**
+   * Whether the transport's connection is proven. While this process has seen no change, every
+   * connection is. Send the call without an `await` in between, or the connection may change.
+   */
   isProven({ connection }: Transport): boolean {
     if (!this.#witness.isKnown) this.#proven.add(connection);
     return this.#proven.has(connection);
@@ -81,6 +96,7 @@ export class ConnectionProofs {
     this.epochs.settle(verdict, revision);
   }
 
+  /** Reads a key for the proof; `undefined` if the revision is compacted or the read is denied. */
   async #read(route: CallRoute, key: string, revision: Revision): Promise<RangePage | undefined> {
     const { transport, headers, timeoutMs, mostMs } = route;
     const namespace = this.#namespace;
@@ -94,7 +110,7 @@ export class ConnectionProofs {
       const { kind } = judgeError(error);
       if (kind === "compacted" || kind === "denied") return undefined;
       if (wantsToken(kind) || kind === "tls" || kind === "refused") throw error;
-      // The call that waits for the proof was not sent.
+      // Reports `sent: false`, because the call that waits for this proof has not been sent.
       throw new RpcError(error.code, error.text, false, error.moves);
     }
   }

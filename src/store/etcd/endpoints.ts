@@ -1,3 +1,8 @@
+/**
+ * Tracks the etcd servers that the driver knows, their connections, and which server to call next.
+ * Callers ask the {@link EndpointPool} for the current server, and report whether it answered. The
+ * pool fails over to another server, and publishes events when no server answers.
+ */
 import { publish } from "../../base/events/events.ts";
 import type { TlsFiles } from "../../base/security/tls-files.ts";
 import { addressText } from "../../base/text/address-text.ts";
@@ -20,7 +25,10 @@ export class Endpoint {
   failedAt: number = Number.NEGATIVE_INFINITY;
   /** Why it must not be used: a dangerous version, a learner, another cluster. */
   excluded: string | undefined;
-  /** Whether it may be sent read-only transactions; false until its version is known. */
+  /**
+   * Whether several reads may be sent to it in one read-only transaction, which can crash some
+   * versions of etcd. False until its version is known.
+   */
   readsTogether = false;
   readonly #tls: TlsFiles | undefined;
   readonly #transports = new Map<Purpose, Transport>();
@@ -70,7 +78,7 @@ export class EndpointPool {
   readonly #random: Random;
   readonly #endpoints: Endpoint[];
   readonly #current = new Map<Purpose, Endpoint>();
-  readonly #absence: Absence;
+  readonly #outage: OutageReporter;
 
   constructor(
     addresses: readonly EtcdAddress[],
@@ -80,7 +88,7 @@ export class EndpointPool {
     this.#tls = tls;
     this.#clock = runtime.clock;
     this.#random = runtime.random;
-    this.#absence = new Absence(runtime.clock);
+    this.#outage = new OutageReporter(runtime.clock);
     this.#endpoints = addresses.map((address) => new Endpoint(address, tls));
   }
 
@@ -110,7 +118,10 @@ export class EndpointPool {
     return best;
   }
 
-  /** Notes a failure, so that the next calls go elsewhere. Returns whether it was in use. */
+  /**
+   * Notes a failure, so that the next calls go to another server. Returns whether `endpoint` was
+   * the current server of any purpose.
+   */
   failed(endpoint: Endpoint): boolean {
     endpoint.failedAt = this.#clock.monotonic();
     let used = false;
@@ -120,11 +131,14 @@ export class EndpointPool {
     return used;
   }
 
-  /** Notes that `endpoint` did not answer a call for `purpose`. Returns whether it was in use. */
+  /**
+   * Like {@link failed}, for a call that got no answer. Also publishes the reconnection, and counts
+   * the failure towards an outage of the whole cluster.
+   */
   silent(endpoint: Endpoint, purpose: Purpose, reason: string): boolean {
     const used = this.failed(endpoint);
     const usable = this.usable.map(({ name }) => name);
-    const alone = this.#absence.failed(endpoint.name, usable, reason);
+    const alone = this.#outage.failed(endpoint.name, usable, reason);
     if (used) {
       publish("etask:store:reconnecting", { endpoint: endpoint.name, purpose, reason, alone });
     }
@@ -133,7 +147,7 @@ export class EndpointPool {
 
   /** Notes that a server answered a call. */
   answered(): void {
-    this.#absence.answered();
+    this.#outage.answered();
   }
 
   /** An object for a server that is not in the pool yet; `undefined` if it is. */
@@ -147,16 +161,19 @@ export class EndpointPool {
   }
 
   close(): void {
-    this.#absence.close();
+    this.#outage.close();
     for (const endpoint of this.#endpoints) endpoint.close();
   }
 }
 
-/** A connection that was reset is restored within a moment, which is not worth an event. */
-const MOMENT_MS = 1_000;
+/**
+ * An outage is reported only after this long, because a connection that was merely reset is
+ * restored sooner.
+ */
+const OUTAGE_REPORT_DELAY_MS = 1_000;
 
 /** Reports once that no server of a store answers, and once that one answers again. */
-class Absence {
+class OutageReporter {
   readonly #clock: Clock;
   /** Servers that have failed since the last answer of any server. */
   readonly #silent = new Set<string>();
@@ -174,7 +191,7 @@ class Absence {
     if (usable.some((each) => !this.#silent.has(each))) return false;
     if (this.#cancelReport) return true;
     this.#since = this.#clock.monotonic();
-    this.#cancelReport = this.#clock.after(MOMENT_MS, () => {
+    this.#cancelReport = this.#clock.after(OUTAGE_REPORT_DELAY_MS, () => {
       this.#isReported = true;
       publish("etask:store:away", { endpoints: usable, reason });
     });

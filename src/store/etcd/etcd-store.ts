@@ -1,3 +1,14 @@
+/**
+ * The etcd driver: implements the `Store` interface by wiring together the classes of this folder.
+ * `Caller` sends calls with retries to the servers of the `EndpointPool`, and reads, commits, lease
+ * renewals and watches each have a class of their own.
+ *
+ * The driver also detects a restore from a backup. The results of reads and commits are recorded in
+ * a *witness* (`#proofs.witnessIn`), which remembers the newest changes seen. Each new connection
+ * is *proven* by checking that etcd still has them. If it does not, the current *epoch* ends, which
+ * is a period without lost writes. A call notes the epoch before it is sent, so that a late
+ * response from before the restore is not recorded.
+ */
 import { requireInteger } from "../../base/values/options.ts";
 import type { Random } from "../../base/values/random.ts";
 import type { Epochs } from "../epochs.ts";
@@ -53,7 +64,7 @@ import { EtcdSharing } from "./sharing.ts";
 import { kindBehind } from "./status.ts";
 import { WatchHub } from "./watch-hub.ts";
 
-/** Read where any key will do. */
+/** The key that is read when only the response matters, and not the entry. */
 const ANY_KEY = "\0";
 
 /** A page that is too large is requested again with this many times fewer entries. */
@@ -92,6 +103,7 @@ export class EtcdStore implements Store, StoreUpkeep {
     this.#committer = new Committer(this.#caller, options.namespace);
     this.#reader = new KvReader(this.#pool, this.#caller, options.namespace);
     if (options.namespace !== "") {
+      // `sharing` looks at what other users of the cluster store, so it reads without a namespace.
       const whole = new KvReader(this.#pool, this.#caller, "");
       this.sharing = new EtcdSharing(options.namespace, this, whole, options.clock);
     }
@@ -211,7 +223,8 @@ export class EtcdStore implements Store, StoreUpkeep {
       purpose: "kv",
       repeatable: true,
     });
-    // etcd rounds down to seconds, which would make a short lease look overdue.
+    // etcd rounds the remaining time down to seconds, which would make a short lease look overdue.
+    // So one second is added.
     return grantedTtl > 0
       ? { ttlMs: grantedTtl * 1_000, leftMs: (Number(ttl) + 1) * 1_000 }
       : undefined;
@@ -242,7 +255,8 @@ export class EtcdStore implements Store, StoreUpkeep {
   /** @internal */
   async mayCompact(): Promise<boolean> {
     try {
-      // etcd checks the right first. Even a new etcd counts -1 as compacted already, unlike 0.
+      // Tests the permission without compacting anything: etcd checks the permission first, and
+      // then treats -1 as compacted already. A new etcd would not treat 0 that way.
       await this.#compact(-1);
       return true;
     } catch (error) {
@@ -251,6 +265,7 @@ export class EtcdStore implements Store, StoreUpkeep {
     }
   }
 
+  /** Compacts the history. It is no error if that revision is compacted already. */
   async #compact(revision: Revision): Promise<void> {
     try {
       await this.#caller.call({

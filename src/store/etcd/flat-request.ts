@@ -1,3 +1,8 @@
+/**
+ * Builds the cheap form of a commit for etcd. A commit is a list of parts. A `Part` is one
+ * conditional transaction: writes that are applied only if its guards (conditions on keys) hold.
+ * Normally each part would need a nested etcd transaction of its own.
+ */
 import { type Guard, guardRevision, isSameGuard, type Part } from "../part.ts";
 import { compareOf, kvRequestOf } from "./kv.ts";
 import { encodeTxnRequest, type RequestOp } from "./proto/generated/etcd.ts";
@@ -9,7 +14,10 @@ import { encodeTxnRequest, type RequestOp } from "./proto/generated/etcd.ts";
  * the whole, then every write in the order of the parts. `committer.ts` says when it is used.
  */
 
-/** Most operations that etcd allows on the path from the outermost transaction to any operation. */
+/**
+ * etcd's default `--max-txn-ops`. It limits the conditions and the operations of a transaction, and
+ * a nested transaction may use only what the outer one leaves of it.
+ */
 const TXN_OPS_MAX = 128;
 /** Operations reserved for the outermost transaction when writes have to be grouped. */
 const OUTER_OPS_MIN = 32;
@@ -30,7 +38,10 @@ export function flatRequest(parts: readonly Part[], namespace: string): Uint8Arr
   return encodeTxnRequest({ compare, success }, namespace);
 }
 
-/** All guards by key; `undefined` if they have no common form. */
+/**
+ * The guards of all parts, by key. `undefined` if two different guards name the same key, or if a
+ * guard can never hold.
+ */
 function commonGuards(parts: readonly Part[]): ReadonlyMap<string, Guard> | undefined {
   const guards = new Map<string, Guard>();
   for (const part of parts) {
@@ -43,7 +54,11 @@ function commonGuards(parts: readonly Part[]): ReadonlyMap<string, Guard> | unde
   return guards;
 }
 
-/** @throws RangeError when the guard names an invalid revision. */
+/**
+ * Whether the guard requires revision 0, which no entry has.
+ *
+ * @throws RangeError when the guard names an invalid revision.
+ */
 function neverHolds(guard: Guard): boolean {
   const revision = guardRevision(guard) ?? 1;
   if (revision < 0) throw new RangeError(`${revision} is not a valid revision.`);
@@ -57,11 +72,14 @@ function neverHolds(guard: Guard): boolean {
 function groupSize(guards: number, writes: number): number | undefined {
   if (guards > TXN_OPS_MAX) return undefined;
   if (writes <= TXN_OPS_MAX) return 0;
+  // The outer transaction holds the guards and up to `outer` groups. Each group may use the rest of
+  // the limit: with 32 guards, there are up to 32 groups of 96 writes.
   const outer = Math.max(guards, OUTER_OPS_MIN);
   const group = TXN_OPS_MAX - outer;
   return group * outer >= writes ? group : undefined;
 }
 
+/** Wraps every `size` writes in a nested transaction without conditions. */
 function inGroups(writes: readonly RequestOp[], size: number): RequestOp[] {
   return Array.from({ length: Math.ceil(writes.length / size) }, (_, group) => ({
     requestTxn: { success: writes.slice(group * size, (group + 1) * size) },

@@ -1,3 +1,9 @@
+/**
+ * A minimal gRPC client for the etcd driver, on top of our own HTTP/2 client (`http2/`). Each call
+ * is one HTTP/2 stream. The request is sent as length-prefixed messages, and a `Reply` reassembles
+ * the response's messages and reads the gRPC status from its trailers. `transport.ts` documents the
+ * methods.
+ */
 import { outsideClock } from "../../base/events/outside.ts";
 import type { TlsFiles } from "../../base/security/tls-files.ts";
 import { addressText } from "../../base/text/address-text.ts";
@@ -38,10 +44,14 @@ const BY_HTTP_STATUS: Readonly<Record<string, number>> = {
 export class GrpcTransport implements Transport {
   readonly #address: EtcdAddress;
   readonly #tls: TlsFiles | undefined;
+  /** The timeouts of calls, which fire when nothing has been received for too long. */
   readonly #silences = new SilenceLimits(outsideClock(systemClock));
   #connection: Http2Connection | undefined;
-  /** Encoded request headers by method; all of them carry {@link #headers}. */
-  #blocks = new Map<string, Buffer>();
+  /**
+   * Caches the encoded HTTP/2 header block of each method. The blocks include `#headers`, so they
+   * are discarded when a call has other headers, such as a new token.
+   */
+  #headerBlocks = new Map<string, Buffer>();
   #headers: Headers | undefined;
 
   constructor(address: EtcdAddress, tls: TlsFiles | undefined) {
@@ -49,6 +59,7 @@ export class GrpcTransport implements Transport {
     this.#tls = tls;
   }
 
+  /** The current connection. Opens a new one if there is none that accepts requests. */
   get connection(): Http2Connection {
     if (!this.#connection?.usable) {
       this.#connection = new Http2Connection(systemClock, (onBytes) =>
@@ -73,15 +84,17 @@ export class GrpcTransport implements Transport {
           else reject(error ?? new RpcError(RPC_CODE.INTERNAL, "the response has no message"));
         },
       );
-      // Not assigned directly: V8 creates a function that is assigned to a property in the old
-      // generation, and it would keep all of this call alive until the next full collection.
+      // Not assigned to `reply.send` directly: V8 allocates such a function in the old generation,
+      // where it would keep all of this call's data alive until the next full garbage collection.
       const send = () => {
         reply.stream = this.#request(method, headers, framed(request), reply);
       };
       if (!call.staysOnConnection) reply.send = send;
       send();
+      // When a large request or response last made progress on this connection.
       const heardAt = () => reply.stream?.movedAt ?? 0;
       cancelTimer = this.#silences.limit({ ms: timeoutMs, heardAt, mostMs }, () => {
+        // If data are still flowing, it is the overall limit `mostMs` that was reached.
         const slow = systemClock.monotonic() < heardAt() + timeoutMs;
         reply.giveUp(slow ? tooSlow(mostMs) : unanswered(timeoutMs, reply.stream?.begun));
       });
@@ -111,15 +124,15 @@ export class GrpcTransport implements Transport {
   }
 
   #request(method: string, headers: Headers, body: Buffer | undefined, exchange: Exchange): Stream {
-    return this.connection.request(this.#blockOf(method, headers), body, exchange);
+    return this.connection.request(this.#headerBlockOf(method, headers), body, exchange);
   }
 
-  #blockOf(method: string, headers: Headers): Buffer {
+  #headerBlockOf(method: string, headers: Headers): Buffer {
     if (headers !== this.#headers) {
       this.#headers = headers;
-      this.#blocks = new Map();
+      this.#headerBlocks = new Map();
     }
-    const known = this.#blocks.get(method);
+    const known = this.#headerBlocks.get(method);
     if (known !== undefined) return known;
     const { host, port } = this.#address;
     const block = encodeFields(
@@ -133,7 +146,7 @@ export class GrpcTransport implements Transport {
         ...Object.entries(headers),
       ]),
     );
-    this.#blocks.set(method, block);
+    this.#headerBlocks.set(method, block);
     return block;
   }
 }
@@ -145,12 +158,16 @@ class Reply implements Exchange {
   readonly #onEnd: (error: RpcError | undefined) => void;
   #httpStatus = "";
   /** Whether the server speaks gRPC and not only HTTP. */
-  #grpc = false;
+  #isGrpc = false;
   #error: RpcError | undefined;
   #hasStatus = false;
   stream: Stream | undefined;
-  /** Sends the request, and may repeat it once; streams that stay open cannot be repeated. */
+  /**
+   * Sends the request again, on a new connection. Unset for duplex streams and for calls that must
+   * stay on their connection.
+   */
   send: (() => void) | undefined;
+  /** Whether the call has ended and `onEnd` has been called. */
   over = false;
 
   constructor(onMessage: (message: Buffer) => void, onEnd: (error: RpcError | undefined) => void) {
@@ -164,7 +181,7 @@ class Reply implements Exchange {
 
   onFields(fields: Fields): void {
     this.#httpStatus = fields.get(":status") ?? this.#httpStatus;
-    this.#grpc ||= fields.get("content-type")?.startsWith("application/grpc") === true;
+    this.#isGrpc ||= fields.get("content-type")?.startsWith("application/grpc") === true;
     const status = fields.get("grpc-status");
     if (status === undefined) return;
     this.#hasStatus = true;
@@ -194,14 +211,15 @@ class Reply implements Exchange {
     }
     const code = BY_HTTP_STATUS[this.#httpStatus] ?? RPC_CODE.UNAVAILABLE;
     // etcd ends its TLS calls in this way when it is stopped.
-    const text = this.#grpc
+    const text = this.#isGrpc
       ? "the server ended the call without a response; it may be shutting down"
       : `no gRPC server answered: HTTP status ${this.#httpStatus}`;
     this.#end(new RpcError(code, text));
   }
 
   onFailed({ text, sent, moves }: ExchangeFailure): void {
-    // The server has not looked at the request, so it goes to the next connection.
+    // The server asked us to reconnect (`moves`) before it processed the request, so the request
+    // can safely be sent again on the next connection.
     if (moves && !sent && this.send && !this.over) this.send();
     else this.#end(new RpcError(RPC_CODE.UNAVAILABLE, text, sent, moves));
   }

@@ -1,3 +1,9 @@
+/**
+ * The known defects of etcd versions. The driver looks up the version of each server here, to warn
+ * the operator, to refuse versions that are unsafe, and to avoid requests that can crash them. A
+ * *release line* is a major and minor version, such as "3.5".
+ */
+
 /** A defect of some etcd versions that may affect a task queue. */
 export interface Hazard {
   readonly hazard: string;

@@ -1,3 +1,10 @@
+/**
+ * The `Store` interface ("the contract") in terms of etcd's key-value API.
+ *
+ * A `Part` is one conditional transaction: writes that are applied only if its guards (conditions
+ * on keys) hold. It maps to an etcd transaction: the guards become `compare`, the writes `success`,
+ * and the keys to read if a guard fails (`otherwise`) become `failure`.
+ */
 import type { Guard, Part, Write } from "../part.ts";
 import type { KeyRange } from "../range.ts";
 import type {
@@ -146,7 +153,8 @@ export function partResults(parts: readonly Part[], response: TxnResponse): Part
     );
   }
   const revision = response.header?.revision ?? 0;
-  // The header has the revision after the commit; guards were judged at the one before.
+  // The header has the revision after the commit. If the commit changed anything, its guards were
+  // evaluated one revision earlier, and that is the revision which a failed part reports.
   const judged = answers.some((answer) => answer && changesSomething(answer))
     ? revision - 1
     : revision;

@@ -1,3 +1,7 @@
+/**
+ * Renews etcd leases for `EtcdStore.keepAlive`. etcd deletes the keys of a lease that is not
+ * renewed in time, which is how a dead worker is noticed.
+ */
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import { backoffMs } from "../../base/time/backoff.ts";
 import type { Clock } from "../../base/time/clock.ts";
@@ -59,6 +63,8 @@ export class LeaseRenewals {
       } catch (error) {
         if (!(error instanceof RpcError)) throw error;
         const verdict = judgeError(error);
+        // An expired authentication token is replaced. The first retry with the new one needs no
+        // pause.
         const tokenLost = wantsToken(verdict.kind) && this.#caller.hasUser;
         if (tokenLost) await this.#caller.renewToken(stream.headers);
         if (tokenLost && !renewed) {
@@ -83,11 +89,13 @@ export class LeaseRenewals {
     this.#stream?.fail(new StoreClosedError());
   }
 
+  /** The open stream, or else a new one to the current server. */
   #openStream(): KeepAliveStream {
     if (this.#stream?.open) return this.#stream;
     const endpoint = this.#pool.current("lease");
     const stream = new KeepAliveStream(endpoint, this.#caller.headers, this.#options, (reason) => {
       const { kind } = judgeError(reason);
+      // `moves` means that the server only asked us to reconnect, which is not a failure.
       const failed = !reason.moves && (kind === "unavailable" || kind === "tls");
       if (failed) this.#pool.silent(endpoint, "lease", reason.text);
     });
@@ -100,7 +108,9 @@ export class LeaseRenewals {
 export interface LeaseRenewalOptions {
   readonly clock: Clock;
   readonly random: Random;
+  /** The time budget of a renewal, with all its tries. */
   readonly operationMs: number;
+  /** The longest wait for one answer. */
   readonly tryMs: number;
 }
 
@@ -144,6 +154,7 @@ class KeepAliveStream {
     const cancelTimer = limitSilence(clock, { ms: tryMs }, () => {
       this.fail(silence(`no answer within ${tryMs} ms`));
     });
+    // Keeps the process alive until the answer arrives.
     this.#duplex.hold(true);
     this.#duplex.send(encodeLeaseKeepAliveRequest({ id: lease }));
     try {

@@ -1,3 +1,7 @@
+/**
+ * The etcd driver discovers further servers from the cluster's member list. This file decides
+ * whether an address from that list can be called from here, and whether that is safe.
+ */
 import type { TlsFiles } from "../../base/security/tls-files.ts";
 import { isLoopback } from "../../base/text/address-text.ts";
 import type { EtcdAddress } from "./etcd-options.ts";

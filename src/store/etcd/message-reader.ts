@@ -1,3 +1,8 @@
+/**
+ * gRPC's message framing. Within an HTTP/2 stream, each message is preceded by five bytes. Requests
+ * get that prefix from {@link framed}, and {@link MessageReader} splits a response into messages.
+ */
+
 /** The prefix of each message: a flag for compression, and its length. */
 const HEAD_BYTES = 5;
 
@@ -28,11 +33,11 @@ export class MessageReader {
   }
 
   /**
-   * Calls `take` for each message that `bytes` complete; each has memory of its own.
+   * Calls `onMessage` for each message that `bytes` complete; each has memory of its own.
    *
-   * @throws MessageTooLargeError, and what `take` throws
+   * @throws MessageTooLargeError, and what `onMessage` throws
    */
-  read(bytes: Buffer, take: (message: Buffer) => void): void {
+  read(bytes: Buffer, onMessage: (message: Buffer) => void): void {
     let at = 0;
     while (at < bytes.length) {
       if (this.#message === undefined) {
@@ -48,7 +53,7 @@ export class MessageReader {
       at += copied;
       if (this.#messageBytes < message.length) return;
       this.#message = undefined;
-      take(message);
+      onMessage(message);
     }
   }
 

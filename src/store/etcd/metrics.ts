@@ -1,3 +1,8 @@
+/**
+ * Reads the Prometheus metrics of an etcd server. The driver uses them for what the gRPC API does
+ * not tell it: the quota of an older server, the status if the user may not ask for it, and which
+ * members are connected.
+ */
 import { type IncomingMessage, request as requestHttp } from "node:http";
 import { request as requestHttps } from "node:https";
 import type { TlsFiles } from "../../base/security/tls-files.ts";

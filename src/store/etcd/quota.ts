@@ -16,6 +16,7 @@ import { readMetrics } from "./metrics.ts";
 
 const KNOWN_MS = 600_000;
 const UNKNOWN_MS = 60_000;
+/** etcd's default quota. */
 const DEFAULT_BYTES = 2 * 1024 ** 3;
 
 /** The metric that contains the quota. */
@@ -33,26 +34,31 @@ export interface Quota {
 export class QuotaReader {
   readonly #clock: Clock;
   readonly #tls: TlsFiles | undefined;
-  readonly #given: number | undefined;
-  readonly #read = new Map<Endpoint, { readonly quota: Quota; readonly until: number }>();
+  /** The quota in the store URL, if it has one. */
+  readonly #configuredBytes: number | undefined;
+  /** The result of the last read of each server's metrics, and when it expires. */
+  readonly #cache = new Map<Endpoint, { readonly quota: Quota; readonly until: number }>();
 
   constructor(options: { clock: Clock; tls: TlsFiles | undefined; given: number | undefined }) {
     this.#clock = options.clock;
     this.#tls = options.tls;
-    this.#given = options.given;
+    this.#configuredBytes = options.given;
   }
 
   /** The quota of a server. `reported` is from its status, and 0 before 3.6. Never rejects. */
   async of(endpoint: Endpoint, reported: number): Promise<Quota> {
-    if (this.#given !== undefined) return { bytes: this.#given, source: "url" };
+    if (this.#configuredBytes !== undefined) return { bytes: this.#configuredBytes, source: "url" };
     if (reported !== 0) return fromServer(reported);
     const now = this.#clock.monotonic();
-    const known = this.#read.get(endpoint);
+    const known = this.#cache.get(endpoint);
     if (known && known.until > now) return known.quota;
     const metrics = await readMetrics(endpoint, this.#tls).catch(() => undefined);
     const bytes = metrics?.number(QUOTA_METRIC);
     const quota = bytes === undefined ? ASSUMED : fromServer(bytes);
-    this.#read.set(endpoint, { quota, until: now + (bytes === undefined ? UNKNOWN_MS : KNOWN_MS) });
+    this.#cache.set(endpoint, {
+      quota,
+      until: now + (bytes === undefined ? UNKNOWN_MS : KNOWN_MS),
+    });
     return quota;
   }
 }

@@ -1,3 +1,7 @@
+/**
+ * Sends the etcd driver's reads of keys and ranges, and batches concurrent reads of single entries
+ * into one request.
+ */
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import type { RangeOptions, RangePage } from "../store.ts";
 import { StoreUnavailableError } from "../store-errors.ts";
@@ -14,9 +18,10 @@ import {
 import { kindBehind } from "./status.ts";
 
 /** Most reads in one transaction; 32 of the largest entries fit into one answer. */
-const TOGETHER_MAX = 32;
+const BATCH_READS_MAX = 32;
 
-interface Waiting {
+/** A read that waits for the current batch to be sent. */
+interface QueuedRead {
   readonly request: RangeRequest;
   readonly options: RangeOptions;
   readonly answered: Deferred<RangePage>;
@@ -39,7 +44,7 @@ export class KvReader {
   readonly #pool: EndpointPool;
   readonly #caller: Caller;
   readonly #namespace: string;
-  #waiting: Waiting[] = [];
+  #waiting: QueuedRead[] = [];
 
   constructor(pool: EndpointPool, caller: Caller, namespace: string) {
     this.#pool = pool;
@@ -49,20 +54,21 @@ export class KvReader {
 
   /** Reads the page that `request` asks for. @throws StoreError */
   read(request: RangeRequest, options: RangeOptions): Promise<RangePage> {
-    const ofOne = request.rangeEnd === undefined || request.limit === 1;
-    if (!ofOne || (request.revision ?? 0) > 0) return this.#readAlone(request, options);
+    const isSingleEntry = request.rangeEnd === undefined || request.limit === 1;
+    if (!isSingleEntry || (request.revision ?? 0) > 0) return this.#readAlone(request, options);
     const answered = createDeferred<RangePage>();
     const count = this.#waiting.push({ request, options, answered });
     if (count === 1) queueMicrotask(() => this.#flush());
-    else if (count === TOGETHER_MAX) this.#flush();
+    else if (count === BATCH_READS_MAX) this.#flush();
     return answered.promise;
   }
 
+  /** Sends the collected reads: as one transaction if all servers support that, else one by one. */
   #flush(): void {
     const waiting = this.#waiting;
     this.#waiting = [];
     const together = this.#pool.usable.every((endpoint) => endpoint.readsTogether);
-    if (together && waiting.length > 1) this.#readTogether(waiting);
+    if (together && waiting.length > 1) this.#readBatch(waiting);
     else for (const each of waiting) this.#answerAlone(each);
   }
 
@@ -79,11 +85,11 @@ export class KvReader {
     });
   }
 
-  #answerAlone({ request, options, answered }: Waiting): void {
+  #answerAlone({ request, options, answered }: QueuedRead): void {
     this.#readAlone(request, options).then(answered.resolve, answered.reject);
   }
 
-  async #readTogether(waiting: readonly Waiting[]): Promise<void> {
+  async #readBatch(waiting: readonly QueuedRead[]): Promise<void> {
     const namespace = this.#namespace;
     const success = waiting.map(({ request }) => ({ requestRange: request }));
     try {
@@ -99,10 +105,10 @@ export class KvReader {
         answered.resolve(pages[index] as RangePage);
       }
     } catch (error) {
-      const away = error instanceof StoreUnavailableError;
-      const alone = !away || kindBehind(error) === "answer-too-large";
+      const isUnreachable = error instanceof StoreUnavailableError;
+      const retriesSingly = !isUnreachable || kindBehind(error) === "answer-too-large";
       for (const each of waiting) {
-        if (alone) this.#answerAlone(each);
+        if (retriesSingly) this.#answerAlone(each);
         else each.answered.reject(error);
       }
     }
@@ -110,7 +116,11 @@ export class KvReader {
 }
 
 /** @throws RangeError when the answer does not fit the request. */
-function pagesOf(waiting: readonly Waiting[], bytes: Uint8Array, namespace: string): RangePage[] {
+function pagesOf(
+  waiting: readonly QueuedRead[],
+  bytes: Uint8Array,
+  namespace: string,
+): RangePage[] {
   const { header, responses } = decodeTxnResponse(bytes, namespace);
   return waiting.map(({ options }, index) => {
     const response = responses[index]?.responseRange;

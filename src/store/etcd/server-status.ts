@@ -47,7 +47,7 @@ export class ServerStatusReader {
     this.#quotas = new QuotaReader({ ...options, given: options.quotaBytes });
   }
 
-  /** @throws RpcError, or StoreClosedError */
+  /** The server's raw status. @throws RpcError, or StoreClosedError */
   async ask(endpoint: Endpoint): Promise<StatusResponse> {
     try {
       return await this.#caller.callAt(endpoint, {
@@ -109,13 +109,16 @@ export class ServerStatusReader {
     }
   }
 
+  /** Builds the equivalent of a status response from the server's public metrics. */
   async #fromMetrics(endpoint: Endpoint): Promise<StatusResponse> {
     const [{ version, number }, { header }] = await Promise.all([
       this.#metricsOf(endpoint),
       this.#caller.callAt(endpoint, memberListCall()),
     ]);
     const memberId = header?.memberId ?? "";
-    const follows = number("etcd_server_has_leader") === 1 ? "another" : "0";
+    // In a status, `leader` is the leader's id, or "0" if there is none. The metrics only say
+    // whether there is one, so "another" stands in for its id.
+    const otherLeader = number("etcd_server_has_leader") === 1 ? "another" : "0";
     const raftAppliedIndex = number("etcd_server_proposals_applied_total") ?? 0;
     return {
       header: {
@@ -127,7 +130,7 @@ export class ServerStatusReader {
       dbSize: number("etcd_mvcc_db_total_size_in_bytes") ?? 0,
       dbSizeInUse: number("etcd_mvcc_db_total_size_in_use_in_bytes") ?? 0,
       dbSizeQuota: number(QUOTA_METRIC) ?? 0,
-      leader: number("etcd_server_is_leader") === 1 ? memberId : follows,
+      leader: number("etcd_server_is_leader") === 1 ? memberId : otherLeader,
       isLearner: number("etcd_server_is_learner") === 1,
       raftTerm: 0,
       raftIndex: raftAppliedIndex,

@@ -8,12 +8,17 @@ import { kindBehind } from "./status.ts";
 
 /** As the start of a range, etcd's first key; as its end, no end. */
 const UNBOUNDED = "\0";
-/** A larger namespace is not measured. */
+/** Measuring reads every entry, so it gives up on a namespace that is larger than this. */
 const MEASURED_MAX = { keys: 10_000, bytes: 32 * 1024 ** 2 };
 const PAGE_KEYS = 50;
 const MEASURE_EVERY_MS = 60_000;
 
-/** Looks beyond a namespace, as far as the user's roles allow. It only reads. */
+/**
+ * A store with a namespace (a prefix of all its keys) may share its etcd cluster with other
+ * applications, while the cluster's history and space quota are common to all. This class tells
+ * maintenance and diagnosis whether there are keys outside the namespace, and how large the
+ * namespace itself is. It only reads, and only as far as the etcd user's roles allow.
+ */
 export class EtcdSharing implements StoreSharing {
   readonly prefix: string;
   readonly #own: Store;
@@ -21,7 +26,7 @@ export class EtcdSharing implements StoreSharing {
   readonly #clock: Clock;
   #measured: { readonly bytes: Promise<number | undefined>; readonly until: number } | undefined;
 
-  /** `whole` reads without a namespace. */
+  /** `own` reads within the namespace `prefix`, and `whole` reads the whole cluster. */
   constructor(prefix: string, own: Store, whole: KvReader, clock: Clock) {
     this.prefix = prefix;
     this.#own = own;
@@ -29,6 +34,7 @@ export class EtcdSharing implements StoreSharing {
     this.#clock = clock;
   }
 
+  /** Whether any key exists outside the namespace; `"hidden"` if the user may not look. */
   async otherKeys(): Promise<OtherKeys> {
     const before = { key: UNBOUNDED, rangeEnd: this.prefix };
     const after = { key: prefixEnd(this.prefix), rangeEnd: UNBOUNDED };
@@ -40,10 +46,15 @@ export class EtcdSharing implements StoreSharing {
     return "none";
   }
 
+  /** Reads a key by its full name; `undefined` if it is absent or the read is denied. */
   async getOutside(key: string): Promise<Entry | undefined> {
     return (await this.#read({ key }))?.entries[0];
   }
 
+  /**
+   * The size of the namespace's keys and values, cached for a minute. `undefined` if the namespace
+   * is too large to measure, or a read fails.
+   */
   ownBytes(): Promise<number | undefined> {
     const now = this.#clock.monotonic();
     if (!this.#measured || this.#measured.until <= now) {

@@ -1,3 +1,8 @@
+/**
+ * Classifies the failures of calls to etcd. {@link judgeError} turns a gRPC error into a
+ * {@link Verdict}, from which the caller decides whether to retry. If it gives up,
+ * {@link storeError} builds the error that the user sees, with advice.
+ */
 import type { Applied } from "../../base/errors.ts";
 import { firstFew } from "../../base/text/first-few.ts";
 import {
@@ -56,23 +61,28 @@ export type VerdictKind =
 
 type Rule = readonly [code: number | undefined, text: RegExp | undefined, Verdict];
 
+/** Verdicts for a call that was certainly not applied, and for one that may have been. */
 const no = (kind: VerdictKind): Verdict => ({ kind, applied: "no" });
 const unknown = (kind: VerdictKind): Verdict => ({ kind, applied: "unknown" });
 
 const TLS_REFUSED =
   /certificate|self-signed|altnames|SSL routines|SSL alert|wrong version number|UNABLE_TO_|CERT_/i;
 
-/** Depending on the release, these come with one code or the other. */
-const REFUSED_FIRST =
+/**
+ * Refusals that etcd makes before it proposes a write to the cluster. Depending on its version,
+ * they have the code UNAVAILABLE or FAILED_PRECONDITION.
+ */
+const REFUSED_BEFORE_PROPOSAL =
   /etcdserver: (no leader|not capable|not leader|rpc not supported for learner)/;
 
 /** The first matching rule decides. */
 const RULES: readonly Rule[] = [
-  // Because of `hasleader`, the server refuses before it proposes anything.
-  [RPC_CODE.UNAVAILABLE, REFUSED_FIRST, no("unavailable")],
+  // Our calls carry the header `hasleader`, so a server without a leader refuses them at once.
+  [RPC_CODE.UNAVAILABLE, REFUSED_BEFORE_PROPOSAL, no("unavailable")],
   [RPC_CODE.UNAVAILABLE, undefined, unknown("unavailable")],
   [RPC_CODE.RESOURCE_EXHAUSTED, /database space exceeded/, unknown("full")],
   [RPC_CODE.RESOURCE_EXHAUSTED, /too many requests/, no("unavailable")],
+  // This text comes from our own gRPC client, not from etcd.
   [RPC_CODE.RESOURCE_EXHAUSTED, /^The response has/, unknown("answer-too-large")],
   [RPC_CODE.RESOURCE_EXHAUSTED, /received message larger than max/, no("invalid")],
   // The server got at most the beginning of the request.
@@ -86,7 +96,7 @@ const RULES: readonly Rule[] = [
   [RPC_CODE.NOT_FOUND, /requested lease not found/, no("lease-lost")],
   [RPC_CODE.FAILED_PRECONDITION, /lease already exists/, no("lease-exists")],
   [RPC_CODE.FAILED_PRECONDITION, /authentication is not enabled/, no("users-off")],
-  [RPC_CODE.FAILED_PRECONDITION, REFUSED_FIRST, no("unavailable")],
+  [RPC_CODE.FAILED_PRECONDITION, REFUSED_BEFORE_PROPOSAL, no("unavailable")],
   [RPC_CODE.OUT_OF_RANGE, /compacted/, no("compacted")],
   // The member lags behind the one that reported the revision.
   [RPC_CODE.OUT_OF_RANGE, /future revision/, no("unavailable")],
@@ -108,9 +118,10 @@ const CODE_OF_TEXT: readonly (readonly [text: RegExp, code: number])[] = [
   [/corrupt cluster/, RPC_CODE.DATA_LOSS],
   [/user name is empty|auth store is old|authentication failed/, RPC_CODE.INVALID_ARGUMENT],
   [/too many operations|duplicate key|request is too large/, RPC_CODE.INVALID_ARGUMENT],
-  [REFUSED_FIRST, RPC_CODE.UNAVAILABLE],
+  [REFUSED_BEFORE_PROPOSAL, RPC_CODE.UNAVAILABLE],
 ];
 
+/** The error's gRPC code. If etcd's text came with the code UNKNOWN, the text decides. */
 function codeOf({ code, text }: RpcError): number {
   if (code !== RPC_CODE.UNKNOWN || !/^(etcdserver|auth): /.test(text)) return code;
   return CODE_OF_TEXT.find(([known]) => known.test(text))?.[1] ?? code;
@@ -227,7 +238,9 @@ export function storeError(
   }
 }
 
-/** etcd does not say which key of a request it has denied. */
+/**
+ * The message for a denial. It lists the request's keys, since etcd does not say which it denied.
+ */
 function denialText(text: string, keys: readonly string[]): string {
   if (!/permission denied|PermissionDenied/.test(text)) {
     return "etcd rejected the credentials: check the user name and password in the store URL.";

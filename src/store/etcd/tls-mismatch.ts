@@ -11,6 +11,7 @@ const HTTP2_HELLO: Buffer = Buffer.concat([
   Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "latin1"),
   Buffer.from([0, 0, 0, 4, 0, 0, 0, 0, 0]),
 ]);
+/** The type of the SETTINGS frame, with which an HTTP/2 server begins. It is in the fourth byte. */
 const SETTINGS = 4;
 
 /**
@@ -48,6 +49,10 @@ function speaksPlainHttp2({ host, port }: EtcdAddress, clock: Clock): Promise<bo
   });
 }
 
+/**
+ * Resolves to true if `listen` calls `yes` before the socket fails, closes or times out. Closes the
+ * socket in any case.
+ */
 async function answers(
   socket: Socket,
   clock: Clock,

@@ -4,7 +4,10 @@
  * does not know how gRPC is implemented.
  */
 export interface Transport {
-  /** Stands for the connection on which a call is sent now. Reading it may begin to open one. */
+  /**
+   * An opaque identity of the connection that the next call will use, so that callers can notice a
+   * reconnection. Reading it may begin to open a connection.
+   */
   readonly connection: object;
 
   /**
@@ -34,7 +37,10 @@ export interface UnaryCall<Answer> {
   readonly timeoutMs: number;
   /** Upper bound of the whole call. */
   readonly mostMs: number;
-  /** If the server asks for another connection before it has looked at the call, fail it. */
+  /**
+   * Normally a call is sent again on a new connection if the server asks us to reconnect before it
+   * has processed the call. With this flag, the call fails instead.
+   */
   readonly staysOnConnection?: boolean;
   readonly decode: (bytes: Uint8Array) => Answer;
 }

@@ -1,3 +1,14 @@
+/**
+ * Implements `Store.watch` for etcd. The hub runs all watches of a store over one gRPC stream
+ * (`WatchStream`), and replaces that stream when it fails.
+ *
+ * Each watch is a `Subscription`, which its consumer iterates. Its `feed` buffers the events, and
+ * tracks its *position*: the revision up to which it has received them. If the buffer is full, the
+ * watch is *paused*: it is cancelled at the server until the consumer has caught up.
+ *
+ * To detect a restore from a backup, received changes are recorded in the *witness*
+ * (`proofs.witnessIn`). A *proof* later checks that etcd still has them.
+ */
 import { backoffMs } from "../../base/time/backoff.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import type { Random } from "../../base/values/random.ts";
@@ -26,6 +37,7 @@ import {
 
 const PAUSE_FIRST_MS = 50;
 const PAUSE_MAX_MS = 2_000;
+/** The wait for a new stream's first message doubles with each failure, up to this limit. */
 const FIRST_FRAME_MS_MAX = 30_000;
 /**
  * A created watch lowers the number of failures to this, not to 0: some servers create watches only
@@ -58,13 +70,14 @@ export class WatchHub implements SubscriptionOwner {
   readonly #options: WatchHubOptions;
   readonly #watches = new Set<Subscription>();
   /** The watches that keep the process alive. */
-  readonly #awaited = new Set<Subscription>();
+  readonly #foreground = new Set<Subscription>();
   readonly #listener: WatchStreamListener;
   /** No stream was open for a time, so the store may have been restored. */
-  #mustCheck = false;
+  #mustCheckHistory = false;
   #stream: WatchStream | undefined;
   /** Set while the next stream waits to be opened; aborting it cancels that. */
   #pause: AbortController | undefined;
+  /** Counts recent failures of the stream, for the backoff. */
   #failures = 0;
   #closed = false;
 
@@ -74,7 +87,7 @@ export class WatchHub implements SubscriptionOwner {
     this.#options = options;
     options.proofs.epochs.onLoss(({ error }) => {
       for (const watch of [...this.#watches]) watch.fail(error);
-      this.#mustCheck = false;
+      this.#mustCheckHistory = false;
     });
     this.#listener = {
       created: (watch, message) => this.#onCreated(watch, message),
@@ -84,6 +97,11 @@ export class WatchHub implements SubscriptionOwner {
     };
   }
 
+  /**
+   * Starts a watch after the revision `after`. With `onSkip`, the consumer allows it to start at
+   * the present instead, and is told that revision. A `background` watch does not keep the process
+   * alive.
+   */
   watch(range: KeyRange, { after, signal, background, onSkip }: WatchOptions): Subscription {
     const watch = new Subscription(range, after, signal, this);
     if (watch.over) return watch;
@@ -93,23 +111,25 @@ export class WatchHub implements SubscriptionOwner {
     }
     watch.onSkip = onSkip;
     this.#watches.add(watch);
-    if (!background) this.#awaited.add(watch);
-    this.#serve(watch);
-    this.#hold();
+    if (!background) this.#foreground.add(watch);
+    this.#addToStream(watch);
+    this.#updateProcessRef();
     return watch;
   }
 
+  /** Called by a paused watch when its consumer has caught up. Resumes the watch. */
   drained(watch: Subscription): void {
     watch.paused = false;
-    this.#serve(watch);
+    this.#addToStream(watch);
   }
 
+  /** Called by a watch when it has ended. The stream closes with the last watch. */
   left(watch: Subscription): void {
     if (!this.#watches.delete(watch)) return;
-    this.#awaited.delete(watch);
+    this.#foreground.delete(watch);
     this.#stream?.remove(watch);
     if (this.#watches.size === 0) this.#dropStream();
-    this.#hold();
+    this.#updateProcessRef();
   }
 
   close(): void {
@@ -118,8 +138,9 @@ export class WatchHub implements SubscriptionOwner {
     this.#dropStream();
   }
 
-  #hold(): void {
-    this.#stream?.hold(this.#awaited.size > 0);
+  /** Lets the stream keep the process alive only while there is a foreground watch. */
+  #updateProcessRef(): void {
+    this.#stream?.hold(this.#foreground.size > 0);
   }
 
   #dropStream(): void {
@@ -129,15 +150,23 @@ export class WatchHub implements SubscriptionOwner {
     this.#pause = undefined;
   }
 
-  #serve(watch: Subscription): void {
+  /**
+   * Adds a watch to the stream, or opens one. During a pause, the next stream picks the watch up.
+   */
+  #addToStream(watch: Subscription): void {
     if (isEmptyRange(watch.range)) return;
     if (this.#stream !== undefined) this.#stream.add(watch);
     else if (this.#pause === undefined) this.#openFirstStream();
   }
 
-  /** While there was no stream, only the connection for keys could show an outage. */
+  /**
+   * Opens a stream after an idle time, in which no stream could have noticed a restore. If the
+   * connection for reads and commits is not proven either, the check for lost writes is due.
+   */
   #openFirstStream(): void {
-    this.#mustCheck ||= !this.#options.proofs.isProven(this.#pool.current("kv").transport("kv"));
+    this.#mustCheckHistory ||= !this.#options.proofs.isProven(
+      this.#pool.current("kv").transport("kv"),
+    );
     this.#openStream();
   }
 
@@ -151,17 +180,18 @@ export class WatchHub implements SubscriptionOwner {
       listener: this.#listener,
     });
     this.#stream = stream;
-    this.#hold();
+    this.#updateProcessRef();
     for (const watch of this.#watches) {
       watch.feed.interrupt();
       if (!watch.paused && !isEmptyRange(watch.range)) stream.add(watch);
     }
   }
 
+  /** The server has confirmed a watch. `revision` is that server's current revision. */
   #onCreated(watch: Subscription, { revision }: WatchMessage): void {
     this.#failures = Math.min(this.#failures, CREATED_FAILURES_MAX);
     this.#pool.answered();
-    if (this.#mustCheck) {
+    if (this.#mustCheckHistory) {
       this.#reopenAfter((signal) => this.#checkHistory(signal));
       return;
     }
@@ -176,13 +206,19 @@ export class WatchHub implements SubscriptionOwner {
     }
   }
 
-  /** Not called while the store is away, because a read would keep the process alive. */
+  /**
+   * Checks that etcd has lost no writes. It runs only after a server has answered, because during
+   * an outage its read would keep the process alive.
+   */
   async #checkHistory(signal: AbortSignal): Promise<void> {
     await this.#options.proofs.epochs.prove();
-    if (!signal.aborted) this.#mustCheck = false;
+    if (!signal.aborted) this.#mustCheckHistory = false;
   }
 
-  /** Asks the cluster, because a member that lags does not mean a restored store. */
+  /**
+   * A server is behind the watch's position `seen`. It may only be lagging, so this reads the
+   * revision of the whole cluster, and fails the watch only if that is behind too.
+   */
   async #checkRestored(watch: Subscription, seen: Revision): Promise<void> {
     try {
       const { revision } = await this.#options.read(watch.range.start, 0);
@@ -208,6 +244,7 @@ export class WatchHub implements SubscriptionOwner {
     watch.wake();
   }
 
+  /** The server has refused or cancelled one watch. */
   #onEnded(watch: Subscription, { compactRevision, reason }: WatchEnd): void {
     if (compactRevision > 0) {
       const message =
@@ -237,6 +274,7 @@ export class WatchHub implements SubscriptionOwner {
     }
   }
 
+  /** Replaces the stream after a backoff. If `failed`, the next stream prefers another server. */
   #reopenAfterPause(reason: string, failed = true): void {
     const endpoint = this.#stream?.endpoint;
     if (endpoint !== undefined && failed) this.#pool.silent(endpoint, "watch", reason);
@@ -250,6 +288,7 @@ export class WatchHub implements SubscriptionOwner {
     return pauseMs;
   }
 
+  /** Fetches a new authentication token, and opens a new stream with it. */
   #renewAndReopen(): void {
     const used: Headers = this.#stream?.headers ?? this.#caller.headers;
     // Without a pause at first, but with one if the new token was refused as well.
@@ -261,6 +300,7 @@ export class WatchHub implements SubscriptionOwner {
     });
   }
 
+  /** Advances a watch to `revision` without any events. */
   #progress(watch: Subscription, revision: Revision): void {
     const { proofs } = this.#options;
     proofs.witnessIn(proofs.epochs.current)?.reached(revision);
@@ -272,7 +312,7 @@ export class WatchHub implements SubscriptionOwner {
     this.#dropStream();
     // `onSkip` may skip the changes of a moment, but not those of an outage.
     for (const watch of this.#watches) watch.onSkip = undefined;
-    this.#mustCheck = this.#options.proofs.hasWitness;
+    this.#mustCheckHistory = this.#options.proofs.hasWitness;
     const pause = new AbortController();
     this.#pause = pause;
     work(pause.signal).then(

@@ -1,3 +1,9 @@
+/**
+ * One gRPC `Watch` stream to one etcd server. `WatchHub` adds and removes watches
+ * (`Subscription`s). This class creates and cancels them at the server, and routes each message to
+ * the listener by its watch id. A stream that has failed is never reopened: the hub makes a new
+ * one.
+ */
 import type { Clock } from "../../base/time/clock.ts";
 import { limitSilence } from "../../base/time/silence.ts";
 import type { WatchEvent } from "../store.ts";
@@ -18,10 +24,15 @@ const PROBE_MS = 10_000;
 const PROBE = Symbol("probe");
 /** After this many unanswered probes the stream is closed. */
 const PROBES_MAX = 2;
+/** Most create requests in flight, once the server is known to use our watch ids. */
 const CREATING_MAX = 64;
-/** A proxy numbers watches from 0 on, so its numbers never catch up with ours. */
+/**
+ * Our first watch id. A proxy ignores our ids and counts from 0, so with this head start its id for
+ * a watch never equals ours by chance.
+ */
 const FIRST_ID = 1_000;
 
+/** A create request that the server has not answered yet. */
 interface Creating {
   readonly watch: Subscription | typeof PROBE;
   readonly watchId: number;
@@ -31,6 +42,7 @@ interface Creating {
 export interface WatchMessage {
   readonly revision: number;
   readonly events: readonly WatchEvent[];
+  /** Whether the server has split a large response, and more of it follows. */
   readonly fragment: boolean;
 }
 
@@ -74,8 +86,11 @@ export class WatchStream {
   readonly #listener: WatchStreamListener;
   readonly #transport: Transport;
   readonly #duplex: Duplex;
+  /** Watches whose create request has not been sent yet. */
   readonly #queued = new Set<Subscription>();
+  /** Watches that the server has confirmed, by its id for them. */
   readonly #live = new Map<number, Subscription>();
+  /** The unanswered create requests, oldest first. */
   readonly #creating: Creating[] = [];
   #creatingMax = 1;
   #nextId = FIRST_ID;
@@ -107,7 +122,7 @@ export class WatchStream {
     });
   }
 
-  /** Starts a watch at the position of its feed. */
+  /** Starts a watch after the last revision that it has received (`feed.position`). */
   add(watch: Subscription): void {
     this.#queued.add(watch);
     this.#createNext();
@@ -144,7 +159,8 @@ export class WatchStream {
       this.#queued.delete(watch);
       this.#create(watch, {
         ...rangeBounds(watch.range),
-        // 0 means from now on. etcd serves a watch from the past only in a loop of 100 ms.
+        // A watch with `onSkip` may start from now on, which 0 requests. That is faster, because
+        // etcd serves watches from the past only every 100 ms.
         startRevision: watch.onSkip ? 0 : watch.feed.position + 1,
         progressNotify: true,
         fragment: true,
@@ -178,6 +194,7 @@ export class WatchStream {
 
   #onCreated(message: DecodedWatch): void {
     const { watch, watchId } = this.#creating.shift() ?? {};
+    // The server has used our id, so it is not a proxy and answers in order.
     if (message.watchId === watchId) this.#creatingMax = CREATING_MAX;
     const refused = message.canceled || message.watchId < 0;
     if (watch !== undefined && watch !== PROBE && isWanted(watch)) {
@@ -204,7 +221,11 @@ export class WatchStream {
     }
   }
 
-  /** A message does not move the timer, which would cost more than the rest of its handling. */
+  /**
+   * Sets a timer that probes the server after `PROBE_MS` of silence. Resetting the timer for each
+   * message would cost more than handling the message. So when the timer fires, it checks whether a
+   * message has arrived meanwhile, and if so starts again.
+   */
   #probeWhenSilent(): void {
     this.#cancelTimer();
     const heardAt = this.#heardAt;
@@ -216,6 +237,7 @@ export class WatchStream {
     });
   }
 
+  /** Sends a probe on the range of a live watch, or ends the stream if too many went unanswered. */
   #probe(): void {
     if (this.#probes === PROBES_MAX) {
       const silentMs = this.#clock.monotonic() - this.#heardAt;

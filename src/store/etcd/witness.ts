@@ -36,11 +36,15 @@ export interface WitnessProof {
   readonly revision: Revision;
 }
 
-/** The value is absent if only the key was read. */
+/** A write of a key that this process has seen. The value is absent if only the key was read. */
 type Put = Pick<Entry, "key" | "modRevision"> & { readonly value?: Uint8Array };
 type Deletion = Pick<Entry, "key" | "modRevision">;
 
-/** The newest changes that a process has seen in one epoch. */
+/**
+ * Remembers the newest put that this process has seen, and a few deletions after it. The driver
+ * reports each read, watch event and commit here. `prove` later looks these changes up in etcd,
+ * with the verdict "kept", "lost" or "unknown". After a loss, the driver starts a new witness.
+ */
 export class HistoryWitness {
   #put: Put | undefined;
   /** Later than the put, newest last. */
@@ -58,11 +62,16 @@ export class HistoryWitness {
     return this.#revision;
   }
 
-  /** Every revision counts: after an unnoticed loss, `../fresh-reads.ts` would refuse all reads. */
+  /**
+   * Notes a revision from any response, even one without entries. `../fresh-reads.ts` refuses reads
+   * below the highest revision seen, so if the loss of that revision went unnoticed, it would
+   * refuse all reads.
+   */
   reached(revision: Revision): void {
     this.#revision = Math.max(this.#revision, revision);
   }
 
+  /** Notes the entries that a read has returned. */
   read({ entries, revision }: RangePage, { keysOnly }: RangeOptions = {}): void {
     this.reached(revision);
     for (const entry of entries) {
@@ -80,6 +89,10 @@ export class HistoryWitness {
     if (last.type === "delete") this.#noteDeletion(last);
   }
 
+  /**
+   * Notes the results of a commit. Each of its parts is one conditional transaction: an applied
+   * part shows its writes, and a failed one the entries that it has read.
+   */
   committed(parts: readonly Part[], results: readonly PartResult[]): void {
     for (const [index, { applied, revision: modRevision, reads }] of results.entries()) {
       this.reached(modRevision);
@@ -99,8 +112,10 @@ export class HistoryWitness {
     const keys = [...deletions, ...(put ? [put] : [])].map(({ key }) => key);
     const pages = await Promise.all(keys.map((key) => read(key, 0)));
     const revision = Math.max(0, ...pages.map((page) => page?.revision ?? 0));
-    // A role may write keys that it cannot read.
+    // All reads were denied, since a role may write keys that it cannot read. Nothing can be
+    // checked.
     if (revision === 0) return { verdict: "kept", revision };
+    // A deletion was lost if its key exists now and was created before the deletion.
     const isUndone = ({ modRevision }: Deletion, index: number) =>
       (pages[index]?.entries[0]?.createRevision ?? modRevision) < modRevision;
     if (revision < seen || deletions.some(isUndone)) return { verdict: "lost", revision };
@@ -123,25 +138,31 @@ export class HistoryWitness {
   }
 }
 
+/**
+ * Decides whether etcd still has `put`, in the steps that the top of this file describes. `now` is
+ * the present read of its key, and `seen` the highest revision that this process has seen.
+ */
 async function verdictOn(
   put: Put,
   now: RangePage,
   seen: Revision,
   read: ReadKey,
 ): Promise<ProofVerdict> {
-  if (!isReplacedIn(now, put)) return compared(now, put);
+  if (!isReplacedIn(now, put)) return compareWithPut(now, put);
   const then = await read(put.key, put.modRevision);
-  if (then) return compared(then, put);
+  if (then) return compareWithPut(then, put);
   const last = await read(put.key, seen);
   if (!last) return "unknown";
-  return isReplacedIn(last, put) ? "kept" : compared(last, put);
+  return isReplacedIn(last, put) ? "kept" : compareWithPut(last, put);
 }
 
+/** Whether the page shows the put's key as absent, or as written again later. */
 function isReplacedIn({ entries: [entry] }: RangePage, put: Put): boolean {
   return !entry || entry.modRevision > put.modRevision;
 }
 
-function compared({ entries: [entry] }: RangePage, put: Put): ProofVerdict {
+/** "kept" if the page has exactly the entry that `put` wrote, else "lost". */
+function compareWithPut({ entries: [entry] }: RangePage, put: Put): ProofVerdict {
   if (entry?.modRevision !== put.modRevision) return "lost";
   return put.value && Buffer.compare(entry.value, put.value) !== 0 ? "lost" : "kept";
 }

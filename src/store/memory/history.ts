@@ -1,3 +1,7 @@
+/**
+ * The data structure behind the in-memory store. Like etcd, it gives each change a revision, and
+ * can read past revisions and replay changes for watches until the history is compacted.
+ */
 import type { Write } from "../part.ts";
 import { inRange, type KeyRange } from "../range.ts";
 import type { Entry, Revision, WatchBatch, WatchEvent } from "../store.ts";
@@ -95,12 +99,13 @@ export class MemoryHistory {
   compact(revision: Revision): void {
     if (revision <= this.#compacted) return;
     this.#compacted = revision;
+    // The log ends at the current revision, so this many batches are at or below `revision`.
     const count = Math.max(0, this.#log.length - this.#revision + revision);
-    const forgotten = this.#log.splice(0, count);
-    for (const { events } of forgotten) for (const { key } of events) this.#prune(key);
+    const discarded = this.#log.splice(0, count);
+    for (const { events } of discarded) for (const { key } of events) this.#prune(key);
   }
 
-  /** Forgets all changes after `revision`, which must not be compacted. */
+  /** Simulates a restore: discards all changes after `revision`, which must not be compacted. */
   rollBack(revision: Revision): void {
     this.#requireKnown(revision);
     const lost = this.#log.splice(this.#log.length - (this.#revision - revision));
@@ -139,22 +144,29 @@ export class MemoryHistory {
     else versions.push(event);
   }
 
+  /** The events of one revision. */
   #logged(revision: Revision): readonly WatchEvent[] {
     return this.#log[this.#log.length - 1 - (this.#revision - revision)]?.events ?? [];
   }
 
-  /** Keeps only the last change up to the compaction, and only if it is a put. */
+  /**
+   * Drops the versions of a key that no read can see after the compaction. Of those up to the
+   * compacted revision, only the last one stays, and only if it is a put.
+   */
   #prune(key: string): void {
     const versions = this.#versions.get(key);
     if (versions === undefined) return;
-    const shown = versions.findLastIndex(({ modRevision }) => modRevision <= this.#compacted);
-    if (shown > 0) versions.splice(0, shown);
+    const lastCompacted = versions.findLastIndex(
+      ({ modRevision }) => modRevision <= this.#compacted,
+    );
+    if (lastCompacted > 0) versions.splice(0, lastCompacted);
     const first = versions[0];
     if (first?.type === "delete" && first.modRevision <= this.#compacted) versions.shift();
     if (versions.length === 0) this.#versions.delete(key);
   }
 }
 
+/** The event that a write causes; `undefined` for the deletion of a key that does not exist. */
 function changeOf(
   write: Write,
   before: Entry | undefined,

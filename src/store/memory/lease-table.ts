@@ -11,10 +11,11 @@ interface LeaseRecord {
 }
 
 /**
- * The living leases and the keys attached to each.
+ * The leases of the in-memory store, and the keys attached to each. A lease that is not renewed
+ * within its time to live expires, and the store then deletes its keys in `onEnd`.
  *
- * A lease lives until `onEnd` was called for it, however late its timer fires: it never expires
- * early.
+ * Only the lease's timer or a revocation ends it. If the timer fires late, the lease can still be
+ * used and renewed until then. It never expires early.
  */
 export class LeaseTable {
   readonly #clock: Clock;
@@ -37,12 +38,12 @@ export class LeaseTable {
 
   /** @throws LeaseLostError (`LEASE_LOST`) when the lease does not live. */
   require(id: LeaseId): void {
-    this.#living(id);
+    this.#getOrThrow(id);
   }
 
   /** @throws LeaseLostError (`LEASE_LOST`) when the lease does not live. */
   keepAlive(id: LeaseId): void {
-    const lease = this.#living(id);
+    const lease = this.#getOrThrow(id);
     // The timer stays armed: if it fires before the new time, it is armed again.
     lease.expiresAt = this.#clock.monotonic() + lease.ttlMs;
   }
@@ -56,7 +57,10 @@ export class LeaseTable {
     this.#end(id);
   }
 
-  /** As after a restore: exactly the leases of these entries live, each for its full time. */
+  /**
+   * Simulates a restore from a backup, for tests. Afterwards exactly the leases of `entries` exist,
+   * each with its full time. A lease that had ended meanwhile gets `ttlMs`.
+   */
   restore(entries: Iterable<Entry>, ttlMs: number): void {
     const former = new Map(this.#leases);
     for (const { cancel } of former.values()) cancel();
@@ -78,24 +82,32 @@ export class LeaseTable {
 
   #begin(id: LeaseId, ttlMs: number): void {
     const expiresAt = this.#clock.monotonic() + ttlMs;
-    this.#leases.set(id, { ttlMs, keys: new Set(), expiresAt, cancel: this.#arm(id, ttlMs) });
+    this.#leases.set(id, {
+      ttlMs,
+      keys: new Set(),
+      expiresAt,
+      cancel: this.#startTimer(id, ttlMs),
+    });
   }
 
-  #living(id: LeaseId): LeaseRecord {
+  #getOrThrow(id: LeaseId): LeaseRecord {
     const lease = this.#leases.get(id);
     if (lease === undefined) throw new LeaseLostError(id);
     return lease;
   }
 
-  #arm(id: LeaseId, ms: number): () => void {
+  #startTimer(id: LeaseId, ms: number): () => void {
     return this.#clock.after(ms, () => this.#expire(id));
   }
 
+  /**
+   * The timer has fired: ends the lease, or sets a new timer if the lease was renewed meanwhile.
+   */
   #expire(id: LeaseId): void {
     const lease = this.#leases.get(id);
     if (lease === undefined) return;
     const leftMs = lease.expiresAt - this.#clock.monotonic();
-    if (leftMs > 0) lease.cancel = this.#arm(id, Math.ceil(leftMs));
+    if (leftMs > 0) lease.cancel = this.#startTimer(id, Math.ceil(leftMs));
     else this.#end(id);
   }
 

@@ -1,3 +1,12 @@
+/**
+ * The store that keeps everything in memory, mainly for tests. {@link MemoryStorage} plays the
+ * server: it holds the keys, their history and the leases. {@link MemoryStore} is a client of it,
+ * and implements the `Store` interface.
+ *
+ * A commit is a list of parts. A `Part` is one conditional transaction: writes that are applied
+ * only if its guards (conditions on keys) hold. All guards are evaluated first, and the writes of
+ * the successful parts then share one new revision.
+ */
 import { onAbort } from "../../base/async/aborted.ts";
 import { createDeferred } from "../../base/async/deferred.ts";
 import { type Clock, systemClock } from "../../base/time/clock.ts";
@@ -125,22 +134,22 @@ export class MemoryStorage {
 
   commit(parts: readonly Part[]): PartResult[] {
     checkCommit(parts, this.limits);
-    const judged = this.#history.revision;
-    const held = parts.map((part) =>
+    const revisionBefore = this.#history.revision;
+    const guardsHold = parts.map((part) =>
       part.guards.every((guard) => guardHolds(guard, this.#history.get(guard.key))),
     );
     const reads = parts.map((part, index) =>
-      held[index] === true ? [] : (part.otherwise ?? []).map((key) => this.#history.get(key)),
+      guardsHold[index] === true ? [] : (part.otherwise ?? []).map((key) => this.#history.get(key)),
     );
-    const writes = parts.flatMap((part, index) => (held[index] === true ? part.writes : []));
+    const writes = parts.flatMap((part, index) => (guardsHold[index] === true ? part.writes : []));
     for (const write of writes) {
       if (write.op === "put" && write.lease !== undefined) this.#leases.require(write.lease);
     }
     this.#write(writes);
     const { revision } = this.#history;
-    return held.map((applied, index) => ({
+    return guardsHold.map((applied, index) => ({
       applied,
-      revision: applied ? revision : judged,
+      revision: applied ? revision : revisionBefore,
       reads: reads[index] ?? [],
     }));
   }
@@ -208,8 +217,11 @@ export class MemoryStore implements Store {
   readonly hasLosslessWatches: boolean = true;
   readonly limits: AllLimits;
   /** @internal */
-  readonly leaseTimes: LeaseTimes = { read: async (lease) => this.#opened().leaseTime(lease) };
+  readonly leaseTimes: LeaseTimes = {
+    read: async (lease) => this.#storageIfOpen().leaseTime(lease),
+  };
   readonly #storage: MemoryStorage;
+  /** For each watch that waits for a change, the function that ends its wait. */
   readonly #waiting = new Set<() => void>();
   #closed = false;
 
@@ -219,21 +231,21 @@ export class MemoryStore implements Store {
   }
 
   async get(key: string): Promise<Entry | undefined> {
-    return this.#opened().get(key);
+    return this.#storageIfOpen().get(key);
   }
 
   async range(range: KeyRange, options: RangeOptions = {}): Promise<RangePage> {
-    return this.#opened().range(range, options);
+    return this.#storageIfOpen().range(range, options);
   }
 
   async commit(parts: readonly Part[]): Promise<PartResult[]> {
-    return this.#opened().commit(parts);
+    return this.#storageIfOpen().commit(parts);
   }
 
   async *watch(range: KeyRange, { after, signal }: WatchOptions): AsyncIterable<WatchBatch> {
     let position = requireInteger("after", after, 0, Number.MAX_SAFE_INTEGER);
     while (signal?.aborted !== true) {
-      const storage = this.#opened();
+      const storage = this.#storageIfOpen();
       const batch =
         storage.changes(range, position) ?? (await this.#nextChange(range, position, signal));
       if (batch === undefined) continue;
@@ -243,16 +255,16 @@ export class MemoryStore implements Store {
   }
 
   async grant(ttlMs: number): Promise<Lease> {
-    const storage = this.#opened();
+    const storage = this.#storageIfOpen();
     return storage.grant(requireInteger("ttlMs", ttlMs, LEASE_TTL_MS_MIN, LEASE_TTL_MS_MAX));
   }
 
   async keepAlive(lease: LeaseId): Promise<void> {
-    this.#opened().keepAlive(lease);
+    this.#storageIfOpen().keepAlive(lease);
   }
 
   async revoke(lease: LeaseId): Promise<void> {
-    this.#opened().revoke(lease);
+    this.#storageIfOpen().revoke(lease);
   }
 
   async close(): Promise<void> {
@@ -264,7 +276,7 @@ export class MemoryStore implements Store {
     await this.close();
   }
 
-  #opened(): MemoryStorage {
+  #storageIfOpen(): MemoryStorage {
     if (this.#closed) throw new StoreClosedError();
     return this.#storage;
   }
@@ -281,7 +293,7 @@ export class MemoryStore implements Store {
     const { promise, resolve } = createDeferred<WatchBatch | undefined>();
     const end = () => resolve(undefined);
     this.#waiting.add(end);
-    const forget = signal && onAbort(signal, end);
+    const removeAbortListener = signal && onAbort(signal, end);
     const unlisten = this.#storage.listen(({ revision, events }) => {
       if (revision <= after) return;
       const inside = events.filter(({ key }) => inRange(range, key));
@@ -292,7 +304,7 @@ export class MemoryStore implements Store {
     } finally {
       unlisten();
       this.#waiting.delete(end);
-      forget?.();
+      removeAbortListener?.();
     }
   }
 }

@@ -1,4 +1,9 @@
-/** Checks the columns of answers. A misread one could report a refused commit as applied. */
+/**
+ * Validates the rows that PostgreSQL returns to the driver. Each statement declares a
+ * {@link Shape}: the number of rows and the type of each column. Values arrive as text, and are
+ * matched against a pattern for their type. Without this check, a misread column could report a
+ * refused commit as applied.
+ */
 import type { Row } from "./connection.ts";
 
 type ColumnType = "integer" | "integers" | "boolean" | "hex" | "text";

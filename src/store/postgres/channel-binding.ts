@@ -1,3 +1,8 @@
+/**
+ * Enforces `channel_binding=require` for the PostgreSQL driver. Channel binding
+ * (SCRAM-SHA-256-PLUS) ties the login to the TLS connection, which exposes a man in the middle even
+ * if the server's certificate is not verified.
+ */
 import type * as Pg from "pg";
 import { library } from "../../base/package-folder.ts";
 
@@ -10,11 +15,13 @@ export const NOT_BOUND = "the login did not use channel binding";
  */
 export function boundConnection({ ssl, sslnegotiation }: Pg.ClientConfig): Pg.Connection {
   const pg = library("pg") as typeof Pg;
+  // Only versions of `pg` that support channel binding have this property.
   const canBind = "enableChannelBinding" in new pg.Client({ ssl });
   const keepAlive = { keepAlive: true, keepAliveInitialDelayMillis: 10_000 };
   const config = { ssl, sslNegotiation: sslnegotiation, ...keepAlive };
   const connection = new pg.Connection(config);
-  // These listeners run before those of the client, which then can send nothing.
+  // The listeners below run before those of the `pg` client. Destroying the socket there keeps the
+  // client from sending the password.
   const refuse = () => {
     connection.stream.destroy();
     connection.emit("error", new Error(NOT_BOUND));
@@ -24,7 +31,8 @@ export function boundConnection({ ssl, sslnegotiation }: Pg.ClientConfig): Pg.Co
   connection.on("authenticationSASL", ({ mechanisms }: { mechanisms: string[] }) => {
     if (!canBind || !mechanisms.includes("SCRAM-SHA-256-PLUS")) refuse();
   });
-  // The client checks the server's proof in the final message, if there is one.
+  // Also refuses a server that accepts the login without finishing the SCRAM exchange. If the final
+  // SCRAM message does arrive, `pg` itself verifies the server's proof in it.
   connection.once("readyForQuery", refuse);
   connection.once("authenticationSASLFinal", () => connection.off("readyForQuery", refuse));
   return connection;

@@ -1,3 +1,7 @@
+/**
+ * Builds the options of the `pg` client for each connection that the PostgreSQL driver opens. The
+ * input is a `PostgresLocation`, the parsed form of a store URL or of `postgresStore(…)`.
+ */
 import type { ConnectionOptions } from "node:tls";
 import type { ClientConfig } from "pg";
 import { messageOf } from "../../base/errors.ts";
@@ -17,6 +21,10 @@ export const PASSWORD_FAILED = "the password function failed";
 /** A timeout among the server's command-line options, where a backslash escapes a space. */
 const TIMEOUT_OPTION = /(?<=^|[^\\]\s|^\s)(-c\s*|--)[a-z_-]+[_-]timeout=(\\.|\S)*/gi;
 const ACCEPTED_MAX = 16;
+/**
+ * For each location, the fingerprints of the last certificates that the user's
+ * `checkServerIdentity` has accepted. `processWide` shares the map between copies of this package.
+ */
 const ACCEPTED = processWide("certificates", () => new WeakMap<PostgresLocation, string[]>());
 
 /**
@@ -40,10 +48,13 @@ export function clientConfig(
     password: checkedPassword(settings.password),
     ssl,
     enableChannelBinding: binding !== "disable",
-    // Only a blank value keeps `pg` from falling back to the variable.
+    // If no option is left, `pg` would fall back to `PGOPTIONS` with its timeouts. A single space
+    // prevents that.
     options: options?.replace(TIMEOUT_OPTION, "").trim() || (process.env.PGOPTIONS && " "),
   } as ClientConfig;
-  // A verified certificate already proves what channel binding would, and poolers lack the latter.
+  // `require` is enforced only if the standard verification of the certificate is off or replaced.
+  // A verified certificate already proves what channel binding would, and connection poolers do not
+  // support channel binding.
   const isUnverified =
     typeof ssl === "object" && (ssl.rejectUnauthorized === false || ssl.checkServerIdentity);
   const mustBind = binding === "require" && isUnverified;
@@ -55,6 +66,7 @@ export function acceptedCertificates(location: PostgresLocation): readonly strin
   return ACCEPTED.get(location) ?? [];
 }
 
+/** Wraps `ssl.checkServerIdentity`, if there is one, to record which certificates it accepts. */
 function recordAccepted(location: PostgresLocation, ssl: ConnectionOptions): void {
   const check = ssl.checkServerIdentity;
   if (!check) return;
@@ -67,7 +79,10 @@ function recordAccepted(location: PostgresLocation, ssl: ConnectionOptions): voi
   };
 }
 
-/** Marks the errors of a password function, which would otherwise pass for the server's. */
+/**
+ * Wraps a password function so that its errors start with {@link PASSWORD_FAILED}. They would
+ * otherwise be mistaken for errors of the server.
+ */
 function checkedPassword(password: ClientSettings["password"]): ClientSettings["password"] {
   if (typeof password !== "function") return password;
   return async (login: PostgresLogin) => {

@@ -1,4 +1,16 @@
-/** A commit as the arguments of the procedure `commit`, and its answer as results. */
+/**
+ * Translates a commit into a call of the stored procedure `commit`, and the procedure's answer into
+ * results. A commit is a list of parts. A `Part` is one conditional transaction: writes that are
+ * applied only if its guards (conditions on keys) hold.
+ *
+ * The guards, reads and writes of all parts are flattened into parallel arrays. In each of the
+ * three groups, one array holds the index of the part that an element belongs to. Reads with
+ * reserved part numbers carry further arguments: the expected server, and the *hint*, which tells
+ * the watches of other processes which keys have changed (`hints.ts`).
+ *
+ * A *request* is an operation, such as a cancel, that a user's own database transaction has left
+ * for etask to carry out (`../inbox.ts`).
+ */
 import { REQUEST_PREFIX } from "../inbox.ts";
 import { type Guard, guardRevision, keyAbsent, type Part } from "../part.ts";
 import type { LeaseId, PartResult } from "../store.ts";
@@ -11,15 +23,23 @@ import { HINT_PART, VERSIONS_PART } from "./sql/hints.ts";
 import { isUsedSql } from "./sql/waiting-requests.ts";
 import { bigints, byteArrays, entriesIn, ints, keyArray, membersIn } from "./wire.ts";
 
+/** The numbers by which the procedure knows the kinds of guard. */
 const KINDS: Readonly<Record<Guard["is"], number>> = {
   absent: 0,
   present: 1,
   unchanged: 2,
   created: 3,
 };
-/** A guard on `request/`, which becomes `present`, and so fails, once there has been a request. */
+/**
+ * The placeholder kind of a guard on the key `request/`, which requires that the store has never
+ * had a request. {@link withRequests} replaces it in SQL: by `absent`, which holds, or, once there
+ * has been a request, by `present`, which fails.
+ */
 const NO_REQUESTS = 4;
-/** A part number that no real part has. With that guard, it shows whether there were requests. */
+/**
+ * The number of a dummy part whose only guard is the one on `request/`. If the answer lists this
+ * part as refused, the store has had a request.
+ */
 const PROBE = 1_000;
 const NONE: readonly never[] = [];
 
@@ -29,7 +49,10 @@ const PLAIN: Procedure = {
   columns: ["integer", "integer", "integers?", "hex?"],
   isCommit: true,
 };
-/** Variants of the call: with a guard on `request/`, and with the first value used twice. */
+/**
+ * Variants of the call. `asking` is for commits with a guard on `request/`, and `twice` for commits
+ * whose first two values are the same. `computed` wraps the argument at an index in SQL.
+ */
 const PROCEDURES = {
   plain: { once: PLAIN, twice: { ...PLAIN, computed: { 8: withFirstTwice } } },
   asking: {
@@ -43,7 +66,10 @@ export function leaseNumber(lease: LeaseId): number {
   return /^[1-9]\d{0,14}$/.test(lease) ? Number(lease) : -1;
 }
 
-/** The call that commits `parts`, unless it reaches another server than `server`. */
+/**
+ * The procedure and the arguments that commit `parts`. Any server other than `server` refuses the
+ * call, so that nothing is written after an unnoticed failover. `sealed` is the hint to send.
+ */
 export function commitCall(
   parts: readonly Part[],
   server: string,
@@ -83,8 +109,10 @@ export function commitCall(
     kinds.push(kindOf(guard));
     revisions.push(guard && guardRevision(guard));
   }
+  // The lower bound of the SQL arrays. It puts the repeated guards at indexes up to 0, and the
+  // distinct ones from 1 on.
   const first = 1 - repeats.length;
-  // An enqueue writes its spec twice, but sends it once.
+  // An enqueue writes the task's spec under two keys. The value is sent once and duplicated in SQL.
   const isTwice = parts.length === 1 && values[0] !== undefined && values[0] === values[1];
   const { once, twice } = guardsRequests ? PROCEDURES.asking : PROCEDURES.plain;
   return {
@@ -104,10 +132,12 @@ export function commitCall(
   };
 }
 
+/** The SQL that resolves {@link NO_REQUESTS} in the array `kinds`. `s` is the quoted schema. */
 function withRequests(kinds: string, s: string): string {
   return `array_replace(${kinds}::int[], ${NO_REQUESTS}, ((${isUsedSql(s)}) is true)::int)`;
 }
 
+/** The SQL that repeats the first element of the array `values`. */
 function withFirstTwice(values: string): string {
   return `(${values}::bytea[])[1:1] || ${values}::bytea[]`;
 }
@@ -116,7 +146,11 @@ function kindOf(guard: Guard | undefined): number {
   return guard?.key === REQUEST_PREFIX ? NO_REQUESTS : KINDS[guard?.is ?? "absent"];
 }
 
-/** The results of `parts` in the answer to {@link commitCall}. */
+/**
+ * The results of `parts` in the answer to {@link commitCall}. Its columns are the revision at which
+ * the guards were evaluated, the revision of the writes, the indexes of the parts whose guards
+ * failed, and the entries that those parts have read.
+ */
 export function resultsIn(
   [judged, revision, refused, reads]: Row,
   parts: readonly Part[],

@@ -1,3 +1,8 @@
+/**
+ * Implements `postgresStore(config)`, with which users describe a PostgreSQL store by the options
+ * of a `pg` client instead of a URL. It validates the options, and turns them into the same
+ * `PostgresLocation` that parsing a URL gives.
+ */
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { requireInteger, requireKnownKeys } from "../../base/values/options.ts";
 import type { StoreConfig } from "../store-url.ts";
@@ -15,7 +20,10 @@ import {
   wrongSchema,
 } from "./url.ts";
 
-/** The options of `pg` for the application's own pool and statements. */
+/**
+ * Options of `pg` that are accepted but ignored, so that users can pass the configuration of their
+ * own pool unchanged.
+ */
 const NOT_APPLIED = [
   "max",
   "min",
@@ -61,6 +69,7 @@ export interface PostgresConfig
   readonly connectionsMax?: number | undefined;
 }
 
+/** The allowed results of `typeof` for each option. A `connectionString` replaces this group. */
 const ADDRESS_TYPES = {
   host: ["string"],
   port: ["number", "string"],
@@ -137,8 +146,10 @@ function checkConfig(config: PostgresConfig): void {
   if (port) requireInteger("port", Number(port) || port, 1, 65_535);
   requireInteger("connectionTimeoutMillis", connectionTimeoutMillis ?? 0, 0, 2 ** 31 - 1);
   for (const [name, value] of Object.entries(ssl ?? {})) {
-    const isLocal = name === "secureContext" ? value : typeof value === "function";
-    if (!isLocal || name === "checkServerIdentity") continue;
+    // A worker renews its lease in another thread, to which neither a function nor a secure context
+    // can be sent. Only `checkServerIdentity` is supported nevertheless.
+    const isThreadBound = name === "secureContext" ? value : typeof value === "function";
+    if (!isThreadBound || name === "checkServerIdentity") continue;
     throw invalid(
       `ssl.${name} cannot be passed to the thread that renews a worker's lease. Use ssl.ca, ` +
         "ssl.cert and ssl.key",
@@ -146,7 +157,10 @@ function checkConfig(config: PostgresConfig): void {
   }
 }
 
-/** Names the store. Whoever opens this URL has no password, and never less TLS. */
+/**
+ * The URL that names the store. It contains no password. If somebody opens it, the connection's TLS
+ * settings are at least as strict as the configuration's.
+ */
 function urlOf({ settings, schema, tls }: PostgresLocation): string {
   const host = encodeURIComponent(settings.host || process.env.PGHOST || "localhost");
   const database = encodeURI(settings.database ?? "").replace(/[?#@]/g, encodeURIComponent);

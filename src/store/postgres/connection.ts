@@ -1,3 +1,13 @@
+/**
+ * Wraps one `pg` client for the PostgreSQL driver, and loads the optional package `pg`.
+ *
+ * A connection is either *direct*, or goes through a *pooler* such as PgBouncer, which may run each
+ * statement on another *backend* (server process). `open` tells them apart by comparing the process
+ * id announced at login with `pg_backend_pid()`. A direct connection gets our session settings and
+ * uses prepared statements. A pooled one sends plain statements and changes no setting of the
+ * session. If a connection that seemed direct turns out to be pooled, it switches over and tries to
+ * undo its settings.
+ */
 import { createHash } from "node:crypto";
 import type * as Pg from "pg";
 import { createDeferred } from "../../base/async/deferred.ts";
@@ -46,7 +56,10 @@ const DROP_IF_UNREAD = `select set_config('tcp_user_timeout', '20s', false)
 /** The time limits that `pg` applies or sends to the server. PgBouncer refuses the latter. */
 const PG_TIMEOUTS = ["query", "statement", "lock", "idle_in_transaction_session"];
 
-/** Has rows only on a direct connection: a pooler announces a process id of its own. */
+/**
+ * Applies {@link SETTINGS} if the connection is direct, and returns a row for each. Behind a pooler
+ * it does nothing, because a pooler announces a made-up process id as `backend`.
+ */
 const setIfDirectSql = (backend: number) => `select set_config(key, value, false) from (
     select * from json_each_text('${SETTINGS}')
     union all
@@ -59,10 +72,16 @@ const RESET_IF_SAME = `select set_config(key, null, false) from (
   ) wanted(key) where pg_backend_pid() = $1::bigint and current_setting(key, true) is not null`;
 const RESET_TRIES = 1_000;
 
-/** A prepared statement is missing, or exists already. Either way, nothing was executed. */
+/**
+ * The SQLSTATEs for a prepared statement that is missing, or exists already. They show that a
+ * pooler has switched backends. Either way, nothing was executed.
+ */
 const OTHER_SESSION: readonly unknown[] = ["26000", "42P05"];
 
-/** The server shows 1,024 bytes of a statement by default. */
+/**
+ * `pg_stat_activity` shows only the first 1,024 bytes of a statement by default. So from this
+ * length on, the tag goes before the statement instead of after it.
+ */
 const SHOWN_LENGTH = 900;
 
 /** A statement with its parameters. */
@@ -153,7 +172,7 @@ export class Connection {
   isReadOnly = false;
   readonly #client: Client;
   readonly #clock: Clock;
-  /** By their text without the tag. */
+  /** The prepared statements of this connection, by their text without the tag. */
   readonly #prepared = new Map<string, Prepared>();
   /** Rejects the call under way. */
   #reject: ((error: Error) => void) | undefined;
@@ -180,8 +199,9 @@ export class Connection {
       void this.close(error);
       onEnd();
     });
-    // The message is translated, and its code is that of any warning.
     client.on("notice", ({ routine }) => {
+      // Recognizes the warning about a cancelled wait for replicas by the server function that
+      // raised it, because its message is translated and its code is that of any warning.
       this.skippedReplicas ||= routine === "SyncRepWaitForLSN";
     });
     client.connection.on("parameterStatus", ({ parameterName, parameterValue }) => {
@@ -231,8 +251,11 @@ export class Connection {
   }
 
   /**
-   * Runs a statement. Text without values may have several, of which the last one answers.
-   * `probe.ts` finds the statement by its `tag`, which must be the same for each of a connection.
+   * Runs a statement and returns its rows. A text without values may contain several statements,
+   * and then the rows of the last are returned.
+   *
+   * `tag` is added as an SQL comment, by which `probe.ts` finds the running statement on the
+   * server. It must be the same for all statements of a connection.
    */
   run(statement: Statement, tag?: string): Promise<Row[]> {
     if (!this.isDirect) return this.#runPooled(statement, tag);
@@ -261,6 +284,8 @@ export class Connection {
     return new Promise((resolve, reject) => {
       this.#reject = reject;
       client.ref();
+      // Once the server has parsed a prepared statement, `Execution` runs it more cheaply than
+      // `pg`.
       const query = prepared?.hasRun ? new Execution(prepared, values) : queryOf(statement, values);
       client.query(query as Pg.QueryArrayConfig, (error, result) => {
         this.#reject = undefined;
@@ -311,7 +336,10 @@ export class Connection {
     return this.#closed;
   }
 
-  /** The name is a hash: on a pooler's backend, it must never mean another client's statement. */
+  /**
+   * The prepared statement for a text. Its name is a hash of the text, so that on a pooler's shared
+   * backend it can never refer to a different statement of another client.
+   */
   #prepare(untagged: string, tag: string | undefined): Prepared {
     const known = this.#prepared.get(untagged);
     if (known) return known;

@@ -1,19 +1,24 @@
 /**
  * # Detecting that PostgreSQL has lost writes (`../epochs.ts`)
  *
- * History is lost only when the server is replaced: `server()` in `sql/writing.ts` then differs. A
- * new server is *proven* by looking for the highest revision that this process has seen. Every
- * commit names the server that was proven last, and any other refuses it. So detection needs no
- * round trip of its own, and does not depend on connections, which a pooler would hide. A read or a
- * tick shows the change too, because a new server's revisions jump ahead.
+ * A failover or restore can lose the newest writes. That happens only when the server is replaced,
+ * and the SQL function `server()` (`sql/writing.ts`) then returns another identity. Before the
+ * driver uses a new server, it *proves* it: it checks that the server has the highest revision that
+ * this process has seen. The verdict is "kept", "lost" or "unknown".
  *
- * The log has a row for each revision, and compaction removes the oldest rows. So if the row of the
- * highest revision seen is missing, an older row proves a loss, and without one nothing is known.
+ * Every commit names the server that was proven last, and any other server refuses it. So detection
+ * needs no round trip of its own, and does not depend on connections, which a pooler would hide.
+ * Reads and periodic polls show the change too, because a new server's revisions jump ahead.
  *
- * A transactional step commits outside of the store, but in the same WAL. The next revision that
- * this process writes *covers* its row: a server with that revision has the row too. Until then the
- * proof looks for the row itself. If the store's role may not read it, only the attempt that has
- * seen the row is in doubt.
+ * The table `log` has a row for each revision, and compaction removes the oldest rows. So if the
+ * row of the highest revision seen is missing, an older row proves a loss. Without an older row,
+ * the verdict is "unknown".
+ *
+ * A transactional workflow step commits in the user's own transaction, and records that in a *step
+ * row* outside of the store. That row has no revision, but is in the same write-ahead log. So the
+ * next revision that this process writes *covers* it: a server with that revision has the row too.
+ * Until then, the proof looks for the row itself. If the store's role may not read it, the row is
+ * *in doubt*, which affects only the task attempt that has seen it.
  */
 import { remember } from "../../base/collections/remember.ts";
 import type { ProofVerdict } from "../epochs.ts";
@@ -47,17 +52,24 @@ export class Continuity {
   /** How many rows of steps were ever left in doubt. */
   doubts = 0;
   readonly #statements: Statements;
-  readonly #s: string;
+  /** The quoted name of the schema. */
+  readonly #schema: string;
   /** The rows of steps that no revision covers yet, each with what to call if it is in doubt. */
   readonly #stepRows = new Map<string, () => void>();
+  /** The last few locations that the store has left; see {@link locationOf}. */
   readonly #formerLocations = new Map<string, true>();
 
   constructor(statements: Statements, s: string) {
     this.#statements = statements;
-    this.#s = s;
+    this.#schema = s;
   }
 
-  /** See `StoreUpkeep.sawStepRow`. `server` is the one that was proven last. */
+  /**
+   * Notes that an attempt has seen the step row `id` in the database at `location`. The row is
+   * tracked only if that is the location of `server`, the server that was proven last. Returns
+   * false if the row was seen on a server that the store has since left. See
+   * `StoreUpkeep.sawStepRow`.
+   */
   sawStepRow(server: string, location: string, id: string, onDoubt: () => void): boolean {
     if (location !== locationOf(server)) return !this.#formerLocations.has(location);
     this.#stepRows.set(id, onDoubt);
@@ -69,13 +81,14 @@ export class Continuity {
     return this.#stepRows.size > 0 ? [...this.#stepRows.keys()] : undefined;
   }
 
+  /** Stops tracking rows that a commit has covered, or that a proof has found. */
   covered(rows: readonly string[]): void {
     for (const id of rows) this.#stepRows.delete(id);
   }
 
   /** Notes that the store has left a server. The rows that no proof has found are in doubt. */
   left(server: string, { server: next, verdict }: Proof): void {
-    // Any other verdict ends all attempts.
+    // After any other verdict all attempts are ended anyway, so none needs to be told.
     const doubted = verdict === "kept" ? [...this.#stepRows.values()] : [];
     this.#stepRows.clear();
     this.doubts += doubted.length;
@@ -86,7 +99,7 @@ export class Continuity {
 
   /** Asks whether the store has `seen`, a revision of the server `known`. @throws StoreError */
   async prove(known: string, seen: Revision): Promise<Proof> {
-    const s = this.#s;
+    const s = this.#schema;
     const [server, newest, before] = await this.#statements.row({
       text: `select ${s}.server(), ${s}.readable(null), ${newestUpToSql(s, "$1")}`,
       values: [seen],
@@ -94,6 +107,7 @@ export class Continuity {
     });
     const found = { server: String(server), revision: Number(newest) };
     const verdict = verdictOn(seen, before);
+    // On the same server, a log that was compacted beyond `seen` is no reason for doubt.
     if (server === known) return { ...found, verdict: verdict === "lost" ? "lost" : "kept" };
     if (verdict === "kept" && (await this.#lacksStepRow())) return { ...found, verdict: "lost" };
     return { ...found, verdict };
@@ -126,7 +140,10 @@ export class Continuity {
   }
 }
 
-/** The start of the server and the database; `LOCATION_SQL` in `sql/common.ts` gives the same. */
+/**
+ * A server's identity without its last segment. What remains is the *location*: the server's start
+ * time and the database name. `LOCATION_SQL` in `sql/common.ts` gives the same.
+ */
 function locationOf(server: string): string {
   return server.slice(0, server.lastIndexOf("/"));
 }

@@ -1,3 +1,12 @@
+/**
+ * The PostgreSQL side of `etask store copy`, which copies another store into an empty schema and
+ * preserves the revisions of its entries.
+ *
+ * The command inspects the schema with `state`, and reserves it with `claim`, which locks out
+ * ordinary clients. It then writes the entries with `insert`, verifies them with `has`, and finally
+ * makes the store usable with `open`. A `CopyRun` identifies one run of the command. A later run
+ * can take the schema over, so each statement checks that its run still owns the schema.
+ */
 import { createHash } from "node:crypto";
 import type { Runtime } from "../../base/async/loop.ts";
 import type { Entry, KeyRange, Revision } from "../store.ts";
@@ -21,7 +30,7 @@ import { type SqlRequest, Statements } from "./statements.ts";
 import type { PostgresLocation } from "./url.ts";
 import { bigints, byteArrays } from "./wire.ts";
 
-/** One connection for the statements, and one for the probe. */
+/** One connection for the statements, and one to check on a statement that is slow to answer. */
 const POOL = { min: 1, max: 2 };
 
 /** What a schema holds. `value` is that of the key that was asked for. */
@@ -49,9 +58,9 @@ export class CopyTarget implements AsyncDisposable {
     this.#run = runnerFor(this.#statements, location);
   }
 
-  /** Changes nothing, and creates no tables. */
+  /** Reports what the schema holds, with the value at `key` if it is in use. Changes nothing. */
   state(key: string): Promise<TargetState> {
-    return this.#onServer(async (isInstalled) => {
+    return this.#withServerCheck(async (isInstalled) => {
       if (!isInstalled) return { is: "empty" };
       const sql = targetStateSql(this.#location.schema, key);
       const row = await this.#run(sql, "integer?", "text?", "boolean", "text?");
@@ -72,7 +81,7 @@ export class CopyTarget implements AsyncDisposable {
     { dryRun = false }: { readonly dryRun?: boolean } = {},
   ): Promise<void> {
     const { schema } = this.#location;
-    return this.#onServer(async (isInstalled) => {
+    return this.#withServerCheck(async (isInstalled) => {
       const install = isInstalled ? "" : installSql(schema);
       await this.#run(`${install}${claimSql(schema, run, key)}${dryRun ? "rollback;" : ""}`).catch(
         (error: Error) => {
@@ -82,12 +91,12 @@ export class CopyTarget implements AsyncDisposable {
     });
   }
 
-  /** Deletes all entries. */
+  /** Deletes all entries, in batches. Each batch returns the key at which the next one starts. */
   async clear(run: CopyRun): Promise<void> {
     const text = clearSql(this.#location.schema, run);
     for (let from: string | null | undefined = ""; typeof from === "string"; ) {
       const values: Buffer[] = [Buffer.from(from, "hex")];
-      [, from] = await this.#whileHeld({ text, values, columns: ["boolean", "hex?"] });
+      [, from] = await this.#runAsOwner({ text, values, columns: ["boolean", "hex?"] });
     }
   }
 
@@ -101,12 +110,12 @@ export class CopyTarget implements AsyncDisposable {
       bigints(entries.map(({ version }) => version)),
     ];
     const text = insertSql(this.#location.schema, run);
-    await this.#whileHeld({ text, values, columns: ["boolean"] });
+    await this.#runAsOwner({ text, values, columns: ["boolean"] });
   }
 
   /** Whether the range has exactly these entries, with the same revisions and versions. */
   async has(run: CopyRun, { start, end }: KeyRange, entries: readonly Entry[]): Promise<boolean> {
-    const [, digest] = await this.#whileHeld({
+    const [, digest] = await this.#runAsOwner({
       text: digestSql(this.#location.schema, run),
       values: [Buffer.from(start), Buffer.from(end)],
       columns: ["boolean", "hex"],
@@ -137,7 +146,8 @@ export class CopyTarget implements AsyncDisposable {
     return this.#statements.close();
   }
 
-  async #onServer<T>(act: (isInstalled: boolean) => Promise<T>): Promise<T> {
+  /** Checks the server and the role's privileges, runs `act`, and adds advice to its errors. */
+  async #withServerCheck<T>(act: (isInstalled: boolean) => Promise<T>): Promise<T> {
     const { user, isInstalled, lackedRights } = await checkServer(this.#run, this.#location);
     try {
       if (isInstalled && lackedRights) {
@@ -149,7 +159,11 @@ export class CopyTarget implements AsyncDisposable {
     }
   }
 
-  async #whileHeld(request: SqlRequest): Promise<Row> {
+  /**
+   * Runs a statement whose first column says whether this run still owns the schema, and throws if
+   * it does not.
+   */
+  async #runAsOwner(request: SqlRequest): Promise<Row> {
     const row = await this.#statements.row({ ...request, purpose: "write", isSlow: true });
     if (row[0] !== "t") throw this.#takenOver();
     return row;

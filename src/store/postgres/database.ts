@@ -1,3 +1,16 @@
+/**
+ * The layer of the PostgreSQL driver through which the store's SQL functions and procedures are
+ * called. Besides running them, it watches their answers for signs of a failover or restore.
+ *
+ * Normally an answer comes from the known server, and only raises `seen`, the highest revision so
+ * far. If it names another server, or its revision has gone back or jumped far ahead, the caller
+ * waits for a *proof*: a check that the server still has `seen`. If writes were lost, the current
+ * *epoch* ends, which stops the workers that relied on them (`../epochs.ts`).
+ *
+ * The procedure `tend` does the housekeeping: it ends expired leases, and moves *deposits* into the
+ * store. These are writes that users have left in the table `inbox` in their own transactions. A
+ * *request* is a deposit that describes an operation, such as a cancel (`../inbox.ts`).
+ */
 import { messageOf } from "../../base/errors.ts";
 import { DriverEpochs } from "../epochs.ts";
 import type { AllLimits } from "../limits.ts";
@@ -20,6 +33,7 @@ import { membersIn } from "./wire.ts";
 /** No key is in this range. */
 const NOWHERE: KeyRange = { start: "", end: "" };
 
+/** The SQLSTATE `undefined_object`. Here it means that the schema lacks the type `untimed`. */
 const UNKNOWN_TYPE = "42704";
 
 /** A way to call a procedure that writes. Its last parameter or first column must be a `bigint`. */
@@ -27,7 +41,10 @@ export interface Procedure extends Shape {
   readonly name: "commit" | "tend" | "revoke";
   readonly parameters: number;
   readonly isCommit?: boolean;
-  /** The SQL of an argument, given that of its parameter and the schema, by index. */
+  /**
+   * By argument index: a function that wraps the placeholder (such as `$3`) in an SQL expression.
+   * `s` is the quoted schema.
+   */
   readonly computed?: Readonly<Record<number, (parameter: string, s: string) => string>>;
 }
 
@@ -60,6 +77,7 @@ export class Database {
   /** The quoted name of the schema. */
   readonly s: string;
   readonly limits: AllLimits;
+  /** The secret for hints, the notifications that tell watches which keys a commit has changed. */
   readonly secret: HintSecret;
   readonly epochs: DriverEpochs = new DriverEpochs(() => this.tend(), { hasUniqueRevisions: true });
   readonly continuity: Continuity;
@@ -79,6 +97,7 @@ export class Database {
   onServer: () => void = () => {};
   readonly #isReader: boolean;
   readonly #texts = new Map<Procedure, CallTexts>();
+  /** Whether the schema's functions have the type `untimed`, which lifts the time limit. */
   #isUpgraded: boolean;
   /** Another schema may have been renamed to ours. Nothing is read or committed until we know. */
   #mayBeRenamed = false;
@@ -105,14 +124,19 @@ export class Database {
     this.seen = revision;
   }
 
-  /** A new server's revisions jump ahead, from the restored one, which may be below `seen`. */
+  /**
+   * Whether a revision is so far ahead that it may come from a new server. A new server adds at
+   * least `JUMP_MIN` to the revision that it was restored to. That revision may be below `seen`, so
+   * half the distance is enough.
+   */
   isJump(revision: Revision): boolean {
     return revision - this.seen >= JUMP_MIN / 2;
   }
 
   /**
-   * Notes the newest revision in an answer. If that may come from another server, returns the
-   * proof, which must be awaited before the answer is used. `before`: `seen` when it was requested.
+   * Checks the newest revision in an answer. `before` is the value of `seen` when the request was
+   * sent. Normally this notes the revision and returns `undefined`. If the answer may come from
+   * another server, it returns a proof, which must be awaited before the answer is used.
    *
    * @throws StoreError
    */
@@ -128,7 +152,10 @@ export class Database {
     this.epochs.settle(proof.verdict, proof.revision);
   }
 
-  /** Runs a reading function. A server that has not written a revision yet must do that first. */
+  /**
+   * Runs an SQL function that only reads. A new server refuses reads until it has written its first
+   * revision, so in that case `tend` makes it write one, and the read is repeated.
+   */
   async read(request: SqlRequest): Promise<Row[]> {
     if (this.#mayBeRenamed) await this.requireOwnName();
     try {
@@ -247,7 +274,7 @@ export class Database {
     const { server: known, seen } = this;
     const proof = await this.continuity.prove(known, seen);
     const { verdict, server, revision } = proof;
-    // An answer of the former server has come meanwhile.
+    // A late answer of the former server has raised `seen` meanwhile, so prove that revision too.
     if (server !== known && verdict === "kept" && this.seen > seen) return this.#proveNow();
     if (server === known && verdict === "kept") return this.note(revision);
     this.server = server;
@@ -259,13 +286,16 @@ export class Database {
     this.onServer();
   }
 
-  /** Rejects if the functions of the schema name another one. */
+  /**
+   * Rejects if the schema was renamed, in which case its functions still refer to the old name.
+   * Until this check has succeeded, every read and call repeats it.
+   */
   async requireOwnName(): Promise<void> {
     this.#mayBeRenamed = true;
     const schema = this.s.slice(1, -1);
     const text = `select ${formerNameSql(schema)}`;
     const [formerName] = await this.statements.row({ text, columns: ["text?"] });
-    // Workers wait this out; a final error would fail their tasks.
+    // The error is "unavailable", which workers wait out. A final error would fail their tasks.
     if (formerName) throw new StoreUnavailableError(renamedText(schema, formerName), "no");
     this.#mayBeRenamed = false;
   }
@@ -278,7 +308,9 @@ interface CallTexts {
 }
 
 function callTexts(s: string, { name, parameters, columns, computed }: Procedure): CallTexts {
-  // Each column is an argument too, whose value is ignored.
+  // PostgreSQL needs an argument for each output column too, and ignores its value. The first is a
+  // parameter, and the others are literal nulls. The cast of the last parameter selects the variant
+  // with or without the time limit.
   const length = parameters + Math.min(1, columns.length);
   const list = Array.from({ length }, (_, index) => {
     const parameter = `$${index + 1}`;

@@ -1,3 +1,11 @@
+/**
+ * The HTTP/2 client under the etcd driver's gRPC calls. `request` creates a `Stream` and queues it.
+ * Once the server allows another stream, its headers and data are written. Incoming frames are
+ * dispatched by type, and the response goes to the callbacks of the stream's `exchange`.
+ *
+ * A failed request reports `sent`, whether the server may have processed it, and `moves`, whether
+ * the server only asked us to reconnect.
+ */
 import type { Socket } from "node:net";
 import { inMicrotask } from "../../../base/async/microtasks.ts";
 import { outside } from "../../../base/events/outside.ts";
@@ -37,12 +45,14 @@ const NO_SETTINGS = Buffer.alloc(0);
 /** Maximum number of CONTINUATION frames after the first frame of a header block. */
 const BLOCK_FRAMES_MAX = 15;
 
+/** The highest stream id. It also masks the reserved top bit of 31-bit fields. */
 const STREAM_MAX = 0x7fffffff;
+/** Error codes of RST_STREAM frames. */
 const REFUSED_STREAM = 7;
 const CANCEL = 8;
 
 /** How long a ping acknowledgement may be delayed to share a packet with other frames. */
-const LATER_MS = 50;
+const PING_ACK_DELAY_MS = 50;
 
 /** The server only echoes the payload, so its content does not matter. */
 const PING_PAYLOAD = Buffer.alloc(8);
@@ -65,7 +75,9 @@ export class Http2Connection implements StreamOwner, PulseOwner {
   readonly #clock: Clock;
   readonly #socket: Socket;
   readonly #reader = new FrameReader();
+  /** The requests that have been started, by stream id. */
   readonly #streams = new Map<number, Stream>();
+  /** The requests that have not been started yet. */
   readonly #waiting = new Set<Stream>();
   #state: "opening" | "open" | "leaving" | "over" = "opening";
   #lastError: Error | undefined;
@@ -75,19 +87,25 @@ export class Http2Connection implements StreamOwner, PulseOwner {
   #window = FIRST_WINDOW_BYTES;
   #streamWindow = FIRST_WINDOW_BYTES;
   /** Bytes read since the last window update. */
-  #read = 0;
+  #bytesSinceUpdate = 0;
+  /** Frames that the next microtask writes to the socket. */
   #out: Buffer[] = [];
-  /** Frames deferred until the next write, for at most {@link LATER_MS}. */
-  #later: Buffer[] = [];
-  #cancelLater: CancelTimer | undefined;
+  /** Frames deferred until the next write, for at most {@link PING_ACK_DELAY_MS}. */
+  #deferredFrames: Buffer[] = [];
+  #cancelDeferredFlush: CancelTimer | undefined;
   /** The parts of an incomplete header block. */
   #block: Buffer[] = [];
   readonly #pingMonitor: PingMonitor;
   /** Whether the server has handled requests on this connection, and then sent GOAWAY. */
   #askedToReconnect = false;
   /** Bytes sent since the last empty SETTINGS frame; see {@link MARKER_BYTES}. */
-  #unmarked = 0;
+  #bytesSinceMarker = 0;
+  /**
+   * When a large transfer last made progress: the server acknowledged more of our data, or sent
+   * more of an incomplete response. Timeouts of calls count from this time.
+   */
   movedAt: number = Number.NEGATIVE_INFINITY;
+  /** The streams that keep the process alive. */
   readonly holders: Holders;
 
   /** `connect` opens the socket and passes received bytes to its argument. */
@@ -119,6 +137,7 @@ export class Http2Connection implements StreamOwner, PulseOwner {
     return this.#state === "opening" || this.#state === "open";
   }
 
+  /** For the ping monitor: whether any response is outstanding. */
   get waits(): boolean {
     return this.#streams.size > 0;
   }
@@ -127,16 +146,20 @@ export class Http2Connection implements StreamOwner, PulseOwner {
     this.#write(FRAME.ping, 0, 0, PING_PAYLOAD);
   }
 
+  /** Called by the ping monitor when the server has not answered a ping. */
   silent(): void {
     this.#end("the server did not answer a ping");
   }
 
-  /** Starts a request. Without a `body`, the stream stays open for data that are sent later. */
+  /**
+   * Starts a request, whose encoded headers are `block`. Without a `body`, the stream stays open
+   * for data that are sent later.
+   */
   request(block: Buffer, body: Buffer | undefined, exchange: Exchange): Stream {
     const stream = new Stream(block, body, exchange, this);
     this.#waiting.add(stream);
     this.holders.set(stream, true);
-    this.#admit();
+    this.#startWaiting();
     return stream;
   }
 
@@ -145,6 +168,7 @@ export class Http2Connection implements StreamOwner, PulseOwner {
     if (this.usable) this.#leave("the connection was abandoned", this.#waiting);
   }
 
+  /** Sends the stream's unsent data, as far as the flow-control windows allow. */
   pump(stream: Stream): void {
     while (stream.id > 0) {
       const [next] = stream.unsent;
@@ -163,28 +187,31 @@ export class Http2Connection implements StreamOwner, PulseOwner {
   }
 
   #sendMarkerIfDue(bytes: number): void {
-    this.#unmarked += bytes;
-    if (this.#unmarked < MARKER_BYTES) return;
-    this.#unmarked = 0;
+    this.#bytesSinceMarker += bytes;
+    if (this.#bytesSinceMarker < MARKER_BYTES) return;
+    this.#bytesSinceMarker = 0;
     this.#write(FRAME.settings, 0, 0, NO_SETTINGS);
   }
 
+  /** Abandons a request, and tells the server if the request has been started. */
   drop(stream: Stream): void {
     if (this.#streams.get(stream.id) === stream) {
       this.#write(FRAME.reset, 0, stream.id, numbers(CANCEL));
     }
-    this.#forget(stream);
+    this.#removeStream(stream);
   }
 
-  #forget(stream: Stream): void {
+  /** Removes a stream, which may let a waiting request start or the connection close. */
+  #removeStream(stream: Stream): void {
     this.#streams.delete(stream.id);
     this.#waiting.delete(stream);
-    this.#admit();
-    this.#endIfLeft();
+    this.#startWaiting();
+    this.#endIfDrained();
     this.holders.set(stream, false);
   }
 
-  #admit(): void {
+  /** Starts waiting requests, as far as the server's limit of concurrent streams allows. */
+  #startWaiting(): void {
     if (this.#state === "opening") return;
     for (const stream of this.#waiting) {
       if (this.#state !== "open" || this.#streams.size >= this.#streamsMax) return;
@@ -207,59 +234,59 @@ export class Http2Connection implements StreamOwner, PulseOwner {
   }
 
   #flush(): void {
-    if (this.#out.length + this.#later.length === 0 || this.#socket.destroyed) return;
-    const out = Buffer.concat([...this.#later, ...this.#out]);
+    if (this.#out.length + this.#deferredFrames.length === 0 || this.#socket.destroyed) return;
+    const out = Buffer.concat([...this.#deferredFrames, ...this.#out]);
     this.#out = [];
-    this.#later = [];
+    this.#deferredFrames = [];
     this.#socket.write(out);
   }
 
   #onData(bytes: Buffer): void {
     try {
-      this.#reader.read(bytes, (frame) => this.#take(frame));
+      this.#reader.read(bytes, (frame) => this.#onFrame(frame));
     } catch (error) {
       this.#end(textOf(error) ?? "");
     }
     this.#pingMonitor.noteActivity();
   }
 
-  #take(frame: Frame): void {
+  #onFrame(frame: Frame): void {
     if (this.#state === "over") return;
     const stream = this.#streams.get(frame.stream);
     switch (frame.type) {
       case FRAME.data:
-        this.#takeData(frame, stream);
+        this.#onDataFrame(frame, stream);
         return;
       case FRAME.headers:
       case FRAME.continuation:
-        this.#takeFields(frame, stream);
+        this.#onHeaderFrame(frame, stream);
         return;
       case FRAME.reset:
-        this.#takeReset(frame.payload.readUInt32BE(0), stream);
+        this.#onReset(frame.payload.readUInt32BE(0), stream);
         return;
       case FRAME.settings:
-        if ((frame.flags & FLAG.ack) === 0) this.#takeSettings(frame.payload);
+        if ((frame.flags & FLAG.ack) === 0) this.#onSettings(frame.payload);
         else this.movedAt = this.#clock.monotonic();
         return;
       case FRAME.push:
         throw new RangeError("The server sent a PUSH_PROMISE frame, but push is disabled.");
       case FRAME.ping:
-        if ((frame.flags & FLAG.ack) === 0) this.#takePing(Buffer.from(frame.payload));
+        if ((frame.flags & FLAG.ack) === 0) this.#onPing(Buffer.from(frame.payload));
         return;
       case FRAME.goAway:
-        this.#takeGoAway(frame.payload);
+        this.#onGoAway(frame.payload);
         return;
       case FRAME.window:
-        this.#takeWindow(frame.payload.readUInt32BE(0) & STREAM_MAX, frame.stream, stream);
+        this.#onWindowUpdate(frame.payload.readUInt32BE(0) & STREAM_MAX, frame.stream, stream);
     }
   }
 
-  #takeData(frame: Frame, stream: Stream | undefined): void {
+  #onDataFrame(frame: Frame, stream: Stream | undefined): void {
     const { length } = frame.payload;
-    this.#read += length;
-    if (this.#read >= WINDOW_BYTES / 2) {
-      this.#write(FRAME.window, 0, 0, numbers(this.#read));
-      this.#read = 0;
+    this.#bytesSinceUpdate += length;
+    if (this.#bytesSinceUpdate >= WINDOW_BYTES / 2) {
+      this.#write(FRAME.window, 0, 0, numbers(this.#bytesSinceUpdate));
+      this.#bytesSinceUpdate = 0;
     }
     stream?.exchange.onData(withoutPadding(frame));
     // Data of abandoned requests count, too, because other answers queue behind them.
@@ -275,7 +302,10 @@ export class Http2Connection implements StreamOwner, PulseOwner {
     stream.read = 0;
   }
 
-  #takeFields(frame: Frame, stream: Stream | undefined): void {
+  /**
+   * Collects a header block, which may span several frames, and delivers it when it is complete.
+   */
+  #onHeaderFrame(frame: Frame, stream: Stream | undefined): void {
     if (frame.type === FRAME.headers) {
       this.#block = [];
       if (stream !== undefined) stream.answered = (frame.flags & FLAG.endStream) !== 0;
@@ -292,14 +322,14 @@ export class Http2Connection implements StreamOwner, PulseOwner {
     if (stream.answered) this.#finish(stream);
   }
 
-  #takeReset(code: number, stream: Stream | undefined): void {
+  #onReset(code: number, stream: Stream | undefined): void {
     if (stream === undefined) return;
-    this.#forget(stream);
+    this.#removeStream(stream);
     const text = `the server ended the stream with code ${code}`;
     stream.exchange.onFailed({ text, sent: code !== REFUSED_STREAM });
   }
 
-  #takeSettings(payload: Buffer): void {
+  #onSettings(payload: Buffer): void {
     for (let at = 0; at + SETTING_BYTES <= payload.length; at += SETTING_BYTES) {
       const value = payload.readUInt32BE(at + 2);
       const name = payload.readUInt16BE(at);
@@ -311,23 +341,27 @@ export class Http2Connection implements StreamOwner, PulseOwner {
     this.#write(FRAME.settings, FLAG.ack, 0, NO_SETTINGS);
     if (this.#state === "opening") this.#state = "open";
     for (const stream of this.#streams.values()) this.pump(stream);
-    this.#admit();
+    this.#startWaiting();
   }
 
   /**
    * Servers written in Go ping with each request to measure the bandwidth. Separate answers would
    * double the packets for small requests, so they go with the next frames.
    */
-  #takePing(payload: Buffer): void {
+  #onPing(payload: Buffer): void {
     const head = frameHead(payload.length, { type: FRAME.ping, flags: FLAG.ack, stream: 0 });
-    this.#later.push(head, payload);
-    this.#cancelLater ??= this.#clock.after(LATER_MS, () => {
-      this.#cancelLater = undefined;
+    this.#deferredFrames.push(head, payload);
+    this.#cancelDeferredFlush ??= this.#clock.after(PING_ACK_DELAY_MS, () => {
+      this.#cancelDeferredFlush = undefined;
       this.#flush();
     });
   }
 
-  #takeGoAway(payload: Buffer): void {
+  /**
+   * The server is closing the connection. The frame names the last stream that it processes, so
+   * later streams fail as not sent.
+   */
+  #onGoAway(payload: Buffer): void {
     const last = payload.readUInt32BE(0) & STREAM_MAX;
     const debugText = payload.toString("latin1", 8);
     const text = `the server accepts no more requests${debugText === "" ? "" : ` (${debugText})`}`;
@@ -342,13 +376,14 @@ export class Http2Connection implements StreamOwner, PulseOwner {
   #leave(text: string, unsent: Iterable<Stream>): void {
     this.#state = "leaving";
     for (const stream of [...unsent]) {
-      this.#forget(stream);
+      this.#removeStream(stream);
       stream.exchange.onFailed({ text, sent: false, moves: this.#askedToReconnect });
     }
-    this.#endIfLeft();
+    this.#endIfDrained();
   }
 
-  #takeWindow(more: number, id: number, stream: Stream | undefined): void {
+  /** Handles a WINDOW_UPDATE for one stream, or for the whole connection if `id` is 0. */
+  #onWindowUpdate(more: number, id: number, stream: Stream | undefined): void {
     if (stream !== undefined) {
       stream.window += more;
       this.pump(stream);
@@ -360,21 +395,22 @@ export class Http2Connection implements StreamOwner, PulseOwner {
 
   #finish(stream: Stream): void {
     // Reset the stream if the server responded before the whole request was sent.
-    if (stream.ended) this.#forget(stream);
+    if (stream.ended) this.#removeStream(stream);
     else this.drop(stream);
     stream.exchange.onEnd();
   }
 
-  #endIfLeft(): void {
+  #endIfDrained(): void {
     const left = this.#streams.size === 0 && this.#waiting.size === 0;
     if (this.#state === "leaving" && left) this.#end("the connection is no longer used");
   }
 
+  /** Closes the socket, and fails all requests with `text` as the reason. */
   #end(text: string): void {
     if (this.#state === "over") return;
     this.#state = "over";
     this.#pingMonitor.end();
-    this.#cancelLater?.();
+    this.#cancelDeferredFlush?.();
     // Do not flush first: a dead server would never read the remaining frames.
     this.#socket.destroy();
     const sent = [...this.#streams.values()];

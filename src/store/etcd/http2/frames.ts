@@ -1,3 +1,5 @@
+/** Encodes and parses HTTP/2 frames for the etcd driver's own HTTP/2 client (`connection.ts`). */
+
 /** An HTTP/2 frame: a head of nine bytes and a payload (RFC 9113, section 4). */
 export interface Frame {
   readonly type: number;
@@ -60,33 +62,47 @@ export function withoutPadding({ type, flags, payload }: Frame): Buffer {
 /** Splits the bytes of a connection into frames. */
 export class FrameReader {
   /** The incomplete frame at the end of the last chunk. */
-  readonly #kept: Buffer = Buffer.allocUnsafe(HEAD_BYTES + FRAME_BYTES_MAX);
-  #keptBytes = 0;
+  readonly #partial: Buffer = Buffer.allocUnsafe(HEAD_BYTES + FRAME_BYTES_MAX);
+  #partialBytes = 0;
 
-  /** Calls `take` for each frame that `bytes` complete. @throws RangeError when one is too long. */
-  read(bytes: Buffer, take: (frame: Frame) => void): void {
+  /**
+   * Calls `onFrame` for each frame that `bytes` complete.
+   *
+   * @throws RangeError when a frame is too long.
+   */
+  read(bytes: Buffer, onFrame: (frame: Frame) => void): void {
     let at = 0;
     while (at < bytes.length) {
-      const whole = this.#keptBytes === 0 ? frameAt(bytes, at) : undefined;
+      // Normally a frame lies within one chunk, and is passed on without a copy. A frame that spans
+      // chunks is assembled in `#partial`.
+      const whole = this.#partialBytes === 0 ? frameAt(bytes, at) : undefined;
       if (whole !== undefined) {
         at += HEAD_BYTES + whole.payload.length;
-        take(whole);
+        onFrame(whole);
         continue;
       }
-      at += this.#keep(bytes, at);
-      const frame = this.#keptBytes < HEAD_BYTES ? undefined : frameAt(this.#kept, 0);
-      if (frame === undefined || this.#keptBytes < HEAD_BYTES + frame.payload.length) continue;
-      this.#keptBytes = 0;
-      take(frame);
+      at += this.#fillPartial(bytes, at);
+      const frame = this.#partialBytes < HEAD_BYTES ? undefined : frameAt(this.#partial, 0);
+      if (frame === undefined || this.#partialBytes < HEAD_BYTES + frame.payload.length) continue;
+      this.#partialBytes = 0;
+      onFrame(frame);
     }
   }
 
-  /** Adds what is missing of a head, or else of its payload; returns the number of bytes taken. */
-  #keep(bytes: Buffer, at: number): number {
-    const known = this.#keptBytes;
-    const wanted = known < HEAD_BYTES ? HEAD_BYTES : HEAD_BYTES + payloadLength(this.#kept, 0);
-    const copied = bytes.copy(this.#kept, known, at, Math.min(bytes.length, at + wanted - known));
-    this.#keptBytes += copied;
+  /**
+   * Copies the missing bytes of the incomplete frame's head or, if the head is complete, of its
+   * payload. Returns how many bytes it has consumed.
+   */
+  #fillPartial(bytes: Buffer, at: number): number {
+    const known = this.#partialBytes;
+    const wanted = known < HEAD_BYTES ? HEAD_BYTES : HEAD_BYTES + payloadLength(this.#partial, 0);
+    const copied = bytes.copy(
+      this.#partial,
+      known,
+      at,
+      Math.min(bytes.length, at + wanted - known),
+    );
+    this.#partialBytes += copied;
     return copied;
   }
 }

@@ -1,6 +1,10 @@
 import type { Socket } from "node:net";
 
-/** The streams that somebody waits for. Without any, the socket does not keep the process alive. */
+/**
+ * Decides whether the socket of an HTTP/2 connection keeps the Node process alive. The socket is
+ * referenced while at least one stream is *held*, which means that somebody waits for it. So an
+ * idle connection to etcd does not prevent the process from exiting.
+ */
 export class Holders {
   readonly #socket: Socket;
   readonly #streams = new Set<object>();
@@ -10,7 +14,7 @@ export class Holders {
     socket.unref();
   }
 
-  /** Sets whether `stream` is one of them. */
+  /** Adds `stream` to the held streams, or removes it. */
   set(stream: object, held: boolean): void {
     if (held) {
       if (this.#streams.size === 0) this.#socket.ref();

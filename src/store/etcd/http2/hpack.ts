@@ -1,3 +1,4 @@
+/** Encodes request headers and decodes response headers for the etcd driver's HTTP/2 client. */
 import { decodeHuffman } from "./huffman.ts";
 
 /**
@@ -31,22 +32,24 @@ const STATIC_TABLE: readonly (readonly [name: string, value: string])[] = `
 
 /** A field's representation is in the high bits of its first byte. The low bits begin a number. */
 const INDEXED = { flag: 0x80, bits: 7 };
-const KEPT = { flag: 0x40, bits: 6 };
+/** A literal field "with incremental indexing". It is read like any other literal. */
+const INCREMENTAL = { flag: 0x40, bits: 6 };
 const TABLE_SIZE = { flag: 0x20, bits: 5 };
 /** "Never indexed": no intermediary may keep it either, because it may be a token. */
-const SECRET = { flag: 0x10, bits: 4 };
+const NEVER_INDEXED = { flag: 0x10, bits: 4 };
+/** A string starts with a flag for Huffman coding, and its length. */
 const TEXT = { huffman: 0x80, bits: 7 };
 
 /**
- * Encodes fields in their order. The block starts with a table size of 0, which a server waits for
- * if it keeps less than the default.
+ * Encodes fields in their order. The block starts by setting the dynamic table's size to 0. A
+ * server whose table is smaller than the default requires such an update.
  */
 export function encodeFields(fields: Fields): Buffer {
   const pieces: Buffer[] = [Buffer.of(TABLE_SIZE.flag)];
   for (const [name, value] of fields) {
     const index = STATIC_TABLE.findIndex(([each, text]) => each === name && text === value);
     if (index >= 0) pieces.push(encodeNumber(index + 1, INDEXED.bits, INDEXED.flag));
-    else pieces.push(Buffer.of(SECRET.flag), encodeText(name), encodeText(value));
+    else pieces.push(Buffer.of(NEVER_INDEXED.flag), encodeText(name), encodeText(value));
   }
   return Buffer.concat(pieces);
 }
@@ -56,16 +59,20 @@ function encodeText(text: string): Buffer {
   return Buffer.concat([encodeNumber(bytes.length, TEXT.bits, 0), bytes]);
 }
 
+/**
+ * Encodes an integer (RFC 7541, section 5.1). It starts in the low `bits` of the first byte, after
+ * `flag`. What does not fit there follows in groups of seven bits.
+ */
 function encodeNumber(value: number, bits: number, flag: number): Buffer {
-  const most = 2 ** bits - 1;
-  if (value < most) return Buffer.of(flag | value);
-  const bytes = [flag | most];
-  let rest = value - most;
+  const prefixMax = 2 ** bits - 1;
+  if (value < prefixMax) return Buffer.of(flag | value);
+  const bytes = [flag | prefixMax];
+  let rest = value - prefixMax;
   for (; rest > 127; rest = Math.floor(rest / 128)) bytes.push((rest % 128) | 128);
   return Buffer.from([...bytes, rest]);
 }
 
-/** The blocks that were decoded last: nearly every answer begins and ends with the same two. */
+/** A cache of the last decoded blocks. Nearly all responses have the same headers and trailers. */
 const recent: { readonly bytes: Buffer; readonly fields: Fields }[] = [];
 const RECENT_MAX = 4;
 
@@ -103,12 +110,14 @@ class BlockReader {
   field(): readonly [name: string, value: string] | undefined {
     const first = this.#block[this.#at] ?? 0;
     if (first & INDEXED.flag) return staticField(this.#number(INDEXED.bits));
-    if ((first & (KEPT.flag | TABLE_SIZE.flag)) === TABLE_SIZE.flag) {
+    if ((first & (INCREMENTAL.flag | TABLE_SIZE.flag)) === TABLE_SIZE.flag) {
       this.#number(TABLE_SIZE.bits);
       return undefined;
     }
-    const named = this.#number(first & KEPT.flag ? KEPT.bits : SECRET.bits);
-    const name = named === 0 ? this.#text() : staticField(named)[0];
+    const nameIndex = this.#number(
+      first & INCREMENTAL.flag ? INCREMENTAL.bits : NEVER_INDEXED.bits,
+    );
+    const name = nameIndex === 0 ? this.#text() : staticField(nameIndex)[0];
     return [name, this.#text()];
   }
 
@@ -121,10 +130,11 @@ class BlockReader {
     return isHuffman ? decodeHuffman(bytes) : Buffer.from(bytes).toString("latin1");
   }
 
+  /** Reads an integer; the reverse of {@link encodeNumber}. */
   #number(bits: number): number {
-    const most = 2 ** bits - 1;
-    let value = this.#byte() & most;
-    if (value < most) return value;
+    const prefixMax = 2 ** bits - 1;
+    let value = this.#byte() & prefixMax;
+    if (value < prefixMax) return value;
     for (let factor = 1; factor < 2 ** 28; factor *= 128) {
       const byte = this.#byte();
       value += (byte & 127) * factor;

@@ -1,3 +1,5 @@
+/** Decodes the Huffman-coded strings in the response headers of the etcd driver's HTTP/2 client. */
+
 /**
  * The Huffman code of HTTP/2 header fields: RFC 7541, appendix B. It is canonical, so the lengths
  * of its codes define it completely: one digit in base 36 for each byte.
@@ -15,6 +17,7 @@ interface Level {
   readonly symbols: readonly number[];
 }
 
+/** The codes of each length, indexed by that length in bits. */
 const LEVELS: readonly Level[] = levelsOf(Array.from(LENGTHS, (digit) => parseInt(digit, 36)));
 
 function levelsOf(lengths: readonly number[]): Level[] {

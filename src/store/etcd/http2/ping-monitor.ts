@@ -1,11 +1,17 @@
+/**
+ * Detects a dead HTTP/2 connection to etcd. While a response is outstanding and nothing has arrived
+ * for a while, the monitor has the connection send a ping. If still nothing arrives, it reports the
+ * server as silent, and the connection closes itself.
+ */
 import type { CancelTimer, Clock } from "../../../base/time/clock.ts";
 import { limitSilence } from "../../../base/time/silence.ts";
 
 /**
- * While an answer is due, the server is pinged after this much silence, and has as long again to
- * react. etcd closes connections that ping more often than every 5 s.
+ * The server is pinged after this much silence. etcd closes connections that ping more often than
+ * every 5 s.
  */
 const PING_MS = 10_000;
+/** How long the server has to send anything after a ping. */
 const PONG_MS = 3_000;
 
 /** The connection to be checked. */
@@ -29,7 +35,7 @@ export class PingMonitor {
     this.#owner = owner;
   }
 
-  /** An answer is due from now on. */
+  /** Starts monitoring, unless it is running already or no response is outstanding. */
   begin(): void {
     if (this.#cancelTimer !== undefined || !this.#owner.waits) return;
     this.#heardAt = this.#clock.monotonic();
@@ -54,10 +60,10 @@ export class PingMonitor {
       return;
     }
     this.#owner.ping();
-    const askedAt = this.#heardAt;
+    const heardBeforePing = this.#heardAt;
     this.#cancelTimer = limitSilence(this.#clock, { ms: PONG_MS }, () => {
       this.#cancelTimer = undefined;
-      if (this.#heardAt === askedAt) this.#owner.silent();
+      if (this.#heardAt === heardBeforePing) this.#owner.silent();
       else this.begin();
     });
   }

@@ -1,3 +1,9 @@
+/**
+ * The state of one request on the etcd driver's HTTP/2 connection. The gRPC layer uses a
+ * {@link Stream} to send more data or to cancel, and receives the response through its
+ * {@link Exchange}. The connection (`connection.ts`) does the I/O, and updates the stream's public
+ * fields.
+ */
 import type { Holders } from "./holders.ts";
 import type { Fields } from "./hpack.ts";
 
@@ -5,7 +11,7 @@ import type { Fields } from "./hpack.ts";
 export interface Exchange {
   /** Header fields of the answer: before its data, after them, or both. */
   onFields(fields: Fields): void;
-  /** Whether the last data ended within a message. */
+  /** Whether the data so far end in the middle of a gRPC message. */
   readonly partial: boolean;
   /** Some of its data; the memory is reused afterwards. */
   onData(bytes: Buffer): void;
@@ -34,6 +40,7 @@ export interface StreamOwner {
    * answer. Everything else on the connection may have to wait behind that.
    */
   readonly movedAt: number;
+  /** The streams that keep the process alive. */
   readonly holders: Holders;
   /** Sends the unsent data of the stream, as far as flow control allows. */
   pump(stream: Stream): void;
@@ -43,6 +50,7 @@ export interface StreamOwner {
 
 /** A request with its answer. */
 export class Stream {
+  /** The encoded request headers. */
   readonly block: Buffer;
   readonly exchange: Exchange;
   readonly #owner: StreamOwner;
@@ -52,8 +60,9 @@ export class Stream {
   window = 0;
   /** Bytes read since the last window update. */
   read = 0;
+  /** Request data that wait for the stream to start, or for flow control. */
   readonly unsent: Buffer[];
-  /** Whether the unsent data complete the request. */
+  /** Whether the whole body was given at the start, so that the request ends after `unsent`. */
   readonly whole: boolean;
   /** Whether the request was sent completely, with the END_STREAM flag. */
   ended = false;

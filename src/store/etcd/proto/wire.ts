@@ -1,3 +1,10 @@
+/**
+ * Helpers for the generated code that encodes and decodes etcd's protobuf messages. They cover the
+ * field types that need special care: 64-bit integers, enums and keys.
+ *
+ * A *namespace* is a prefix that all of a store's keys have in etcd. It is added when a key is
+ * written and removed when one is read, so the rest of the driver never sees it.
+ */
 import protobuf from "protobufjs/minimal.js";
 import { remember } from "../../../base/collections/remember.ts";
 import { Writer } from "./writer.ts";
@@ -50,7 +57,10 @@ export function readInt64Text(reader: Reader): string {
   return String(BigInt.asIntN(64, readVarint(reader)));
 }
 
-/** Texts by their bytes: every answer repeats the ids of its cluster and its member. */
+/**
+ * Caches the decimal text of integers by their encoded bytes, because every response repeats the
+ * ids of its cluster and its member.
+ */
 const texts = new Map<string, string>();
 const TEXTS_MAX = 64;
 
@@ -58,6 +68,7 @@ const TEXTS_MAX = 64;
 export function readUint64Text(reader: Reader): string {
   const { buf, pos, len } = reader;
   let end = pos;
+  // Finds the end of the varint: its last byte is the first one below 128.
   while (end < len && (buf[end++] as number) >= 128);
   const bytes = (buf as Buffer).toString("latin1", pos, end);
   let text = texts.get(bytes);
@@ -69,7 +80,10 @@ export function readUint64Text(reader: Reader): string {
   return text;
 }
 
-/** Built from plain numbers, because each step with a `bigint` would allocate an object. */
+/**
+ * Reads a varint of any size. It collects 28 bits at a time in a plain number, because each step
+ * with a `bigint` would allocate an object.
+ */
 function readVarint(reader: Reader): bigint {
   let value = 0n;
   for (let shift = 0n; shift < 70n; shift += 28n) {
@@ -130,6 +144,7 @@ export function readKey(reader: Reader): string {
   return text.includes("\ufffd") ? escapedKey(bytes.subarray(start, reader.pos)) : text;
 }
 
+/** Decodes UTF-8, and maps each invalid byte to a lone surrogate; see {@link readKey}. */
 function escapedKey(bytes: Uint8Array): string {
   let text = "";
   for (let at = 0; at < bytes.length; ) {
@@ -158,6 +173,7 @@ export function writeKey(writer: Writer, key: string): void {
   else writer.bytes(unescapedKey(whole));
 }
 
+/** The reverse of {@link escapedKey}. */
 function unescapedKey(key: string): Buffer {
   const pieces = Array.from(key, (character) => {
     const code = character.charCodeAt(0);

@@ -1,10 +1,16 @@
+/**
+ * The protobuf writer with which the generated code encodes requests to etcd. Its methods are named
+ * like those of protobufjs.
+ */
+
 /** Memory in which messages are put together; larger messages get their own. */
 const SCRATCH_BYTES = 65_536;
 /** Most bytes of an integer on the wire. */
 const VARINT_BYTES_MAX = 10;
-/** Most bytes of a UTF-8 character for each unit of its text. */
+/** Most UTF-8 bytes for one UTF-16 code unit of a string. */
 const TEXT_BYTES_MAX = 3;
 
+/** A spare buffer. A new writer takes it, and `finish` puts it back for the next one. */
 let scratch: Buffer | undefined;
 
 /**
@@ -16,7 +22,7 @@ export class Writer {
   readonly namespace: string;
   #bytes: Buffer;
   #at = 0;
-  /** Where the lengths of the open messages belong. */
+  /** For each nested message that is not finished yet, the offset of its length prefix. */
   readonly #open: number[] = [];
 
   constructor(namespace: string) {
@@ -68,8 +74,8 @@ export class Writer {
   }
 
   /**
-   * Writes two texts as one, if it is as short and plain as most keys are. Otherwise it writes
-   * nothing and returns false.
+   * The fast path for strings: writes `first + second` as one string if it is ASCII and has at most
+   * 127 characters, as most keys do. Otherwise it writes nothing and returns false.
    */
   shortAscii(first: string, second: string): boolean {
     const length = first.length + second.length;
@@ -109,6 +115,8 @@ export class Writer {
       return this;
     }
     this.#reserve(VARINT_BYTES_MAX);
+    // `fork` reserved one byte for the length. A varint holds 7 bits per byte, so the message must
+    // move back by this many bytes.
     const more = Math.ceil((32 - Math.clz32(length)) / 7) - 1;
     this.#bytes.copyWithin(from + 1 + more, from + 1, this.#at);
     writeVarint(this.#bytes, from, length);
