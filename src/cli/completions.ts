@@ -1,3 +1,8 @@
+/**
+ * Computes the suggestions for shell completion. It walks the words typed so far through
+ * commander's definition of the program, to find the current command and whether an option is
+ * waiting for its value, and then lists the words that may come next.
+ */
 import type { Command, Option } from "commander";
 
 /** A possible next word of a command line, with its description. */
@@ -16,21 +21,24 @@ export function completionsFor(program: Command, typed: readonly string[]): read
   const before = typed.slice(typed[0] === "help" ? 1 : 0, -1);
   const current = typed.at(-1) ?? "";
   let command = program;
+  // The option whose value comes next, if any.
   let option: Option | undefined;
   for (const word of before) {
-    if (word.startsWith("-")) option = withValue(command, word);
-    else if (option === undefined) command = named(command, word) ?? command;
+    if (word.startsWith("-")) option = optionTakingValue(command, word);
+    else if (option === undefined) command = subcommandNamed(command, word) ?? command;
     else if (!option.variadic) option = undefined;
   }
+  // For a word such as `--state=fa`, `assigned` is `--state=`.
   const [, assigned] = /^(--[^=]+=)/.exec(current) ?? [];
   const all = assigned
-    ? valuesOf(withValue(command, assigned.slice(0, -1)), assigned)
+    ? valuesOf(optionTakingValue(command, assigned.slice(0, -1)), assigned)
     : option && !current.startsWith("-")
       ? valuesOf(option)
       : wordsFor(command, current);
   return all.filter(({ word }) => word.startsWith(current));
 }
 
+/** The options if a dash was typed or nothing else fits; otherwise subcommands and arguments. */
 function wordsFor(command: Command, current: string): readonly Completion[] {
   const { commands, registeredArguments } = command;
   const nothingElse = commands.length + registeredArguments.length === 0;
@@ -57,7 +65,8 @@ function valuesOf(option: Option | undefined, before = ""): readonly Completion[
   return argChoices.map((choice) => ({ word: before + choice, about: description }));
 }
 
-function withValue(command: Command, flag: string): Option | undefined {
+/** The option with this long flag, if it takes a value. */
+function optionTakingValue(command: Command, flag: string): Option | undefined {
   return optionsOf(command).find((each) => each.long === flag && (each.required || each.optional));
 }
 
@@ -66,6 +75,6 @@ function optionsOf(command: Command): readonly Option[] {
   return [...help.visibleOptions(command), ...help.visibleGlobalOptions(command)];
 }
 
-function named(command: Command, name: string): Command | undefined {
+function subcommandNamed(command: Command, name: string): Command | undefined {
   return command.commands.find((each) => each.name() === name);
 }

@@ -1,4 +1,10 @@
-/** Locates the fields of a JSON configuration file, so that messages can name their lines. */
+/**
+ * Adds line numbers to errors about a JSON configuration file, such as that of `etask agent`.
+ *
+ * The file's values are validated by the same code as options in a program, which knows nothing of
+ * files. So `ConfigFile` records the line of every field, infers from an error's message which
+ * field is meant, and prefixes the message, as in `Line 3 of agent.json: "port" must be …`.
+ */
 import { visit } from "jsonc-parser";
 import { EtaskError, isEtaskError } from "../base/errors.ts";
 import { shown } from "../base/values/options.ts";
@@ -66,7 +72,7 @@ export class ConfigFile {
 
   /** Whether the file has this field. */
   has(path: FieldPath): boolean {
-    return this.#below(path).length > 0;
+    return this.#fieldsUnder(path).length > 0;
   }
 
   /** Such as `Line 3 of agent.json`. */
@@ -75,11 +81,13 @@ export class ConfigFile {
   }
 
   /**
-   * The field that a message is about. Options are validated by code that knows no file, and whose
-   * messages begin with the option's name, which may be relative to `parent`.
+   * Finds the field that an error message is about. Such a message begins with the option's name,
+   * which may be relative to `parent`; if no field has that name, `parent` itself is used. If the
+   * message also quotes a member of that field (`has no option "x";` or `; got x.`), the member is
+   * returned instead.
    */
   fieldOf(message: string, parent: FieldPath = []): ConfigField | undefined {
-    const inside = this.#below(parent);
+    const inside = this.#fieldsUnder(parent);
     const [subject] = message.split(" ", 1);
     const named = inside.find(({ path }) =>
       [path, path.slice(parent.length)].some((names) => names.join(".") === subject),
@@ -88,7 +96,7 @@ export class ConfigFile {
     const at = field?.path ?? parent;
     const unknown = /has no option (".*?");/.exec(message)?.[1];
     const got = /; got (.*?)\.(?: |$)/.exec(message)?.[1];
-    const members = this.#below(at).filter(({ path }) => path.length === at.length + 1);
+    const members = this.#fieldsUnder(at).filter(({ path }) => path.length === at.length + 1);
     const member = members.find(({ path, value }) => {
       const key = path.at(-1);
       if (unknown !== undefined) return shown(key) === unknown;
@@ -101,6 +109,7 @@ export class ConfigFile {
   error(error: unknown, parent: FieldPath = [], subject = ""): unknown {
     if (!isEtaskError(error) || error instanceof ConfigFileError) return error;
     const location = this.locationOf(this.fieldOf(error.message, parent));
+    // Put the option's name at the start of the message in quotes, as it is in the file.
     const message = error.message.replace(/^[\w.-]+(?= (must|cannot|contains|has no) )/, '"$&"');
     return new ConfigFileError(`${location}${subject}: ${message}`, { cause: error });
   }
@@ -114,7 +123,8 @@ export class ConfigFile {
     }
   }
 
-  #below(parent: FieldPath): readonly ConfigField[] {
+  /** The field at `parent` and all fields nested in it. */
+  #fieldsUnder(parent: FieldPath): readonly ConfigField[] {
     return this.fields.filter(({ path }) => parent.every((name, at) => path[at] === name));
   }
 }

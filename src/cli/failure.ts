@@ -1,3 +1,7 @@
+/**
+ * Turns an error into what the command line shows: a message, a hint on what to do next, and an
+ * exit code. `REMEDIES` has the hint and the exit code for each of etask's error codes.
+ */
 import { type ErrorCode, isEtaskError, messageOf } from "../base/errors.ts";
 import { refusalFindings } from "../diagnosis/postgres.ts";
 import type { TaskFailure } from "../index.ts";
@@ -177,6 +181,7 @@ export function remedyOf(error: unknown): Remedy | undefined {
   return refusal?.advice ? away(refusal.advice) : REMEDIES[error.code];
 }
 
+/** The handler's error inside a `TASK_FAILED` error, with its stack traces only if requested. */
 function failureIn(error: unknown, withStack: boolean): unknown {
   const { failure } = error as { failure?: TaskFailure };
   if (failure === undefined || withStack) return failure;

@@ -1,5 +1,9 @@
 /**
- * Turns the fields of an operation into flags, and the flags' values into the operation's input.
+ * Generates command-line flags from the fields of an operation, an entry in the table that also
+ * defines the HTTP API. For example, the field `expiresIn` becomes `--expires-in <duration>`.
+ *
+ * `addFlags` registers the flags with commander, and returns a reader. After parsing, the command
+ * calls the reader to convert the typed texts into the operation's input object.
  */
 import { type Command, InvalidArgumentError, Option } from "commander";
 import type { Field, FieldType } from "../app/operations/fields.ts";
@@ -68,6 +72,7 @@ export function addFlags(
       return [{ name, read }];
     }
     const option = optionOf(flag, field);
+    // `--at` and `--in` both set the start time, so they exclude each other.
     command.addOption(name === "at" && "in" in fields ? option.conflicts("in") : option);
     const convert = field.read ?? TYPES[field.type][1];
     const read = ({ [option.attributeName()]: value }: GivenFlags, cli: Cli) => {
@@ -94,6 +99,7 @@ function optionOf(
   const note = type === "json" ? "; JSON, @FILE, or - for stdin" : list ? "; takes several" : "";
   const option = new Option(flag + value, help + note);
   if (type === "texts") option.argParser(collectOption).description += "; repeatable";
+  // A `scope` field restricts which tasks the command affects.
   if (scope) option.argParser(onlyOnce);
   return choices ? option.choices(choices) : option;
 }

@@ -5,14 +5,21 @@ import { firstWarning, loadProcessEnv } from "../env/store-warnings.ts";
 import type { Cli, GlobalOptions } from "./cli.ts";
 import { envFilesFor, findRecordedApp } from "./recorded-app.ts";
 
+/** The commands that use neither the project's app module nor its env files. */
 const WITHOUT_APP = ["init", "completion"];
 
-/** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the file that is wrong. */
+/**
+ * Loads the files of `--env-file` and the env files that `package.json` names. Then, if neither
+ * `--store` nor `--app` is given, sets `--app` to the module that `package.json` names.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the file that is wrong.
+ */
 export function applyGlobalOptions(cli: Cli, program: Command, command: Command): void {
   const options = program.opts<GlobalOptions>();
   const { envFile = [], store, app } = options;
   const usesProject = !WITHOUT_APP.includes(command.name());
-  // Under `--watch` the child loads them. Inherited values would hide an edit of the files.
+  // With `--watch`, only the child process loads the files. If it inherited the variables from this
+  // process, they would override later edits of the files.
   if (!command.opts().watch) {
     const named = loadEnvFiles(envFile, cli.env);
     const files = usesProject ? envFilesFor(options) : undefined;
@@ -28,8 +35,8 @@ export function applyGlobalOptions(cli: Cli, program: Command, command: Command)
 }
 
 /**
- * `etask worker --env-file A B` takes a list; compat(api). Elsewhere, a list would swallow the
- * command's name or arguments.
+ * Lets `--env-file` take several files in `etask worker --env-file A B`; compat(api). Other
+ * commands take one file per flag, because a list would swallow the command's name or arguments.
  */
 export function allowListOfEnvFiles(program: Command, args: readonly string[]): void {
   const isValue = (index: number) => ["--store", "--app"].includes(args[index - 1] ?? "");

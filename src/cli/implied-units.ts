@@ -1,3 +1,8 @@
+/**
+ * Warns about times on the command line that may not mean what the user intended. For example,
+ * `--timeout 30` means 30 milliseconds, `1.500s` means one and a half seconds, and a date without a
+ * time means midnight in UTC. The notes are printed before the command runs; they refuse nothing.
+ */
 import type { Command } from "commander";
 import { isDay } from "../base/time/date.ts";
 import { type Duration, durationMs, durationText, typedDuration } from "../base/time/duration.ts";
@@ -9,10 +14,7 @@ const SINCE_OR_UNTIL = /^--(since|until) /;
 /** A decimal point that reads as a thousands separator in many countries. */
 const DOTTED = /^[1-9]\d{0,2}\.\d{3}\s*(ms|s|m|h|d)$/;
 
-/**
- * Says how the command reads each value that leaves something out: a duration without a unit, or a
- * date without a time and a zone.
- */
+/** Returns a note for each such value among the command's options, saying how it is read. */
 export function impliedUnits(command: Command): readonly string[] {
   return command.options.flatMap((option) => {
     const value: unknown = command.getOptionValue(option.attributeName());
@@ -31,7 +33,10 @@ function meaningOf(flags: string, text: string): string | undefined {
   return impliedDuration(typedDuration(text), isPast ? " ago" : "");
 }
 
-/** How a duration without a unit, or with a dot that may mislead, is read; else `undefined`. */
+/**
+ * Explains a duration that has no unit or a misleading dot; `undefined` for any other. `ago` is
+ * appended to the duration, and `quote` surrounds the suggested spelling.
+ */
 export function impliedDuration(given: Duration, ago = "", quote = ""): string | undefined {
   if (typeof given === "string") {
     if (!DOTTED.test(given)) return undefined;

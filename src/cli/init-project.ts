@@ -4,6 +4,10 @@
  * A folder without code becomes a TypeScript package of ES modules. Any other keeps its language,
  * its module system and its `src/`. No file is overwritten: `package.json` and `.gitignore` get
  * missing entries, all other existing files stay as they are.
+ *
+ * `initProject` inspects the folder, chooses file names and extensions, computes the new text of
+ * each file, and writes the files that differ. It installs nothing, and returns the commands that
+ * the user should run next.
  */
 import { existsSync } from "node:fs";
 import { mkdir, readdir, readFile, writeFile } from "node:fs/promises";
@@ -60,16 +64,19 @@ export async function initProject(where: string, given?: "ts" | "js"): Promise<I
   const manifest = parseJson("package.json", packageText) as Manifest;
   const fresh = names.every((name) => NO_CODE.test(name));
   const typescript = given ? given === "ts" : fresh || usesTypeScript(names, manifest);
+  // The app module that `package.json` already names, if any.
   const recorded = recordedModuleOf(manifest, "package.json");
   const module = fresh || manifest.type === "module";
   const code = names.includes("src") ? "src/" : "";
-  // A bundler finds no `.mts` file by an import without extension. An earlier choice stays.
+  // A bundler cannot resolve an import without an extension to an `.mts` file, so a bundled project
+  // gets `.ts` files, unless an earlier run has already chosen `.mts`.
   const hasMts = recorded?.endsWith(".mts") || existsSync(join(folder, `${code}tasks.mts`));
   const isBundled = typescript && !hasMts && (await usesBundler(folder));
   const style = styleOf(typescript, module, isBundled, names.includes("tsconfig.json"));
   const [tasks, producer] = freePaths(folder, code, style.extension);
 
-  // An earlier `etask init` may have recorded this file in the other language.
+  // The task file becomes the project's app module unless `package.json` names another. The
+  // extension is ignored, because an earlier `etask init` may have used the other language.
   const isTheApp = stemOf(recorded ?? tasks) === stemOf(tasks);
   const worker = isTheApp ? "etask worker" : `etask worker --app ${tasks}`;
   const runProducer = `${typescript ? "tsx" : "node"} --import etask/env ${producer}`;
@@ -79,7 +86,7 @@ export async function initProject(where: string, given?: "ts" | "js"): Promise<I
   ];
   const missing = await missingPackages(folder, manifest, typescript);
   const members = [...scripts, ...missing];
-  const wanted = members.filter(([group, name]) => isOurs(group, manifest[group]?.[name]));
+  const wanted = members.filter(([group, name]) => mayOverwrite(group, manifest[group]?.[name]));
   const files: Readonly<Record<string, FileUpdate>> = {
     [tasks]: (before) => before ?? taskFile(style),
     [producer]: (before) => before ?? producerFile(style, tasks.slice(code.length)),
@@ -88,7 +95,7 @@ export async function initProject(where: string, given?: "ts" | "js"): Promise<I
       let text = fresh ? withMember(packageText, ["type"], "module") : packageText;
       for (const [group, name, value] of wanted) text = withMember(text, [group, name], value);
       if (isTheApp) text = withMember(text, ["etask", "app"], tasks);
-      // In a project that already uses etask, env files could move its commands to another store.
+      // Add env files only to a new setup. In an existing one they could select another store.
       return recorded ? text : withMember(text, ["etask", "envFiles"], USUAL_ENV_FILES);
     },
     ".gitignore": withStoreIgnored,
@@ -104,10 +111,12 @@ export async function initProject(where: string, given?: "ts" | "js"): Promise<I
   };
 }
 
-/** The usual name of a script, unless the project has one of that name that does not run `what`. */
+/**
+ * Returns `name`, or `etask:NAME` if the project uses `name` for a script that does not run `what`.
+ */
 function scriptName({ scripts }: Manifest, name: string, what: string): string {
   const script = scripts?.[name];
-  return isOurs("scripts", script) || String(script).includes(what) ? name : `etask:${name}`;
+  return mayOverwrite("scripts", script) || String(script).includes(what) ? name : `etask:${name}`;
 }
 
 /** Whether the project's tsconfig.json leaves imports to a bundler. */
@@ -137,11 +146,14 @@ function usesTypeScript(
 }
 
 /** Whether a member of package.json is missing, or was written by `etask init`. */
-function isOurs(group: Member[0], value: string | undefined): boolean {
+function mayOverwrite(group: Member[0], value: string | undefined): boolean {
   return value === undefined || (group === "scripts" && OWN_SCRIPT.test(value));
 }
 
-/** In a CommonJS project without a bundler, the extension marks these files as ES modules. */
+/**
+ * Chooses the extension and syntax of the new files. In a CommonJS project without a bundler,
+ * `.mts` or `.mjs` marks them as ES modules. `configured` says that a tsconfig.json exists.
+ */
 function styleOf(
   typescript: boolean,
   module: boolean,
@@ -153,13 +165,16 @@ function styleOf(
   return {
     typescript,
     extension,
-    // Any tsconfig.json accepts the extension of the compiled file, ours also that of the source.
+    // Every tsconfig.json accepts imports ending in `.js`. The one we write also accepts `.ts`.
     imported: configured ? `${before}js` : extension,
     awaits: module || !typescript,
   };
 }
 
-/** The paths of both files: the usual ones if neither exists, or both do from an earlier run. */
+/**
+ * The paths of the task file and the producer. If exactly one of the usual names exists, it is the
+ * user's own file, so both get the prefix `etask-`. If both exist, an earlier run wrote them.
+ */
 function freePaths(folder: string, code: string, extension: string): readonly [string, string] {
   const pathOf = (name: string) => `${code}${name}.${extension}`;
   const [tasks, producer] = [pathOf("tasks"), pathOf("producer")];

@@ -4,6 +4,7 @@ import { InvalidOptionsError } from "../base/errors.ts";
 import { lineAndColumn, requireExactNumbers } from "../base/values/exact-numbers.ts";
 import { shown } from "../base/values/options.ts";
 
+/** A plain description for each error code of `jsonc-parser`. */
 const FAULTS: Readonly<Record<string, string>> = {
   InvalidCommentToken: "comments are not allowed",
   PropertyNameExpected: "expected a property name in double quotes",
@@ -20,6 +21,7 @@ const FAULTS: Readonly<Record<string, string>> = {
   InvalidCharacter: "a control character in a string must be escaped, such as \\t, \\n or \\u0000",
 };
 
+/** Descriptions of invisible characters, by code point. */
 const HIDDEN: Readonly<Record<number, string>> = {
   0: "which suggests that the text mixes UTF-8 and UTF-16",
   160: "a no-break space",
@@ -43,6 +45,10 @@ export function parseJson(what: string, text: string): unknown {
   return value;
 }
 
+/**
+ * Describes the first syntax error with its line and column. `JSON.parse` has already failed, and
+ * the text is parsed again with `jsonc-parser`, which reports the cause and the offset.
+ */
 function faultIn(text: string): string | undefined {
   const errors: ParseError[] = [];
   parse(text, errors, { disallowComments: true, allowTrailingComma: false });

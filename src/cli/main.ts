@@ -1,4 +1,5 @@
 #!/usr/bin/env node
+/** The entry point of the `etask` executable: runs one command, flushes its output, and exits. */
 import { systemClock } from "../base/time/clock.ts";
 import { systemRandom } from "../base/values/random.ts";
 import { Output } from "./output.ts";
@@ -7,7 +8,8 @@ import { runCli } from "./program.ts";
 const { env, stdin, stdout, stderr } = process;
 
 const output = new Output({ stdout, stderr, env });
-// A reader such as `head` may stop early, which is not an error.
+// If the output can no longer be written, the command ends, unless it is a service such as a worker
+// (`needed` is false). EPIPE counts as success: a reader such as `head` may stop early.
 for (const stream of [stdout, stderr]) {
   stream.on("error", (error: NodeJS.ErrnoException) => {
     if (output.needed) process.exit(error.code === "EPIPE" ? 0 : 1);

@@ -1,5 +1,9 @@
 /**
- * Builds the commands that change tasks by ids or by a filter, from an operation and its `…Many`.
+ * Builds the commands that change tasks either by id or by filter, such as `etask tasks cancel`.
+ *
+ * Each command combines two entries of the table of operations. `etask tasks cancel ID…` calls
+ * `tasks.cancel` once per id, and `etask tasks cancel --queue mail` calls `tasks.cancelMany`. The
+ * command has the flags of both, and refuses combinations that mix the two ways.
  */
 import type { Command } from "commander";
 import { BULK, eachWith, type InputFields, onlyFields, SEEN } from "../app/operations/fields.ts";
@@ -26,6 +30,7 @@ import { catchStopSignals } from "./stop-signal.ts";
 export interface ChangePresentation extends Presentation {
   /** What has happened to the tasks, such as "cancelled". */
   readonly done: string;
+  /** Other names for filter flags that would collide with the command's own flags. */
   readonly filterFlags?: FlagNames;
   /** Checks the options before the store is opened. */
   readonly check?: (options: OperationInput) => void;
@@ -33,38 +38,46 @@ export interface ChangePresentation extends Presentation {
   readonly many?: (run: CommandRun) => Promise<void>;
 }
 
-/** Returns the function that adds the command. */
+/** Returns the function that adds the command for the operation `name` to its group. */
 export function changeCommand(
   name: string,
-  shown: ChangePresentation,
+  presentation: ChangePresentation,
 ): (group: Command, cli: Cli) => void {
   return (group, cli) => {
+    // An operation with its own `dryRun` option can show a plan for a single task.
     const { ifRevision: _seen, dryRun: hasPlan, ...own } = operationOf(name).options ?? {};
-    const ofMany = fieldsOf(operationOf(`${name}Many`));
-    const command = commandFor(group, name, shown);
+    const manyFields = fieldsOf(operationOf(`${name}Many`));
+    const command = commandFor(group, name, presentation);
     command.argument("[ids...]", "task ids; omit to select by filters");
-    const filterFields = singleValued(ofMany.filter?.fields ?? {});
-    const readFilter = addFlags(command, filterFields, shown.filterFlags);
+    const filterFields = singleValued(manyFields.filter?.fields ?? {});
+    const readFilter = addFlags(command, filterFields, presentation.filterFlags);
     command.option("--all", "select all tasks that the command applies to");
-    const bulkFields = onlyFields(ofMany, [...Object.keys(BULK), "skipWarnings", "skipCautions"]);
+    const bulkFields = onlyFields(manyFields, [
+      ...Object.keys(BULK),
+      "skipWarnings",
+      "skipCautions",
+    ]);
     const readBulk = addFlags(command, bulkFields);
-    const readOwn = addFlags(command, own, shown.flags);
+    const readOwn = addFlags(command, own, presentation.flags);
+    // `SEEN` adds `--if-revision`: change the task only if it is still as the user saw it.
     const readSeen = addFlags(command, SEEN);
-    shown.moreFlags?.(command);
+    presentation.moreFlags?.(command);
     command.action(async (ids: readonly string[]) => {
       const given = command.optsWithGlobals();
       const [options, seen] = [await readOwn(given, cli), await readSeen(given, cli)];
       const bulk = await readBulk(given, cli);
+      // With a plan, `--dry-run` is allowed together with ids, so it is hidden from that check.
       const flags = { ...given, ...bulk, ...(hasPlan && { dryRun: false }) };
       const filter = filterUnlessIds(ids, await readFilter(given, cli), flags);
-      shown.check?.(options);
-      const input = { filter, ...bulk, ...(ofMany.change ? { change: options } : options) };
+      presentation.check?.(options);
+      const input = { filter, ...bulk, ...(manyFields.change ? { change: options } : options) };
       await runWithApp({ cli, given, input }, name, (run) => {
-        if (filter) return shown.many?.(run) ?? changeMatching(run, `${name}Many`, shown.done);
+        if (filter)
+          return presentation.many?.(run) ?? changeMatching(run, `${name}Many`, presentation.done);
         return actOnEach(cli, ids, async (id) => {
           const one = { id, ...options, ...seen };
-          if (hasPlan) await performPlanned(run, name, { ...one, ...bulk }, shown.render);
-          else print(run, await perform(run, name, one), shown.render);
+          if (hasPlan) await performPlanned(run, name, { ...one, ...bulk }, presentation.render);
+          else print(run, await perform(run, name, one), presentation.render);
         });
       });
     });

@@ -1,4 +1,7 @@
-/** Prints the results of commands about one node. */
+/**
+ * Formats a node, a host on which an agent runs, for the `etask agents` commands: its state, its
+ * details, and the result of forgetting it, which removes the node from the list.
+ */
 import { byWhom } from "../base/text/by-whom.ts";
 import { counted } from "../base/text/counted.ts";
 import { firstFew } from "../base/text/first-few.ts";
@@ -10,7 +13,9 @@ import type { Cli } from "./cli.ts";
 
 const LABEL_WIDTH = 13;
 
-/** The state of a node for people, who must not take a rebooting node for a dead one. */
+/**
+ * Describes a node's state. A planned reboot is spelled out, so that it is not taken for a crash.
+ */
 export function stateText(node: NodeView, now: number): string {
   const { state, reboot, drain } = node;
   if (!reboot) {

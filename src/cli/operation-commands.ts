@@ -1,6 +1,10 @@
 /**
- * The commands that come from the table of operations. Each takes its arguments and flags from its
- * entry, and prints the result as JSON unless a {@link Presentation} says more.
+ * Generates commands from `OPERATIONS`, the table that also defines the HTTP API. For example, the
+ * operation `queues.pause` becomes `etask queues pause`.
+ *
+ * A generated command takes its arguments, flags and description from the table. When run, it opens
+ * the app, performs the operation and prints the result as JSON. A {@link Presentation} customizes
+ * one command, usually with examples and with output for people.
  */
 
 import { userInfo } from "node:os";
@@ -25,7 +29,9 @@ import { unstoredAdvice } from "./recorded-app.ts";
 export interface CommandRun {
   readonly cli: Cli;
   readonly app: App;
+  /** All parsed flags, including the global ones. */
   readonly given: GivenFlags;
+  /** The operation's input, built from the arguments and flags. */
   readonly input: OperationInput;
 }
 
@@ -78,7 +84,11 @@ export function operationOf(name: string): Operation {
   return OPERATIONS[name] as Operation;
 }
 
-/** Performs an operation. */
+/**
+ * Validates the input's fields and runs an operation. Where the operation records who did it, the
+ * default is the system user. If it fails because a schedule or limit is declared in the app module
+ * but not stored yet, a note says so.
+ */
 export function perform<Result>(
   { cli, app }: Pick<CommandRun, "cli" | "app">,
   name: string,
@@ -104,13 +114,14 @@ export async function runWithApp(
 ): Promise<void> {
   const reads = onlyReads(operationOf(name));
   const chosen = reads ? await storeAlone(cli, given) : given;
-  // With `--app`, its limits and schedules are stored first, and the operation may change them.
+  // An explicit `--app` stores the module's limits and schedules first, so that the operation can
+  // change them. Otherwise, opening the app writes nothing unless the operation may create a store.
   const declares = chosen.app !== undefined && chosen.recordedIn === undefined;
   const addsNothing = !declares && !operationOf(name).createsStore;
   await withApp(cli, { ...chosen, addsNothing }, (app) => use({ cli, app, given: chosen, input }));
 }
 
-/** Prints a result. */
+/** Prints a result with `render`, or else as JSON, with one line per item if it is a page. */
 export function print(run: CommandRun, result: unknown, render: Presentation["render"]): void {
   const { output } = run.cli;
   const { items, cursor, revision } = result as Partial<Page<unknown>>;

@@ -15,7 +15,7 @@ export interface OutputDeps {
   readonly env: Readonly<Record<string, string | undefined>>;
 }
 
-/** Labels with one or more lines of text; `undefined` ones are left out. */
+/** Labelled values to print, each with one or more lines. `undefined` values are left out. */
 export type Facts = Readonly<Record<string, string | readonly string[] | undefined>>;
 
 /** Colours, named by their meaning. */
@@ -42,6 +42,7 @@ export class Output {
   needed = true;
   readonly #deps: OutputDeps;
   #json = false;
+  /** The progress line that is currently on the terminal. */
   #status = "";
 
   constructor(deps: OutputDeps) {
@@ -97,7 +98,7 @@ export class Output {
     }
   }
 
-  /** Writes aligned columns under a line of titles. Without rows, notes `none` if given. */
+  /** Writes aligned columns under their titles. If there are no rows, writes the note `none`. */
   table(titles: readonly string[], rows: readonly (readonly string[])[], none?: string): void {
     if (rows.length === 0 && none !== undefined) this.note(none);
     this.growingTable()(titles, rows);
@@ -186,7 +187,7 @@ function paintOn(
 ): string {
   const plain = streams[stream].isTTY !== true || env.NO_COLOR || env.TERM === "dumb";
   if (plain) return printable(text);
-  // Not `styleText`: some versions check the process's own stream instead of ours.
+  // `util.styleText` is avoided: in some Node versions it checks the process's stream, not ours.
   const [on, off] = inspect.colors[STYLES[colour]] ?? [0, 0];
   return `\u001b[${on}m${printable(text)}\u001b[${off}m`;
 }

@@ -1,4 +1,7 @@
-/** Edits `package.json`, and finds where packages come from. */
+/**
+ * Helpers for `etask init` that read and edit a project's `package.json`, detect its package
+ * manager, and work out which dependencies to add.
+ */
 import { existsSync, readFileSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { basename, dirname, join, relative, resolve } from "node:path";
@@ -23,7 +26,7 @@ export type Member = readonly [
 ];
 
 /** The folder of the running etask. */
-const OWN = fileURLToPath(new URL("../../", import.meta.url));
+const ETASK_FOLDER = fileURLToPath(new URL("../../", import.meta.url));
 
 /** Each package manager's files. npm is last, because a stray `npm install` leaves its file. */
 const MANAGER_FILES: Readonly<Record<string, readonly string[]>> = {
@@ -55,7 +58,10 @@ export function isInstalled(folder: string, manifest: Manifest, name: string): b
   );
 }
 
-/** The package manager that the project or its workspace uses. Another would break its install. */
+/**
+ * Detects the package manager of the project or its workspace, from the field `packageManager` or
+ * else from lock files. The default is npm.
+ */
 export function packageManagerOf(folder: string): string {
   for (const each of projectFolders(folder) ?? [folder]) {
     const [named] = String(looseJsonAt(join(each, "package.json")).packageManager).split("@");
@@ -68,7 +74,10 @@ export function packageManagerOf(folder: string): string {
   return "npm";
 }
 
-/** Tolerant, because a mistake elsewhere in the file must not stop a command or hide a field. */
+/**
+ * Reads a JSON file leniently, so that a syntax error in it neither stops a command nor hides the
+ * other fields. Returns `{}` if the file cannot be read.
+ */
 export function looseJsonAt(path: string): Record<string, unknown> {
   try {
     return Object(parse(decodeLeniently(readFileSync(path))));
@@ -77,20 +86,24 @@ export function looseJsonAt(path: string): Record<string, unknown> {
   }
 }
 
-/** The version, URL or path by which a project in `folder` can depend on the running etask. */
+/**
+ * The dependency specifier with which a project in `folder` gets the etask that is running. If
+ * etask is installed in a `node_modules`, that is the version, URL or file which the installing
+ * project requested. Otherwise it is the path of etask's own folder.
+ */
 export async function sourceOfThis(folder: string): Promise<string> {
-  const modules = dirname(OWN);
+  const modules = dirname(ETASK_FOLDER);
   const installer = basename(modules) === "node_modules" ? dirname(modules) : undefined;
-  // npx also leaves a package.json with the requested source: a version, a URL or a file.
+  // This also works under npx, which writes a package.json with the requested specifier.
   const given = installer && (await dependenciesIn(installer)).etask;
-  const path = given === undefined ? OWN : /^file:(?!\/\/)(.*)$/.exec(given)?.[1];
-  if (path === undefined) return given ?? OWN;
+  const path = given === undefined ? ETASK_FOLDER : /^file:(?!\/\/)(.*)$/.exec(given)?.[1];
+  if (path === undefined) return given ?? ETASK_FOLDER;
   return `file:${relative(folder, resolve(installer ?? "", path))}`;
 }
 
 /** The version range of a package that etask itself uses. */
 export async function rangeOf(name: string): Promise<string> {
-  return (await dependenciesIn(OWN))[name] ?? "*";
+  return (await dependenciesIn(ETASK_FOLDER))[name] ?? "*";
 }
 
 async function dependenciesIn(folder: string): Promise<Readonly<Record<string, string>>> {

@@ -1,4 +1,8 @@
-/** Notes for commands that succeed, but because of a pause do not do what the user may expect. */
+/**
+ * Warnings about pauses, printed after a command has succeeded but may not do what the user
+ * expects. There are two cases: the user has paused a queue whose name is probably a mistake, or
+ * has enqueued tasks into a queue that is paused.
+ */
 import type { App } from "../app/app.ts";
 import { byWhom } from "../base/text/by-whom.ts";
 import { firstFew } from "../base/text/first-few.ts";
@@ -14,7 +18,7 @@ import type { CommandRun } from "./operation-commands.ts";
 
 type Run = Pick<CommandRun, "cli" | "app">;
 
-/** Most new tasks whose queues are looked up. */
+/** Only this many of the new tasks are read to find their queues. */
 const TASKS_MAX = 20;
 
 /** Warns if `queue` is probably a mistake: a task's name, or an unused queue. Never throws. */
@@ -41,7 +45,7 @@ export async function notePausedQueues(run: Run, ids: readonly string[]): Promis
       );
     }
   } catch {
-    // The tasks are stored. A failure now would make a script enqueue them again.
+    // Ignored: the tasks are stored, and failing now would make a script enqueue them again.
   }
 }
 
@@ -59,7 +63,10 @@ async function uselessPauseText(app: App, name: string, now: number): Promise<st
   return `Queue ${name} has no tasks and no worker. To check its name, run: etask queues list`;
 }
 
-/** Where tasks of this type have run lately, or else may run; `undefined` for an unknown type. */
+/**
+ * The queues in which the task type `name` ran in the last hour, or else the queues of the workers
+ * that know it. Returns `undefined` if no task type has this name.
+ */
 async function queuesOfType(app: App, name: string, now: number): Promise<string[] | undefined> {
   const { store } = app.services;
   const { kinds } = await readMinutes(store, now - HOUR_MS, now);

@@ -1,4 +1,12 @@
-/** Shows the plan of a retry or a resolve, and asks about its warnings and cautions. */
+/**
+ * Runs `etask tasks retry` or `resolve` for one task, with a preview.
+ *
+ * The operation first runs as a dry run, which returns a *plan*: the steps that run again, those
+ * that are kept, warnings, and cautions about work that may be done already. The plan is printed,
+ * and if it has risks, a user at a terminal must confirm it. Then the operation runs for real. A
+ * *divergence* in a plan means that the workflow's code requests another step than the recorded
+ * one.
+ */
 import { createInterface } from "node:readline";
 import { Readable } from "node:stream";
 import type { OperationInput } from "../app/operations/operation.ts";
@@ -8,7 +16,7 @@ import type { Cli } from "./cli.ts";
 import { EXIT } from "./failure.ts";
 import { type CommandRun, type Presentation, perform, print } from "./operation-commands.ts";
 
-/** The lines that the user types. One command may ask several questions. */
+/** One reader of stdin per run of the program, shared by all questions so that no line is lost. */
 const typedLines = new WeakMap<Cli, AsyncIterator<string>>();
 
 /** Adds `--yes` to a command. */
@@ -49,7 +57,8 @@ export async function performPlanned(
     cli.exitCode = Math.max(cli.exitCode, EXIT.failed);
     return output.note(`${id} was not changed.`);
   }
-  // Each replay of a paused workflow changes its revision, also while the user reads the plan.
+  // A diverged workflow gets a new revision with each replay, even while the user reads the plan.
+  // So its change is conditional on the divergence instead of the revision.
   const seen = divergence ? { ifDivergence: divergence } : { ifRevision };
   print(run, await perform(run, name, { ...seen, ...input }), render);
 }

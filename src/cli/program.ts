@@ -1,3 +1,8 @@
+/**
+ * Defines the `etask` command line with commander, and runs it. `createProgram` declares the global
+ * options and adds all commands. `runCli` parses the arguments, runs the chosen command, and turns
+ * any error into a message and an exit code.
+ */
 import { Command, CommanderError } from "commander";
 import { isEtaskError } from "../base/errors.ts";
 import { VERSION } from "../base/version.ts";
@@ -43,6 +48,7 @@ export async function runCli(args: readonly string[], cli: Cli): Promise<number>
   // Set before parsing, so that errors in the arguments are JSON, too.
   if (args.includes("--json")) cli.output.useJson();
   const program = createProgram(cli);
+  // Track the innermost command reached, so that a usage error can refer to its help.
   let command = program;
   for (const group of [program, ...program.commands]) {
     group.hook("preSubcommand", (_, next) => {
@@ -55,19 +61,19 @@ export async function runCli(args: readonly string[], cli: Cli): Promise<number>
     applyGlobalOptions(cli, program, action);
   });
   try {
-    await program.parseAsync(spelledOut(program, args), { from: "user" });
+    await program.parseAsync(expandShorthands(program, args), { from: "user" });
     return cli.exitCode;
   } catch (error) {
     // Commander also throws after it has shown the version or help, requested or not.
     if (error instanceof CommanderError && error.exitCode === 0) return EXIT.done;
     if (error instanceof CommanderError && error.code === "commander.help") return EXIT.usage;
-    const usage = isRefusal(error) ? usageOf(error, command) : undefined;
+    const usage = isUsageError(error) ? usageOf(error, command) : undefined;
     return Math.max(cli.exitCode, reportFailure(error, cli.output, cli.env, usage));
   }
 }
 
 /** Whether an error is about the command's arguments. */
-function isRefusal(error: unknown): error is Error {
+function isUsageError(error: unknown): error is Error {
   if (!isEtaskError(error)) return error instanceof CommanderError;
   if (error instanceof ConfigFileError) return true;
   return error.code === "INVALID_OPTIONS" || error.code === "INVALID_SCHEDULE";
@@ -77,7 +83,7 @@ function isRefusal(error: unknown): error is Error {
  * Rewrites `help tasks list` to `tasks list --help`, and `-v` to `--version`, for commander. Only a
  * leading `-v` counts, because a later one may be an option's value, as in `--reason -vague`.
  */
-function spelledOut(program: Command, args: readonly string[]): readonly string[] {
+function expandShorthands(program: Command, args: readonly string[]): readonly string[] {
   if (args[0] === "-v") return ["--version"];
   if (args[0] !== "help") return args;
   const path: string[] = [];

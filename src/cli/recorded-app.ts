@@ -1,4 +1,8 @@
-/** The app module that `package.json` names, as in `"etask": { "app": "tasks.ts" }`. */
+/**
+ * Finds the *recorded app*: the app module that a project's `package.json` names, as in `"etask": {
+ * "app": "tasks.ts" }`. Commands use it when neither `--app` nor `--store` is given. `recordedIn`
+ * is the path of that `package.json`, and is set only if the module was found this way.
+ */
 import { dirname, join, relative, resolve } from "node:path";
 import { parse } from "jsonc-parser";
 import type { AppOptions } from "../app/app.ts";
@@ -28,7 +32,8 @@ export function findRecordedApp(): Required<Pick<StoreChoice, "app" | "recordedI
 }
 
 /**
- * The env files of the app module's package, or else those of the working directory's.
+ * Finds the env files that `package.json` names. With an explicit `--app`, the package of that
+ * module is searched first; otherwise, or if it names none, that of the working directory.
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) when the field is malformed.
  */
@@ -37,7 +42,7 @@ export function envFilesFor({ app, recordedIn }: StoreChoice): RecordedEnv | und
   return (isGiven ? findEnvFiles(dirname(app), parse) : undefined) ?? findEnvFiles(".", parse);
 }
 
-/** For a command that needs an app module, and has none. */
+/** The advice for a user whose command needs an app module, and has none. */
 export function missingAppAdvice({ store }: StoreChoice): string {
   if (store !== undefined) return "With --store, the module in package.json is not loaded.";
   return `To omit the flag, add this to package.json: ${EXAMPLE}`;
@@ -46,7 +51,7 @@ export function missingAppAdvice({ store }: StoreChoice): string {
 /** The recorded module, once a command has loaded it. */
 export interface RecordedApp {
   readonly file: string;
-  /** The options of its apps before a command changed them, and those from its other exports. */
+  /** The options that the module defines, in its apps or other exports, before any flag applies. */
   readonly definitions: readonly AppOptions[];
 }
 

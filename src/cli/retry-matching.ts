@@ -1,4 +1,11 @@
-/** `etask tasks retry` with a filter. */
+/**
+ * Implements `etask tasks retry` with a filter, by calling `tasks.retryMany` page by page.
+ *
+ * The retry of each task has a *plan*, which may contain *warnings*, and *cautions* that the task's
+ * work may be done already. A script retries all matches, unless its flags say to skip such tasks.
+ * At a terminal, both kinds are skipped at first. The user is then asked once whether to retry the
+ * tasks that have only cautions; those with warnings must be retried by id.
+ */
 import type { OperationInput } from "../app/operations/operation.ts";
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { isEtaskError } from "../base/errors.ts";
@@ -12,8 +19,8 @@ import { agrees, asksFirst } from "./planned-change.ts";
 import { catchStopSignals } from "./stop-signal.ts";
 import { noneText } from "./task-text.ts";
 
-/** Most tasks retried before their ids are printed. */
-const PAGE = 1_000;
+/** The most tasks that one call retries. Their ids are printed after each call. */
+const PAGE_SIZE = 1_000;
 
 /** A task that was skipped because of its plan. */
 type Warned = NonNullable<RetryManyReport["warned"]>[number];
@@ -23,6 +30,7 @@ interface Retried {
   readonly ids: readonly string[];
   readonly skipped: number;
   readonly warned: readonly Warned[];
+  /** Where to continue if more tasks may match. */
   readonly cursor: unknown;
 }
 
@@ -41,7 +49,7 @@ export async function* retryPages(
   let left = Number(input.limit ?? Number.POSITIVE_INFINITY);
   let { cursor } = input;
   do {
-    const page = { ...input, ...options, filter, cursor, limit: Math.min(PAGE, left) };
+    const page = { ...input, ...options, filter, cursor, limit: Math.min(PAGE_SIZE, left) };
     const report = await perform<RetryManyReport>(run, "tasks.retryMany", page);
     left -= report.ids.length;
     cursor = report.cursor;
@@ -77,6 +85,7 @@ export function skippedLine({ id, warnings, cautions = [] }: Warned): string {
   return `${id} skipped: ${[...warnings, ...cautions].join(" ")}`;
 }
 
+/** Retries page after page and prints the ids, until all are done or a stop signal arrives. */
 async function retryAll(
   run: CommandRun,
   options: OperationInput,
@@ -97,7 +106,10 @@ async function retryAll(
   return { ids, skipped, warned, cursor, isStopped: stop.signal.aborted };
 }
 
-/** Prints the cautions of the tasks that a dry run has listed. */
+/**
+ * Prints the cautions of the tasks that a dry run has listed. A report has cautions only for
+ * skipped tasks, so the dry run is repeated with `skipCautions`.
+ */
 async function printCautions(run: CommandRun, ids: readonly string[]): Promise<void> {
   const unseen = new Set(ids);
   for await (const page of retryPages(run, { skipCautions: true })) {
@@ -132,7 +144,10 @@ async function askAboutCautions(run: CommandRun, retried: Retried): Promise<Retr
   };
 }
 
-/** Retries only the tasks that were shown, whatever matches by now. Returns the changed ids. */
+/**
+ * Retries the given tasks individually, so that only tasks which the user was shown are changed,
+ * whatever matches the filter by now. Returns the ids of those that were retried.
+ */
 export async function retryEach(
   run: CommandRun,
   inputs: readonly (OperationInput & { readonly id: string })[],

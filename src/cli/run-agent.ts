@@ -1,4 +1,9 @@
-/** Runs the agent of `etask agent`, with the settings of its flags and its file. */
+/**
+ * Runs `etask agent`: a server on a node that executes configured programs when tasks call its
+ * methods. The settings come from flags and from an optional configuration file. `AgentSources`
+ * merges the two, and its `check` attributes a validation error to the flag or the line of the file
+ * that supplied the value.
+ */
 import { isIPv6 } from "node:net";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { addressText, isLoopback } from "../base/text/address-text.ts";
@@ -33,7 +38,7 @@ export async function runRpcAgent(
   const sources = new AgentSources(flags, config);
   for (const note of sources.unitNotes()) cli.output.note(note);
   const options = await agentOptionsOf(cli, sources);
-  // Like `--store`, a store in the file keeps the module in package.json from being loaded.
+  // A store in the configuration file, like `--store`, overrides the app module in package.json.
   const hasOwnStore = given.recordedIn !== undefined && config?.settings.store !== undefined;
   const choice: StoreUse = hasOwnStore ? {} : await storeAlone(cli, given);
   const named = choice.store ?? config?.settings.store;
@@ -52,6 +57,7 @@ export async function runRpcAgent(
   await agent.run({ signal: stop.signal });
 }
 
+/** Validates the settings, checks each method's program, and returns the agent's options. */
 async function agentOptionsOf(
   { clock }: Cli,
   sources: AgentSources,
@@ -83,6 +89,9 @@ async function agentOptionsOf(
   return { ...others, ...codec, name, address, methods: Object.fromEntries(served) };
 }
 
+/**
+ * Validates the host to listen on. Any host but loopback requires TLS or an explicit `insecure`.
+ */
 function listenHostOf(host: string | undefined = "127.0.0.1", sources: AgentSources): string {
   const bareHost = host.replace(/^\[(.*)\]$/, "$1");
   if (!isIPv6(bareHost) && !/^[\w.-]+$/.test(bareHost)) {

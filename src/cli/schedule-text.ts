@@ -1,4 +1,4 @@
-/** Text output for schedules. */
+/** Formats schedules for the `etask schedules` commands: in short for lists, and in full. */
 
 import { byWhom } from "../base/text/by-whom.ts";
 import { durationText } from "../base/time/duration.ts";
@@ -13,7 +13,7 @@ export function whenText({ every, cron, at, timeZone }: ScheduleView): string {
   return cron === undefined ? `at ${timeText(at)}` : `${cron} ${timeZone}`;
 }
 
-/** A time in ISO 8601. Only intervals and single runs may have milliseconds; zeros are omitted. */
+/** A time in ISO 8601, without the milliseconds if they are zero. */
 export function timeText(time: Date | undefined): string | undefined {
   return time?.toISOString().replace(".000Z", "Z");
 }

@@ -73,6 +73,7 @@ export async function* selftest(options: SelftestOptions): AsyncGenerator<Findin
     for (const [index, [name, run]] of cases.entries()) {
       if (signal.aborted || clock.monotonic() - startedAt > SELFTEST_MS_MAX) break;
       await store.keepAlive(lease.id);
+      // The error message if the case has failed.
       const wrong = await tryCase(run, `${marker}/${index}/`, store, options);
       if (signal.aborted) break;
       if (wrong === undefined) passed += 1;
@@ -115,12 +116,12 @@ async function tryCase(
   { clock, open, signal }: SelftestOptions,
 ): Promise<string | undefined> {
   const clients: Store[] = [];
-  const over = new AbortController();
+  const caseEnded = new AbortController();
   const another = async () => {
-    over.signal.throwIfAborted();
+    caseEnded.signal.throwIfAborted();
     const client = await open();
     clients.push(client);
-    if (over.signal.aborted) await client.close();
+    if (caseEnded.signal.aborted) await client.close();
     return createNamespacedStore(client, prefix);
   };
   const harness: StoreHarness = {
@@ -137,7 +138,7 @@ async function tryCase(
     (thrown: unknown) => ({ wrong: messageOf(thrown) }),
   );
   const ended = await within(running, { ms: CASE_MS_MAX, clock, signals: [signal] });
-  over.abort();
+  caseEnded.abort();
   await Promise.all(clients.map((client) => client.close()));
   await deleteRange(cleanupStore, prefixRange(prefix));
   return ended ? ended.wrong : `timed out after ${CASE_MS_MAX / 1_000} s`;

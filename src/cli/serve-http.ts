@@ -1,3 +1,7 @@
+/**
+ * Implements the flag `--http`, with which a long-running command such as `etask worker` serves
+ * health checks and metrics.
+ */
 import type { Logger as Pino } from "pino";
 import type { App } from "../app/app.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
@@ -10,6 +14,7 @@ import type { ProbeAddress } from "../probe/index.ts";
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) for anything else.
  */
 export function httpAddress(text: string): ProbeAddress {
+  // Matches `PORT`, `HOST:PORT` or `[IPV6]:PORT`.
   const [, ipv6, host = ipv6, port] =
     /^(?:(?:\[([\da-f:.]+)\]|([^\s:]+)):)?(\d{1,5})$/i.exec(text) ?? [];
   if (port !== undefined && Number(port) <= 65_535) {

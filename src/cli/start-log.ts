@@ -8,16 +8,17 @@ import type { WorkerLogLevel } from "./worker-log.ts";
 export const LOG_LEVELS: readonly WorkerLogLevel[] = ["debug", "info", "warn", "error", "silent"];
 
 /**
- * Creates a log that receives the events of this process until it is disposed of. Loads the logging
- * library only here, because short commands do not need it. With `story`, a terminal also shows
- * what each task does.
+ * Creates the log of a long-running command, and writes this process's events to it until it is
+ * disposed of. The logging library is loaded only here, because short commands do not need it. With
+ * `story`, which `etask worker --watch` passes, a terminal also shows a line for each thing that a
+ * task does.
  */
 export async function startLog(
   output: Output,
   level: WorkerLogLevel,
   story?: { readonly clock: Clock },
 ): Promise<Pino & Disposable> {
-  // Work continues when the log can no longer be written, because its reader or terminal is gone.
+  // Keep the process running even if its output breaks, as when the terminal is closed.
   output.needed = false;
   const { createWorkerLog, isPretty, loggerOf, logWithStory } = await import("./worker-log.ts");
   const log = createWorkerLog(output, level);

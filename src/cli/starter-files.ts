@@ -6,7 +6,7 @@ import { basename } from "node:path";
 export interface ProjectStyle {
   readonly typescript: boolean;
   readonly extension: string;
-  /** The extension in their imports of each other. */
+  /** The extension with which the producer imports the task file. */
   readonly imported: string;
   /** Whether to use top-level `await`, which a compiler may refuse in a CommonJS project. */
   readonly awaits: boolean;

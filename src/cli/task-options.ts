@@ -1,3 +1,9 @@
+/**
+ * Defines the flags for a task's options, such as `--queue`, `--attempts` and `--header`, which
+ * `etask enqueue` and the schedule commands share. Most flags are generated from the fields of the
+ * HTTP API. Each function adds the flags to a command, and returns a reader that converts the
+ * parsed flags into the options of `delay`.
+ */
 import { type Command, Option } from "commander";
 import {
   DELAY_FIELDS,
@@ -59,7 +65,8 @@ export function addTaskOptions(command: Command): FlagReader {
   const help = "header that the handler reads from ctx.headers; repeatable";
   command.option("--header <key=value>", help, collectOption);
   const none = new Option("--no-unique", "no deduplication key, whatever the definition has");
-  // Not the negation of --unique, so it can be combined with the flags that exclude --unique.
+  // Commander would treat `--no-unique` as a value of `--unique`. As a separate option, it can be
+  // combined with the flags that exclude `--unique`.
   none.negate = false;
   command.addOption(none.conflicts("unique"));
   return async (given, cli) => {

@@ -1,6 +1,10 @@
 /**
- * The terminal of `etask worker --watch`: a line for each thing that a task does, in place of the
- * log's messages about attempts and failures.
+ * Prints the *story* of each task in the terminal of `etask worker --watch`: one line when a task
+ * starts, finishes a step, sleeps, waits, logs or ends. It is meant for development, and replaces
+ * the ordinary log's messages about attempts and failures.
+ *
+ * To stay readable, the output is limited per second, and the number of omitted lines is reported.
+ * An error is printed in full only once, and not again for each parent workflow that it fails.
  */
 import { failureFacts, type LogFacts, type Logger } from "../base/events/event-log.ts";
 import type { Failure } from "../base/events/event-payloads.ts";
@@ -13,18 +17,18 @@ import { lastLogLines } from "../task/attempts/log.ts";
 import { insideSteps } from "../task/failure.ts";
 
 const PERIOD_MS = 1_000;
-/** Most lines in a period. Each kind has its own, so that no flood of logs hides a failure. */
+/** The most lines per period, by kind, so that a flood of log lines cannot hide a failure. */
 const LINES_MAX = { log: 200, progress: 200, failure: 20 } as const;
 const FAILURES_KEPT = 100;
 
 const REPLACED_EVENTS: readonly unknown[] = ["etask:task:finished", "etask:task:step-retry"];
-/** The codes of findings that only repeat the failures of tasks. */
+/** The codes of the Beat's findings (problems it detects) that would only repeat task failures. */
 const REPEATING_FINDING = /^(failed|retry-later|undo-failed|hook-failed|failures-on-.*)$/;
 
 type LineKind = keyof typeof LINES_MAX;
 type Subject = Pick<StoryEntry, "id" | "name">;
 
-/** Passes on the messages that a {@link TaskStory} does not replace. */
+/** Wraps a logger so that it drops the messages which a {@link TaskStory} replaces. */
 export function besideStory(logger: Logger): Logger {
   const isReplaced = ({ event, code }: LogFacts) =>
     REPLACED_EVENTS.includes(event) ||
@@ -42,6 +46,7 @@ export class TaskStory implements Disposable {
   readonly #unsubscribe: readonly (() => void)[];
   /** The latest failures that were shown, by {@link keyOf}. */
   readonly #failures: string[] = [];
+  /** The number of lines of each kind in the current period. */
   readonly #lines = new Map<LineKind, number>();
   #omitted = 0;
   #cancelTimer: (() => void) | undefined;
@@ -79,7 +84,10 @@ export class TaskStory implements Disposable {
     }
   }
 
-  /** An error is shown where it was thrown. The workflows that it ends only name their step. */
+  /**
+   * Prints a failure in full. A workflow that fails because of an error which was already printed
+   * only names the failed step.
+   */
   #fail(level: "warn" | "error", task: Subject, text: string, failure: Failure): void {
     if (!this.#admits("failure")) return;
     const key = keyOf(task, failure);
@@ -117,7 +125,7 @@ export class TaskStory implements Disposable {
   }
 }
 
-/** A key that an error shares with the failures that it causes in its parent workflows. */
+/** Identifies a failure by its root task and innermost error, which parent workflows share. */
 function keyOf({ id }: Subject, failure: Failure): string {
   const { name, message } = insideSteps(failure);
   return JSON.stringify([id.split("/")[0], name, message]);

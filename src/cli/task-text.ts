@@ -1,4 +1,8 @@
-/** Text output for tasks. */
+/**
+ * Formats tasks for the command line: `taskTable` for lists, `printTask` for the details of one
+ * task, and `printActions` for the record of who has done what to it. `Facts` are labelled values,
+ * printed one per line; those that are `undefined` are left out.
+ */
 
 import { byWhom } from "../base/text/by-whom.ts";
 import { printable, shortened } from "../base/text/printable.ts";
@@ -47,6 +51,7 @@ const DETAIL_WIDTH_MIN = 24;
 const TAGS_WIDTH_MAX = 60;
 const LABEL_WIDTH = 11;
 
+/** The task's node: "at NODE" if it runs or ran there, "for NODE" if it is only meant to. */
 function nodeText(task: TaskView): string {
   const { node, agent, state } = task;
   if (task.waitsForNode) return `waits for ${awaitedNodeText(task)}`;
@@ -54,7 +59,7 @@ function nodeText(task: TaskView): string {
   return node ? `${isThere ? "at" : "for"} ${node}` : "";
 }
 
-/** Takes the place of the progress of a workflow whose map has stopped. */
+/** Shown instead of the progress when a failure has stopped a workflow's `ctx.map`. */
 export const STOPPING = "stopping after a failure";
 
 /** The most useful detail for a task's state: why it failed, its progress, or when it runs. */
@@ -171,7 +176,7 @@ export function hostText({
   return when === "idle" ? `idle${preempt ? ", preemptible" : ""}` : undefined;
 }
 
-/** How a program ended. The message says so too, but it may be encrypted. */
+/** How a task's program ended. The error's message says so too, but may be encrypted. */
 function exitText({ exitCode, signal }: TaskFailure): string | undefined {
   if (signal !== undefined) return `killed by ${signal}`;
   return exitCode === undefined ? undefined : `code ${exitCode}`;

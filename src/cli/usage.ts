@@ -1,4 +1,11 @@
-/** Error messages for wrong arguments, in terms of the command line and with a hint. */
+/**
+ * Rewrites errors about wrong arguments for the user of the command line, and adds a hint.
+ *
+ * The error may come from commander (an unknown flag, a missing argument), from the library's
+ * validation (whose messages name API options, which are replaced with flags), from a configuration
+ * file, or from loading the app module. The hint is a suggested spelling, an example from the
+ * command's help, or a pointer to that help.
+ */
 import { type Command, CommanderError } from "commander";
 import { shown } from "../base/values/options.ts";
 import { ModuleFailedError } from "./app-module.ts";
@@ -21,11 +28,12 @@ export function usageOf(error: Error, command: Command): Usage {
     const message = asTyped(error.message, command);
     return { message, hint: exampleFor(message, command) };
   }
+  // Commander puts its "(Did you mean …?)" on a second line.
   const [message = "", suggestion] = error.message.replace(/^error: /, "").split("\n");
   return {
     message: explained(error.code, message, command),
     hint:
-      ownFlagFor(message, command) ??
+      equivalentFlagHint(message, command) ??
       suggestion?.replace(/^\(|\)$/g, "") ??
       hintFor(error.code, message, command),
   };
@@ -40,14 +48,14 @@ function loadingHint(cause: unknown): string {
 }
 
 /** Flags that users know from other task queues, and etask's equivalents. */
-const OWN_FLAGS = new Map([
+const EQUIVALENT_FLAGS = new Map([
   ["--data", "--input"],
   ["--delay", "--in"],
   ["--job-id", "--id"],
 ]);
 
-function ownFlagFor(message: string, command: Command): string | undefined {
-  const own = OWN_FLAGS.get(/^unknown option '(--[a-z-]+)/.exec(message)?.[1] ?? "");
+function equivalentFlagHint(message: string, command: Command): string | undefined {
+  const own = EQUIVALENT_FLAGS.get(/^unknown option '(--[a-z-]+)/.exec(message)?.[1] ?? "");
   return command.options.some(({ long }) => own && long === own) ? `Use ${own}.` : undefined;
 }
 
@@ -93,6 +101,7 @@ function asTyped(message: string, command: Command): string {
   const flags = new Map(command.options.map((each) => [each.attributeName(), each.long]));
   const joined = (name: string) => name.replace(/\.(.)/g, (_, first) => first.toUpperCase());
   const [rule = "", ...got] = message.split("; got ");
+  // First replace the option that begins the message, then any camelCase or dotted name.
   const typed = rule
     .replace(/^[a-z][\w.]*(?= (?:must|goes))/i, (name) => {
       const names = [joined(name), ...name.split(".").reverse()];
@@ -104,6 +113,7 @@ function asTyped(message: string, command: Command): string {
 
 /** An example from the command's help, with the option that the message names, if any. */
 function exampleFor(message: string, command: Command): string {
+  // Capture the help text, in which examples are the lines that begin with `$`.
   let help = "";
   const writeOut = (text: string) => {
     help += text;

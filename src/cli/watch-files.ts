@@ -1,4 +1,11 @@
-/** `--watch`: starts the command again whenever a file that it has loaded changes. */
+/**
+ * Implements `etask worker --watch`, which restarts the worker whenever its code changes.
+ *
+ * The parent process (`watchFiles`) runs the same command without `--watch` as a child. Node
+ * reports each module that the child loads, and the parent polls these files. After a change, the
+ * parent asks the child to stop, waits for its exit, and starts a new one. `isWatched` and
+ * `obeyWatcher` run in the child.
+ */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { readdirSync, statSync } from "node:fs";
@@ -20,7 +27,10 @@ const VARIABLES = {
 
 /** Asks the child to stop. A signal would not do: on Windows it ends a process at once. */
 const STOP_MESSAGE = "etask:stop";
-/** The child now handles `STOP_MESSAGE`. Before, it has nothing to finish, and may be stuck. */
+/**
+ * Sent by the child once it handles `STOP_MESSAGE`. Until then it has no work to finish and may be
+ * stuck in loading, so the parent stops it with SIGTERM.
+ */
 const LISTENING_MESSAGE = "etask:listening";
 
 /** Whether {@link watchFiles} started this command, so that its code is the newest there is. */
@@ -125,14 +135,17 @@ class WatchedFiles {
   readonly #clock: Clock;
   /** Each path's last status change; `undefined` while it does not exist. */
   readonly #changedAt = new Map<string, number | undefined>();
-  /** What has been seen in the folders of those paths; set only while new files count. */
+  /** The importable files in the folders of the watched paths. Set only by `includeNewFiles`. */
   #neighbors: Set<string> | undefined;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** Watches a path. Reports arrive late, so any change after `since` counts. */
+  /**
+   * Watches a path that the child loaded after `since`. The file may have changed again before
+   * Node's report arrived, so a change time later than `since` counts as a change at the next poll.
+   */
   add(path: string, since: number): void {
     if (this.#changedAt.has(path)) return;
     const at = changedAt(path);
@@ -140,8 +153,9 @@ class WatchedFiles {
   }
 
   /**
-   * Until the next change, a new file beside a watched one counts, too. It may be an import that
-   * was missing, which Node 20 does not report once the compiler is registered.
+   * Also treats a new file beside a watched one as a change, until the next change. This is for a
+   * child that has exited: the cause may be a missing import, which Node 20 does not report once
+   * the TypeScript compiler is registered.
    */
   includeNewFiles(): void {
     this.#neighbors = new Set(this.#listNeighbors());

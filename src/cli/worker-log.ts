@@ -1,5 +1,7 @@
 /**
- * The log of `etask worker` and `etask beat`; `base/events/event-texts.ts` defines its messages.
+ * Creates the pino log of long-running commands such as `etask worker` and `etask beat`: coloured
+ * text on a terminal, and JSON lines elsewhere. The messages are defined in
+ * `base/events/event-texts.ts`; their `facts` are the structured fields of a log line.
  */
 
 import { type DestinationStream, type Logger as Pino, pino } from "pino";
@@ -59,7 +61,10 @@ export function loggerOf(log: Pino): Logger {
   };
 }
 
-/** Logs the events of this process with the story of each task, until the result is called. */
+/**
+ * Logs this process's events, plus a line for each thing that a task does (its "story"). Returns a
+ * function that stops both.
+ */
 export function logWithStory(log: Pino, clock: Clock): () => void {
   const story = new TaskStory(loggerOf(log), clock);
   const endEvents = logEvents(besideStory(loggerOf(log)));
@@ -73,7 +78,7 @@ function prettyLines(output: Output): DestinationStream {
   return { write: (line) => output.paintedLine(prettyLine(line, output)) };
 }
 
-/** `12:30:05.123 INFO  worker started  worker=5f… queues=default` */
+/** Formats one of pino's JSON lines, as in `12:30:05.123 INFO  worker started  queues=default`. */
 export function prettyLine(line: string, output: Output): string {
   const { level, time, msg, pid: _pid, hostname: _hostname, ...facts } = JSON.parse(line);
   const clockTime = String(time).slice(11, 23);

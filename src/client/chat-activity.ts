@@ -1,7 +1,13 @@
 /**
- * Keeps the state of each SDK `Chat` outside of the transports, because a component may create a
- * new transport in each render. A call from the SDK names only the chat's id, which two `Chat`s may
- * share, so a new transport finds the right state by the message objects in the call.
+ * Holds the browser's state for each `Chat` object of the AI SDK, called the chat's *activity*.
+ *
+ * The state cannot live in the `DurableChatTransport`, because a React component may create a new
+ * transport in each render. So this module keeps a registry in which a new transport finds the
+ * existing state. A call from the SDK names only the chat's id, which two `Chat`s may share, so the
+ * right state is recognized by the identity of the message objects in the call.
+ *
+ * A *turn* is the task that answers one user message. A *view* (`TurnView`) streams one turn to the
+ * SDK. A *follower* (`ChatFollower`) reloads the chat when it changes on the server.
  */
 
 import type { ChatFollower } from "./chat-follower.ts";
@@ -18,32 +24,38 @@ export interface DurableChatOptions {
   readonly headers?: ChatHeaders | (() => ChatHeaders | Promise<ChatHeaders>);
 }
 
-/** The state of one `Chat`. A "view" is a `TurnView`, which streams one turn to the page. */
+/** The state of one `Chat` of the SDK. */
 export interface ChatActivity {
   readonly chatId: string;
   /** The options of the transport that the SDK has called last. */
   options: DurableChatOptions;
+  /** The ids of the messages and turns that the user has been shown. */
   readonly shown: ShownHistory;
   /** The SDK's objects for the messages that it has sent. */
   readonly sent: WeakSet<object>;
   /** The requests and views that are in progress. */
   readonly busy: Set<object>;
+  /** Counts the calls of `sendMessages`, so that a reload can notice a send that overtook it. */
   sends: number;
   lastSend?: Promise<unknown>;
-  /** The last view. It still reads while it waits for the page's answers. */
+  /** The latest view. It keeps reading while its turn waits for an approval or a tool's output. */
   lastView?: TurnView;
-  /** The answers that the last view knew the server to have. */
+  /** The approvals and tool outputs that the server was known to have when that view began. */
   answered?: readonly ChatChunk[];
-  /** Why the last request failed, if a turn was in progress. Showing that turn clears the error. */
+  /**
+   * The error of a request that failed during a turn. Showing the turn again clears the SDK's
+   * error, so the view reports this one again at its end.
+   */
   refusal?: { readonly turn: string; readonly errorText: string } | undefined;
   /** Why an edit has failed, until the chat has been loaded again. */
   editError?: string | undefined;
   follower?: ChatFollower | undefined;
 }
 
+/** The registry keeps at most this many chats that have no follower. */
 const UNFOLLOWED_MAX = 100;
 
-/** In the order of their last use. */
+/** The registry of activities, the least recently used first. */
 const recent = new Set<ChatActivity>();
 
 /** The initial state of a chat. */
@@ -52,7 +64,7 @@ export function createActivity(chatId: string, options: DurableChatOptions): Cha
   return { chatId, options, shown, sent: new WeakSet(), busy: new Set(), sends: 0 };
 }
 
-/** Lets later transports find the activity. */
+/** Registers an activity as the most recently used, so that later transports can find it. */
 export function shareActivity(activity: ChatActivity): void {
   recent.delete(activity);
   recent.add(activity);
@@ -65,7 +77,12 @@ export function activitiesOf(chatId: string): ChatActivity[] {
   return [...recent].filter((activity) => activity.chatId === chatId).reverse();
 }
 
-/** The activity of the `Chat` that sends these messages. `own` is the one that a transport has. */
+/**
+ * Finds the activity of the `Chat` that is sending `messages`. `own` is the activity that the
+ * calling transport already has for this id, if any. The order of preference is: `own` if it is
+ * followed; a followed chat that contains the last message; `own`; an unfollowed chat that has sent
+ * one of the messages, or was shown a tool call of the last message.
+ */
 export function senderOf(
   chatId: string,
   { api }: DurableChatOptions,
@@ -85,7 +102,7 @@ export function senderOf(
   );
 }
 
-/** A component may put its state into the query. */
+/** The address without its query, which a component may change from one render to the next. */
 function pathOf(api: string): string | undefined {
   return api.split("?")[0];
 }

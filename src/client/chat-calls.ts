@@ -1,12 +1,19 @@
 /**
- * The tool calls that a page has been shown. The SDK runs `onToolCall` for each
- * `tool-input-available`, so a browser tool's call gets that chunk only while the turn waits for
- * it: not before its approval, and not in a replay after its answer.
+ * Tracks the tool calls in the stream of a chat's turn (the task that answers one user message),
+ * and decides when the browser may run them.
+ *
+ * The AI SDK runs `onToolCall` for every `tool-input-available` chunk that it gets. A browser tool
+ * must run only while the turn waits for its output: not before its approval, and not when the
+ * stream is replayed after the output was sent. So `add` replaces that chunk with chunks that
+ * merely display the call, and `request` returns the original once the turn is known to wait.
  */
 
 import { type BrowserOutput, browserCallsIn, type ChatChunk, isResult } from "./chat-stream.ts";
 
-/** An output that a page has added. Without an `id`, the turn has not asked for it. */
+/**
+ * A tool output that the browser has added to a message. `id` identifies the turn's request for the
+ * output, and is `undefined` if the turn has not requested it.
+ */
 export interface AddedOutput {
   readonly id: string | undefined;
   readonly toolCallId: string;
@@ -15,13 +22,16 @@ export interface AddedOutput {
 
 /** The tool calls that have no result in the part of a turn's stream that was read so far. */
 export class OpenCalls {
+  /**
+   * By tool call id: its `tool-input-available` chunk, and the id of the request for its output.
+   */
   readonly #calls = new Map<unknown, { readonly input: ChatChunk; id?: string }>();
   /** By tool call: the id of its approval. */
   readonly #approvals = new Map<unknown, unknown>();
   /** The denied calls of the last step. */
   readonly #denied = new Set<unknown>();
 
-  /** Notes a chunk of the stream, and returns those that the page gets for it. */
+  /** Records a chunk of the stream, and returns the chunks to pass to the SDK in its place. */
   add(chunk: ChatChunk): ChatChunk[] {
     this.#noteDenial(chunk);
     if (isResult(chunk)) this.#calls.delete(chunk.toolCallId);
@@ -40,7 +50,7 @@ export class OpenCalls {
     ];
   }
 
-  /** The chunk that lets the page run a call, unless that has a result. */
+  /** The chunk that makes the SDK run a call; `undefined` if the call already has a result. */
   request(toolCallId: unknown): ChatChunk | undefined {
     return this.#calls.get(toolCallId)?.input;
   }
@@ -66,12 +76,12 @@ export class OpenCalls {
     if (type === "tool-output-denied") this.#denied.add(toolCallId);
   }
 
-  /** Whether one of the calls is among a message's parts. */
+  /** Whether one of the open calls is among a message's parts. */
   isAnyIn(parts: readonly object[]): boolean {
     return parts.some((part) => this.#calls.has(Object(part).toolCallId));
   }
 
-  /** The outputs in a message's parts that did not come from the stream. */
+  /** The outputs that a message's parts have for open calls, which the browser must have added. */
   addedIn(parts: readonly object[]): AddedOutput[] {
     return parts.map(Object).flatMap(({ toolCallId, state, preliminary, output, errorText }) => {
       const call = this.#calls.get(toolCallId);

@@ -1,6 +1,13 @@
 /**
- * Keeps a page's chat in sync with the server. It watches the chat's turns, and reloads the
- * messages when they differ from what the page has shown, as after a message from another tab.
+ * Keeps a chat in the browser in sync with the server; `transport.follow(chat)` creates the
+ * follower. A *turn* is the task that answers one user message, and "the page" is the browser's
+ * side: the AI SDK's `Chat` with its messages.
+ *
+ * The follower loads the chat once, and then watches the list of its turns. When the newest turn
+ * differs from the one that the page shows, as after a message from another tab, it loads the chat
+ * again, but only while the page is neither sending nor streaming. A finished chat is shown by
+ * replacing the messages. For a running or failed turn, the follower calls the SDK's
+ * `resumeStream`, which makes the transport show the loaded messages and then the stream or error.
  */
 
 import type { OpenedChat } from "./chat-requests.ts";
@@ -25,7 +32,9 @@ export interface FollowChatOptions {
 
 /** How a follower reaches its chat. */
 export interface ChatSource {
+  /** Loads the chat's messages and its newest turn from the server. */
   open(signal: AbortSignal): Promise<OpenedChat>;
+  /** Yields the chat's latest turns, newest first, whenever they change. */
   turns(signal: AbortSignal): AsyncIterable<{ readonly items: readonly ListedTask[] }>;
   /** Whether the page is sending, or is being shown a turn. */
   isBusy(): boolean;
@@ -49,6 +58,7 @@ export class ChatFollower {
   #isOutdated = true;
   #isLoading = false;
   #isResuming = false;
+  /** The loaded chat, kept from the call of `resumeStream` until the transport takes it. */
   #opened: OpenedChat | undefined;
   /** The id of the last message that was loaded. */
   #lastId: string | undefined;
@@ -78,7 +88,7 @@ export class ChatFollower {
     return this.#isResuming;
   }
 
-  /** Whether this very object is among the chat's messages. */
+  /** Whether this very object, compared by identity, is among the chat's messages. */
   shows(message: object): boolean {
     let { messages } = this.#chat;
     // The `messages` of `useChat` are those of one render. Only an updater gets the current ones.
@@ -87,7 +97,7 @@ export class ChatFollower {
       return current;
     };
     this.#chat.setMessages?.(read as never);
-    // A page's own `setMessages` may take only lists.
+    // A custom `setMessages` may have stored the updater as if it were the list. Undo that.
     if ((this.#chat.messages as unknown) === read) this.#chat.setMessages?.(messages as never);
     return messages.includes(message);
   }
@@ -101,7 +111,7 @@ export class ChatFollower {
     this.#shownTurn = { id, ended };
   }
 
-  /** What was loaded for the `resumeStream` that is beginning. */
+  /** Hands the transport the chat that was loaded for `resumeStream`, to save a second request. */
   takeOpened(): OpenedChat | undefined {
     const opened = this.#opened;
     this.#opened = undefined;
@@ -109,6 +119,7 @@ export class ChatFollower {
     return opened;
   }
 
+  /** Replaces the page's messages with the loaded ones, and makes a postponed call of `onTurn`. */
   show(opened: OpenedChat): void {
     if (this.signal.aborted) return;
     const { messages, turn } = opened;
@@ -134,14 +145,17 @@ export class ChatFollower {
     const opened = await this.#source.open(this.signal).catch(() => undefined);
     this.#isLoading = false;
     if (this.signal.aborted) return;
+    // The page became active during the load, so the result may be outdated. Load again later.
     if (this.#source.isBusy() || sends !== this.#source.sends()) return this.update(true);
     const turn = opened?.turn;
+    // An error that the page shows is cleared once the conversation has moved past it.
     const hasMovedOn = turn
       ? turn.id !== this.#shownTurn?.id
       : opened?.messages.at(-1)?.id !== this.#lastId;
     const keepsError = !opened || this.#source.keepsError(opened);
     if (!keepsError && this.#shownTurn && hasMovedOn) this.#chat.clearError?.();
     const hasSeenEnd = this.#shownTurn?.ended && this.#shownTurn.id === turn?.id;
+    // A running turn, a failure not yet shown, or a failed load goes through `resumeStream`.
     if (opened && (!turn || (turn.ended && (!turn.failed || hasSeenEnd)))) this.show(opened);
     else {
       this.#opened = opened;
@@ -151,6 +165,7 @@ export class ChatFollower {
     return this.update();
   }
 
+  /** Watches the chat's turns until the follower stops, and triggers a reload when they change. */
   async #watch(): Promise<void> {
     while (!this.signal.aborted) {
       try {
@@ -159,8 +174,8 @@ export class ChatFollower {
           void this.update(
             turn?.id !== this.#shownTurn?.id || turn?.ended !== this.#shownTurn?.ended,
           );
-          // Later turns may have been removed, so an unknown ended turn is reported only after a
-          // reload.
+          // An ended turn that the page does not know may be an old one, listed because later turns
+          // were removed. So `onTurn` gets it only after a reload has confirmed it.
           this.#unreported = turn?.ended && turn.id !== this.#shownTurn?.id ? turn : undefined;
           if (!this.#unreported) this.#onTurn?.(turn);
         }

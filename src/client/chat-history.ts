@@ -1,8 +1,14 @@
 /**
- * Keeps an edit from deleting messages that the page has never shown, such as another tab's. The
- * SDK drops the later messages before it sends an edit, so we record their ids here. Comparing the
- * chat's version would refuse too much: it also changes with the page's own messages, and when an
- * old turn is removed. A "question" is a user's message, and a "turn" the task that answers it.
+ * Keeps the edit of a chat message from deleting messages that the user has never seen.
+ *
+ * Editing a message deletes all later ones on the server, and those may include messages from
+ * another tab. So the browser ("the page") records the ids of everything that it shows. Before an
+ * edit, the transport loads the chat and calls `covers` to compare it with this record. A
+ * *question* is a user's message, and a *turn* is the task that answers it.
+ *
+ * The SDK's own list cannot be used, because the SDK drops the later messages before it sends an
+ * edit. Comparing the chat's version would refuse too much: the version also changes with the
+ * page's own messages, and when an old turn is removed.
  */
 
 import type { OpenedChat } from "./chat-requests.ts";
@@ -28,6 +34,7 @@ export class ShownHistory {
     if (turn) this.addTurn(turn.id);
   }
 
+  /** Records messages as shown. A question that is followed by an answer is settled. */
   addMessages(messages: Messages): void {
     for (const [at, { id }] of messages.entries()) {
       this.#shownMessages.add(id);
@@ -41,6 +48,7 @@ export class ShownHistory {
     this.#settledQuestions.delete(id);
   }
 
+  /** Records that the page has been shown a turn. */
   addTurn(id: string): void {
     this.#shownTurns.add(id);
   }

@@ -1,4 +1,10 @@
-/** What an application adds to a message, and what it keeps from pages. Runs in browsers too. */
+/**
+ * Helpers for two kinds of content in the AI SDK's chat messages, used on servers and in browsers.
+ *
+ * *Additions* are what an application adds to the model's answer: data parts (`data-…`) and message
+ * metadata. *Hidden* parts are stored with a message and given to the model, but never sent to a
+ * browser. A *chunk* is one value in the stream from which the SDK builds a message and its parts.
+ */
 
 interface Typed {
   readonly type: string;
@@ -20,14 +26,15 @@ export function isTransient(chunk: Typed): boolean {
 }
 
 /**
- * A chunk that carries the results of `messageMetadata`. A replay skips as many writes as are
- * stored, so their number must not depend on what that function returns.
+ * Packs the results of the application's `messageMetadata` callback into an existing chunk, instead
+ * of writing chunks of their own. A replayed workflow skips as many writes as are already stored,
+ * so the number of writes must not depend on what the callback returns.
  */
 export function withMetadata<Chunk extends Typed>(chunk: Chunk, values: readonly unknown[]): Chunk {
   return values.length === 0 ? chunk : { ...chunk, etaskMetadata: values };
 }
 
-/** The SDK's chunks for one of {@link withMetadata}. */
+/** Reverses {@link withMetadata}: returns the chunk and a `message-metadata` chunk per value. */
 export function unpacked<Chunk extends Typed>(chunk: Chunk): Chunk[] {
   const { etaskMetadata: values, ...rest } = Object(chunk);
   if (!Array.isArray(values)) return [chunk];
@@ -36,8 +43,10 @@ export function unpacked<Chunk extends Typed>(chunk: Chunk): Chunk[] {
 }
 
 /**
- * Whether a part of the stream has changed more than the SDK's `reset-step` takes back: the
- * metadata, or a data part from before the entry `stepStart`.
+ * Whether a retry takes back more than the SDK's `reset-step` chunk can undo. Here `part` is not a
+ * part of a message, but the id of a group of stream chunks that a retry discards together.
+ * `reset-step` only undoes the last step, which begins at the index `stepStart` of `entries`. It
+ * cannot undo metadata, or the replacement of a data part from an earlier step.
  */
 export function outlastsReset(
   entries: readonly { readonly part: string; readonly chunk: Typed }[],
@@ -54,7 +63,7 @@ export function outlastsReset(
   );
 }
 
-/** Equal for data parts that replace each other. */
+/** The identity of a data part with an id. A later part with the same identity replaces it. */
 function keyOf(chunk: Typed): string | undefined {
   const { id = null } = Object(chunk);
   return isData(chunk) && id !== null ? JSON.stringify([chunk.type, id]) : undefined;
@@ -65,7 +74,9 @@ export function isReasoning({ type }: Typed): boolean {
   return type.startsWith("reasoning");
 }
 
-/** The part with a marker that keeps it from pages. The SDK's validation keeps this field. */
+/**
+ * Marks a message part as hidden, in `providerMetadata` because the SDK's validation keeps that.
+ */
 export function hidden<Part extends Typed>(part: Part): Part {
   const { providerMetadata } = Object(part);
   return { ...part, providerMetadata: { ...providerMetadata, etask: { hidden: true } } };
@@ -83,7 +94,7 @@ export function unmarked<Message>(message: Message): Message {
   return { ...message, parts: bare };
 }
 
-/** A stored message as pages may get it. */
+/** A stored message without its hidden parts, as it may be sent to a browser. */
 export function withoutHidden<Message extends object>(message: Message): Message {
   const { parts } = Object(message);
   if (!Array.isArray(parts)) return message;

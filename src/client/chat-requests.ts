@@ -1,21 +1,25 @@
-/** What a page asks of the server's chat handler, and what it is told. */
+/**
+ * Sends the browser's HTTP requests to the server's chat handler, with retries, and defines the
+ * responses. A *turn* is the task that answers one user message. The browser reads turns from the
+ * task feed, for which the responses contain a token.
+ */
 
 import type { ChatChunk } from "./chat-stream.ts";
 import { waitOrAbort } from "./events.ts";
 import type { NotFollowed } from "./feed-answers.ts";
 import { FollowError } from "./feed-token.ts";
 
-/** A turn that a page may read, and a token of the feed for all turns of its chat. */
+/** The id of a turn, and a feed token that permits reading all turns of its chat. */
 export interface StartedTurn {
   readonly token: string;
   readonly id: string;
 }
 
-/** A chat as it is now. */
+/** The response to the action `open`: the chat's current state on the server. */
 export interface OpenedChat {
   readonly token: string;
   readonly messages: readonly { readonly id: string; readonly role: string }[];
-  /** For a request that deletes messages. */
+  /** The chat's version, which a request that deletes messages must send back. */
   readonly version: string;
   /** Its newest turn. `answered` has a chunk for each approval and browser tool with an answer. */
   readonly turn?: {
@@ -42,8 +46,9 @@ const RETRY_MS_FIRST = 250;
 const RETRY_MS_MAX = 5_000;
 
 /**
- * All requests are safe to repeat, so this outlasts a restart of the server. With a `signal` it
- * tries until that aborts, and otherwise for about 8 seconds.
+ * Sends a request to the chat handler, and returns its JSON response. All requests are safe to
+ * repeat, so network errors and statuses from 502 up are retried, which outlasts a restart of the
+ * server. With a `signal` the retries continue until it aborts, and otherwise for about 8 seconds.
  *
  * @throws FollowError when the server refuses.
  */
@@ -69,7 +74,7 @@ async function askOnce<Answer>(url: string, request: ChatRequest): Promise<Answe
   const address = `${url}${url.includes("?") ? "&" : "?"}${new URLSearchParams(query)}`;
   const post = body && { method: "POST", body: JSON.stringify(body) };
   const response = await fetch(address, { headers, signal, ...post });
-  // A proxy or a login check may answer with a page.
+  // A proxy or a login check may respond with HTML.
   const isJson = response.headers.get("content-type")?.includes("json");
   const answer = isJson ? await response.json() : await response.body?.cancel();
   if (response.ok && isJson) return answer as Answer;

@@ -1,12 +1,19 @@
-/** Decides what a page has to tell the server when `useChat` sends. */
+/**
+ * Works out what the chat transport must send to the server when the AI SDK's `useChat` submits
+ * something other than a new message.
+ *
+ * `rewriteOf` handles an edited or regenerated message. `answersIn` handles an assistant's message
+ * to which the browser has added *answers*: approvals of tool calls, and outputs of browser tools.
+ * The *turn*, the task that generates the assistant's message, waits for these answers.
+ */
 
 import type { OpenCalls } from "./chat-calls.ts";
 import type { OpenedChat } from "./chat-requests.ts";
 import { type ChatChunk, outputChunk, subjectOf } from "./chat-stream.ts";
 
-/** What a page has answered to a turn. */
+/** An approval or a tool output that the browser has given. */
 export interface PageAnswer {
-  /** The chunk with which the turn will show it. */
+  /** The chunk that will represent this answer in the turn's stream. */
   readonly chunk: ChatChunk;
   /** The request body that sends the answer. Absent if the server already has the answer. */
   readonly fields?: { readonly approval: object } | { readonly result: object } | undefined;
@@ -18,7 +25,11 @@ export const CHAT_CHANGED = "The chat has changed meanwhile. Try again.";
 const NOT_ASKED = "The assistant does not wait for this tool's output. Define it with browserTool.";
 const NO_ANSWER = "There is nothing to answer; send a user's message.";
 
-/** The action and the fields of a request that edits a message, or has it answered again. */
+/**
+ * Builds the request for an edited message, or for one whose answer is regenerated. The action is
+ * `edit` if the server has the message and it is either changed or followed by later user messages.
+ * Regenerating the last answer, or sending a message that the server lacks, is a `send`.
+ */
 export function rewriteOf(
   opened: OpenedChat,
   messageId: string | undefined,
@@ -32,10 +43,12 @@ export function rewriteOf(
 }
 
 /**
- * The page's answers in an assistant's message. `answered` are those that the server already has.
+ * Extracts the browser's answers from an assistant's message. `calls` are the turn's tool calls
+ * without a result, and `answered` are the answers that the server already has.
  *
- * @throws an `AbortError` if the server has them all. After any other end of a request, the SDK
- * would either send again or never again.
+ * @throws an `AbortError` if the server has all answers. If the request ended in any other way, the
+ * SDK would either send it again or never send again. Throws a plain error if the message has no
+ * tool calls, or only has outputs that the turn did not request.
  */
 export function answersIn(
   { parts }: { readonly parts: readonly object[] },

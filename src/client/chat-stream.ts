@@ -1,7 +1,15 @@
 /**
- * The stream of a chat's turn, as its worker writes it and its readers understand it. Its values
- * are the AI SDK's `UIMessageChunk`s for one assistant message, and the two kinds defined here.
- * This file runs in browsers and needs nothing of the SDK.
+ * Defines the stream of a chat's *turn*, the task that generates one assistant message, and
+ * converts its events into chunks for the AI SDK. It also runs in browsers, and does not import the
+ * SDK.
+ *
+ * The worker writes the SDK's `UIMessageChunk`s, plus two types of our own: `etask-child` links a
+ * tool call to the child task that executes it, and `etask-piece` carries a slice of a chunk that
+ * is too large for one write. Readers feed the stream's events into a `ChatLog`.
+ *
+ * Every event belongs to a *part*: a group of chunks that a `reset` event discards together when
+ * the work that wrote them is retried. "Step" has two meanings here: the SDK's `start-step` and
+ * `reset-step` refer to one call of the model, while a `step` field names a step of the workflow.
  */
 
 import type { StreamEvent } from "../task/define/stream.ts";
@@ -40,12 +48,12 @@ export interface BrowserOutput {
 /** The name of the signal that answers a {@link BrowserCall}. */
 export const outputSignal = (id: string): string => `output-${id}`;
 
-/** Says that the turn sleeps until a page has answered these calls. */
+/** The chunk which announces that the turn sleeps until a browser has run these calls. */
 export function browserPause(browserCalls: readonly BrowserCall[]): ChatChunk {
   return { type: "finish", finishReason: "tool-calls", browserCalls };
 }
 
-/** The calls that a chunk asks the page for. */
+/** The calls in a chunk from {@link browserPause}; empty for any other chunk. */
 export function browserCallsIn(chunk: ChatChunk): readonly BrowserCall[] {
   return chunk.type === "finish" && Array.isArray(chunk.browserCalls) ? chunk.browserCalls : [];
 }
@@ -62,15 +70,18 @@ export function subjectOf({ approvalId, toolCallId }: ChatChunk): unknown {
   return approvalId ?? toolCallId;
 }
 
-/** Says that the child task of the step with this name answers a tool call. */
+/** The chunk which announces that the child task of a workflow step executes a tool call. */
 export function childChunk(step: string, toolCallId: string): ChatChunk {
   return { type: "etask-child", step, toolCallId };
 }
 
-/** At 4 bytes for each character, a piece stays below the 256 KiB of a chunk. */
+/** Splits text into pieces that fit the 256 KiB limit of a chunk even at 4 bytes per character. */
 const PIECE = /.{1,60000}/gsu;
 
-/** The values to write for a chunk, in order and to one part: itself as JSON, or its pieces. */
+/**
+ * The values to write for a chunk: normally only the chunk, or else its JSON in pieces, where
+ * `left` counts the pieces that follow. They must be written in order and to the same part.
+ */
 export function piecesOf(chunk: { readonly type: string }): ChatChunk[] {
   const json = JSON.stringify(chunk);
   const texts = json.match(PIECE) ?? [];
@@ -92,10 +103,15 @@ export function isResult({ type, preliminary }: ChatChunk): boolean {
 }
 
 /**
- * Converts a turn's events into chunks for the SDK. A retry resets a "part" of the stream, which
- * the SDK can follow only in its last step. A child task's text becomes a preliminary tool output.
+ * Converts a turn's events, one at a time, into chunks for the SDK. Most chunks pass through
+ * unchanged. The text that a child task streams becomes a preliminary output of its tool call.
+ *
+ * The log remembers all chunks in order to handle a reset. If the reset affects only the model's
+ * last step, the SDK gets `reset-step` and then the surviving chunks of that step. The SDK cannot
+ * undo anything earlier, so in that case the reader must start again.
  */
 export class ChatLog {
+  /** The chunks so far that no reset has discarded, each with its part. */
   #entries: { readonly part: string; readonly chunk: ChatChunk }[] = [];
   /** By part: the beginning of a value that is written in pieces. */
   readonly #pieces = new Map<string, string>();
@@ -107,12 +123,17 @@ export class ChatLog {
   readonly #parts = new Set<string>();
   /** By tool call: the step of its child task. */
   readonly #stepsOfCalls = new Map<unknown, string>();
-  /** By step: the tool calls that wait for a child task. */
+  /** By workflow step: the id of the tool call that waits for that step's child task. */
   readonly #calls = new Map<string, unknown>();
-  /** Whether the reader has a `start-step` whose chunks were all taken back. */
+  /**
+   * Whether the SDK still has a `start-step` that a reset discarded, so the next one is skipped.
+   */
   #hasEmptyStep = false;
-  /** Until the message starts: the app's chunks, which the SDK would put into another message. */
-  #early: { readonly part: string; readonly chunk: ChatChunk }[] | undefined = [];
+  /**
+   * Holds back data parts and metadata that arrive before the message's first start chunk, because
+   * the SDK would put them into another message. `undefined` once the message has started.
+   */
+  #beforeStart: { readonly part: string; readonly chunk: ChatChunk }[] | undefined = [];
 
   /** The chunks to send for an event; `undefined` if the reader must start again after a reset. */
   add(event: StreamEvent): ChatChunk[] | undefined {
@@ -120,21 +141,26 @@ export class ChatLog {
     const { part, step } = event as { part: string; step?: string };
     const chunk = this.#joinPieces(part, event.value);
     if (!chunk) return [];
-    if (step === undefined) return unpacked(chunk).flatMap((each) => this.#addOwn(part, each));
-    const isCard = isData(chunk) && this.#calls.has(step);
-    return isCard ? this.#addOwn(part, chunk) : this.#addText(step, part, chunk);
+    // An event without a `step` comes from the turn itself, any other from a child task.
+    if (step === undefined)
+      return unpacked(chunk).flatMap((each) => this.#addToMessage(part, each));
+    const isChildDataPart = isData(chunk) && this.#calls.has(step);
+    return isChildDataPart ? this.#addToMessage(part, chunk) : this.#addText(step, part, chunk);
   }
 
-  #addOwn(part: string, chunk: ChatChunk): ChatChunk[] {
+  /** Adds a chunk to the message itself, and returns what the SDK gets for it. */
+  #addToMessage(part: string, chunk: ChatChunk): ChatChunk[] {
     if (isTransient(chunk)) return [chunk];
-    const early = this.#early;
+    const early = this.#beforeStart;
     if (early && isAddition(chunk)) {
       early.push({ part, chunk });
       return [];
     }
     if (early && chunk.type.includes("start")) {
-      this.#early = undefined;
-      return [{ part, chunk }, ...early].flatMap((each) => this.#addOwn(each.part, each.chunk));
+      this.#beforeStart = undefined;
+      return [{ part, chunk }, ...early].flatMap((each) =>
+        this.#addToMessage(each.part, each.chunk),
+      );
     }
     this.#entries.push({ part, chunk });
     this.#parts.add(part);
@@ -151,13 +177,16 @@ export class ChatLog {
     return [chunk];
   }
 
-  /** All chunks that still count, from the entry `from` on. */
+  /** The chunks that no reset has discarded, from index `from` on, then the preliminary outputs. */
   chunks(from = 0): ChatChunk[] {
-    const own = [...this.#entries.slice(from), ...(this.#early ?? [])].map(({ chunk }) => chunk);
+    const own = [...this.#entries.slice(from), ...(this.#beforeStart ?? [])].map(
+      ({ chunk }) => chunk,
+    );
     const previews = [...this.#calls.keys()].flatMap((step) => this.#preview(step));
     return [...own.filter(({ type }) => type !== "etask-child"), ...previews];
   }
 
+  /** Turns a stream value into a chunk; `undefined` if it is no chunk, or more pieces must come. */
   #joinPieces(part: string, value: unknown): ChatChunk | undefined {
     if (typeof value === "string") return { type: "etask-text", delta: value };
     const chunk = typeof Object(value).type === "string" ? (value as ChatChunk) : undefined;
@@ -167,6 +196,7 @@ export class ChatLog {
     return chunk.left ? undefined : JSON.parse(json);
   }
 
+  /** Appends a child task's text, and returns the updated preliminary output of its tool call. */
   #addText(step: string, part: string, { type, delta }: ChatChunk): ChatChunk[] {
     if (type !== "text-delta" && type !== "etask-text") return [];
     const texts = this.#texts.get(step) ?? new Map<string, string>();
@@ -175,6 +205,7 @@ export class ChatLog {
     return this.#preview(step);
   }
 
+  /** The text of a step's child task so far, as a preliminary output of the waiting tool call. */
   #preview(step: string): ChatChunk[] {
     const [toolCallId, texts] = [this.#calls.get(step), this.#texts.get(step)];
     if (toolCallId === undefined || !texts) return [];
@@ -182,9 +213,10 @@ export class ChatLog {
     return [{ type: "tool-output-available", toolCallId, output, preliminary: true }];
   }
 
+  /** Discards a part. Returns the chunks that correct the message, or `undefined` if none can. */
   #reset(part: string): ChatChunk[] | undefined {
     this.#pieces.delete(part);
-    this.#early &&= this.#early.filter((entry) => entry.part !== part);
+    this.#beforeStart &&= this.#beforeStart.filter((entry) => entry.part !== part);
     const step = this.#stepsOfParts.get(part) ?? "";
     const previews = this.#texts.get(step)?.delete(part) ? this.#preview(step) : [];
     if (!this.#parts.delete(part)) return previews;

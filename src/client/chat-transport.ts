@@ -1,4 +1,17 @@
-/** Connects the AI SDK's `useChat` with `createChatHandler`. It needs nothing of the SDK. */
+/**
+ * The browser's side of a durable chat: a transport that connects the AI SDK's `useChat` with the
+ * server's `createChatHandler`. It does not import the SDK.
+ *
+ * When the user sends a message, the transport posts it, and the server starts a *turn*: the
+ * workflow that answers the message. The transport then opens a *view* (`TurnView`), which reads
+ * the turn's stream and passes the chunks to the SDK. If the turn pauses for an approval or a
+ * browser tool, the view closes the SDK's stream. The SDK later sends the *answers*, and a new view
+ * continues.
+ *
+ * `follow` adds a *follower* (`ChatFollower`), which reloads the chat when it changes on the
+ * server. All state of a chat is in its *activity* (`ChatActivity`), which outlives this object
+ * because a component may create a new transport in each render.
+ */
 
 import {
   activitiesOf,
@@ -41,7 +54,10 @@ export interface SendCall extends ChatCall {
   readonly messages: readonly { id: string; role: string; parts: readonly object[] }[];
 }
 
-/** Has the SDK's `UIMessageChunk`s, whose type is in an optional package. `never` fits it. */
+/**
+ * A stream of the SDK's `UIMessageChunk`s. That type is in an optional package, so `never` stands
+ * in for it, being assignable to any type.
+ */
 type ChunkStream = ReadableStream<never>;
 
 const TOO_LATE = "The assistant no longer waits for this answer.";
@@ -106,7 +122,7 @@ export class DurableChatTransport {
   async stop(chatId: string): Promise<void> {
     const own = this.#chats.get(chatId);
     await Promise.allSettled((own ? [own] : activitiesOf(chatId)).map(({ lastSend }) => lastSend));
-    await this.#ask({ chatId }, "stop", { body: {} });
+    await this.#request({ chatId }, "stop", { body: {} });
   }
 
   /** For the SDK: sends the last message, or the answers to approvals and browser tools. */
@@ -122,7 +138,8 @@ export class DurableChatTransport {
     activity.editError = undefined;
     activity.shown.addMessages(messages);
     if (message) activity.sent.add(message);
-    // If the server refuses this output, the last view must keep reading to notice another tab's.
+    // Stop the previous view, except when sending a tool's output: if the server refuses the
+    // output, that view must still be reading to notice an output from another tab.
     if (!answers || !hasOutput(answers)) this.#leaveClosedView(activity);
     const sent = this.#whileBusy(activity, () =>
       answers ? this.#answer(call, answers) : this.#send(call, message),
@@ -139,28 +156,32 @@ export class DurableChatTransport {
     this.#leaveClosedView(activity);
     return this.#whileBusy(activity, async () => {
       const opened = follower?.takeOpened() ?? (await this.#open(call));
+      // A message was sent during the load, and that send shows its own turn.
       if (sends !== activity.sends) return null;
       activity.follower?.show(opened);
       const { token, turn } = opened;
       if (turn?.failed) throw new Error(TURN_FAILED);
-      return !turn || turn.ended ? null : this.#view(call, { token, id: turn.id }, turn.answered);
+      return !turn || turn.ended
+        ? null
+        : this.#openView(call, { token, id: turn.id }, turn.answered);
     });
   }
 
+  /** Sends a new, edited or regenerated user message, and returns the stream of its turn. */
   async #send(call: SendCall, message: { id: string } | undefined): Promise<ChunkStream> {
     const activity = this.#activity(call.chatId);
     const regenerates = call.trigger === "regenerate-message";
     const rewrites = regenerates || call.messageId !== undefined;
-    // The SDK has taken the later messages off the screen. A running answer would come back.
+    // The SDK has removed the later messages. An answer that is still streaming would reappear.
     if (rewrites) activity.lastView?.disconnect();
     try {
       const { action, ...rewrite } = rewrites
-        ? rewriteOf(await this.#openShown(call, message), message?.id, regenerates)
+        ? rewriteOf(await this.#openForEdit(call, message), message?.id, regenerates)
         : { action: "send" };
       const body = { message, body: call.body, ...rewrite };
-      const turn = await this.#ask<StartedTurn>(call, action, { body });
+      const turn = await this.#request<StartedTurn>(call, action, { body });
       if (message) activity.shown.addQuestion(message.id);
-      return this.#view(call, turn, []);
+      return this.#openView(call, turn, []);
     } catch (error) {
       if (rewrites && error instanceof FollowError) activity.editError = error.message;
       this.#recover(call, error, rewrites);
@@ -168,23 +189,30 @@ export class DurableChatTransport {
     }
   }
 
-  /** @throws FollowError unless the page has shown the chat from `message` on. */
-  async #openShown(call: SendCall, message: { id: string } | undefined): Promise<OpenedChat> {
+  /**
+   * Loads the chat before an edit, which deletes everything after `message`.
+   *
+   * @throws FollowError if that would delete messages that the user has not been shown.
+   */
+  async #openForEdit(call: SendCall, message: { id: string } | undefined): Promise<OpenedChat> {
     const { shown, follower } = this.#activity(call.chatId);
     const opened = await this.#open(call);
     if (!message || shown.covers(opened, message.id)) return opened;
     throw new FollowError(409, follower ? CHAT_CHANGED : NOT_SHOWN);
   }
 
+  /** Sends approvals and tool outputs to the waiting turn, and returns the rest of its stream. */
   async #answer(call: SendCall, answers: readonly PageAnswer[]): Promise<ChunkStream> {
     const { token, turn } = await this.#open(call);
     try {
       if (!turn) throw new FollowError(404, TOO_LATE);
       for (const { fields } of answers.filter((answer) => answer.fields)) {
         // 409: another answer came first, and the stream will show that one.
-        await this.#ask(call, "answer", { body: { turn: turn.id, ...fields } }).catch((error) => {
-          if (error.status !== 409) throw error;
-        });
+        await this.#request(call, "answer", { body: { turn: turn.id, ...fields } }).catch(
+          (error) => {
+            if (error.status !== 409) throw error;
+          },
+        );
       }
     } catch (error) {
       // Showing the turn again would run `onToolCall` again, whose output would be refused again.
@@ -193,10 +221,13 @@ export class DurableChatTransport {
     }
     this.#leaveClosedView(this.#activity(call.chatId));
     const own = answers.map(({ chunk }) => chunk);
-    return this.#view(call, { token, id: turn.id }, turn.answered, own);
+    return this.#openView(call, { token, id: turn.id }, turn.answered, own);
   }
 
-  /** After a failed request, shows the chat as it is, and goes on following its turn. */
+  /**
+   * After a failed request, has the follower reload the chat if it is outdated or has a running
+   * turn. In the latter case the error is kept, to be reported again after the turn's chunks.
+   */
   #recover(call: ChatCall, error: unknown, isOutdated: boolean): void {
     const activity = this.#activity(call.chatId);
     const turn = activity.follower?.openTurn;
@@ -204,7 +235,11 @@ export class DurableChatTransport {
     if (turn || isOutdated) void activity.follower?.update(true);
   }
 
-  #view(
+  /**
+   * Starts reading a turn, and returns the stream for the SDK. `answered` are the answers that the
+   * server already had, and `own` are those that this browser has just sent.
+   */
+  #openView(
     call: ChatCall,
     turn: StartedTurn,
     answered: readonly ChatChunk[],
@@ -247,10 +282,12 @@ export class DurableChatTransport {
     return activity.lastView.stream as ChunkStream;
   }
 
+  /** Disconnects the last view if it has closed the SDK's stream and only watches for changes. */
   #leaveClosedView({ lastView }: ChatActivity): void {
     if (lastView?.isClosed) lastView.disconnect();
   }
 
+  /** Runs `work` with the chat marked as busy, which postpones the follower's reloads. */
   async #whileBusy<Result>(activity: ChatActivity, work: () => Promise<Result>): Promise<Result> {
     const token = {};
     activity.busy.add(token);
@@ -261,6 +298,7 @@ export class DurableChatTransport {
     }
   }
 
+  /** Removes one busy marker, and lets the follower make a postponed reload. */
   #release(activity: ChatActivity, token: object): void {
     if (activity.busy.delete(token)) void activity.follower?.update();
   }
@@ -278,18 +316,22 @@ export class DurableChatTransport {
     return activity;
   }
 
-  /** Each new token passes `authorize` again. */
+  /**
+   * Returns a function that supplies feed tokens: `first` if given, and then new ones from the
+   * server, which runs `authorize` again for each.
+   */
   #tokens(call: ChatCall, signal: AbortSignal, first?: string): () => Promise<string> {
     const unused = first === undefined ? [] : [first];
     return async () =>
-      unused.pop() ?? (await this.#ask<StartedTurn>(call, "token", { signal })).token;
+      unused.pop() ?? (await this.#request<StartedTurn>(call, "token", { signal })).token;
   }
 
+  /** Loads the chat's messages and its newest turn. */
   #open(call: ChatCall): Promise<OpenedChat> {
-    return this.#ask(call, "open", { signal: call.abortSignal });
+    return this.#request(call, "open", { signal: call.abortSignal });
   }
 
-  async #ask<Answer>(call: ChatCall, action: string, request: Partial<ChatRequest>) {
+  async #request<Answer>(call: ChatCall, action: string, request: Partial<ChatRequest>) {
     const { api, headers } = this.#chats.get(call.chatId)?.options ?? this.#options;
     const own = typeof headers === "function" ? await headers() : headers;
     const query = { chat: call.chatId, action };

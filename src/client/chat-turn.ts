@@ -1,6 +1,14 @@
 /**
- * Streams one turn to `useChat` until the turn ends, or pauses for an approval or a browser tool.
- * After the page has answered, a new view reads the turn from its start, and skips to that pause.
+ * Reads the stream of one *turn*, the task that answers a user's message, and passes its chunks to
+ * the AI SDK's `useChat` in the browser ("the page").
+ *
+ * Normally a `TurnView` forwards chunks until the turn ends. If the turn pauses for an *answer*,
+ * which is an approval or a browser tool's output, the view closes the page's stream so that the
+ * SDK can collect the answer. If the chat is followed, the view keeps reading to notice an answer
+ * from another tab. After the page has answered, a new view reads the turn from its start, and
+ * skips everything up to that pause, because the page already shows it.
+ *
+ * A *part* of the stream is a group of chunks that a `reset` event discards when work is retried.
  */
 
 import { OpenCalls } from "./chat-calls.ts";
@@ -9,7 +17,7 @@ import { browserCallsIn, type ChatChunk, ChatLog, isResult, subjectOf } from "./
 import { waitOrAbort } from "./events.ts";
 import type { StreamReader } from "./follow-task.ts";
 
-/** The feed never tells a page the text of an error. */
+/** A generic message, because the server never sends the text of a task's error to a browser. */
 export const TURN_FAILED = "The assistant could not finish its answer. Try again.";
 
 const OUTDATED = "The answer has changed. Reload the page.";
@@ -23,7 +31,7 @@ export interface TurnReading {
   readonly answered: readonly ChatChunk[];
   /** The answers that the page has just given. It already shows the turn up to their pause. */
   readonly own: readonly ChatChunk[];
-  /** The `addingParts` of the view that has shown the turn up to that pause. */
+  /** The previous view's `addingParts`, to detect a reset that happened between the two views. */
   readonly shownParts?: ReadonlySet<string> | undefined;
   /** Whether a `ChatFollower` reloads the chat when the page is outdated. */
   isFollowed(): boolean;
@@ -40,15 +48,20 @@ export interface TurnReading {
 /** One pass over a turn's stream. It may go on after `stream` has closed, to notice changes. */
 export class TurnView {
   readonly stream: ReadableStream<ChatChunk>;
+  /** The turn's tool calls that have no result yet. */
   readonly calls: OpenCalls = new OpenCalls();
   /** The parts of the stream whose data parts or metadata the page shows. */
   readonly addingParts: Set<string> = new Set();
   readonly #reading: TurnReading;
+  /** The answers that the server is known to have, by the id of their approval or tool call. */
   readonly #answered: Map<unknown, ChatChunk>;
   /** The approvals and outputs that were requested, and are not in the stream so far. */
   readonly #unanswered = new Set<unknown>();
-  #page: ReadableStreamDefaultController<ChatChunk> | undefined;
+  /** The controller of `stream`; `undefined` once that stream is closed or cancelled. */
+  #controller: ReadableStreamDefaultController<ChatChunk> | undefined;
+  /** The chunks that the next `#flush` passes to the page. */
   #batch: ChatChunk[] = [];
+  /** True until the view reaches the pause that the page has just answered. */
   #isSkipping: boolean;
 
   constructor(reading: TurnReading) {
@@ -57,10 +70,10 @@ export class TurnView {
     this.#isSkipping = reading.own.length > 0;
     this.stream = new ReadableStream({
       start: (page) => {
-        this.#page = page;
+        this.#controller = page;
       },
       cancel: () => {
-        this.#page = undefined;
+        this.#controller = undefined;
         reading.disconnect();
       },
     });
@@ -75,7 +88,7 @@ export class TurnView {
 
   /** Whether the page gets no more chunks. */
   get isClosed(): boolean {
-    return this.#page === undefined;
+    return this.#controller === undefined;
   }
 
   disconnect(): void {
@@ -87,24 +100,28 @@ export class TurnView {
     const log = new ChatLog();
     for await (const event of events) {
       const chunks = log.add(event);
-      if (!chunks && this.#page && !this.#isSkipping) return this.#fail(new Error(OUTDATED), true);
-      // A tool that has failed beside a waiting one loses its data parts during the wait.
-      if (!this.#page && event.type === "reset" && chunks?.length !== 0) return onOutdated(false);
-      if (this.#page && event.type === "reset") this.addingParts.delete(event.part);
-      else if (this.#page && chunks?.some(isAddition)) this.addingParts.add(event.part);
+      // No chunks: a reset has discarded more than the SDK can take back.
+      if (!chunks && this.#controller && !this.#isSkipping)
+        return this.#fail(new Error(OUTDATED), true);
+      // A reset after the page's stream has closed needs a reload. It happens when one tool fails
+      // while another waits: the failed tool's data parts are discarded during the wait.
+      if (!this.#controller && event.type === "reset" && chunks?.length !== 0)
+        return onOutdated(false);
+      if (this.#controller && event.type === "reset") this.addingParts.delete(event.part);
+      else if (this.#controller && chunks?.some(isAddition)) this.addingParts.add(event.part);
       const wasSkipping = this.#isSkipping;
       for (const chunk of chunks ?? []) {
-        if (this.#page) this.#show(chunk);
+        if (this.#controller) this.#show(chunk);
         else if (this.#isAnswer(chunk) && !this.#answered.has(subjectOf(chunk))) {
           return onOutdated(false);
         }
       }
       if (wasSkipping && !this.#isSkipping && this.#hasMissedReset()) return onOutdated(false);
-      if (!this.#page && !isFollowed()) return;
+      if (!this.#controller && !isFollowed()) return;
     }
     if (!events.ended) return;
     const hasFailed = events.ended === "failed" || events.ended === "expired";
-    const isShown = this.#page !== undefined;
+    const isShown = this.#controller !== undefined;
     if (events.ended === "succeeded") this.#close([]);
     if (hasFailed) this.#close([{ type: "error", errorText: TURN_FAILED }]);
     onOutdated(isShown);
@@ -121,6 +138,7 @@ export class TurnView {
     return isOutput || chunk.type === "tool-approval-response";
   }
 
+  /** Tracks which answers are outstanding, and forwards a chunk unless it is being skipped. */
   #show(chunk: ChatChunk): void {
     if (chunk.type === "tool-approval-request") this.#unanswered.add(chunk.approvalId);
     if (this.#isAnswer(chunk)) this.#unanswered.delete(subjectOf(chunk));
@@ -128,6 +146,7 @@ export class TurnView {
     for (const id of asked) this.#unanswered.add(id);
     const isNew = !this.#isSkipping;
     for (const each of this.calls.add(chunk)) if (isNew) this.#send(each);
+    // A `finish` chunk marks a pause or the end. Skipping ends at the pause just answered.
     if (chunk.type !== "finish") return;
     if (this.#reading.own.some((each) => this.#unanswered.has(subjectOf(each))))
       this.#isSkipping = false;
@@ -136,25 +155,31 @@ export class TurnView {
     else this.#pause([]);
   }
 
+  /** Lets the page run the browser tools that a pause requests, unless their outputs exist. */
   async #requestOutputs(toolCallIds: readonly string[]): Promise<void> {
-    // A page that is catching up is about to read the outputs that another one has sent.
+    // Yield first: in a replay, outputs that another tab has sent may be the very next events.
     await waitOrAbort(0);
     const open = toolCallIds.filter((id) => this.#unanswered.has(id));
     if (open.length > 0) this.#pause(open.filter((id) => !this.#answered.has(id)));
   }
 
-  /** Ends the page's stream if an answer is missing, and lets the page run these calls. */
+  /**
+   * If any answer is still missing, closes the page's stream, ending it with the known answers and
+   * with the chunks that make the SDK run the given tool calls.
+   */
   #pause(toolCallIds: readonly string[]): void {
     const answers = [...this.#unanswered].flatMap((id) => this.#answered.get(id) ?? []);
     if (answers.length === this.#unanswered.size) return;
     const hasCalls = [...this.#unanswered].some((id) => this.calls.request(id));
     const requests = toolCallIds.flatMap((id) => this.calls.request(id) ?? []);
     this.#close([...answers, ...(hasCalls ? this.calls.denials() : []), ...requests]);
-    // Loading the chat would drop the outputs that are not sent yet, and run their calls again.
+    // While tool calls are open, allow no reload: it would drop unsent outputs and rerun the calls.
     if (!hasCalls) this.#reading.onClosed();
   }
 
-  /** Joins the deltas that arrive together, so that a reload does not render each word. */
+  /**
+   * Queues a chunk. Deltas that arrive together are merged, so a replay does not render each word.
+   */
   #send(chunk: ChatChunk): void {
     const last = this.#batch.at(-1);
     if (!last) void waitOrAbort(0).then(() => this.#flush());
@@ -165,18 +190,22 @@ export class TurnView {
   }
 
   #flush(): void {
-    for (const chunk of this.#batch) this.#page?.enqueue(chunk);
+    for (const chunk of this.#batch) this.#controller?.enqueue(chunk);
     this.#batch = [];
   }
 
+  /** Sends the queued chunks and `last`, and closes the page's stream. */
   #close(last: readonly ChatChunk[]): void {
-    this.#batch.push(...last, ...(this.#page ? this.#reading.lastChunks() : []));
+    this.#batch.push(...last, ...(this.#controller ? this.#reading.lastChunks() : []));
     this.#flush();
-    this.#page?.close();
-    this.#page = undefined;
+    this.#controller?.close();
+    this.#controller = undefined;
   }
 
-  /** If the turn was removed (404) or its cursor is refused (410), the chat has what is left. */
+  /**
+   * Reports an error to the page. A followed chat is reloaded instead if that helps: when the page
+   * is outdated, the turn was removed (404), or the stream's cursor is refused (410).
+   */
   #fail(error: Error & { status?: number }, isOutdated = false): void {
     const canReload = isOutdated || error.status === 404 || error.status === 410;
     if (canReload && this.#reading.isFollowed()) this.#reading.onOutdated(false);

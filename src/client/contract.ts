@@ -4,6 +4,8 @@
  *
  * Times are ISO 8601 in UTC. A `revision` identifies the moment that an answer shows. Pass it as
  * `at` to see that moment again: then everything in the answer is as of this revision.
+ *
+ * `Arrived<T>` is `T` after a round trip through JSON. A "kind" of task is a task type.
  */
 
 import type { Arrived } from "../base/async/arrived.ts";
@@ -59,7 +61,7 @@ export interface TaskRow {
   readonly idle: boolean;
   /** In percent. */
   readonly progress: number | undefined;
-  /** A workflow in progress, which waits for this; for `workflows` with the reason. */
+  /** Set for a workflow that waits between steps. `waitsFor` says what a task waits for. */
   readonly asleep?: true | undefined;
   readonly waitsFor?: string | undefined;
   /** A failure has stopped its `ctx.map`, and it waits only for the tasks that had started. */
@@ -313,9 +315,9 @@ export interface StatSeries extends ShownMoment {
   readonly releases?: readonly { readonly release: string; readonly at: string }[];
 }
 
-/** The work of a kind of task in a period. */
+/** The statistics of one task type in a period. */
 export interface KindWork extends WorkDone {
-  /** For tasks with steps: from their enqueue to their end, as `run`. */
+  /** For workflows: the median and 95th percentile of the seconds from enqueue to end. */
   readonly lasted?: readonly [number, number] | undefined;
   /** The exact means, in seconds. */
   readonly meanWait?: number | undefined;

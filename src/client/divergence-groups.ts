@@ -1,4 +1,8 @@
-/** How the command and the dashboard list divergences before they accept the present code. */
+/**
+ * Groups paused workflows for display, before an operator lets them continue with the present code.
+ * A workflow has a *divergence* when its code requests a different step than the one recorded in
+ * its history. Both the command line and the dashboard list each distinct divergence once.
+ */
 import type { RetryDivergence } from "../task/define/control.ts";
 
 /** A paused workflow with its divergence. */

@@ -1,4 +1,7 @@
-/** Reads server-sent events, and reconnects whenever the connection ends. */
+/**
+ * Reads server-sent events with `fetch`, and reconnects whenever the connection ends. Both the
+ * dashboard's client and the task feed's client use it, in browsers and in Node.
+ */
 
 /** Options for following an answer. */
 export interface FollowOptions {
@@ -7,7 +10,10 @@ export interface FollowOptions {
   readonly onLost?: (why: Error) => void;
 }
 
-/** Refuses unknown options. The check in `base/` would add its error classes to every page. */
+/**
+ * Throws for an unknown option. The similar check in `base/` is not used, because it would add
+ * etask's error classes to every browser bundle.
+ */
 export function checkClientOptions(what: string, given: object, known: readonly string[]): void {
   const key = Object.keys(given).find((each) => !known.includes(each));
   if (key === undefined) return;
@@ -16,7 +22,8 @@ export function checkClientOptions(what: string, given: object, known: readonly 
 
 const RETRY_MS_MAX = 10_000;
 const RETRY_MS_FIRST = 500;
-const LASTED_MS = 2_000;
+/** If a connection was open this long and delivered data, its end is routine and needs no pause. */
+const LONG_CONNECTION_MS = 2_000;
 const POLL_MS = 5_000;
 
 /** Opens a connection. For a poll, it asks the server to send what it has now, and to end. */
@@ -28,26 +35,29 @@ interface Page extends EventTarget {
 }
 
 /**
- * The data of all events, from one connection after the other, until `signal` aborts. `connect`
- * opens a connection, and `isFinal` decides whether an error makes further tries pointless. A
- * server may close a connection that has delivered something; this does not count as a loss.
+ * Yields the data of each event, across reconnections, until `signal` aborts. `connect` opens a
+ * connection. If it fails, the error is thrown when `isFinal` says so; otherwise `onLost` is called
+ * and the next try follows after a growing pause. A server may close a connection that has
+ * delivered something, which does not count as a loss.
  *
- * Over HTTP/1.1, all tabs of a browser share six connections to a host. So a page polls while it
- * is hidden, and always unless it `mayHold` a connection. The change between the two waits for no
- * timer, because browsers delay those of hidden tabs.
+ * Over HTTP/1.1, all tabs of a browser share six connections to a host. So a hidden tab polls
+ * instead of keeping a connection open, and so does any tab if `mayStayOpen` is false. When the
+ * tab's visibility changes, it reconnects at once, because browsers delay the timers of hidden
+ * tabs.
  */
 export async function* followEvents(
   connect: Connect,
   isFinal: (error: unknown) => boolean,
   { signal, onLost }: FollowOptions,
-  mayHold = true,
+  mayStayOpen = true,
 ): AsyncGenerator<string, void> {
   const { document: page } = globalThis as { document?: Page };
   let pauseMs = RETRY_MS_FIRST;
   while (!signal?.aborted) {
-    const isPoll = page !== undefined && (page.visibilityState === "hidden" || !mayHold);
-    const round = new AbortController();
-    const end = () => round.abort();
+    const isPoll = page !== undefined && (page.visibilityState === "hidden" || !mayStayOpen);
+    // Ends this connection, or the pause after it, on an abort or a change of visibility.
+    const connection = new AbortController();
+    const end = () => connection.abort();
     signal?.addEventListener("abort", end);
     page?.addEventListener("visibilitychange", end);
     let hasYielded = false;
@@ -55,10 +65,10 @@ export async function* followEvents(
     let hasLasted = false;
     const timer = setTimeout(() => {
       hasLasted = true;
-    }, LASTED_MS);
+    }, LONG_CONNECTION_MS);
     try {
       try {
-        for await (const data of eventsIn(await connect(round.signal, isPoll))) {
+        for await (const data of eventsIn(await connect(connection.signal, isPoll))) {
           if (signal?.aborted) return;
           hasYielded = true;
           pauseMs = RETRY_MS_FIRST;
@@ -67,11 +77,11 @@ export async function* followEvents(
         if (!hasYielded) throw new Error("The connection was closed.");
         if (hasLasted && !isPoll) continue;
       } catch (error) {
-        if (round.signal.aborted) continue;
+        if (connection.signal.aborted) continue;
         if (isFinal(error)) throw error;
         onLost?.(error as Error);
       }
-      await waitOrAbort(Math.max(pauseMs, isPoll ? POLL_MS : 0), round.signal);
+      await waitOrAbort(Math.max(pauseMs, isPoll ? POLL_MS : 0), connection.signal);
       pauseMs = Math.min(2 * pauseMs, RETRY_MS_MAX);
     } finally {
       clearTimeout(timer);

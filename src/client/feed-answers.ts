@@ -1,4 +1,4 @@
-/** What the task feed tells a page. */
+/** The JSON that the task feed, the HTTP endpoint for following tasks, sends to a browser. */
 
 import type { TaskState, TaskStatus } from "../task/records/state.ts";
 

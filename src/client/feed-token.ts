@@ -13,10 +13,10 @@ export class FollowError extends Error {
 }
 
 /**
- * The token to send now.
+ * Returns the token to send now, calling the application's function if it gave one.
  *
- * @throws FollowError if it is something else, such as a login page, which would also break the
- *   header that it shares with the page's other tokens.
+ * @throws FollowError if the text does not look like a token, for example the HTML of a login page.
+ * All tokens of a browser tab share one header, which such text would break.
  */
 export async function currentToken(token: FeedToken): Promise<string> {
   const text = String(typeof token === "function" ? await token() : token).trim();

@@ -1,4 +1,8 @@
-/** For your own web pages: the tasks for which a token was made. The feed serves this module. */
+/**
+ * Functions with which an application's own web pages follow a task, a tag's list of tasks, or a
+ * task's stream. They connect to the server's task feed with a token that the server has issued for
+ * that task or tag. The feed also serves this module to browsers.
+ */
 
 import type { StreamEvent, StreamReader } from "../task/define/stream.ts";
 import { checkClientOptions, type FollowOptions } from "./events.ts";

@@ -1,4 +1,11 @@
-/** A task's stream as it arrives over HTTP. */
+/**
+ * Turns a task's stream, as it arrives over HTTP, into a `StreamReader`. Both the dashboard's
+ * client and the task feed's client use it.
+ *
+ * The server sends *frames*: the stream's events, each with a cursor to resume from, plus `open`
+ * and `end`. Every event belongs to a *part*, a group of chunks that a `reset` event tells the
+ * reader to discard together.
+ */
 
 import type { StreamEvent, StreamReader } from "../task/define/stream.ts";
 import type { FollowOptions } from "./events.ts";
@@ -19,9 +26,12 @@ export type StreamFrame<Chunk = unknown> =
 const PARTS_MAX = 10_000;
 
 /**
- * The frames from `after` on. If the server refuses a later cursor (410), as after a failover, it
- * resets each part that it has yielded, and starts over. It cannot take back what came before
- * `after`, so such a reader gets the refusal.
+ * Yields the frames from `framesAfter`, and recovers if the server refuses the cursor on a
+ * reconnect (410), as after a failover that lost events. It then yields a reset for each part so
+ * far, and reads the stream again from its start.
+ *
+ * If the caller resumed with `after`, the parts before that cursor are unknown and cannot be reset,
+ * so the 410 is thrown instead.
  */
 export async function* startingOver<Chunk>(
   framesAfter: (after: string | undefined) => AsyncIterable<StreamFrame<Chunk>>,

@@ -142,7 +142,7 @@ export class DashboardError extends Error {
   }
 }
 
-/** An update of one of several followed answers. */
+/** An update of one of the answers that `followAll` follows. */
 export interface Followed {
   /** The index of the answer in the list of requests. */
   readonly look: number;
@@ -203,9 +203,10 @@ export class DashboardClient {
     const headers = { accept: "text/event-stream" };
     // Servers end streams routinely. A reconnect must not repeat answers or log lines.
     const queries = looks.map(([, query]) => query);
+    // The content last yielded for each request, by its index in `looks`.
     const known = new Map<number, string>();
     const connect: Connect = (signal, isPoll) => {
-      const look = looks.map(([name], index) => `${name}?${textOf(queries[index])}`);
+      const look = looks.map(([name], index) => `${name}?${queryText(queries[index])}`);
       return this.#send("follow", { look, poll: isPoll ? 1 : undefined }, { headers, signal });
     };
     const onLost = (why: Error) => {
@@ -216,6 +217,7 @@ export class DashboardClient {
     for await (const data of followEvents(connect, isFinal, following)) {
       const { refused, ...event } = JSON.parse(data) as Followed & { refused?: Refusal };
       const { look, answer } = event;
+      // `revision` and `now` differ in otherwise equal answers, so they are left out here.
       const content = JSON.stringify([refused, { ...Object(answer), revision: 0, now: 0 }]);
       if (known.get(look) === content) continue;
       known.set(look, content);
@@ -241,6 +243,7 @@ export class DashboardClient {
     return readerOfFrames(() => startingOver(framesAfter, options.after));
   }
 
+  /** Yields the server's messages for a stream, and resumes from the last cursor on a reconnect. */
   async *#frames<Chunk>(id: string, name: string, options: FollowFromOptions) {
     let { after } = options;
     const connect: Connect = (signal, isPoll) =>
@@ -249,6 +252,7 @@ export class DashboardClient {
       const frame = JSON.parse(data) as StreamFrame<Chunk> | Refusal;
       if ("cursor" in frame) after = frame.cursor;
       if (!("status" in frame)) yield frame;
+      // After an error from 500 up, the loop goes on and reconnects.
       else if (frame.status < 500) throw new DashboardError(frame.status, frame);
     }
   }
@@ -270,15 +274,15 @@ export class DashboardClient {
 
   async #send(name: string, query: object = {}, init: RequestInit): Promise<Response> {
     const { url = "./", token, headers } = this.#options;
-    const text = textOf(query);
+    const text = queryText(query);
     const address = `${url.replace(/[^/]*$/, "")}api/${name}${text && `?${text}`}`;
     const own = token ? { authorization: `Bearer ${token}` } : undefined;
     const response = await fetch(address, {
       ...init,
       headers: { ...headers, ...own, ...(init.headers as Record<string, string> | undefined) },
     });
-    const isOurs = /json|event-stream/.test(response.headers.get("content-type") ?? "");
-    if (response.ok && isOurs) return response;
+    const isApiResponse = /json|event-stream/.test(response.headers.get("content-type") ?? "");
+    if (response.ok && isApiResponse) return response;
     const refused = (await response.json().catch(() => undefined)) as Refused | undefined;
     const message = response.ok
       ? `${response.url} returned a web page instead of data. If it is a login page, sign in again.`
@@ -287,7 +291,10 @@ export class DashboardClient {
   }
 }
 
-/** JSON drops `tag: undefined`, which would select all tasks. The server refuses `null`. */
+/**
+ * Replaces `tag: undefined` with `null`, also in `filter`. JSON would drop the field, and the
+ * operation would then select all tasks; `null` makes the server refuse the request.
+ */
 function withTagKept(input: { readonly tag?: unknown; readonly filter?: unknown }): object {
   if (typeof input !== "object" || input === null || Array.isArray(input)) return input;
   const filter = withTagKept(input.filter as object);
@@ -295,9 +302,9 @@ function withTagKept(input: { readonly tag?: unknown; readonly filter?: unknown 
 }
 
 /** Encodes a query for the address; a list becomes repeated parameters. */
-function textOf(query: object = {}): string {
+function queryText(query: object = {}): string {
   const pairs = Object.entries(query).flatMap(([key, value]): [string, string][] =>
-    // The server refuses an empty tag. Without one, it would select all tasks.
+    // An undefined tag is sent as "", which the server refuses. Omitted, it would select all tasks.
     key === "tag"
       ? [[key, typeof value === "string" ? value : ""]]
       : [value]

@@ -1,4 +1,7 @@
-/** The query and the answer of `GET api/nodes`. */
+/**
+ * The query and the JSON response of the dashboard's `GET api/nodes`, which lists the nodes on
+ * which agents run, grouped by a label. `Arrived<T>` is `T` after a round trip through JSON.
+ */
 import type { Arrived } from "../base/async/arrived.ts";
 import type { NodeFailures, NodeView } from "../broker/nodes/list.ts";
 import type { ShownMoment } from "./contract.ts";
@@ -60,7 +63,7 @@ export interface NodeList extends ShownMoment {
   readonly total: number;
   readonly labels: readonly string[];
   readonly by: string;
-  /** Of the nodes that `label` and `text` select. */
+  /** The statuses of all nodes that the query's `label` and `text` select. */
   readonly counts: NodeCounts;
   readonly groups: readonly NodeGroup[];
   /** The `offset` of further groups, or of further rows if there is only one group. */

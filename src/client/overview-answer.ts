@@ -1,4 +1,8 @@
-/** The answers of `GET api/overview`, `api/failed`, `api/queues` and `api/names`. */
+/**
+ * The JSON responses of the dashboard's `GET api/overview`, `api/failed`, `api/queues` and
+ * `api/names`. `Arrived<T>` is `T` after a round trip through JSON, and `ShownMoment` adds the
+ * store's revision and the server's time.
+ */
 
 import type { Arrived } from "../base/async/arrived.ts";
 import type { QueueLoad, QueueView } from "../broker/queues/queue-view.ts";
@@ -16,7 +20,7 @@ export interface Concern {
   readonly check?: string;
   /** The first sentence says what is wrong and since when; further ones say why. */
   readonly text: string;
-  /** The text with its error named only once; absent if that is the same. */
+  /** A shorter `text` that names its error only once; absent if it would equal `text`. */
   readonly brief?: string | undefined;
   readonly severity?: ProblemSeverity | undefined;
   readonly subject?: ProblemSubject | undefined;
@@ -34,11 +38,11 @@ export interface Concern {
   readonly advice: string | undefined;
   /** The command of the advice, complete and quoted for a POSIX shell; absent if there is none. */
   readonly command?: string | undefined;
-  /** What that command does, if the page can do the same. */
+  /** The action of `command`, if the dashboard can perform it too. */
   readonly remedy?: Fix | undefined;
   /** The part of the page with the details. */
   readonly link: string | undefined;
-  /** If it is about tasks: what `why` says of one of them, and its queue. */
+  /** For a problem with tasks: the reason that `tasks.why` gives for one of them. */
   readonly reason?: Arrived<WhyReason> | undefined;
   readonly queue?: string | undefined;
   /** If it lasts until it is dismissed: the id that `findings.dismiss` takes. */
@@ -75,7 +79,7 @@ export interface FailedCount extends ShownMoment {
   readonly hasNodes?: boolean;
 }
 
-/** A queue, and what has kept its tasks for more than 10 seconds; the worst first. */
+/** A queue's load. `held` lists what has delayed its tasks for over 10 seconds, the worst first. */
 export type QueueRow = Arrived<QueueLoad> & { readonly held?: readonly Arrived<HeldTasks>[] };
 
 /** All queues. */
@@ -83,7 +87,7 @@ export interface QueueList extends ShownMoment {
   readonly rows: readonly (QueueRow & Arrived<QueueView>)[];
 }
 
-/** What can be chosen by its name. */
+/** The names that a user can choose from; `kinds` are the names of task types. */
 export interface NameList extends ShownMoment {
   readonly kinds: readonly string[];
   readonly queues: readonly string[];

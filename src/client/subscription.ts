@@ -1,10 +1,19 @@
-/** Follows one task, list or stream of the task feed, and renews its token when that expires. */
+/**
+ * Follows one task, list of tasks or stream of the server's task feed, as an async iterator.
+ * `followTask`, `followTasks` and `followStream` are built on it.
+ *
+ * `joinStream` delivers updates by callback, over a connection that all subscriptions share.
+ * `valuesOf` buffers these updates for the reader, and `subscribe` fetches a new token and joins
+ * again when the server reports that the token has expired. Because the connection is shared, a
+ * subscription's parameters are appended to its token, as in `TOKEN.stream=answer&after=CURSOR`.
+ */
 
 import type { FollowOptions } from "./events.ts";
 import type { NotFollowed } from "./feed-answers.ts";
 import { currentToken, type FeedToken, FollowError } from "./feed-token.ts";
 import { joinStream } from "./task-streams.ts";
 
+/** The most updates that are buffered for a slow reader. */
 const UPDATES_MAX = 10_000;
 
 /** What a token is used for; empty for the token's own task. */
@@ -25,7 +34,8 @@ export async function* subscribe<Value>(
     if (value !== undefined) params.set(key, String(value));
   }
   const renews = typeof token === "function";
-  // With a query, even an empty one, the server reports an expiry at once.
+  // A renewable token always gets a query, even an empty one, because the server then reports its
+  // expiry at once.
   const suffix = () => (renews || `${params}` ? `.${params}` : "");
   let last: string | undefined;
   let refusals = 0;
@@ -39,7 +49,7 @@ export async function* subscribe<Value>(
         last = text;
       }
     } catch (error) {
-      // A new token may expire unused during an outage; if the next fails too, renewing is no help.
+      // A new token may expire unused during an outage, so two are tried before giving up.
       refusals += 1;
       if (!renews || (error as FollowError).status !== 401 || refusals > 2) throw error;
     }
@@ -47,8 +57,9 @@ export async function* subscribe<Value>(
 }
 
 /**
- * Keeps the last cursor in `params`. A slow reader skips lists that are already outdated. If it is
- * far behind, this stops receiving, and ends once the reader has caught up.
+ * Yields the updates for one token, and records the last cursor in `params`, so that the next
+ * connection resumes there. For a list, only the newest update is kept. If the buffer fills up, the
+ * generator unsubscribes, yields the rest and returns, and the caller subscribes again.
  */
 async function* valuesOf(
   url: string,

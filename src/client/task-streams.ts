@@ -1,6 +1,11 @@
 /**
- * One connection for all tasks that a page follows: over HTTP/1.1, browsers have six to a server,
- * and the page needs some of them for everything else.
+ * Lets everything that a browser tab follows on a task feed share one connection. Over HTTP/1.1, a
+ * browser opens at most six connections to a server, and the tab needs some for other requests.
+ *
+ * Each follower has a token. All tokens are sent in one `Authorization` header, separated by
+ * spaces, and each server-sent event names its follower by the token's index. When a follower
+ * joins, the connection is replaced by one with all tokens. Only if the tokens do not fit into one
+ * header are they split over several connections.
  */
 import { type Connect, followEvents } from "./events.ts";
 import type { FollowedTask, FollowedTasks, NotFollowed } from "./feed-answers.ts";
@@ -8,15 +13,19 @@ import type { StreamFrame } from "./followed-stream.ts";
 
 /** Somebody who follows a task, a list or a stream. */
 export interface Follower {
-  /** With its query, if it has one. It is read for each connection, because a cursor moves. */
+  /**
+   * The token, followed by a dot and a query if the follower has parameters. It is read again for
+   * each connection, because the query contains a stream's latest cursor.
+   */
   readonly token: string;
   readonly onUpdate: (value: FollowedTask | FollowedTasks | StreamFrame) => void;
-  /** It cannot be followed, or not any more. */
+  /** Called when the server refuses the token. The follower is then removed. */
   readonly refused: (refusal: NotFollowed) => void;
+  /** Called when the connection is lost. A new one is opened automatically. */
   readonly lost: (why: Error) => void;
 }
 
-/** An event of a stream of several tasks; `of` is the position of the token. */
+/** An event on a shared connection. `of` is the index of the follower's token in the header. */
 interface FeedEvent {
   readonly of: number;
   readonly task?: FollowedTask;
@@ -25,10 +34,10 @@ interface FeedEvent {
   readonly refused?: NotFollowed;
 }
 
-/** Proxies accept headers of up to 8 KiB. */
+/** The maximum length of the tokens in one header, because proxies accept up to 8 KiB. */
 const TOKENS_LENGTH_MAX = 6_000;
-/** A page whose tokens need more connections than this polls for the rest. */
-const HELD_MAX = 2;
+/** The most connections that stay open. Any further groups of tokens are polled. */
+const OPEN_CONNECTIONS_MAX = 2;
 
 class Refused extends Error {
   readonly refusal: NotFollowed;
@@ -42,7 +51,9 @@ class Refused extends Error {
 /** The followers of one address. */
 class TaskStreams {
   readonly #url: string;
-  /** Each follower's last value as JSON, to drop the repeat with which a new connection begins. */
+  /**
+   * Each follower's last value as JSON. A new connection sends that value again, which is dropped.
+   */
   readonly #followers = new Map<Follower, string>();
   #stop = new AbortController();
   #isJoining = false;
@@ -51,7 +62,7 @@ class TaskStreams {
     this.#url = url;
   }
 
-  /** Followers that join at the same time share the next connection. */
+  /** Adds a follower, and reconnects in a microtask so that simultaneous joins reconnect once. */
   join(follower: Follower): void {
     this.#followers.set(follower, "");
     if (this.#isJoining) return;
@@ -62,12 +73,14 @@ class TaskStreams {
     });
   }
 
+  /** Removes a follower. The connections are closed when the last one has left. */
   leave(follower: Follower): void {
     if (!this.#followers.delete(follower) || this.#followers.size > 0) return;
     this.#stop.abort();
     streams.delete(this.#url);
   }
 
+  /** Replaces all connections, with one for each group of tokens that fits into a header. */
   #connect(): void {
     this.#stop.abort();
     this.#stop = new AbortController();
@@ -82,15 +95,17 @@ class TaskStreams {
         length = follower.token.length;
       }
     }
-    for (const [index, group] of groups.entries()) void this.#follow(group, index < HELD_MAX);
+    for (const [index, group] of groups.entries())
+      void this.#follow(group, index < OPEN_CONNECTIONS_MAX);
   }
 
-  async #follow(group: readonly Follower[], mayHold: boolean): Promise<void> {
+  /** Delivers the events for one group of followers, until all have left or it is replaced. */
+  async #follow(group: readonly Follower[], mayStayOpen: boolean): Promise<void> {
     const { signal } = this.#stop;
     let connected = group;
     const connect: Connect = async (signal, isPoll) => {
       connected = group.filter((each) => this.#followers.has(each));
-      const tokens = connected.map(({ token }) => (isPoll ? polling(token) : token));
+      const tokens = connected.map(({ token }) => (isPoll ? withPollParameter(token) : token));
       const authorization = `Bearer ${tokens.join(" ")}`;
       const headers = { accept: "text/event-stream", authorization };
       const response = await fetch(this.#url, { headers, signal });
@@ -104,10 +119,11 @@ class TaskStreams {
       for (const each of connected) if (this.#followers.has(each)) each.lost(why);
     };
     try {
-      for await (const data of followEvents(connect, isFinal, { signal, onLost }, mayHold)) {
+      for await (const data of followEvents(connect, isFinal, { signal, onLost }, mayStayOpen)) {
         // A newer connection has taken over, and delivers this event again.
         if (signal.aborted) return;
         const event = JSON.parse(data) as FollowedTask | FeedEvent;
+        // An event without `of` is the bare state of the first token's task.
         this.#notify(connected, "of" in event ? event : { of: 0, task: event });
         if (!connected.some((each) => this.#followers.has(each))) return;
       }
@@ -131,8 +147,8 @@ class TaskStreams {
   }
 }
 
-/** A token has one dot, and a second one before its query. */
-function polling(token: string): string {
+/** Adds `poll=1` to a token's query. A token contains one dot; a second dot starts its query. */
+function withPollParameter(token: string): string {
   return `${token}${token.split(".").length > 2 ? "&" : "."}poll=1`;
 }
 

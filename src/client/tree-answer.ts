@@ -1,4 +1,7 @@
-/** The answers of `GET api/tree` and `GET api/undos`. */
+/**
+ * The JSON responses of the dashboard's `GET api/tree`, which shows a workflow with its steps and
+ * their child tasks, and of `GET api/undos`. `Arrived<T>` is `T` after a round trip through JSON.
+ */
 import type { StepView } from "../backend/task-tree.ts";
 import type { Arrived } from "../base/async/arrived.ts";
 import type { TaskWhy } from "../broker/why/reason.ts";
@@ -23,13 +26,13 @@ export type TreeTask = Pick<
 > & {
   /** The first nodes of the task and of its steps, as text. */
   readonly nodes?: string | undefined;
-  /** Of one of many tasks that has no node: the beginning of its input as JSON. */
+  /** The beginning of its input as JSON. Only for a task that is one of many and has no node. */
   readonly input?: string | undefined;
   /** A result arrived after the task had ended. */
   readonly hasLateResult?: true;
   /** When it entered its queue. `startedAt` is its first start. */
   readonly queuedAt?: string;
-  /** Its last attempts, if one of them did not end it. */
+  /** Its latest attempts, if there was an attempt after which the task had not ended. */
   readonly tries?: readonly TreeTry[];
 };
 
@@ -44,7 +47,7 @@ export interface TreeBranch {
   readonly steps: readonly TreeStep[];
   /** The names of signals that it has not read yet. */
   readonly unread: readonly string[];
-  /** A `ctx.race` in list form had a loser that it could not stop. */
+  /** Set if a `ctx.race([…])` could not stop a losing branch. */
   readonly loserContinues?: true;
 }
 
@@ -53,7 +56,10 @@ export interface TreeStep extends Arrived<Omit<StepView, "error" | "tasks" | "tr
   readonly tries?: readonly TreeTry[];
   /** A short form of its error. */
   readonly error: string | undefined;
-  /** The task with its steps; or a few of many, failed ones first, without their steps. */
+  /**
+   * For a step with one task, that task with its steps. For a step with many tasks, a few of them,
+   * failed ones first, without their steps.
+   */
   readonly tasks: readonly TreeBranch[];
 }
 

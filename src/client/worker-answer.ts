@@ -1,4 +1,7 @@
-/** The answer of `GET api/workers`. */
+/**
+ * The rows in the JSON response of the dashboard's `GET api/workers`. A "kind" is a task type, and
+ * `Arrived<T>` is `T` after a round trip through JSON.
+ */
 import type { Arrived } from "../base/async/arrived.ts";
 import type { LostWorkerView, WorkerView } from "../broker/queues/worker-view.ts";
 import type { TaskState } from "../task/records/state.ts";
@@ -14,11 +17,11 @@ export interface HeldTask {
 /** What a worker did in the last 15 minutes with one kind of task. */
 export interface KindDone {
   readonly name: string;
-  /** Attempts that ended, those that failed for good, and those that were tried again. */
+  /** The attempts that ended. Of these, `failed` failed for good, and `retried` were retried. */
   readonly count: number;
   readonly failed: number;
   readonly retried: number;
-  /** How long they ran on average, here and on all other workers. */
+  /** The mean run time on this worker. `othersMs` is the mean on all other workers. */
   readonly runMs: number;
   readonly othersMs: number | undefined;
 }
@@ -27,7 +30,10 @@ export interface KindDone {
 export interface WorkerPace extends Omit<KindDone, "name" | "othersMs"> {
   /** Attempts a minute; absent in its first minute. */
   readonly perMinute: number | undefined;
-  /** How many times as long as on the others the same kinds run here; absent with few tasks. */
+  /**
+   * This worker's run time as a multiple of the other workers' for the same task types; absent if
+   * there were too few tasks.
+   */
   readonly timesOthers: number | undefined;
   /** At most 10, those that took most of its time first. */
   readonly kinds: readonly KindDone[];
@@ -36,7 +42,7 @@ export interface WorkerPace extends Omit<KindDone, "name" | "othersMs"> {
 /** A live worker. */
 export type WorkerRow = Arrived<WorkerView> & {
   readonly pace?: WorkerPace;
-  /** Those that it has run for longest, at most 5. */
+  /** The 5 or fewer tasks that it has been running for the longest time. */
   readonly tasks?: readonly HeldTask[];
 };
 

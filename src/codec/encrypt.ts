@@ -1,6 +1,10 @@
 /**
- * AES-256-GCM. An encoded value is a format byte, the key's id, a random nonce, the ciphertext and
- * its authentication tag. The task's name and tags are authenticated with it.
+ * The built-in codec that encrypts the data of tasks with AES-256-GCM before it is stored.
+ *
+ * An encoded value consists of a format byte, the id of the key, a random nonce, the ciphertext and
+ * the authentication tag. The id lets `decode` pick among several keys during a rotation. The
+ * task's name and tags are authenticated too, so a value fails to decrypt under another name or
+ * other tags.
  */
 import {
   createCipheriv,
@@ -21,8 +25,8 @@ const KEY_BYTES = 32;
 const KEY_ID_BYTES = 6;
 const NONCE_BYTES = 12;
 const AUTH_TAG_BYTES = 16;
-const NONCE_AT = 1 + KEY_ID_BYTES;
-const TEXT_AT = NONCE_AT + NONCE_BYTES;
+const NONCE_OFFSET = 1 + KEY_ID_BYTES;
+const CIPHERTEXT_OFFSET = NONCE_OFFSET + NONCE_BYTES;
 const KEYS_MAX = 100;
 const GENERATE = "To generate a key, run: openssl rand -base64 32";
 const TAMPERED = "it fails authentication, so it was damaged or tampered with in the store.";
@@ -70,7 +74,7 @@ export function encrypt(options: EncryptOptions): Codec {
 
 function decrypt(keys: ReadonlyMap<number, KeyObject>, encoded: Uint8Array, task: CodecContext) {
   const tagAt = encoded.length - AUTH_TAG_BYTES;
-  if (encoded[0] !== FORMAT || tagAt < TEXT_AT) {
+  if (encoded[0] !== FORMAT || tagAt < CIPHERTEXT_OFFSET) {
     throw new Error("it was written by another codec, or damaged or tampered with in the store.");
   }
   const bytes = Buffer.isBuffer(encoded) ? encoded : Buffer.from(encoded);
@@ -80,9 +84,13 @@ function decrypt(keys: ReadonlyMap<number, KeyObject>, encoded: Uint8Array, task
     const hex = id.toString(16).padStart(2 * KEY_ID_BYTES, "0");
     throw new Error(`it lacks the key with the id ${hex}. Add that key to keys.`);
   }
-  const decipher = createDecipheriv(ALGORITHM, key, encoded.subarray(NONCE_AT, TEXT_AT));
+  const decipher = createDecipheriv(
+    ALGORITHM,
+    key,
+    encoded.subarray(NONCE_OFFSET, CIPHERTEXT_OFFSET),
+  );
   decipher.setAAD(associatedData(task)).setAuthTag(encoded.subarray(tagAt));
-  const plain = decipher.update(encoded.subarray(TEXT_AT, tagAt));
+  const plain = decipher.update(encoded.subarray(CIPHERTEXT_OFFSET, tagAt));
   try {
     decipher.final();
   } catch (cause) {
@@ -95,7 +103,7 @@ function associatedData({ name, tags }: CodecContext): Buffer {
   return Buffer.from(JSON.stringify([name, tags]));
 }
 
-/** Derived from the key, so that no two deployments can number their keys differently. */
+/** A key's id. It is derived from the key, so that all deployments agree on it without setup. */
 function idOf(key: KeyObject): Buffer {
   return createHmac("sha256", key).update("etask key id").digest().subarray(0, KEY_ID_BYTES);
 }

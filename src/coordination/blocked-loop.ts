@@ -1,16 +1,25 @@
 /**
- * The lease thread keeps renewing while the main thread's event loop is blocked, so it pings that
- * thread and reports a block. It counts unanswered pings, not time, to ignore a suspended process.
+ * Reports in the store that the main thread's event loop is blocked.
+ *
+ * A separate thread renews a worker's lease, so a worker with a blocked event loop still looks
+ * alive. That thread therefore runs the loop below: it pings the main thread, writes a key when the
+ * ping stays unanswered for several intervals, and deletes the key once the answer arrives. The
+ * loop counts intervals instead of measuring time, so that a process which was suspended as a whole
+ * is not reported.
  */
 import { Wakeup } from "../base/async/wakeup.ts";
 import type { Clock } from "../base/time/clock.ts";
 import { del, put, type Write } from "../store/part.ts";
 import type { Lease, Store } from "../store/store.ts";
 
-const ROUND_MS_MAX = 5_000;
-const ROUNDS = 6;
+const INTERVAL_MS_MAX = 5_000;
+/** The event loop counts as blocked when a ping is unanswered for this many intervals. */
+const BLOCKED_AFTER_INTERVALS = 6;
 
-/** Keeps `key`, with `{at}`, on the lease while `ping` goes unanswered. Never rejects. */
+/**
+ * Pings the main thread until `signal` aborts. While that thread is blocked, `key` exists, is
+ * attached to the lease, and holds the time of the unanswered ping (`at`). Never rejects.
+ */
 export async function reportBlockedLoop(
   { store, clock, lease }: { readonly store: Store; readonly clock: Clock; readonly lease: Lease },
   key: string,
@@ -18,7 +27,7 @@ export async function reportBlockedLoop(
   signal: AbortSignal,
 ): Promise<void> {
   let pending: { readonly at: number; rounds: number } | undefined;
-  /** `undefined` after a write whose outcome is unknown. */
+  /** Whether the key exists; `undefined` after a write whose outcome is unknown. */
   let isReported: boolean | undefined = false;
   while (!signal.aborted) {
     if (pending) pending.rounds += 1;
@@ -28,7 +37,7 @@ export async function reportBlockedLoop(
         pending = undefined;
       });
     }
-    const isBlocked = pending.rounds >= ROUNDS;
+    const isBlocked = pending.rounds >= BLOCKED_AFTER_INTERVALS;
     if (isBlocked !== isReported) {
       const value = Buffer.from(JSON.stringify({ v: 1, at: pending.at }));
       const writes: Write[] = [isBlocked ? put(key, value, lease.id) : del(key)];
@@ -37,6 +46,6 @@ export async function reportBlockedLoop(
         () => undefined,
       );
     }
-    await new Wakeup().waitFor(Math.min(lease.ttlMs / 3, ROUND_MS_MAX), clock, signal);
+    await new Wakeup().waitFor(Math.min(lease.ttlMs / 3, INTERVAL_MS_MAX), clock, signal);
   }
 }

@@ -1,11 +1,15 @@
 /**
- * Enqueues many tasks in chunks that each fill a commit, with a few chunks in flight at once.
+ * Commits more transactions than fit into one request, for example to enqueue many tasks. A `Part`
+ * is one conditional transaction: guards and writes.
  *
- * Every task has its id and position in the queue before the first chunk is sent, so the order of
- * commits does not matter and any chunk may be sent again: a task that already exists with exactly
- * the intended bytes counts as created. When a chunk fails, no new one is started and those in
- * flight are awaited; the error then lists what is known of each task, and its `resume()` sends the
- * missing ones under the same ids. If the process dies, the chunks that landed remain.
+ * The parts are split into chunks that each fill one commit, and a few chunks are in flight at
+ * once. When a chunk fails, no new one is started, those in flight are awaited, and the report says
+ * what is known of each part. If the process dies, the chunks that were committed remain.
+ *
+ * A bulk enqueue can work this way because every task has its id and its position in the queue
+ * before the first chunk is sent. So the order of commits does not matter, and any chunk may be
+ * sent again: a task that already exists with exactly the intended bytes counts as created. After a
+ * failure, the enqueue's error has a `resume()` that sends the missing tasks under the same ids.
  */
 
 import { commitWith, type Extras } from "../store/extras.ts";
@@ -28,10 +32,12 @@ export interface BulkReport {
 }
 
 /**
- * Commits any number of parts, in no particular order. Never rejects because of the store.
+ * Commits any number of parts, in no particular order. Errors of the store are returned in the
+ * report, and never thrown.
  *
- * Parts may name the same keys, as those for two index entries of one task do, or the ends of two
- * steps of one parent. Their guards then decide between them. `extras` is asked for each commit.
+ * Several parts may name the same key, for example when two steps of one workflow end. They are
+ * then committed separately, and their guards decide which apply. `extras` is called once for each
+ * commit, and its result is passed to the store with that commit.
  */
 export async function commitBulk(
   store: Store,
@@ -48,7 +54,8 @@ export async function commitBulk(
         outcomes[from + index] = { kind: "done", result };
       }
     } catch (error) {
-      // Parts seldom share a key, so that is left to the store to notice, before it sends anything.
+      // The store rejects a commit whose parts share a key, before it sends anything. That is rare,
+      // so we do not check in advance, and now send each part alone.
       if (error instanceof InvalidCommitError && !error.cause && to - from > 1) {
         const each = Array.from({ length: to - from }, (_, at) => send(from + at, from + at + 1));
         await Promise.all(each);
@@ -59,6 +66,7 @@ export async function commitBulk(
       outcomes.fill({ kind: "missing", applied }, from, to);
     }
   };
+  // Several of these loops run concurrently, and take their chunks from the same iterator.
   const loop = async () => {
     for (let chunk = chunks.next(); !failure && !chunk.done; chunk = chunks.next()) {
       await send(chunk.value.from, chunk.value.to);

@@ -1,3 +1,11 @@
+/**
+ * Retries a commit through an outage of the store, for writes that must not be dropped, such as
+ * those of a running task.
+ *
+ * A `Part` is one conditional transaction: guards and writes. The retries end when the store says
+ * whether the part was applied. A try whose response was lost may have been applied already. The
+ * store finds that out on the next try from the part's `witness`, a key that the part writes.
+ */
 import type { Runtime } from "../base/async/loop.ts";
 import { isEtaskError } from "../base/errors.ts";
 import { publish } from "../base/events/events.ts";
@@ -6,7 +14,7 @@ import type { PartResult, Revision, Store } from "../store/store.ts";
 import { mayHaveLanded } from "../store/store-errors.ts";
 import { untilAnswered } from "./until-answered.ts";
 
-/** Errors that time or an operator resolves. Until then the data to be written exist only here. */
+/** Errors that pass with time or an operator's help, so that the commit is worth retrying. */
 const TEMPORARY_CODES: readonly string[] = [
   "STORE_UNAVAILABLE",
   "STORE_FULL",
@@ -15,12 +23,12 @@ const TEMPORARY_CODES: readonly string[] = [
 ];
 
 /**
- * Commits until the store gives a definite answer, however long it is away, full, overloaded or
- * refuses us. It always passes the same `Part` objects, so that after a lost answer their `witness`
- * keys show whether they were applied.
+ * Commits until the store gives a definite answer, however long it is unavailable, full or
+ * overloaded, or denies access. Every try passes the same `Part` objects, so that after a lost
+ * response their `witness` keys show whether they were applied.
  *
  * @throws the store's error when `signal` aborts meanwhile, and every error that time cannot
- *   resolve.
+ * resolve.
  */
 export function commitUntilKnown(
   store: Pick<Store, "commit">,
@@ -36,14 +44,15 @@ export function commitUntilKnown(
   });
 }
 
-/** A store that the user has made may not mark repeated commits itself. */
+/** Marks results as those of a repeated commit, which a user's own store may not do itself. */
 function asResent(results: readonly PartResult[]): PartResult[] {
   return results.map((result) => ({ ...result, resent: true }));
 }
 
 /**
- * Like {@link commitUntilKnown}, but asks `isWanted` before each try, and returns `undefined` if
- * the part is no longer wanted. Once a try may have been applied, it goes on until that is known.
+ * Like {@link commitUntilKnown}, but calls `isWanted` before each try, and returns `undefined` if
+ * the part is no longer wanted. Once a try may have been applied, `isWanted` is ignored and the
+ * retries continue until the outcome is known.
  */
 export function commitWhileWanted(
   store: Store,

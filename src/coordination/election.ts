@@ -14,6 +14,8 @@
  *
  * While the store is away nobody is elected, and a leader stops after 0.9 of its lease. A process
  * that dies between grant and put leaves a lease without a key.
+ *
+ * A *session* is a key with its own lease, which its process keeps renewing (`session.ts`).
  */
 import type { Runtime } from "../base/async/loop.ts";
 import type { Store } from "../store/store.ts";
@@ -58,12 +60,14 @@ export async function standForElection(
   }
 }
 
+/** Tries to create the leader's key. Returns `undefined` if another candidate holds it. */
 async function tryToWin(
   store: Store,
   runtime: Runtime,
   { key, value, ttlMs }: ElectionOptions,
 ): Promise<Session | undefined> {
   try {
+    // `here` renews the lease on this thread instead of the lease thread.
     return await openSession(store, runtime, { key, value: value(), ttlMs, here: true });
   } catch (error) {
     // Another candidate was faster.

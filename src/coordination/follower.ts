@@ -1,3 +1,12 @@
+/**
+ * Keeps an in-memory copy of a key range up to date: read the range at one revision, then watch it
+ * from that revision. If the watch cannot deliver every change (`HistoryLostError`), the range is
+ * read again, which is called a *relist*.
+ *
+ * `follow` does all of this for a small range. `RangeFollower` is only the retry loop, for callers
+ * that read and watch in their own way. A range's *heartbeat* is a key that the Beat rewrites
+ * periodically to show that watches work; it is not data, and is filtered out.
+ */
 import { onAbort } from "../base/async/aborted.ts";
 import { publish } from "../base/events/events.ts";
 import { afterKey, type KeyRange, keyRange } from "../store/range.ts";
@@ -8,7 +17,7 @@ import { untilKeys } from "./until-keys.ts";
 
 /** Receives a consistent view of a range: all of it at one revision, then each later change. */
 export interface FollowerSink {
-  /** Reads what else is needed for the `reset` at `revision`, which waits for it. */
+  /** Lets the sink read other data as of `revision`. It is awaited before each `reset`. */
   prepare?(revision: Revision): Promise<void>;
   /** The whole range as of `revision`; replaces everything before. */
   reset(entries: readonly Entry[], revision: Revision): void;
@@ -16,8 +25,9 @@ export interface FollowerSink {
   apply(batch: WatchBatch): void;
 }
 
-/** The one way to follow a range: read it, watch it from there, and repeat if history is lost. */
+/** Repeats a caller's read and watch of a range whenever history is lost or `relist` is called. */
 export class RangeFollower {
+  /** Aborts the current call of `readAndWatch`. */
   #current: AbortController | undefined;
 
   /**
@@ -32,14 +42,14 @@ export class RangeFollower {
     while (!signal.aborted) {
       const current = new AbortController();
       this.#current = current;
-      const forget = onAbort(signal, () => current.abort());
+      const removeListener = onAbort(signal, () => current.abort());
       try {
         await readAndWatch(current.signal);
       } catch (error) {
         if (!(error instanceof HistoryLostError)) throw error;
         publish("etask:watch:relisted", { range: range.start, reason: error.message });
       } finally {
-        forget();
+        removeListener();
         current.abort();
       }
     }
@@ -73,8 +83,8 @@ export function follow(
 }
 
 /**
- * Resolves when a key does not exist, or when `signal` aborts. If the event is lost, that takes up
- * to `checkMs` longer.
+ * Resolves when a key does not exist, or when `signal` aborts. The watch is checked every
+ * `checkMs`, so a lost delete event delays the result by up to that time.
  */
 export async function untilGone(
   store: Store,
@@ -82,15 +92,16 @@ export async function untilGone(
   signal: AbortSignal,
 ): Promise<void> {
   const range = keyRange(key);
+  // `untilKeys` keeps waiting only on `undefined`, so `false` must not be returned.
   const isGone = ({ events }: WatchBatch) => events.at(-1)?.type === "delete" || undefined;
   const stop = new AbortController();
-  const forget = onAbort(signal, () => stop.abort());
+  const removeListener = onAbort(signal, () => stop.abort());
   const readAndWatch = async (ends: AbortSignal) => {
     const { entries, revision: after } = await store.range(range);
     const wait = { after, signal: ends, check: { everyMs: () => checkMs } };
     if (entries.length === 0 || (await untilKeys(store, [range], wait, isGone))) stop.abort();
   };
-  await new RangeFollower().run(range, stop.signal, readAndWatch).finally(forget);
+  await new RangeFollower().run(range, stop.signal, readAndWatch).finally(removeListener);
 }
 
 /**

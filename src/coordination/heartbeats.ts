@@ -1,4 +1,8 @@
-/** The heartbeat keys that the Beat writes into some ranges (`beat/heartbeat.ts`). */
+/**
+ * The Beat periodically rewrites a *heartbeat* key in some ranges (`beat/heartbeat.ts`), so that a
+ * watch which has stopped working can be told from a range without changes. The key is the range's
+ * prefix followed by `~`. It carries no data, so consumers of a watch filter it out.
+ */
 import type { KeyRange } from "../store/range.ts";
 import type { Store, WatchBatch, WatchOptions } from "../store/store.ts";
 

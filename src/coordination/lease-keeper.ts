@@ -16,6 +16,9 @@
  * If the process dies, the thread dies with it and the lease expires. If only the thread dies (out
  * of memory, for example), the renewals stop, `lastAnsweredAt` ages, and the session ends itself in
  * time.
+ *
+ * A *session* (`session.ts`) is the owner of the lease: a key that exists while its process counts
+ * as alive.
  */
 
 import { createDeferred } from "../base/async/deferred.ts";
@@ -35,9 +38,15 @@ const OUTAGE_GAP = 0.5;
 
 /** Renews one lease from `keep` until `stop`. */
 export interface LeaseKeeper {
-  /** Starts renewing `lease`, which was requested at the monotonic time `grantedAt`. */
+  /**
+   * Starts renewing `lease`, which was requested at the monotonic time `grantedAt`. With
+   * `blockedKey`, the lease thread writes that key while the main thread's event loop is blocked.
+   */
   keep(lease: Lease, grantedAt: number, blockedKey?: string): void;
-  /** Lets renewals also look for the key with this create revision; see `Store.keepAlive`. */
+  /**
+   * Tells renewals the create revision of the session's key, so that a store can report the lease
+   * as lost if that key was deleted; see `Store.keepAlive`.
+   */
   requireKey(createRevision: Revision): void;
   /** Monotonic time at which the last successful renewal was sent. */
   lastAnsweredAt(): number;
@@ -46,15 +55,16 @@ export interface LeaseKeeper {
   /** Resolves when the store says that the lease is gone. */
   readonly gone: Promise<void>;
   /**
-   * Begins a write of a process that is about to exit, after its earlier ones. Does nothing if the
-   * lease is renewed on this thread.
+   * For a process that is about to exit and can no longer await anything: hands a write to the
+   * lease thread, which performs such writes in order. Returns functions that block until the write
+   * has ended. Does nothing if the lease is renewed on this thread.
    */
   writeNow(write: LastWrite): readonly LastWait[];
   /** Stops renewing; the lease then expires unless it is revoked. Idempotent. */
   stop(): Promise<void>;
 }
 
-/** The numbers shared by both threads. */
+/** The state of one lease, in memory that the main thread and the lease thread share. */
 export class LeaseBoard {
   readonly #numbers: Float64Array;
 
@@ -62,6 +72,7 @@ export class LeaseBoard {
     this.#numbers = new Float64Array(shared);
   }
 
+  /** The monotonic time at which the last successful renewal was sent. */
   get answeredAt(): number {
     return this.#numbers[0] as number;
   }
@@ -70,6 +81,7 @@ export class LeaseBoard {
     this.#numbers[0] = ms;
   }
 
+  /** The monotonic time at which the last outage ended; `-Infinity` if there was none. */
   get recoveredAt(): number {
     return this.#numbers[1] as number;
   }
@@ -78,7 +90,7 @@ export class LeaseBoard {
     this.#numbers[1] = ms;
   }
 
-  /** 0 until the lease has a key that it needs. */
+  /** The create revision of the session's key; 0 until `requireKey` is called. */
   get keyCreatedAt(): Revision {
     return this.#numbers[2] as number;
   }
@@ -107,6 +119,7 @@ export async function startLeaseKeeper(
 ): Promise<LeaseKeeper> {
   const shared = new SharedArrayBuffer(3 * Float64Array.BYTES_PER_ELEMENT);
   const board = new LeaseBoard(shared);
+  // What the lease thread opens its store from; `undefined` means renewing on this thread.
   const source = here || store.url === undefined ? undefined : (store.config ?? store.url);
   const renewer = source
     ? await renewInThread(store, source, shared, runtime.clock)

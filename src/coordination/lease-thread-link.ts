@@ -1,9 +1,12 @@
 /**
- * The main thread's side of `lease-thread.ts`.
+ * Starts and talks to the *lease thread* (`lease-thread.ts`), a worker thread that renews leases
+ * even while user code blocks the main thread's event loop. This file runs on the main thread.
  *
  * An open store has one lease thread for all its leases, so its connections do not grow with the
- * number of workers. Each lease has a channel of its own, which the thread closes once it has no
- * call in flight for that lease. The thread ends with its last channel.
+ * number of workers. The first lease starts the thread, which opens the store again and reports
+ * "ready". Each lease then gets a message channel of its own. When the lease is stopped or gone,
+ * the thread finishes its calls for that lease and closes the channel. When the last channel has
+ * closed, the thread is told to end.
  */
 
 import { MessageChannel, type MessagePort, type Worker as Thread } from "node:worker_threads";
@@ -38,12 +41,14 @@ export interface LeaseThreadData {
   readonly url: string;
   /** Connection settings, if the URL alone is not enough to open the store. */
   readonly sent: SentLocation | undefined;
+  /** The application's global defaults of the `pg` package, which a new thread would lack. */
   readonly pgDefaults: ClientSettings | undefined;
 }
 
 /** Gives the thread the channel of one lease. */
 export interface LeaseChannel {
   readonly port: MessagePort;
+  /** The memory in which both threads keep the times of this lease's renewals (`LeaseBoard`). */
   readonly board: SharedArrayBuffer;
   /** Sent again, because the application may have changed them since the thread started. */
   readonly pgDefaults: ClientSettings | undefined;
@@ -52,13 +57,16 @@ export interface LeaseChannel {
 /** Messages to the thread. */
 export type LeaseThreadMessage = LeaseChannel | "stop";
 
-/** Messages from the thread: its store is open, or refuses it for good. */
+/** Messages from the thread: its store is open, or is closed or permanently refuses requests. */
 export type LeaseThreadAnswer = "ready" | "unusable";
 
-/** What an exiting process can still do: commit a part, or revoke a lease. */
+/** What an exiting process can still do: commit one transaction (`Part`), or revoke a lease. */
 export type LastWrite = Part | { readonly revoke: Lease };
 
-/** Messages to the thread on the channel of a lease. */
+/**
+ * Messages to the thread on the channel of a lease: start renewing, answer a ping, perform a last
+ * write and then set the flag in `written`, or stop renewing.
+ */
 export type LeaseMessage =
   | { readonly keep: Lease; readonly blockedKey: string | undefined }
   | { readonly pong: true }
@@ -76,7 +84,7 @@ export interface Renewer {
   stop(): Promise<void>;
 }
 
-/** The latest thread of each undecorated store. */
+/** The latest thread of each store, keyed by the store beneath all wrappers (`originOf`). */
 const threads = new WeakMap<Store, LeaseThread>();
 
 /**
@@ -109,7 +117,9 @@ class LeaseThread {
   readonly #ready: Promise<Thread>;
   /** Resolves when neither this thread nor, on PostgreSQL, an earlier one runs. */
   #ended: Promise<void>;
-  #users = 0;
+  /** The number of leases that have joined and whose channels have not closed yet. */
+  #leaseCount = 0;
+  /** The number of `#waitFor` calls in progress, during which the thread is referenced. */
   #waiters = 0;
 
   constructor(store: Store, source: string | StoreConfig, clock: Clock, earlier?: LeaseThread) {
@@ -122,8 +132,9 @@ class LeaseThread {
     this.#ready.catch(() => this.#retire());
   }
 
+  /** Opens a channel for one more lease, once the thread is ready. */
   async join(board: SharedArrayBuffer): Promise<Renewer> {
-    this.#users += 1;
+    this.#leaseCount += 1;
     const thread = await this.#ready;
     const { port1: own, port2: port } = new MessageChannel();
     const send = (message: LeaseMessage) => own.postMessage(message);
@@ -143,6 +154,8 @@ class LeaseThread {
       writeNow: (write) => {
         const written = new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT);
         send({ write, written });
+        // The returned function blocks this thread until the lease thread sets the flag, or for
+        // `ms`.
         return [(ms) => Atomics.wait(new Int32Array(written), 0, 0, ms)];
       },
       stop: () => {
@@ -153,8 +166,9 @@ class LeaseThread {
   }
 
   /**
-   * While PostgreSQL waits for a lock or a replica, it keeps the connections of a thread that has
-   * ended. So that they do not add up, a further thread starts only once a write has succeeded.
+   * Waits until the previous thread has ended and the store accepts a write again. While PostgreSQL
+   * waits for a lock or a replica, it keeps the connections of a thread that has ended, so starting
+   * one thread after another would pile up connections.
    */
   async #afterEarlierThread(store: Store): Promise<void> {
     const bounds = { ms: READY_MS_MAX, clock: this.#clock };
@@ -162,9 +176,11 @@ class LeaseThread {
     if (!(await within(hasEnded, bounds))) {
       throw new StoreUnavailableError("The previous lease thread has not ended yet.", "no");
     }
+    // Granting and revoking a lease serves as a harmless test write.
     await store.revoke((await store.grant(LEASE_TTL_MS_MIN)).id);
   }
 
+  /** Starts the thread, and resolves when it has opened its store. */
   async #start(source: string | StoreConfig): Promise<Thread> {
     const postgres = this.#postgres;
     const url = isStoreConfig(source) ? source.url : source;
@@ -203,8 +219,8 @@ class LeaseThread {
   }
 
   async #leave(thread: Thread): Promise<void> {
-    this.#users -= 1;
-    if (this.#users === 0) await this.#end(thread);
+    this.#leaseCount -= 1;
+    if (this.#leaseCount === 0) await this.#end(thread);
   }
 
   #end(thread: Thread): Promise<void> {
@@ -213,11 +229,12 @@ class LeaseThread {
     return this.#ended;
   }
 
+  /** Makes later leases start a new thread instead of joining this one. */
   #retire(): void {
     this.isJoinable = false;
   }
 
-  /** Waits for `event`, but not for long, and keeps the process alive meanwhile. */
+  /** Waits for `event` for at most `STOP_MS_MAX`, and keeps the process alive meanwhile. */
   async #waitFor(thread: Thread, event: Promise<void>): Promise<void> {
     const late = createDeferred<void>();
     const cancel = this.#clock.after(STOP_MS_MAX, late.resolve);

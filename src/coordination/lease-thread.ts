@@ -1,6 +1,10 @@
 /**
- * The thread that `lease-thread-link.ts` starts: it opens the store again, reports that it is
- * ready, renews a lease for each channel that it is given, and ends when told to.
+ * The entry point of the worker thread that renews leases, so that they survive while user code
+ * blocks the main thread's event loop. `lease-thread-link.ts` starts it.
+ *
+ * The thread opens its own connection to the store and reports "ready" (at the end of this file).
+ * The main thread then sends one message channel for each lease, which `serve` handles, and finally
+ * "stop", upon which the thread closes its store and ends.
  */
 
 import { parentPort, workerData } from "node:worker_threads";
@@ -33,22 +37,27 @@ parent.on("message", (message: LeaseThreadMessage) => {
   else void serve(message);
 });
 
-/** Renews the lease of one channel until it is stopped or gone, and then closes the channel. */
+/**
+ * Serves one lease. It waits for the `keep` message that names the lease, renews the lease until it
+ * is stopped or gone, and then closes the channel. Meanwhile it pings the main thread to detect a
+ * blocked event loop, and performs the last writes of an exiting process in order. `board` is the
+ * shared memory in which the times of the renewals are recorded.
+ */
 async function serve({ port, board, pgDefaults }: LeaseChannel): Promise<void> {
   if (pgDefaults) setPgDefaults(pgDefaults);
   const send = (answer: LeaseAnswer) => port.postMessage(answer);
   const ending = new AbortController();
-  const given = createDeferred<{ keep: Lease; blockedKey: string | undefined } | undefined>();
+  const leaseToKeep = createDeferred<{ keep: Lease; blockedKey: string | undefined } | undefined>();
   let pong = createDeferred<void>();
   let writing = Promise.resolve();
   port.on("message", (message: LeaseMessage) => {
-    if ("keep" in message) given.resolve(message);
+    if ("keep" in message) leaseToKeep.resolve(message);
     else if ("pong" in message) pong.resolve();
     else if ("write" in message) {
       writing = writing.then(() => write(message.write, new Int32Array(message.written)));
     } else {
       ending.abort();
-      given.resolve(undefined);
+      leaseToKeep.resolve(undefined);
     }
   });
   const ping = () => {
@@ -60,7 +69,7 @@ async function serve({ port, board, pgDefaults }: LeaseChannel): Promise<void> {
     if (isStoreUnusable) report("unusable");
     send("gone");
   };
-  const { keep: lease, blockedKey: key } = (await given.promise) ?? {};
+  const { keep: lease, blockedKey: key } = (await leaseToKeep.promise) ?? {};
   if (lease) {
     const { signal } = ending;
     const reporting = key && reportBlockedLoop({ store, lease, ...runtime }, key, ping, signal);
@@ -71,7 +80,10 @@ async function serve({ port, board, pgDefaults }: LeaseChannel): Promise<void> {
   port.close();
 }
 
-/** The caller is blocked until the write has landed or failed. */
+/**
+ * Performs a write for the exiting main thread, which is blocked in `Atomics.wait` on `written`,
+ * and wakes that thread whether the write has succeeded or failed.
+ */
 async function write(last: LastWrite, written: Int32Array): Promise<void> {
   await ("revoke" in last ? store.revoke(last.revoke.id) : store.commit([last])).catch(() => {});
   Atomics.store(written, 0, 1);
@@ -80,7 +92,7 @@ async function write(last: LastWrite, written: Int32Array): Promise<void> {
 
 if (pgDefaults) setPgDefaults(pgDefaults);
 const config = sent && { url, location: receiveLocation(sent, systemClock) };
-// The main thread has the store open as well, and maintains it.
+// The main thread's copy of the store does the maintenance, so this one need not (`tend`).
 const store = await openStore(config ?? url, { inline: true, tend: false });
 report("ready");
 await stopped.promise;

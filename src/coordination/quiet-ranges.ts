@@ -3,13 +3,18 @@ import { heartbeatOf } from "./heartbeats.ts";
 import { untilKeys } from "./until-keys.ts";
 
 /**
- * Tells a periodic reader that some ranges have not changed since its last read, so that it can
- * skip the next one. A watch ends at its first change, so a busy range costs one batch a read.
+ * Lets code that reads some key ranges periodically skip a read when nothing has changed.
+ *
+ * After each read, the caller calls `readAt`, which watches the ranges. A range is *quiet* until
+ * its watch delivers a change, and the caller may skip its reads while `areQuiet` is true. Each
+ * watch ends at its first change, so a busy range costs only one batch of events per read. The
+ * heartbeat key, which the Beat rewrites periodically in some ranges, does not count as a change.
  */
 export class QuietRanges {
   readonly #store: Store;
   readonly #ranges: readonly KeyRange[];
   readonly #options: Pick<WatchOptions, "background" | "check">;
+  /** The ranges that are being watched, and have not changed so far. */
   readonly #quiet = new Set<KeyRange>();
 
   constructor(
@@ -34,7 +39,7 @@ export class QuietRanges {
       this.#quiet.add(range);
       const heartbeat = heartbeatOf(range);
       const change = ({ events }: WatchBatch) => events.find(({ key }) => key !== heartbeat);
-      // After an error, the next read reports what is wrong.
+      // A failed watch counts as a change, so the caller reads again and sees any lasting error.
       const end = () => this.#quiet.delete(range);
       const wait = { ...this.#options, after: revision, signal };
       untilKeys(this.#store, [range], wait, change).then(end, end);

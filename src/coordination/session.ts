@@ -1,28 +1,30 @@
 /**
- * A session: one key in the store that exists exactly while its process is believed alive.
+ * A *session* is a key in the store that exists exactly while its process is believed alive.
+ * Workers and leaders each hold one. `openSession` grants a lease, starts renewing it, and creates
+ * the key with that lease; `close()` revokes the lease, which deletes the key at once. If the
+ * process dies, the lease expires. Each session has its own lease, because the cost of a lease
+ * grows with its keys.
  *
- * The key has a lease of its own, because the cost of a lease grows with its keys. Its create
- * revision identifies the session: every write that needs the session is guarded by `alive()`, so
- * once the key is gone nothing can be written under the session, whatever its process believes.
- * That guard is the only proof; the local checks below only save work.
+ * **Writes are fenced.** Every write that needs the session includes the guard `alive()`, a
+ * condition that the key still has its original create revision. Once the key is gone, the store
+ * refuses these writes, whatever the process believes. The local checks below only save work.
  *
- * `lost` aborts when the store reports that the lease is gone, when the key is gone although its
- * lease lives (as after somebody emptied the store), and when no renewal succeeded for 0.9 of the
- * lease's time. From then on others may rightly have taken over, and a process that is cut off
- * should stop its work instead of doing it twice. The key is read about once in that time, unless
- * a watch shows that it has not changed since the last read. No watch shows a deletion
- * with SQL, so on PostgreSQL each renewal looks for the key (`store/postgres/deleted-keys.ts`).
+ * **Loss.** The signal `lost` aborts when the store reports that the lease is gone, when the key is
+ * gone although its lease lives (as after somebody emptied the store), or when no renewal has
+ * succeeded for 90% of the lease's TTL. Others may then have taken over, so the process should stop
+ * its work. A lost session closes itself: if it were renewed after an outage, its key would
+ * advertise a holder that has stopped.
  *
- * **The key keeps the last value that was put.** Its process writes only changes, and a write may
- * fail or be lost. The last value is put again {@link REPEAT_MS} after a failure, and whenever the
- * read finds another value.
+ * **Checking the key.** The key is read about once per TTL, unless a watch shows that it is
+ * unchanged. No watch shows a row that was deleted with SQL, so on PostgreSQL each renewal also
+ * looks for the key (`store/postgres/deleted-keys.ts`).
  *
- * Renewals run off the main thread, so a blocked event loop does not end a session, except with
- * `here`; the process only learns late of its end. A lost session closes itself: if it were renewed
- * when the store is back, its key would claim what nobody holds any more.
+ * **The value.** The owner calls `put` only when the value changes, and that write may fail or be
+ * lost. So the session writes the last value again {@link REPEAT_MS} after a failure, and whenever
+ * its read finds another value.
  *
- * If the process dies, the lease expires and the key goes. If it dies between grant and put, the
- * lease expires without a key. After `close()` the key is gone immediately.
+ * Renewals run on a separate thread unless the option `here` is set. So a blocked event loop does
+ * not end a session; the process only learns late if the session has ended.
  */
 
 import { onAbort } from "../base/async/aborted.ts";
@@ -46,8 +48,8 @@ import { StoreRefusedError } from "../store/store-errors.ts";
 import { type LeaseKeeper, startLeaseKeeper } from "./lease-keeper.ts";
 import { QuietRanges } from "./quiet-ranges.ts";
 
-/** The share of the lease's time without a renewal after which the session counts as lost. */
-const TRUST = 0.9;
+/** The fraction of the lease's TTL without a renewal after which the session counts as lost. */
+const TRUSTED_TTL_FRACTION = 0.9;
 const REPEAT_MS = 3_000;
 
 /** Options of a session. */
@@ -66,9 +68,12 @@ export interface SessionOptions {
   readonly here?: boolean;
   /** A key that exists while the event loop is blocked; see `blocked-loop.ts`. */
   readonly blockedKey?: string;
-  /** Never watch the key, because the process may have no other watch, and the first is costly. */
+  /**
+   * Always read the key instead of watching it. For a process that may have no other watch, because
+   * opening the first one is costly.
+   */
   readonly pollsKey?: boolean;
-  /** The session is also lost when this aborts, as at the end of an epoch. */
+  /** The session is also lost when this signal aborts, for example when the store loses writes. */
   readonly ends?: AbortSignal | undefined;
 }
 
@@ -85,13 +90,13 @@ export class Session implements AsyncDisposable {
   readonly #keeper: LeaseKeeper;
   readonly #lost = sharedAbort();
   readonly #closing = new AbortController();
-  /** Quiet if the key was right at the last read, and has not changed since. */
+  /** Watches the key after a read has found it correct, so that later reads can be skipped. */
   readonly #ownKey: QuietRanges | undefined;
   /** The last value that was put, even if its write has failed. */
   #value: Uint8Array;
   #cancelCheck: CancelTimer = () => {};
   #cancelRepeat: CancelTimer = () => {};
-  readonly #forgetEnds: (() => void) | undefined;
+  readonly #removeEndsListener: (() => void) | undefined;
   #closed: Promise<void> | undefined;
 
   constructor(
@@ -108,12 +113,15 @@ export class Session implements AsyncDisposable {
     this.createRevision = held.createRevision;
     this.#keeper = held.keeper;
     this.#value = held.value;
-    const watching = { background: true, check: { everyMs: () => held.lease.ttlMs * TRUST } };
+    const watching = {
+      background: true,
+      check: { everyMs: () => held.lease.ttlMs * TRUSTED_TTL_FRACTION },
+    };
     this.#ownKey = pollsKey ? undefined : new QuietRanges(store, [keyRange(key)], watching);
     held.keeper.requireKey(held.createRevision);
     held.keeper.gone.then(() => this.#lose());
-    this.#check();
-    this.#forgetEnds = ends && onAbort(ends, () => this.#lose());
+    this.#checkRenewals();
+    this.#removeEndsListener = ends && onAbort(ends, () => this.#lose());
   }
 
   /** Aborts when the session has ended, or must be assumed to have. */
@@ -121,14 +129,14 @@ export class Session implements AsyncDisposable {
     return this.#lost.signal;
   }
 
-  /** See {@link LeaseKeeper.sinceOutageMs}. */
+  /** Time since the last outage ended: 0 during an outage, `Infinity` if there was none. */
   sinceOutageMs(): number {
     return this.#keeper.sinceOutageMs(this.lease);
   }
 
   /** How long the lease has not been renewed, during an outage; `undefined` at other times. */
   outageMs(): number | undefined {
-    return this.sinceOutageMs() === 0 ? Math.round(this.#silentMs()) : undefined;
+    return this.sinceOutageMs() === 0 ? Math.round(this.#sinceRenewalMs()) : undefined;
   }
 
   /** The guard for every write that only a live session may make. */
@@ -155,8 +163,9 @@ export class Session implements AsyncDisposable {
   }
 
   /**
-   * Revokes the lease while the process exits. While a command or an isolated handler may be
-   * running, the lease stays, because it protects permits.
+   * Revokes the lease while the process exits, and returns functions that block until that is done.
+   * If a command or an isolated handler may still be running, the lease is left to expire instead,
+   * so that the permits of their limits are not released early.
    */
   endNow(): readonly LastWait[] {
     if (this.#closed || hasExternalWork()) return [];
@@ -179,10 +188,12 @@ export class Session implements AsyncDisposable {
   async #write(guard: Guard): Promise<boolean> {
     const { key, lease } = this;
     const writes = [put(key, this.#value, lease.id)];
+    // After a lost response, the `witness` key shows the store whether the write was applied.
     const [result] = await this.#store.commit([{ guards: [guard], writes, witness: key }]);
     return result?.applied === true;
   }
 
+  /** Retries a failed `put` after a pause, unless a newer value has replaced `value`. */
   #repeatLater(value: Uint8Array): void {
     if (this.#closed || value !== this.#value) return;
     this.#cancelRepeat();
@@ -193,35 +204,36 @@ export class Session implements AsyncDisposable {
     this.#cancelCheck();
     this.#cancelRepeat();
     this.#closing.abort();
-    this.#forgetEnds?.();
+    this.#removeEndsListener?.();
     await this.#keeper.stop();
     const lostKey = this.lost.aborted ? this.key : undefined;
     if (this.revokesLease) await this.#store.revoke(this.lease.id, lostKey).catch(() => {});
   }
 
-  #silentMs(): number {
+  #sinceRenewalMs(): number {
     return this.#runtime.clock.monotonic() - this.#keeper.lastAnsweredAt();
   }
 
   /** Checks the age of the last successful renewal, and schedules the next check. */
-  #check(): void {
-    const leftMs = this.lease.ttlMs * TRUST - this.#silentMs();
+  #checkRenewals(): void {
+    const leftMs = this.lease.ttlMs * TRUSTED_TTL_FRACTION - this.#sinceRenewalMs();
     if (leftMs < 0) this.#lose();
     else {
       this.#cancelCheck = this.#runtime.clock.after(leftMs + 1, () => {
-        this.#check();
+        this.#checkRenewals();
         if (!this.#ownKey?.areQuiet) this.#checkKey();
       });
     }
   }
 
+  /** Reads the key. Ends the session if the key is gone, and restores its value if that differs. */
   async #checkKey(): Promise<void> {
     const value = this.#value;
     const page = await this.#store.range(keyRange(this.key), { limit: 1 }).catch(() => undefined);
     if (!page) return;
     const [entry] = page.entries;
     if (entry?.createRevision !== this.createRevision) return this.#lose();
-    // A put during the read may have come after it.
+    // If `put` was called during the read, the value that was read may be outdated.
     if (this.#closed || value !== this.#value) return;
     if (Buffer.compare(entry.value, value) === 0) {
       return this.#ownKey?.readAt(page.revision, this.#closing.signal);

@@ -1,10 +1,14 @@
 /**
- * One watch of a range for many listeners, which are kept by topic. It runs only while it has some.
+ * Shares one watch of a key range among many listeners. Listeners are grouped by *topic*, a string
+ * such as a task's id. The *owner* is the code that creates this object: it adds listeners, calls
+ * `start` or `open`, and gets each batch of events in its `apply` callback, which passes them on.
+ * The watch stops when the last listener has left.
  *
- * A watch that fails is replaced by one that resumes from its position, so no change is missed. If
- * the history is compacted, it continues from the store's newest revision, and tells its owner of
- * the gap. The same happens when the store has lost writes (`store/epochs.ts`). Then the position
- * is reset to 0, because the store may be behind the old one.
+ * The *position* is the last revision that was delivered. A watch that fails is reopened at its
+ * position, so no change is missed. If that revision has been compacted, the watch continues from
+ * the store's newest revision, and reports the gap to the owner's `skipped`. The same happens when
+ * the store has lost writes, which ends an *epoch* (`store/epochs.ts`). The position is then first
+ * reset to 0, because the store may have gone back behind it.
  */
 import { onAbort } from "../base/async/aborted.ts";
 import { type Runtime, runLoop } from "../base/async/loop.ts";
@@ -14,9 +18,9 @@ import type { Revision, Store, WatchCheck, WatchEvent } from "../store/store.ts"
 import { HistoryLostError } from "../store/store-errors.ts";
 import { watchChanges } from "./heartbeats.ts";
 
-/** What to watch, and what to do with it. A watch that was stopped calls nothing any more. */
+/** The range to watch, and the callbacks. None is called after the watch has stopped. */
 export interface SharedWatchOwner<Listener> {
-  /** For reports. */
+  /** The name of the watch in error reports. */
   readonly name: string;
   readonly range: KeyRange;
   readonly check?: WatchCheck | undefined;
@@ -30,24 +34,34 @@ export interface SharedWatchOwner<Listener> {
   /** Changes up to `revision` were lost. If its promise rejects, it is called again. */
   skipped?(revision: Revision, watch: SharedWatch<Listener>): Promise<unknown> | undefined;
   /**
-   * Lets the watch begin at a later revision, where that is faster; see `WatchOptions.onSkip`.
-   * Returns whether it has made up for the changes up to there. If not, they are replayed.
+   * If given, the store may start the watch at a later revision where that is faster; see
+   * `WatchOptions.onSkip`. This callback must then bring the listeners up to that revision. If it
+   * returns false, the watch is reopened and delivers the skipped changes after all.
    */
   readonly catchUp?: TopicCatchUp<Listener> | undefined;
-  /** Gets each error of the watch, lost history included. If it throws, a pause follows. */
+  /**
+   * Gets each error of the watch, including lost history. If it throws, the watch pauses before it
+   * is reopened.
+   */
   failed?(error: unknown, watch: SharedWatch<Listener>): void;
 }
 
-/** Returns whether the listeners of these topics now need no events up to the revision. */
+/**
+ * Tries to update the listeners of some topics to `revision` without events. Returns whether it has
+ * succeeded, so that they need no events up to that revision.
+ */
 export type TopicCatchUp<Listener> = (
   revision: Revision,
   of: Pick<SharedWatch<Listener>, "topics">,
 ) => Promise<boolean> | boolean;
 
+/** The state of the watch from one start until it is stopped. It survives reopenings. */
 interface Run {
   position: Revision;
   isHistoryLost: boolean;
+  /** Whether the store may skip ahead (see `catchUp`). Only the first opening allows that. */
   maySkipPast: boolean;
+  /** Removes the listener for the end of the epoch. */
   forgetEpoch?: (() => void) | undefined;
   readonly stop: AbortController;
 }
@@ -58,6 +72,7 @@ export class SharedWatch<Listener> {
   readonly #runtime: Runtime;
   readonly #owner: SharedWatchOwner<Listener>;
   readonly #topics = new Map<string, Set<Listener>>();
+  /** The loops that have not finished yet, including those of stopped runs. `close` awaits them. */
   readonly #loops = new Set<Promise<void>>();
   #run: Run | undefined;
   #opening: Promise<void> | undefined;
@@ -89,12 +104,13 @@ export class SharedWatch<Listener> {
     return this.#run?.isHistoryLost ?? false;
   }
 
+  /** Adds a listener. This does not start the watch. */
   add(topic: string, listener: Listener): void {
     this.#cancelIdleTimer?.();
     this.#topics.set(topic, (this.#topics.get(topic) ?? new Set()).add(listener));
   }
 
-  /** May be called during a delivery. */
+  /** Removes a listener, and stops the watch after the last. May be called during a delivery. */
   delete(topic: string, listener: Listener): void {
     const listeners = this.#topics.get(topic);
     if (!listeners?.delete(listener)) return;
@@ -115,14 +131,17 @@ export class SharedWatch<Listener> {
     const run: Run = { position, isHistoryLost, maySkipPast, stop: new AbortController() };
     this.#run = run;
     const ended = this.#store.epochs?.current.ended;
-    run.forgetEpoch = ended && onAbort(ended, () => this.#restart());
+    run.forgetEpoch = ended && onAbort(ended, () => this.#restartInNewEpoch());
     const loop = runLoop(this.#owner.name, this.#runtime, run.stop.signal, async (signal) => {
       while (!signal.aborted) await this.#follow(run, signal);
     }).finally(() => this.#loops.delete(loop));
     this.#loops.add(loop);
   }
 
-  /** As `start`, for a revision that has to be read. Concurrent callers share one `find`. */
+  /**
+   * Like `start`, but gets the revision from `find`. Concurrent callers share one call of `find`.
+   * If the epoch ends during that call, its revision is invalid, and `find` is called again.
+   */
   async open(find: () => Promise<Revision>): Promise<void> {
     while (!this.#run && this.#isWanted) {
       const ended = this.#store.epochs?.current.ended;
@@ -135,7 +154,7 @@ export class SharedWatch<Listener> {
     }
   }
 
-  /** Gives up the changes that it has not delivered, as if their history were lost. */
+  /** Abandons the undelivered changes and continues from now, as if their history were lost. */
   skipToPresent(): void {
     if (!this.#run || this.hasGap) return;
     const { position } = this.#run;
@@ -155,7 +174,7 @@ export class SharedWatch<Listener> {
     return this.#topics.size > 0 && !this.#isClosed;
   }
 
-  #restart(): void {
+  #restartInNewEpoch(): void {
     this.#stop();
     if (this.#isWanted) this.#begin(0, true);
   }
@@ -166,6 +185,10 @@ export class SharedWatch<Listener> {
     this.#run = undefined;
   }
 
+  /**
+   * Reports a pending gap to the owner, then opens the store's watch and delivers its batches.
+   * Returns or throws when that watch ends, and the caller's loop then calls this again.
+   */
   async #follow(run: Run, signal: AbortSignal): Promise<void> {
     const owner = this.#owner;
     if (run.isHistoryLost) {
@@ -190,7 +213,8 @@ export class SharedWatch<Listener> {
           const hasCaughtUp = result === true || (await result);
           if (!hasCaughtUp || signal.aborted) return;
         }
-        // Await only if needed: a listener added meanwhile would think that this batch is to come.
+        // Avoid a needless `await`: a listener that is added before the position advances would
+        // wrongly expect to get this batch.
         const applying = owner.apply(events, this);
         if (applying) await applying;
         run.position = revision;

@@ -1,14 +1,17 @@
 /**
- * Watches many *topics*, such as awaited tasks, each of which is a small part of one key range.
+ * Watches many *topics* with a bounded number of watches. A topic is a small subrange of one large
+ * key range, such as the keys of a task whose result somebody awaits.
  *
- * *Narrow*: each topic has a watch of its own range. *Wide*: there are too many topics, at once or
- * per second, so new ones share a watch of the whole range, which costs no request per topic.
+ * Normally each topic gets a *narrow* watch of its own subrange. When there are too many topics, at
+ * once or per second, new topics share one *wide* watch of the whole range, which needs no request
+ * per topic. Once the load has fallen, the wide watch is split into narrow ones again.
  *
- * Each topic is served by exactly one watch, and no change is lost in a switch. A narrow watch that
- * runs stays until its last listener leaves. When the wide watch ends, the narrow ones that replace
- * it start at its position.
+ * Each topic is served by exactly one watch, and no change is lost in a switch. A running narrow
+ * watch stays until its last listener leaves. The narrow watches that replace the wide one start at
+ * the last revision that the wide one has delivered.
  *
- * Where watches may lose events, the topics of the wide one are checked (`checks/topic-checks.ts`).
+ * If the store's watches may lose events, the keys of the wide watch's topics are also read
+ * periodically (`checks/topic-checks.ts`).
  */
 import type { Runtime } from "../base/async/loop.ts";
 import { outsideClock } from "../base/events/outside.ts";
@@ -18,13 +21,16 @@ import type { Revision, Store } from "../store/store.ts";
 import { TopicChecks } from "./checks/topic-checks.ts";
 import { SharedWatch, type SharedWatchOwner, type TopicCatchUp } from "./shared-watch.ts";
 
-/** Most topics with watches of their own. */
+/** The maximum number of topics with narrow watches. */
 export const NARROW_MAX = 100;
-/** Most narrow watches that begin within a second. */
+/** The maximum number of narrow watches that start within one second. */
 export const NARROW_PER_SECOND_MAX = 50;
-/** The wide watch ends after a whole period of this length within half of both bounds. */
+/** The wide watch is split once the load has stayed within half of both maximums for this long. */
 const REVIEW_MS = 5_000;
-/** Short, so that a silent wide watch is replaced before the checks of its topics give up on it. */
+/**
+ * How often the wide watch is checked for having stopped. It is short, so that the watch is
+ * reopened before the checks of its topics declare its history lost.
+ */
 const WIDE_CHECK_MS = 2_000;
 
 /**
@@ -48,7 +54,7 @@ export class TopicWatches<Listener> {
   #wide: SharedWatch<Listener> | undefined;
   /** The topics that were added in the current second. */
   #second = { endsAt: 0, topics: 0 };
-  /** Whether half of a bound was exceeded since the last review. */
+  /** Whether the load has exceeded half of either maximum since the last review. */
   #wasBusy = false;
   #cancelReview: CancelTimer | undefined;
   #isClosed = false;
@@ -84,7 +90,10 @@ export class TopicWatches<Listener> {
     return watch === this.#wide;
   }
 
-  /** The caller then starts or opens the topic's watch. Does nothing after `close`. */
+  /**
+   * Adds a listener, after which the caller must start or open the topic's watch. Does nothing
+   * after `close`.
+   */
   add(topic: string, listener: Listener): void {
     if (this.#isClosed) return;
     const watch = this.of(topic) ?? this.#watchForNew(topic);
@@ -98,12 +107,15 @@ export class TopicWatches<Listener> {
     if (watch?.topics.size === 0 && this.#narrow.delete(topic)) this.#discard(watch);
   }
 
-  /** As `SharedWatch.open`, for whichever watch serves the topic in the end. */
+  /**
+   * Starts the topic's watch after the revision that `find` returns, unless it is running. If the
+   * topic moves to another watch meanwhile, that watch is started too.
+   */
   async open(
     topic: string,
     find: (watch: SharedWatch<Listener>) => Promise<Revision>,
   ): Promise<void> {
-    // Many topics that are added at once then open only the wide watch.
+    // Yield first, so that a burst of new topics can switch to the wide watch before any opens.
     await Promise.resolve();
     while (!this.#isClosed) {
       const watch = this.of(topic);
@@ -125,11 +137,13 @@ export class TopicWatches<Listener> {
     return this.#narrow.size + (this.#wide?.topics.size ?? 0);
   }
 
+  /** Chooses the watch for a new topic: the wide one if it exists or is needed, else a new one. */
   #watchForNew(topic: string): SharedWatch<Listener> {
     const now = this.#runtime.clock.monotonic();
     if (now >= this.#second.endsAt) this.#second = { endsAt: now + 1_000, topics: 0 };
     this.#second.topics += 1;
     const rate = this.#second.topics / NARROW_PER_SECOND_MAX;
+    // A load of 1 means that one of the two maximums is reached.
     const load = Math.max(rate, (this.#size + 1) / NARROW_MAX);
     this.#wasBusy ||= load > 0.5;
     return (
@@ -148,6 +162,7 @@ export class TopicWatches<Listener> {
     return watch;
   }
 
+  /** Creates the wide watch, and moves the topics whose narrow watches have not started into it. */
   #widen(): SharedWatch<Listener> {
     const wide = new SharedWatch(this.#store, this.#runtime, {
       ...this.#owner,
@@ -171,6 +186,7 @@ export class TopicWatches<Listener> {
     return wide;
   }
 
+  /** After `REVIEW_MS`, splits the wide watch, unless it was busy or is recovering from a gap. */
   #reviewLater(wide: SharedWatch<Listener>): void {
     this.#wasBusy = this.#size > NARROW_MAX / 2;
     this.#cancelReview = outsideClock(this.#runtime.clock).after(REVIEW_MS, () => {
@@ -179,6 +195,7 @@ export class TopicWatches<Listener> {
     });
   }
 
+  /** Replaces the wide watch with a narrow one for each of its topics. */
   #split(wide: SharedWatch<Listener>): void {
     this.#wide = undefined;
     for (const [topic, listeners] of wide.topics) {

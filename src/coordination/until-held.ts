@@ -1,3 +1,9 @@
+/**
+ * The retry loop of optimistic concurrency. An attempt reads from the store, decides, and commits
+ * with guards, which are conditions that what it read is unchanged. If the guards do not hold, the
+ * attempt returns `AGAIN` and is repeated.
+ */
+
 /** Each failed try means that somebody else succeeded, so this bounds how many may compete. */
 const TRIES_MAX = 200;
 
@@ -5,8 +11,8 @@ const TRIES_MAX = 200;
 export const AGAIN: unique symbol = Symbol("again");
 
 /**
- * Reads, decides and commits until the commit's guards hold. `contended` creates the error for a
- * caller who loses all 200 tries; nothing was changed then.
+ * Calls `attempt` until it returns something other than `AGAIN`. After 200 conflicts, it throws the
+ * error that `contended` creates; nothing was changed then.
  */
 export async function untilHeld<T>(
   attempt: () => Promise<T | typeof AGAIN>,

@@ -16,8 +16,9 @@ export interface KeyWait extends Pick<WatchOptions, "after" | "background" | "ch
 }
 
 /**
- * The first value other than `undefined` that `judge` returns for a batch of changes in one of the
- * ranges; `undefined` if the signal or the limit comes first. A batch may be empty.
+ * Watches the ranges, and calls `judge` with each batch of changes, which may be empty. Resolves to
+ * the first result of `judge` that is not `undefined`, or to `undefined` if the signal aborts or
+ * the time limit passes first.
  *
  * @throws HistoryLostError (`HISTORY_LOST`): read the keys again.
  */
@@ -29,7 +30,7 @@ export async function untilKeys<T>(
 ): Promise<T | undefined> {
   if (signal.aborted) return undefined;
   const stop = new AbortController();
-  const forget = onAbort(signal, (reason) => stop.abort(reason));
+  const removeListener = onAbort(signal, (reason) => stop.abort(reason));
   const cancel = limit?.clock.after(limit.ms, () => stop.abort());
   const watch = async (range: KeyRange) => {
     for await (const batch of store.watch(range, { ...options, signal: stop.signal })) {
@@ -42,7 +43,8 @@ export async function untilKeys<T>(
     return await Promise.race(ranges.map(watch));
   } finally {
     cancel?.();
-    forget();
+    removeListener();
+    // The watch that won has ended by itself; only the others need to be aborted.
     if (ranges.length > 1) stop.abort();
   }
 }
@@ -52,7 +54,7 @@ export function firstChange({ events }: WatchBatch): WatchEvent | undefined {
   return events[0];
 }
 
-/** For `catch`, where the caller reads again anyway. Throws every other error. */
+/** A `catch` handler that turns lost history into `undefined`, and rethrows other errors. */
 export function ignoreLostHistory(error: unknown): undefined {
   if (!(error instanceof HistoryLostError)) throw error;
 }

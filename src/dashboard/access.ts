@@ -1,4 +1,8 @@
-/** Permissions. They are determined for each request and enforced in one place. */
+/**
+ * The permissions of the dashboard. For each request, the server calls the application's
+ * `authorize` function, `visitorOf` normalizes its result to a set of rights, and `requireRight`
+ * checks the right that the request needs.
+ */
 import type { IncomingMessage } from "node:http";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { shown } from "../base/values/options.ts";
@@ -34,7 +38,11 @@ export interface Visitor {
   readonly user: string | undefined;
 }
 
-/** @throws InvalidOptionsError (`INVALID_OPTIONS`) when `authorize` returned anything else. */
+/**
+ * Normalizes the result of `authorize`.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) when that result has none of the allowed forms.
+ */
 export function visitorOf(granted: Granted | false): Visitor {
   if (granted === false) return { rights: new Set(), user: undefined };
   const given = typeof granted === "string" || Array.isArray(granted);

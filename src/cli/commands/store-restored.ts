@@ -1,4 +1,12 @@
-/** The commands for a store that has gone back in time: `restored`, `review` and `resume`. */
+/**
+ * The commands for a store that has lost writes, because it was restored from a backup or has
+ * failed over. Tasks that ran during the lost time look unfinished, and would run again.
+ *
+ * An operator uses the commands in this order. `etask store restored` records the loss, and with
+ * `--pause` pauses all queues. `etask store review` lists the tasks that may be repeated. `etask
+ * store resume` ends the pauses. This file parses the flags and prints; `RestoredStore` and
+ * `reviewLoss` do the work.
+ */
 
 import type { Command } from "commander";
 import { type Paused, RestoredStore } from "../../app/restore/restored.ts";
@@ -90,7 +98,10 @@ export function addRestoreCommands(group: Command, cli: Cli): void {
     .action(action(resume));
 }
 
-/** Opening a schema would create its tables, and a later `pg_restore` would fail on them. */
+/**
+ * Whether the URL names an empty PostgreSQL schema. This is checked without opening the store,
+ * which would create its tables and so make a later `pg_restore` fail.
+ */
 async function isEmptySchema({ clock, random }: Cli, url: string): Promise<boolean> {
   const location = parseStoreUrl(url);
   if (location.driver !== "postgres") return false;
@@ -130,6 +141,7 @@ async function restored(cli: Cli, store: Store, options: RestoreOptions): Promis
   const { loss, isInUse } = await steps.record();
   say(`${dryRun ? "Would record" : "Recorded"} that ${lostWritesText(loss)}.`);
   if (isInUse) output.note(IN_USE);
+  // An orphan is a task that is stored as running, but that no live worker has.
   const orphans = await steps.relistOrphans();
   if (orphans > 0) say(`Marked ${counted(orphans, "running task")} without a worker for rescue.`);
   if (output.json) {

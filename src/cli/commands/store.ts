@@ -1,3 +1,9 @@
+/**
+ * Defines `etask store`, and implements two of its subcommands. `upgrade` raises the store's
+ * *layout*, the version of its key format. `repair` finds *stranded* tasks, which would never start
+ * or never end, and fixes them. A stranded task that is stored as running although no live worker
+ * has it is called an *orphan*.
+ */
 import type { Command } from "commander";
 import { type OrphanedTask, rescueOrphans } from "../../beat/orphaned-tasks.ts";
 import { findStrandedTasks } from "../../beat/stranded-tasks.ts";
@@ -102,6 +108,7 @@ async function repair(cli: Cli, store: Store, options: StoreOptions): Promise<vo
   if (meta) readMeta(meta);
   const { tasks, orphans, complete } = await findStrandedTasks(store, clock.now());
   for (const { id, state, repair: part } of tasks) {
+    // `part` is the conditional transaction that repairs the task, unless the task has changed.
     const changed = !options.dryRun && (await store.commit([part]))[0]?.applied === true;
     const outcome =
       state === "failed" ? "marked as failed: its spec is damaged" : "scheduled again";
@@ -115,6 +122,7 @@ async function repair(cli: Cli, store: Store, options: StoreOptions): Promise<vo
   else if (tasks.length + orphans.length === 0 && !output.json) output.line("No task is stranded.");
 }
 
+/** Prints what has become of an orphan after the attempt to rescue it. */
 async function printOrphan(
   { output }: Cli,
   store: Store,
@@ -123,9 +131,10 @@ async function printOrphan(
 ): Promise<void> {
   const { state: now } = await readRecords(store, id);
   const state = now?.state ?? "removed";
-  const isLeft = state === "running" && now?.worker === worker;
-  if (output.json) output.record({ id, state, changed: !dryRun && !(isLeft && isListed) });
+  const isStillOrphaned = state === "running" && now?.worker === worker;
+  if (output.json) output.record({ id, state, changed: !dryRun && !(isStillOrphaned && isListed) });
   else if (dryRun) output.line(`Task ${id} would be rescued from worker ${worker}.`);
-  else if (!isLeft) output.line(`Task ${id} was rescued from worker ${worker}, and is ${state}.`);
+  else if (!isStillOrphaned)
+    output.line(`Task ${id} was rescued from worker ${worker}, and is ${state}.`);
   else output.line(`Task ${id} is left to the workers. For the reason: etask tasks why ${id}`);
 }

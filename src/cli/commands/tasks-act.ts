@@ -1,4 +1,10 @@
-/** The commands that change tasks, by their ids or by a filter. */
+/**
+ * The help texts, examples and output of the commands that change tasks. Their flags and behaviour
+ * come from the operations of the same names, such as `tasks.cancel`.
+ *
+ * `changeCommand` builds one command from two operations: `tasks.cancel` runs when the user gives
+ * ids, and `tasks.cancelMany` when the user gives a filter.
+ */
 import { InvalidOptionsError } from "../../base/errors.ts";
 import type {
   CancelOptions,
@@ -57,7 +63,7 @@ can be resolved, and only if that step was not undone.
 A task or step that waits in a paused queue can be resolved too, and then never runs.
 `;
 
-/** `etask tasks cancel`, `edit`, `retry` and `remove`, each with its `…Many`, and `resolve`. */
+/** The commands by operation. `false` means that the operation gets no command of its own. */
 export const CHANGE_COMMANDS: Presentations = {
   cancelMany: false,
   editMany: false,

@@ -1,3 +1,8 @@
+/**
+ * `etask tasks erase TAG` removes all tasks and schedules with a tag, such as those of one tenant.
+ * The operation `tasks.erase` does the work. This file prints its report: what was removed, what is
+ * left and why, and any SQL that the user must run for transactional steps.
+ */
 import { counted } from "../../base/text/counted.ts";
 import type { EraseReport } from "../../index.ts";
 import { EXIT } from "../failure.ts";

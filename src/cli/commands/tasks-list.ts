@@ -1,4 +1,10 @@
-/** The commands that list tasks. They search until their page is full or all tasks are checked. */
+/**
+ * `etask tasks list` and `etask tasks failed`.
+ *
+ * One request searches only a bounded number of tasks, and may return few matches or none. So these
+ * commands repeat the request with its cursor, and print matches as they arrive, until `--limit` is
+ * reached, all tasks are searched, or the user presses Ctrl-C.
+ */
 import { textField } from "../../app/operations/fields.ts";
 import type { OperationInput } from "../../app/operations/operation.ts";
 import { shortened } from "../../base/text/printable.ts";
@@ -53,18 +59,23 @@ export const LIST_COMMANDS: Presentations = {
   failed: {
     examples: ["--queue mail --reason timeout", "--error TimeoutError --json | jq -r .id"],
     act: (run) => {
-      const step: Step<DeadLetter> = (page) =>
+      const fetchPage: FetchPage<DeadLetter> = (page) =>
         perform(run, "tasks.failed", { ...run.input, ...page });
-      return printMatches(run, "failed tasks", step, failedTable);
+      return printMatches(run, "failed tasks", fetchPage, failedTable);
     },
   },
 };
 
-/** Reads the matches for `limit`, `cursor` and `at`. */
-type Step<Item> = (
+/**
+ * Makes one request with `limit`, `cursor` and `at`. `looked` counts the tasks that it checked,
+ * `unsorted` says that the search has started over in the order of ids, and `encrypted` that some
+ * texts could not be searched.
+ */
+type FetchPage<Item> = (
   page: OperationInput,
 ) => Promise<Page<Item> & Partial<Pick<Found, "looked" | "unsorted" | "encrypted">>>;
 
+/** Returns the function that searches one page for the filters of `etask tasks list`. */
 function searchOf({ cli: { clock }, app, input }: CommandRun) {
   const { contains, latest } = input;
   const text =
@@ -77,10 +88,13 @@ function searchOf({ cli: { clock }, app, input }: CommandRun) {
   };
 }
 
+/**
+ * Runs the search, and prints its matches. `what` names the items in the note for an empty list.
+ */
 async function printMatches<Item extends { readonly id: string }>(
   run: CommandRun,
   what: string,
-  step: Step<Item>,
+  fetchPage: FetchPage<Item>,
   tableOf: (items: readonly Item[], now: number) => [string[], string[][]],
 ): Promise<void> {
   const { cli, input } = run;
@@ -92,12 +106,14 @@ async function printMatches<Item extends { readonly id: string }>(
   let [searched, isSorted, encrypted] = [0, true, false];
   let revision: number | undefined;
   for (;;) {
+    // With `--at`, later pages use the first page's revision, so that all show the same moment.
     const at = input.at === undefined ? undefined : (revision ?? input.at);
-    const page = await step({ limit: left, cursor, at }).finally(() => output.status(""));
+    const page = await fetchPage({ limit: left, cursor, at }).finally(() => output.status(""));
     if (page.unsorted && isSorted) {
       output.note(UNSORTED_TEXT, { unsorted: true });
       [searched, isSorted] = [0, false];
     }
+    // A search that has started over may return tasks again, so each id is printed only once.
     const items = page.items.filter(({ id }) => !printed.has(id) && printed.add(id));
     print(run, { items }, () => addRows(...tableOf(items, clock.now())));
     [left, cursor, revision] = [left - items.length, page.cursor, revision ?? page.revision];

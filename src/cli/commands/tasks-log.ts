@@ -1,3 +1,7 @@
+/**
+ * `etask tasks log ID` prints the stored lines of a task's log, and with `--follow` also new lines
+ * until the task ends. Lines are numbered, so a gap shows how many are no longer stored.
+ */
 import type { LogLine, LogPage } from "../../index.ts";
 import { type CommandRun, type Presentation, perform, print } from "../operation-commands.ts";
 import { catchStopSignals } from "../stop-signal.ts";

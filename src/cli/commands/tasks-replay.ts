@@ -1,3 +1,8 @@
+/**
+ * `etask tasks replay` checks, before a deploy, whether new code can continue the workflows that
+ * are unfinished in the store. It loads the app module in a dry mode that writes nothing, replays
+ * each workflow's recorded steps with `app.tasks.replay`, and prints the problems in groups.
+ */
 import type { Command } from "commander";
 import { DRY } from "../../app/app-options.ts";
 import { field, TASK_FILTER, textField } from "../../app/operations/fields.ts";
@@ -36,8 +41,8 @@ const OPTIONS = {
   timeout: field("duration", "how long a handler may take between two steps (default: 10s)"),
 };
 
-/** A log gets a line of progress after the first workflows, and then at intervals. */
-const NOTE = { workflows: 100, everyMs: 5_000 };
+/** When progress is printed as a lasting line, for logs: after 100 workflows, then every 5 s. */
+const PROGRESS_NOTE = { workflows: 100, everyMs: 5_000 };
 
 const PROBLEMS: Readonly<Record<ReplayGroup["problem"], string>> = {
   diverges: "diverge",
@@ -72,7 +77,9 @@ async function replay(
     throw new InvalidOptionsError("A replay needs the code to check. Add: --app FILE");
   }
   let missingUrl: string | undefined;
-  // The store is replaced while the module loads, because an app that it awaits opens at once.
+  // Adjusts the app's options: dry mode, and an empty memory store in place of a store that does
+  // not exist. This must happen while the module loads, because an app that the module awaits opens
+  // its store at once.
   const dry: AppFlags = (own) => {
     if (typeof own.store !== "string" || !isMissing(own.store)) return { ...own, [DRY]: true };
     missingUrl = own.store;
@@ -90,9 +97,10 @@ async function replay(
 }
 
 /**
- * A store that somebody has named may be unused before the first deploy, so it gets only a warning.
+ * Warns that the store is missing or empty. That is normal before the first deploy, provided that
+ * the user has named the store.
  *
- * @throws StoreUrlError (`STORE_URL`) if the missing store is the default one.
+ * @throws StoreUrlError (`STORE_URL`) if no store was named and the default one is missing.
  */
 function reportUnusedStore(cli: Cli, given: GlobalOptions, missingUrl: string | undefined): void {
   const isUnnamed = given.store === undefined && !cli.env.ETASK_STORE;
@@ -115,8 +123,8 @@ function progressPrinter({ output, clock }: Cli): (progress: ReplayProgress) => 
   let notedAt = clock.monotonic();
   return (progress) => {
     const text = `${summaryOf(progress)} so far.`;
-    const isDue = clock.monotonic() - notedAt >= NOTE.everyMs;
-    if (!isDue && progress.checked !== NOTE.workflows) return output.status(text);
+    const isDue = clock.monotonic() - notedAt >= PROGRESS_NOTE.everyMs;
+    if (!isDue && progress.checked !== PROGRESS_NOTE.workflows) return output.status(text);
     notedAt = clock.monotonic();
     output.status("");
     output.note(text, { ...progress });

@@ -1,3 +1,7 @@
+/**
+ * Prints the result of `etask tasks stats` as a table: one row per period with the numbers of
+ * attempts and their waiting and running times, then the totals and the releases that started.
+ */
 import { ageText } from "../../base/time/duration.ts";
 import type { TaskStats, TimeSummary, WorkSummary } from "../../index.ts";
 import type { Cli } from "../cli.ts";

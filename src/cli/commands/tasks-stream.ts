@@ -1,3 +1,7 @@
+/**
+ * `etask tasks stream ID [NAME]` prints what a task writes to one of its streams, by default until
+ * the task ends. If it stops earlier, it prints the cursor to continue from.
+ */
 import type { Command } from "commander";
 import type { App } from "../../app/app.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -48,6 +52,7 @@ async function show(cli: Cli, id: string, named: string | undefined, given: Stre
   using stop = catchStopSignals(cli.clock);
   const { signal } = stop;
   await withApp(cli, { ...global, addsNothing: true }, async (app) => {
+    // With `--no-follow`, an already aborted signal makes `onlyStream` look just once.
     const name = named ?? (await onlyStream(cli, app, id, follow ? signal : AbortSignal.abort()));
     let ended: string | undefined;
     if (name === undefined) {
@@ -67,7 +72,10 @@ async function show(cli: Cli, id: string, named: string | undefined, given: Stre
   });
 }
 
-/** The name of a task's stream. Waits for its first chunk, until the task ends or `stop` aborts. */
+/**
+ * The name of the task's only stream. If there is none yet, polls until one appears; returns
+ * `undefined` if the task ends or `stop` aborts first. Throws if the task has several streams.
+ */
 async function onlyStream({ clock }: Cli, app: App, id: string, stop: AbortSignal) {
   for (;;) {
     const task = await app.tasks.get(id);
@@ -83,7 +91,7 @@ async function onlyStream({ clock }: Cli, app: App, id: string, stop: AbortSigna
   }
 }
 
-/** Returns the last cursor. */
+/** Prints text chunks as running text and other chunks as JSON. Returns the last cursor. */
 async function printEvents(output: Output, events: AsyncIterable<StreamEvent<unknown>>) {
   let cursor: string | undefined;
   let isMidLine = false;

@@ -1,3 +1,11 @@
+/**
+ * Draws the result of `etask tasks tree ID`: a workflow with its steps, their child tasks, and
+ * their tries. Each line has a name, a coloured state and details, as in `├─ charge  succeeded
+ * after 2s`.
+ *
+ * The functions build *blocks*: a block is the line of one item followed by the lines below it.
+ * `branches` joins sibling blocks and adds the tree's connecting lines.
+ */
 import { byWhom } from "../../base/text/by-whom.ts";
 import { firstFew } from "../../base/text/first-few.ts";
 import { printable } from "../../base/text/printable.ts";
@@ -52,6 +60,7 @@ function stepLines(output: Output, tree: TaskTree, now: number): string[] {
   ]);
 }
 
+/** A name, followed in brackets by the nodes (hosts of agents) of the task and its steps. */
 function titleOf(name: string, tree: TaskTree | undefined): string {
   const nodes = tree && nodesText(tree);
   return printable(nodes ? `${name} [${nodes}]` : name);
@@ -61,6 +70,8 @@ function titleOf(name: string, tree: TaskTree | undefined): string {
 function tryLines(output: Output, tries: readonly TryView[], now: number): string[][] {
   if (!tries.some(({ attempt, retryAt }) => attempt > 1 || retryAt)) return [];
   return tries.flatMap(({ attempt, startedAt, endedAt, retryAt, outcome, error }, index) => {
+    // `missing` counts the tries before this one that are no longer stored. A try ends at `end`,
+    // its backoff lasts until `ready`, and the task is then queued until the `next` try starts.
     const missing = attempt - (tries[index - 1]?.attempt ?? 0) - 1;
     const next = tries.find((each) => each.attempt === attempt + 1)?.startedAt.getTime();
     const end = endedAt?.getTime() ?? now;
@@ -80,11 +91,14 @@ function triesText(count = 0): string {
   return count > 1 ? `, ${count} tries` : "";
 }
 
-/** Every task waits for a moment, which is not worth a mention. */
+/** The time spent in the queue. Less than a second is normal, and is not shown. */
 function queuedText(ms: number): string {
   return ms >= 1_000 ? `, ${tookText(ms)} in the queue` : "";
 }
 
+/**
+ * Joins blocks as siblings: `├─` or `└─` before each first line, and indentation before the rest.
+ */
 function branches(blocks: readonly (readonly string[])[]): string[] {
   return blocks.flatMap(([head = "", ...rest], index) => {
     const last = index === blocks.length - 1;
@@ -113,6 +127,7 @@ function tookText(ms: number): string {
   return ms < 1_000 ? `${Math.max(0, ms)}ms` : ageText(ms);
 }
 
+/** The state of a task, followed by its duration, what it waits for, or its error. */
 function taskText(output: Output, { task, queuedAt, startedAt }: TaskTree, now: number): string {
   const { state, attempt, finishedAt, createdAt, waitsFor, error, worker } = task;
   const end = finishedAt?.getTime() ?? now;
@@ -135,6 +150,7 @@ function taskText(output: Output, { task, queuedAt, startedAt }: TaskTree, now: 
   return `${coloured(output, state)}${text && ` ${printable(text)}`}`;
 }
 
+/** The state of a step with its details. A step that is a single task shows that task's state. */
 function stepText(output: Output, step: StepView, now: number): string {
   const { kind, state, counts, tasks, error, until, at, endedAt } = step;
   const [only] = tasks;

@@ -1,3 +1,7 @@
+/**
+ * `etask tasks watch` prints one line for each change of the matching tasks until it is stopped,
+ * and then prints the store revision from which `--after` continues without a gap.
+ */
 import type { Command } from "commander";
 import { WATCH_FILTER } from "../../app/operations/fields.ts";
 import { knownInput, type OperationInput } from "../../app/operations/operation.ts";
@@ -59,7 +63,8 @@ async function watch(cli: Cli, options: WatchArguments, filter: OperationInput):
     let revision = given ?? (await currentRevision(app.checkedStore));
     output.note(`Watching changes after revision ${revision}.`, { revision });
     const changes = app.tasks.watch({ ...filter, after: revision, signal: stop.signal });
-    // After the signal, the rest of a revision still comes, so that the last one is complete.
+    // After a stop signal, the iterator still yields the remaining changes of the current revision,
+    // so continuing after that revision misses nothing.
     for await (const change of changes) {
       revision = change.revision;
       if (output.json) output.record(change);

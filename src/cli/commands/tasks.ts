@@ -1,3 +1,9 @@
+/**
+ * Defines `etask tasks`. `addOperations` generates a subcommand, with its arguments and flags, for
+ * each operation named `tasks.…` in the table that the HTTP API also uses. The entries here add
+ * help and output: `render` prints the result, `act` replaces the whole action, `flags` renames
+ * flags, a function adds the command itself, and `false` omits the command.
+ */
 import type { Command } from "commander";
 import type { ActionLog, TaskView, TaskWhy } from "../../index.ts";
 import { readActions } from "../../task/changes/actions.ts";
@@ -65,6 +71,7 @@ export function addTasks(program: Command, cli: Cli): void {
   addTasksReplay(tasks, cli);
 }
 
+/** Prints a task, followed by who has done what to it, except with `--json` or `--at`. */
 async function showTask(run: CommandRun): Promise<void> {
   const { cli, app, input } = run;
   const task = await perform<TaskView>(run, "tasks.get", input);

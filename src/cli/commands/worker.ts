@@ -1,3 +1,11 @@
+/**
+ * `etask worker` loads the app module, creates a worker with the options from the flags, and runs
+ * it until a stop signal arrives.
+ *
+ * With `--watch`, this process only supervises: `watchFiles` runs the same command without that
+ * flag in a child process, and restarts the child when a file changes. `isWatched` is true in the
+ * child.
+ */
 import { type Command, Option } from "commander";
 import { WATCHED } from "../../app/app-options.ts";
 import { field, textField } from "../../app/operations/fields.ts";
@@ -94,10 +102,11 @@ async function runWorker(cli: Cli, options: Options, read: FlagReader): Promise<
     await watchFiles(cli, files, drain === undefined ? ["--drain", "0"] : []);
     return;
   }
-  // Apps that handlers create later without naming a store get that of the worker's flags, too.
+  // If a handler creates another app without naming a store, that app uses this store too.
   shareStore(usualStore(options, cli.env));
   const workerOptions = { ...(await read({ ...options }, cli)), ...workerOptionsOf(options) };
   const address = options.http === undefined ? undefined : httpAddress(options.http);
+  // Under `--watch`, the log tells the "story" of each task: a line for each thing that it does.
   const story = isWatched(cli) ? { clock: cli.clock } : undefined;
   using log = await startLog(cli.output, options.logLevel, story);
   const flags = { ...(!options.beat && { beat: false }), [WATCHED]: isWatched(cli) };

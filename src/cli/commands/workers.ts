@@ -1,3 +1,7 @@
+/**
+ * `etask workers list` prints a table of the live workers, and `etask workers lost` one of the
+ * workers that died while running tasks. The operations of the same names supply the data.
+ */
 import type { Command } from "commander";
 import { ageText } from "../../base/time/duration.ts";
 import type { LostWorkerView, Page, WorkerView } from "../../index.ts";
@@ -6,6 +10,7 @@ import { addOperations } from "../operation-commands.ts";
 
 /** How many task ids to print for each lost worker. */
 const TASKS_SHOWN = 3;
+/** The text in the column CAUSE for each way in which a worker can be lost. */
 const HOW = {
   vanished: "vanished",
   crashed: "crashed",
@@ -61,6 +66,7 @@ function printLive({ output, clock }: Cli, { items: workers }: Page<WorkerView>)
   const titles = ["ID", "HOST", "PID", "QUEUES", "TASK TYPES", "CONCURRENCY", "RUNNING", "SINCE"];
   if (hasReleases) titles.push("RELEASE");
   output.table([...titles, "IDLE WORK"], rows, "No live workers.");
+  // `silent` describes a worker that seems unresponsive; `obstacle` is why it starts no task.
   for (const { id, obstacle, silent } of workers) {
     if (silent) output.line(`${id}: ${silent}`);
     if (silent || !obstacle) continue;
@@ -73,7 +79,10 @@ function concurrencyText({ concurrency, scale }: WorkerView): string {
   return scale ? `${concurrency} (${scale.min}..${scale.max})` : String(concurrency);
 }
 
-/** Whether a worker takes idle tasks, and the load of its host when that last changed. */
+/**
+ * The column IDLE WORK: whether the worker's host has the spare capacity (`room`) to run idle
+ * tasks, with the host's load when that answer last changed.
+ */
 function headroomText({ room, concurrency, scale }: WorkerView): string {
   if (!room) return "-";
   if (!room.idle) return `no: ${room.why.join("; ")}`;

@@ -1,12 +1,15 @@
 /**
- * Detects that a store has been idle, so that the checks of watches need not read their keys.
+ * Detects that a store has been idle. Watches are checked periodically for lost events by reading
+ * their keys; if nothing was written since the last check, that read can be skipped.
  *
- * An idle store still gets a revision for each heartbeat of the Beat, which also raises the version
- * of the heartbeat's key. So revision minus version counts the other writes. A write that shares a
- * commit with a heartbeat is missed until the next write.
+ * The store's revision alone does not show idleness, because the Beat writes a heartbeat key
+ * periodically. Each heartbeat raises both the revision and the version of that key by one, so
+ * revision minus version counts all other writes. A write that shares a commit with a heartbeat is
+ * not counted, and goes unnoticed until the next write.
  *
- * The Beat's *upkeep* (summing statistics, removing an expired task) does not count as activity. It
- * is recognized by replaying the few new revisions; one that the replay misses counts as activity.
+ * The Beat's *upkeep* (summing statistics, removing an expired task) does not count as activity
+ * either. To recognize upkeep, the few new revisions are replayed through a watch. A revision that
+ * the replay misses counts as activity.
  */
 import type { Clock } from "../../base/time/clock.ts";
 import { keyRange, prefixRange } from "../../store/range.ts";
@@ -14,20 +17,23 @@ import { replay } from "../../store/replay.ts";
 import type { Revision, Store, WatchEvent } from "../../store/store.ts";
 import { ignoreLostHistory } from "../until-keys.ts";
 
-/** The key that only the Beat's heartbeat writes, and the prefixes of its upkeep. */
+/** The key that only the Beat's heartbeat writes. The two prefixes below are those of upkeep. */
 const HEARTBEAT = "task/~";
 const STATISTICS = "stat/";
 const EXPIRIES = "expire/";
-/** More writes than this between two checks are not replayed. */
+/** With more writes than this between two checks, the store counts as active without a replay. */
 const REPLAYED_MAX = 3;
 const REPLAY_SILENCE_MS = 1_000;
-/** Because of merged writes, what a check has read is trusted for at most this long. */
+/**
+ * A check reads again after this time even if the store seems idle, because a write that shared a
+ * commit with a heartbeat is not counted.
+ */
 export const IDLE_TRUST_MS: number = 6 * 3_600_000;
 
 /** How much had been written to a store at a revision. */
 export interface StoreActivity {
   readonly revision: Revision;
-  /** The revisions that were not heartbeats. */
+  /** The number of revisions up to `revision` that were not heartbeats. */
   readonly writes: number;
 }
 
@@ -38,10 +44,11 @@ export async function readActivity(store: Store, at?: Revision): Promise<StoreAc
   return { revision, writes: revision - (entries[0]?.version ?? 0) };
 }
 
-/** The activity at one round of checks, whose watches share the reads. */
+/** Caches the reads of the store's activity, so that all watches checked together share them. */
 export class RoundActivity {
   readonly #store: Store;
   readonly #clock: Clock;
+  /** The results of `upkeepSince`, by the revision from which they start. */
   readonly #upkeep = new Map<Revision, Promise<string[] | undefined>>();
   #present: Promise<StoreActivity> | undefined;
 
@@ -50,12 +57,16 @@ export class RoundActivity {
     this.#clock = clock;
   }
 
+  /** The current activity, read at the first call. */
   present(): Promise<StoreActivity> {
     this.#present ??= readActivity(this.#store);
     return this.#present;
   }
 
-  /** The keys that upkeep has changed since then; `undefined` unless the store has been idle. */
+  /**
+   * If only heartbeats and upkeep were written since `before`, returns the keys that the upkeep has
+   * changed. Returns `undefined` if the store may have had any other write.
+   */
   upkeepSince(before: StoreActivity): Promise<string[] | undefined> {
     const keys = this.#upkeep.get(before.revision) ?? this.#replayUpkeep(before);
     this.#upkeep.set(before.revision, keys);
@@ -77,10 +88,12 @@ export class RoundActivity {
       byRevision.set(event.modRevision, events);
     }
     const upkeep = [...byRevision.values()].filter(isUpkeep);
+    // The store was idle only if upkeep accounts for every counted write.
     return upkeep.length === writes ? upkeep.flat().map(({ key }) => key) : undefined;
   }
 }
 
+/** Whether one revision only changes statistics, or only deletes an expired task. */
 function isUpkeep(events: readonly WatchEvent[]): boolean {
   if (events.every(({ key }) => key.startsWith(STATISTICS))) return true;
   const onlyDeletes = events.every(({ type }) => type === "delete");

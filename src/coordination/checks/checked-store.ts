@@ -1,14 +1,14 @@
 /**
- * The one defence against lost watch events.
+ * A wrapper around a store that detects lost watch events. It is the only defence against them.
  *
- * etcd's watches, and those of users' own stores, may lose events or fall silent. This wrapper
- * checks every watch that stays open (`checked-watch.ts`). When it finds a loss, the watch
- * delivers the missing changes or ends with `HISTORY_LOST`, so code above it needs no checks of its
- * own. Of a huge range it finds only a silence; `topic-checks.ts` checks the parts that are
- * awaited there.
+ * The watches of etcd, and of users' own stores, may lose events or stop delivering. So every watch
+ * that stays open is checked periodically against a read of its keys (`checked-watch.ts`). After a
+ * loss, the watch either delivers the missing changes or throws `HISTORY_LOST`, so its consumer
+ * needs no checks of its own. A huge range cannot be read, so its check only detects that the watch
+ * has stopped; `topic-checks.ts` checks the subranges that somebody waits for.
  *
- * Checks run in rounds, so that their reads can be shared. If a read fails, the next round makes up
- * for it.
+ * This file schedules the checks. Watches that are due at the same time form a *round*, and share
+ * reads. If a read fails, the watch is simply checked again in its next round.
  */
 import { onAbort } from "../../base/async/aborted.ts";
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
@@ -21,13 +21,14 @@ import { RoundActivity } from "./activity.ts";
 import { CheckedWatch } from "./checked-watch.ts";
 
 const FIRST_KEY = { limit: 1, keysOnly: true };
-/** The least time until the next check of a watch. */
-const PAUSE_MS = 500;
+/** The minimum time until the next check of a watch, unless half its period is shorter. */
+const CHECK_GAP_MS_MIN = 500;
 
 /**
- * The store, with checks if its watches need them.
+ * Returns the store with checked watches, or unchanged if its watches cannot lose events.
  *
- * @param backlogs Where tasks wait. A worker watches many ranges there, which are empty or long.
+ * @param backlogs The range of keys that list waiting tasks. A worker watches many subranges of it,
+ * each called a *backlog*, which tend to be either empty or very long.
  */
 export function withCheckedWatches(store: Store, clock: Clock, backlogs?: KeyRange): Store {
   return store.hasLosslessWatches ? store : new CheckedStore(store, clock, backlogs);
@@ -60,19 +61,19 @@ class CheckedStore extends PassingStore {
     const watch = new CheckedWatch(deps, range, options);
     this.#schedule(watch);
     // A consumer that aborts between two batches may never ask for the next one.
-    const unlisten = options.signal && onAbort(options.signal, () => this.#forget(watch));
+    const unlisten = options.signal && onAbort(options.signal, () => this.#unschedule(watch));
     try {
       yield* watch.batches();
     } finally {
       unlisten?.();
-      this.#forget(watch);
+      this.#unschedule(watch);
     }
   }
 
-  /** Rounds are at multiples of the period, so that watches share them. */
+  /** Schedules a watch's next check, at a multiple of its period so that watches share rounds. */
   #schedule(watch: CheckedWatch): void {
     const ms = watch.periodMs;
-    const at = ms * Math.ceil((this.#clock.monotonic() + Math.min(ms / 2, PAUSE_MS)) / ms);
+    const at = ms * Math.ceil((this.#clock.monotonic() + Math.min(ms / 2, CHECK_GAP_MS_MIN)) / ms);
     const round = this.#rounds.get(at) ?? this.#addRound(at);
     round.watches.add(watch);
     this.#roundOf.set(watch, round);
@@ -84,13 +85,15 @@ class CheckedStore extends PassingStore {
       this.#rounds.delete(at);
       void this.#check([...watches]);
     };
+    // `outside` keeps the shared timer from inheriting the async context of this caller.
     const cancel = outside(() => this.#clock.after(at - this.#clock.monotonic(), begin));
     const round = { at, watches, cancel };
     this.#rounds.set(at, round);
     return round;
   }
 
-  #forget(watch: CheckedWatch): void {
+  /** Stops checking a watch, and cancels its pending round if no other watch is in that round. */
+  #unschedule(watch: CheckedWatch): void {
     const round = this.#roundOf.get(watch);
     if (!round) return;
     this.#roundOf.delete(watch);
@@ -100,18 +103,24 @@ class CheckedStore extends PassingStore {
     this.#rounds.delete(round.at);
   }
 
+  /** Runs one round: checks each watch, and schedules it again if it is still open. */
   async #check(watches: readonly CheckedWatch[]): Promise<void> {
+    // A backlog that is empty according to both its events and a read needs no check. If that read
+    // fails, these backlogs are skipped until their next round.
     const mayBeEmpty = watches.filter(({ isEmptyBacklog }) => isEmptyBacklog);
-    const needless = this.#emptyAmong(mayBeEmpty).catch(() => new Set(mayBeEmpty));
+    const confirmedEmpty = this.#emptyAmong(mayBeEmpty).catch(() => new Set(mayBeEmpty));
     const activity = new RoundActivity(this.below, this.#clock);
     await mapConcurrent(watches, async (watch) => {
-      const isEmpty = watch.isEmptyBacklog && (await needless).has(watch);
+      const isEmpty = watch.isEmptyBacklog && (await confirmedEmpty).has(watch);
       if (!isEmpty) await watch.check(activity).catch(() => {});
       if (this.#roundOf.has(watch)) this.#schedule(watch);
     });
   }
 
-  /** Finds the empty ranges. One read of the next existing key covers all ranges before it. */
+  /**
+   * Returns the watches whose ranges have no keys. It goes through the ranges in key order and
+   * reads the next existing key, which proves at once that all ranges before that key are empty.
+   */
   async #emptyAmong(watches: readonly CheckedWatch[]): Promise<Set<CheckedWatch>> {
     const sorted = watches.toSorted((one, other) => (one.range.start < other.range.start ? -1 : 1));
     const ends = watches.map(({ range }) => range.end);

@@ -1,15 +1,23 @@
 /**
- * One watch on a store that may lose events, and its check.
+ * Wraps one watch on a store that may lose events. The consumer iterates over `batches()`, and
+ * `checked-store.ts` calls `check()` periodically.
  *
- * A check reads keys of the range (`choose-check.ts`). If they differ from what the delivered
- * events predict, there are two cases:
+ * The first check counts the keys that the range had when the watch started. A *tally* of the
+ * delivered events then predicts which keys the range has now. Later checks read the range, either
+ * a *sample* (the first keys and a count) or a *listing* (all keys), and normally find the
+ * prediction confirmed. Otherwise they read the range again as of the watch's *position*, the last
+ * revision that it has delivered, and distinguish two cases:
  *
- * - They also differ as of the last revision that the watch has delivered, its *position*. Then an
- *   event was lost before a later one, and the consumer gets `HISTORY_LOST`.
- * - The watch is silent. It is opened again at its position, and the consumer notices nothing. If
- *   that does not help, it gets `HISTORY_LOST` too.
+ * If the keys differ at the position too, an event was lost before a later one was delivered. The
+ * consumer then gets `HISTORY_LOST`.
  *
- * In a range with many keys, a missed heartbeat of the Beat also shows the silence.
+ * If they match at the position, the watch is *silent*: it has stopped delivering. It is opened
+ * again at its position, unnoticed by the consumer. If it stays silent, the consumer gets
+ * `HISTORY_LOST` too.
+ *
+ * A *long* range has more keys than one sample shows, and is read less often. There, silence is
+ * also detected by a missed *heartbeat*, a key that the Beat rewrites periodically. A *backlog* is
+ * a range that lists waiting tasks.
  */
 import { onAbort } from "../../base/async/aborted.ts";
 import { publish } from "../../base/events/events.ts";
@@ -26,14 +34,17 @@ import { chooseCheck, SHORT_RANGE_MAX, SILENCE_MS } from "./choose-check.ts";
 import { type KeySample, type KeySum, listKeys, sampleKeys } from "./key-sample.ts";
 import { KeyTally } from "./key-tally.ts";
 
-/** The first check needs the history of the start. Most watches end sooner, and cost nothing. */
+/**
+ * The first check reads the range as of the watch's start, so it must come before that revision is
+ * compacted. Most watches end even sooner, and are never checked.
+ */
 const FIRST_CHECK_MS = 1_000;
 const CHECK_MS = 20_000;
-/** Other workers search a backlog whose owner misses its tasks, so its check may wait longer. */
+/** Backlogs are checked less often, because other workers also search them for missed tasks. */
 const BACKLOG_CHECK_MS = 40_000;
 /** A watch that has delivered something within this time is not silent. */
 const ACTIVE_MS = 1_000;
-/** An event may be on its way for this long, unless the consumer asks for frequent checks. */
+/** How long a missing event gets to arrive, unless the consumer has set its own check period. */
 const ARRIVAL_MS = 10_000;
 
 interface CheckedWatchDeps {
@@ -48,27 +59,37 @@ export class CheckedWatch {
   readonly range: KeyRange;
   readonly #deps: CheckedWatchDeps;
   readonly #options: WatchOptions;
-  /** The tally has the changes after this revision. */
+  /** The revision after which the watch began. `#tally` covers the changes since then. */
   #start: Revision;
   #position: Revision;
   #tally: KeyTally;
-  /** The keys at `#start`, from the first check on. */
+  /** The count and checksum of the keys at `#start`. Set by the first check. */
   #initial: KeySum | undefined;
-  #isNew = true;
+  /** True until the first check. */
+  #awaitsFirstCheck = true;
+  /** When a check last read the range. All times in this class are monotonic. */
   #readAt = Number.NEGATIVE_INFINITY;
-  /** When all keys were last read. The start counts, because nothing is lost before it. */
+  /** When all keys were last read. Initially the start, before which nothing can be lost. */
   #listedAt: number;
-  /** The store has been idle from the last read up to here; that read may have been a listing. */
+  /**
+   * Set if the store has been idle from the last read until the point `until`. `isListed` says
+   * whether that read was a listing.
+   */
   #idle: { readonly until: StoreActivity; readonly isListed: boolean } | undefined;
   /** Whether anything but heartbeats has arrived since the last read, or is known to be missing. */
   #hasChanges = false;
+  /** Whether the watch has ever delivered a heartbeat, so that more can be expected. */
   #hasHeartbeat = false;
-  #heardAt: number;
+  #lastBatchAt: number;
   #heartbeatReadAt = Number.NEGATIVE_INFINITY;
-  /** The position at which a read has last shown it to be silent. */
+  /** The position at which a check last found the watch silent. */
   #silentAt: Revision | undefined;
-  /** Aborts the store's watch. Absent while the consumer handles a batch, when a lag is normal. */
+  /**
+   * Aborts the underlying watch. It is `undefined` while the consumer handles a batch, because the
+   * watch then lags behind for a good reason and must not be taken for silent.
+   */
   #listening: AbortController | undefined;
+  /** Set by a check that has found a loss; `batches()` throws it. */
   #loss: HistoryLostError | undefined;
 
   constructor(deps: CheckedWatchDeps, range: KeyRange, options: WatchOptions) {
@@ -78,29 +99,32 @@ export class CheckedWatch {
     this.#start = options.after;
     this.#position = options.after;
     this.#tally = new KeyTally(options.after);
-    this.#heardAt = deps.clock.monotonic();
-    this.#listedAt = this.#heardAt;
+    this.#lastBatchAt = deps.clock.monotonic();
+    this.#listedAt = this.#lastBatchAt;
   }
 
   /** The time until the next check. */
   get periodMs(): number {
-    if (this.#isNew && this.#isCompared) return FIRST_CHECK_MS;
+    if (this.#awaitsFirstCheck && this.#isCompared) return FIRST_CHECK_MS;
     const usualMs = this.#deps.isBacklog ? BACKLOG_CHECK_MS : CHECK_MS;
     return this.#options.check?.everyMs?.() ?? usualMs;
   }
 
-  /** Whether its checks compare events with keys. */
+  /**
+   * Whether checks compare the events with the keys. They do not if the range is too large to read
+   * (`isHuge`), or if the consumer checks for itself (`spotCheck`).
+   */
   get #isCompared(): boolean {
     const { isHuge, spotCheck } = this.#options.check ?? {};
     return !isHuge && !spotCheck;
   }
 
-  /** Whether it is a backlog that should be empty. If it is, no check is needed. */
+  /** Whether the range is a backlog that has no keys according to the delivered events. */
   get isEmptyBacklog(): boolean {
     return this.#deps.isBacklog && this.#count === 0;
   }
 
-  /** The batches, as from `Store.watch`. */
+  /** Yields batches like `Store.watch`, and reopens the underlying watch when a check aborts it. */
   async *batches(): AsyncGenerator<WatchBatch, void> {
     const { store } = this.#deps;
     const { signal, background = false, onSkip } = this.#options;
@@ -109,6 +133,7 @@ export class CheckedWatch {
       this.#startAt(revision);
       onSkip?.(revision);
     };
+    // The store may skip ahead only when the watch is first opened, never after a reopening.
     let skipping = onSkip && noteSkip;
     for (;;) {
       const stop = new AbortController();
@@ -119,7 +144,7 @@ export class CheckedWatch {
       try {
         for await (const batch of store.watch(this.range, options)) {
           if (stop.signal.aborted) break;
-          this.#note(batch);
+          this.#recordBatch(batch);
           this.#listening = undefined;
           yield batch;
           if (this.#loss) break;
@@ -132,15 +157,15 @@ export class CheckedWatch {
       if (signal?.aborted) return;
       if (this.#loss) throw this.#loss;
       if (!stop.signal.aborted) return;
-      // The position means nothing in the next epoch.
+      // If the store has lost writes (its epoch has ended), the position is no longer valid.
       epochEnded?.throwIfAborted();
     }
   }
 
   /** Checks the watch once. Throws what the store throws. */
   async check(round: RoundActivity): Promise<void> {
-    if (this.#isNew && this.#isCompared) {
-      this.#isNew = false;
+    if (this.#awaitsFirstCheck && this.#isCompared) {
+      this.#awaitsFirstCheck = false;
       return this.#countAtStart();
     }
     if (!this.#listening) return;
@@ -156,7 +181,7 @@ export class CheckedWatch {
       count,
       sinceReadMs: now - this.#readAt,
       sinceListMs: now - this.#listedAt,
-      sinceBatchMs: now - this.#heardAt,
+      sinceBatchMs: now - this.#lastBatchAt,
       hasChanges: this.#hasChanges,
       hasHeartbeat: this.#hasHeartbeat,
       isIdleSinceRead: this.#idle !== undefined,
@@ -167,6 +192,10 @@ export class CheckedWatch {
     if (next !== "none") await this.#compare(next, activity);
   }
 
+  /**
+   * Reads the store's activity, and extends `#idle` to now or clears it. The Beat's routine writes
+   * (its upkeep) count as idleness as long as they are outside this range.
+   */
   async #noteActivity(round: RoundActivity): Promise<StoreActivity> {
     const present = await round.present();
     const idle = this.#idle;
@@ -176,10 +205,12 @@ export class CheckedWatch {
     return present;
   }
 
+  /** The predicted number of keys in the range; `undefined` before the first check. */
   get #count(): number | undefined {
     return this.#initial && this.#initial.count + this.#tally.added;
   }
 
+  /** Starts over from a later revision, to which the store has skipped. */
   #startAt(revision: Revision): void {
     this.#start = revision;
     this.#position = revision;
@@ -188,9 +219,10 @@ export class CheckedWatch {
     this.#idle = undefined;
   }
 
-  #note({ events, revision }: WatchBatch): void {
+  /** Records a batch that is about to be delivered. */
+  #recordBatch({ events, revision }: WatchBatch): void {
     this.#position = revision;
-    this.#heardAt = this.#deps.clock.monotonic();
+    this.#lastBatchAt = this.#deps.clock.monotonic();
     if (!this.#isCompared) return;
     const heartbeat = heartbeatOf(this.range);
     for (const event of events) {
@@ -200,6 +232,7 @@ export class CheckedWatch {
     }
   }
 
+  /** Reads the range, compares it with the tally, and reopens or fails the watch on a mismatch. */
   async #compare(how: "sample" | "list", activity: StoreActivity | undefined): Promise<void> {
     const { store, clock } = this.#deps;
     if (!this.#initial) await this.#countAtStart();
@@ -212,20 +245,21 @@ export class CheckedWatch {
       how === "list"
         ? listKeys(store, this.range, { after: this.#start, revision })
         : sampleKeys(store, this.range, { limit: SHORT_RANGE_MAX, count, revision });
-    const isActive = clock.monotonic() - this.#heardAt < ACTIVE_MS && position > this.#start;
+    // While events are arriving, the present would differ anyway, so only the position is read.
+    const isActive = clock.monotonic() - this.#lastBatchAt < ACTIVE_MS && position > this.#start;
     const present = isActive ? undefined : await read();
-    // The watch may have started at a user's cursor.
+    // The watch may have started at a user's cursor, which may be ahead of the store.
     if (present) requireSince(position, present.revision);
     const isBehind = present !== undefined && !tally.explains(present, initial);
     let matched = isBehind ? undefined : present;
     if (!matched) {
-      // If the position is compacted, so is the start of a new watch, which then fails.
+      // If the position is compacted, nothing can be compared, and a reopened watch will fail.
       matched = await read(position).catch(ignoreLostHistory);
       if (matched && !tally.explains(matched, initial)) return this.#failAsLost();
-      // An event that is on its way gets time to arrive.
+      // The watch is behind the present. Without a comparison, late events get time to arrive.
       const arrivalMs = this.#options.check?.everyMs ? ACTIVE_MS : ARRIVAL_MS;
-      if (present && !matched) clock.after(arrivalMs, () => this.#replaceIfAt(position));
-      else if (present) this.#replaceIfAt(position);
+      if (present && !matched) clock.after(arrivalMs, () => this.#reopenIfStuckAt(position));
+      else if (present) this.#reopenIfStuckAt(position);
     }
     const hasMoved = this.#position !== position;
     const isCurrent = matched && activity && matched.revision >= activity.revision;
@@ -234,18 +268,25 @@ export class CheckedWatch {
     this.#readAt = clock.monotonic();
     this.#hasChanges = isBehind || hasMoved;
     if (!matched || !isListed || this.#initial !== initial) return;
-    // While the watch is silent, the next round lists again.
+    // A listing that found the watch silent does not count, so the next check lists again.
     if (!isBehind || hasMoved) this.#listedAt = this.#readAt;
     if (initial.checksum === undefined) this.#adoptChecksum(matched, tally);
   }
 
-  /** Without a checksum so far, only the remembered puts could show losses that cancel out. */
+  /**
+   * Derives the initial checksum from the first full listing. Until now, a lost create and a lost
+   * delete could cancel out in the count, and only the puts that the tally remembers would show
+   * that. So a backlog fails if the tally has dropped the put of a key that still exists.
+   */
   #adoptChecksum(all: KeySample, tally: KeyTally): void {
     if (this.#deps.isBacklog && tally.hasForgotten(all)) this.#failAsLost();
     else this.#initial = tally.startOf(all);
   }
 
-  /** If the start is compacted, nothing can show any more that no event was lost. */
+  /**
+   * Sets `#initial` by reading the range as of the watch's start. If that revision is compacted, a
+   * loss can never be ruled out, so the watch fails.
+   */
   async #countAtStart(): Promise<void> {
     const start = this.#start;
     const found = await this.#readStart(start).catch(ignoreLostHistory);
@@ -259,12 +300,13 @@ export class CheckedWatch {
     this.#idle = { until: activity, isListed: true };
   }
 
-  /** Only a long range needs the store's activity. */
+  /** Reads the keys at `revision`, and for a long range also the store's activity at that time. */
   async #readStart(revision: Revision): Promise<KeySum & { readonly activity?: StoreActivity }> {
     const { store, isBacklog } = this.#deps;
     const first = await sampleKeys(store, this.range, { limit: SHORT_RANGE_MAX, revision });
     if (first.count <= SHORT_RANGE_MAX) return first;
-    // A backlog needs no checksum to find a lost delete: the take of that task fails.
+    // A backlog needs no checksum to find a lost delete: a worker's attempt to take that task
+    // fails.
     const limit = isBacklog ? SHORT_RANGE_MAX : RANGE_LIMIT_MAX;
     const [sample, activity] = await Promise.all([
       sampleKeys(store, this.range, { limit, count: true, revision }),
@@ -277,7 +319,7 @@ export class CheckedWatch {
   async #reopenIfSilent(): Promise<boolean> {
     const { store, clock } = this.#deps;
     const now = clock.monotonic();
-    if (now < Math.max(this.#heardAt, this.#heartbeatReadAt) + SILENCE_MS) return false;
+    if (now < Math.max(this.#lastBatchAt, this.#heartbeatReadAt) + SILENCE_MS) return false;
     this.#heartbeatReadAt = now;
     const heartbeat = await store.get(heartbeatOf(this.range));
     const changedAt = this.#options.check?.changedAt?.() ?? 0;
@@ -286,8 +328,11 @@ export class CheckedWatch {
     return isSilent;
   }
 
-  /** If the replacement is silent too, the consumer can at least read the range again. */
-  #replaceIfAt(position: Revision): void {
+  /**
+   * Reopens the watch if it is still at `position`. If it was found silent there before, it fails
+   * instead, so that the consumer can at least read the range again.
+   */
+  #reopenIfStuckAt(position: Revision): void {
     if (this.#position !== position || !this.#listening) return;
     if (this.#silentAt === this.#position) {
       this.#failAsLost();

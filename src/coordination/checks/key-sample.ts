@@ -1,4 +1,10 @@
-/** The reads by which a check learns the keys of a range. They ask for no values. */
+/**
+ * Reads the keys of a range, without their values, for the periodic check that looks for lost watch
+ * events. The check compares the result with what the delivered events predict.
+ *
+ * `sampleKeys` reads one page, and `listKeys` reads the whole range. Both can read as of an earlier
+ * revision, and both summarize the range as a count and, if possible, a checksum.
+ */
 import { hash } from "../../base/values/hash.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { afterKey, type KeyRange } from "../../store/range.ts";
@@ -9,21 +15,24 @@ type Key = Pick<Entry, "key" | "modRevision">;
 /** A fixed-size summary of all keys of a range. */
 export interface KeySum {
   readonly count: number;
-  /** The exclusive or of their hashes, if all of them were read. */
+  /** The XOR of the hashes of all keys; `undefined` unless all keys were read. */
   readonly checksum: number | undefined;
 }
 
-/** Some keys of a range at one revision, and the sum of all. */
+/** Some keys of a range at one revision, with the count and checksum of the whole range. */
 export interface KeySample extends KeySum {
   readonly entries: readonly Key[];
   readonly revision: Revision;
 }
 
-/** The first keys. Without `count`, a count above the limit only means that there are more. */
+/**
+ * Reads the first `limit` keys. If the range has more, the returned count is exact only with the
+ * option `count`; otherwise it is one more than the number of keys read.
+ */
 export async function sampleKeys(
   store: Store,
   range: KeyRange,
-  { revision, ...options }: Pick<RangeOptions, "limit" | "count"> & At,
+  { revision, ...options }: Pick<RangeOptions, "limit" | "count"> & AtRevision,
 ): Promise<KeySample> {
   if (revision === 0) return NO_KEYS;
   const page = await store.range(range, { ...options, ...keysAt(revision) });
@@ -31,11 +40,11 @@ export async function sampleKeys(
   return { ...page, count, checksum: page.more ? undefined : checksumOf(page.entries) };
 }
 
-/** Reads all keys. The sample keeps those that were written after `after`. */
+/** Reads all keys for the count and checksum, but returns only those written after `after`. */
 export async function listKeys(
   store: Store,
   range: KeyRange,
-  { after, revision }: { readonly after: Revision } & At,
+  { after, revision }: { readonly after: Revision } & AtRevision,
 ): Promise<KeySample> {
   if (revision === 0) return NO_KEYS;
   const reader = new PageReader(store);
@@ -55,11 +64,12 @@ export async function listKeys(
   }
 }
 
-interface At {
+interface AtRevision {
   /** Default: the newest. */
   readonly revision?: Revision | undefined;
 }
 
+/** Every range is empty at revision 0, before the first write. */
 const NO_KEYS: KeySample = { entries: [], count: 0, checksum: 0, revision: 0 };
 
 function keysAt(revision: Revision | undefined): RangeOptions {

@@ -1,8 +1,19 @@
+/**
+ * Keeps a running summary of the events that a watch has delivered, in order to detect lost ones.
+ *
+ * The summary has three pieces: the net number of created keys, an XOR checksum of the created and
+ * deleted keys, and the revision of the latest put of each key. A periodic check reads the range
+ * and calls `explains`, which undoes the events on the count and checksum of that read. If no event
+ * was lost, the result equals the count and checksum at the start of the watch.
+ */
 import { hash } from "../../base/values/hash.ts";
 import type { Revision, WatchEvent } from "../../store/store.ts";
 import type { KeySample, KeySum } from "./key-sample.ts";
 
-/** Beyond this many, only the count and the checksum of the keys show a lost event. */
+/**
+ * The most puts that are remembered. Beyond that, all are dropped to bound the memory, and only the
+ * count and the checksum can show a loss among them.
+ */
 export const PUTS_MAX = 10_000;
 
 /**
@@ -12,10 +23,11 @@ export const PUTS_MAX = 10_000;
 export class KeyTally {
   /** The keys that were created, minus those that were deleted. */
   added = 0;
-  /** The checksum of the keys that were created or deleted. */
+  /** The XOR of the hashes of created and deleted keys. A delete cancels the key's creation. */
   #checksum = 0;
-  /** The revisions of the puts after `#putsAfter` whose keys still exist. */
+  /** For each existing key that was put after `#putsAfter`: the revision of its latest put. */
   #puts = new Map<string, Revision>();
+  /** The start of the watch, or the revision at which `#puts` was last cleared. */
   #putsAfter: Revision;
   readonly #start: Revision;
 
@@ -25,6 +37,7 @@ export class KeyTally {
     this.#putsAfter = after;
   }
 
+  /** Adds a delivered event to the summary. */
   note(event: WatchEvent): void {
     if (event.type === "delete") {
       this.added -= 1;
@@ -32,6 +45,7 @@ export class KeyTally {
       this.#puts.delete(event.key);
       return;
     }
+    // Version 1 means that this put has created the key.
     if (event.entry.version === 1) {
       this.added += 1;
       this.#checksum ^= hash(event.key);
@@ -60,7 +74,7 @@ export class KeyTally {
     };
   }
 
-  /** Whether the events lead from the `initial` keys to this sample. */
+  /** Whether the events account for all differences between the `initial` keys and the sample. */
   explains(sample: KeySample, initial: KeySum): boolean {
     const { count, checksum } = this.startOf(sample);
     if (count !== initial.count) return false;
@@ -72,7 +86,7 @@ export class KeyTally {
     );
   }
 
-  /** Whether one of these keys was written by a put that `#puts` has dropped. */
+  /** Whether a key of the sample was last written by a put that was dropped from `#puts`. */
   hasForgotten({ entries }: KeySample): boolean {
     return entries.some(({ modRevision: at }) => at > this.#start && at <= this.#putsAfter);
   }

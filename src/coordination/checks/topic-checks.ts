@@ -1,13 +1,17 @@
 /**
- * Finds lost events in a *wide* watch, which many topics share (see `topic-watches.ts`).
+ * Finds lost events in a *wide* watch: one watch of a large range that serves many *topics*. A
+ * topic is a small subrange with listeners, such as the keys of one awaited task.
+ * `topic-watches.ts` uses a wide watch when there are too many topics to give each its own *narrow*
+ * watch.
  *
- * Its range is too large to compare, so each round reads the keys of its topics, unless the store
- * has been idle. A topic that has moved to a narrow watch is read once more, because the checks of
- * that watch begin after the move.
+ * The wide range is too large to read. So every 20 seconds a *round* reads the keys of each topic,
+ * unless the store has been idle. Normally the listeners already know the newest change. If they
+ * may not, the `catchUp` callback tries to update them from the store's current state. If that is
+ * impossible, because only the events tell what has happened, the topic is *overdue*: the watch
+ * gets until the next round to deliver the events, and after that its history counts as lost.
  *
- * If a topic's keys are newer than its listeners may know, the owner catches up on that topic. If
- * it cannot, because only the events tell what has happened, the watch gets until the next round to
- * deliver them. After that its history counts as lost.
+ * A topic that moves to a narrow watch is read one last time, because the checks of the narrow
+ * watch cover only the time after the move.
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { outside } from "../../base/events/outside.ts";
@@ -20,7 +24,7 @@ import { SHORT_RANGE_MAX } from "./choose-check.ts";
 import { type KeySample, sampleKeys } from "./key-sample.ts";
 
 const ROUND_MS = 20_000;
-/** Further topics wait for the next round. */
+/** The most topics that one round reads. The others wait for the next round. */
 const TOPICS_PER_ROUND_MAX = 10_000;
 
 interface TopicChecksDeps<Listener> {
@@ -32,6 +36,7 @@ interface TopicChecksDeps<Listener> {
   knownAt(listener: Listener): Revision;
   /** The watch that serves a topic at present. */
   watchOf(topic: string): SharedWatch<Listener> | undefined;
+  /** The wide watch, if there is one at present. */
   wide(): SharedWatch<Listener> | undefined;
 }
 
@@ -39,11 +44,12 @@ interface TopicChecksDeps<Listener> {
 interface Checked {
   readonly count: number;
   readonly revision: Revision;
+  /** The store's count of writes at that read. While it is unchanged, the store is idle. */
   readonly writes: number;
   readonly at: number;
 }
 
-/** A topic whose events up to `revision` are missing, while its watch is at `position`. */
+/** A topic that may lack events up to `revision`. Its watch was at `position` at that time. */
 interface Overdue<Listener> {
   readonly topic: string;
   readonly listeners: ReadonlySet<Listener>;
@@ -53,17 +59,23 @@ interface Overdue<Listener> {
 
 /** The rounds of checks. They run only while there are topics to check. */
 export class TopicChecks<Listener> {
-  /** The newest change that a check has found. A wide watch that stays before it is silent. */
+  /**
+   * The revision of the newest change that a check has found. If the wide watch does not reach this
+   * revision, it has stopped delivering.
+   */
   changedAt: Revision = 0;
   readonly #deps: TopicChecksDeps<Listener>;
   /** The topics that the next rounds read, in order. */
   readonly #due = new Set<string>();
-  /** Keyed by a topic's set of listeners, which is a new one when the topic returns or moves. */
+  /**
+   * The last read of each topic. The map's key is the topic's set of listeners, because that set is
+   * replaced when the topic is added again or moves to another watch, which invalidates the read.
+   */
   #checked = new WeakMap<ReadonlySet<Listener>, Checked>();
   #overdue: Overdue<Listener>[] = [];
-  /** Aborts with the epoch to which all these revisions belong. */
+  /** Aborts when the store loses writes, which invalidates all revisions remembered here. */
   #epochEnded: AbortSignal | undefined;
-  #cancel: CancelTimer | undefined;
+  #cancelTimer: CancelTimer | undefined;
   #round: Promise<void> | undefined;
   #isClosed = false;
 
@@ -71,16 +83,16 @@ export class TopicChecks<Listener> {
     this.#deps = deps;
   }
 
-  /** Begins the rounds, unless they run. */
+  /** Schedules the next round, unless one is already scheduled or running. */
   start(): void {
-    if (this.#cancel || this.#isClosed) return;
+    if (this.#cancelTimer || this.#isClosed) return;
     const begin = () => {
       // If a read fails, the next round makes up for it.
       this.#round = this.#checkRound()
         .catch(() => {})
         .then(() => this.#scheduleNext());
     };
-    this.#cancel = outside(() => this.#deps.clock.after(ROUND_MS, begin));
+    this.#cancelTimer = outside(() => this.#deps.clock.after(ROUND_MS, begin));
   }
 
   /** Notes a topic that leaves the wide watch. */
@@ -90,12 +102,12 @@ export class TopicChecks<Listener> {
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    this.#cancel?.();
+    this.#cancelTimer?.();
     await this.#round;
   }
 
   #scheduleNext(): void {
-    this.#cancel = undefined;
+    this.#cancelTimer = undefined;
     if (this.#deps.wide() || this.#due.size > 0) this.start();
   }
 
@@ -121,7 +133,11 @@ export class TopicChecks<Listener> {
     this.#overdue = [];
   }
 
-  /** Treats the history as lost, unless the watch is still advancing towards the revision. */
+  /**
+   * Handles a topic that was overdue in the previous round. If the watch has advanced since, but
+   * not yet to the revision, it gets more time. If it is stuck, or has reached the revision and so
+   * may have dropped the events, its history is treated as lost.
+   */
   #endIfMissed({ topic, listeners, revision, position }: Overdue<Listener>): void {
     const watch = this.#deps.watchOf(topic);
     const present = watch?.topics.get(topic);
@@ -129,7 +145,7 @@ export class TopicChecks<Listener> {
     if (watch.position >= revision || watch.position === position) watch.skipToPresent();
   }
 
-  /** Returns whether the topic's listeners have caught up. */
+  /** Checks one topic. Returns false if the topic must be checked again in the next round. */
   async #check(topic: string, activity: StoreActivity): Promise<boolean> {
     const { store, clock, catchUp, rangeOf, watchOf } = this.#deps;
     const watch = watchOf(topic);
@@ -145,17 +161,22 @@ export class TopicChecks<Listener> {
       this.changedAt = Math.max(this.changedAt, modRevision);
     }
     const topics = new Map([[topic, listeners]]);
-    if (this.#isKnown(sample, listeners) || (await catchUp(revision, { topics }))) {
+    if (this.#listenersAreCurrent(sample, listeners) || (await catchUp(revision, { topics }))) {
       this.#checked.set(listeners, { count, revision, writes: activity.writes, at });
       return true;
     }
+    // Deleted keys have no revision, so the revision of the read stands in for their deletion.
     if (count === 0) this.changedAt = Math.max(this.changedAt, revision);
     this.#overdue.push({ topic, listeners, revision, position: watch.position });
     return false;
   }
 
-  /** Before the first check, a topic without keys may have lost them. */
-  #isKnown({ entries, count }: KeySample, listeners: ReadonlySet<Listener>): boolean {
+  /**
+   * Whether the listeners certainly know the state in the sample. They may not if the sample is
+   * incomplete, or if keys have disappeared. A topic that is empty at its first check is assumed to
+   * have had a key, whose deletion may have been missed.
+   */
+  #listenersAreCurrent({ entries, count }: KeySample, listeners: ReadonlySet<Listener>): boolean {
     const last = this.#checked.get(listeners);
     if (count > entries.length || count < (last?.count ?? 1)) return false;
     const newest = Math.max(0, ...entries.map(({ modRevision }) => modRevision));

@@ -1,7 +1,13 @@
 /**
- * `POST api/act`, for the dashboard's buttons. Each action is one of `OPERATIONS`, under an older
- * name and with one response format. No field is ever ignored: it may be the one that was meant to
- * prevent harm, such as `dryRun` or `revision`. compat(api): the route and these names were
+ * Handles `POST api/act`, which the dashboard's buttons send, as in `{ action: "pause", queue:
+ * "mail" }`. `actIn` validates the body. `performAct` checks the user's right, translates the
+ * action into an entry of `OPERATIONS` (the table behind the HTTP API and the command line), and
+ * returns the result in one format for all actions.
+ *
+ * An unsupported field is refused and never ignored, because it may be the one that was meant to
+ * prevent harm, such as `dryRun` or `revision`.
+ *
+ * compat(api): the route and the actions' names, which are older than the operations', were
  * released.
  */
 import { fieldsOf, type OperationInput } from "../../app/operations/operation.ts";
@@ -20,7 +26,10 @@ import { acted, actOnTasks, retryGroup, withValues } from "./tasks.ts";
 const SKIPS = ["skipWarnings", "skipCautions"];
 const ERROR_SEARCH = ["text", "since", "until"];
 
-/** The operation of each action, then its fields. The first one names what it acts on. */
+/**
+ * For each action: the name of its operation, then the fields that it supports. Except in the
+ * actions on existing tasks, the first field names the target, such as the queue.
+ */
 const ACTIONS: Readonly<Record<Act["action"], readonly [string, ...string[]]>> = {
   cancel: ["tasks.cancel", "reason"],
   retry: ["tasks.retry", "change", ...SKIPS],
@@ -44,14 +53,20 @@ const ACTIONS: Readonly<Record<Act["action"], readonly [string, ...string[]]>> =
   resumeSchedule: ["schedules.resume", "schedule", "revision"],
   removeSchedule: ["schedules.remove", "schedule"],
 };
-const ON_TASKS: readonly Act["action"][] = ["cancel", "retry", "remove", "run", "edit"];
+/** The actions that select tasks, either by a list (`tasks`) or by a `filter`. */
+const TASK_ACTIONS: readonly Act["action"][] = ["cancel", "retry", "remove", "run", "edit"];
+/** The additional fields that each way of selecting tasks supports. */
 const SELECTORS = { tasks: ["tasks"], filter: ["filter", "dryRun", "cursor"] } as const;
 
-/** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless the action supports every field. */
+/**
+ * Validates the body of a request, and returns it as an action.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) unless the action supports every field.
+ */
 export function actIn(body: unknown): Act {
   const given: OperationInput = Object(body);
   const action = requireOneOf("action", given.action, Object.keys(ACTIONS) as Act["action"][]);
-  const selector = ON_TASKS.includes(action) ? selectorOf(action, given) : undefined;
+  const selector = TASK_ACTIONS.includes(action) ? selectorOf(action, given) : undefined;
   const supported = [...(selector ? SELECTORS[selector] : []), ...ACTIONS[action].slice(1)];
   for (const [name, value] of Object.entries(given)) {
     if (name === "action" || value === null || supported.includes(name)) continue;
@@ -77,19 +92,23 @@ export async function performAct(requester: Requester, act: Act): Promise<Acted>
   const operation = operationNamed(name);
   requireRight(requester.visitor, operation.right);
   if (act.action === "retryGroup") return retryGroup(requester, act);
-  if (ON_TASKS.includes(act.action)) return actOnTasks(requester, name, act as never);
+  if (TASK_ACTIONS.includes(act.action)) return actOnTasks(requester, name, act as never);
+  // Build the operation's input: the target becomes its first argument, `revision` becomes
+  // `ifRevision`, and the members of `settings` or `number` become top-level options.
   const { action, [subject]: target, settings, number, revision, ...rest } = withValues(act);
   const [arg = ""] = Object.keys(operation.args ?? {});
+  // The purge operation requires the queue's name a second time, as a confirmation.
   const confirm = action === "purge" ? target : undefined;
-  const own = { ...rest, [arg]: target, ifRevision: revision, confirm };
+  const renamedFields = { ...rest, [arg]: target, ifRevision: revision, confirm };
   const nested = ACTIONS[act.action].find((each) => each === "settings" || each === "number");
   const options = Object.entries(operation.options ?? {});
   const settable = options.filter(([, { nullable }]) => nullable).map(([option]) => option);
   if (nested) requireKnownKeys(nested, (settings ?? number) as object, settable);
-  const input = { ...Object(settings ?? number), ...withValues(own) };
+  const input = { ...Object(settings ?? number), ...withValues(renamedFields) };
   try {
     type Receipt = { id?: string; changed?: boolean };
     const { id, changed } = await operate<Receipt>(requester, name, input);
+    // `acted` builds the response from the ids of what has changed.
     if ((action === "resumeAgent" || action === "dismiss") && !changed) return acted([]);
     return acted([id ?? [target, rest.key].filter(Boolean).join(" for ")]);
   } catch (error) {
