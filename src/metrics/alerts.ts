@@ -1,6 +1,7 @@
 /**
- * Alert rules for Prometheus: problems that need attention, and `critical` ones that should wake
- * somebody. Each message begins with what to do.
+ * Generates etask's alert rules as a YAML file for Prometheus. `ALERTS` defines the rules, and
+ * `alertRules` formats them. A `warning` needs attention, and a `critical` alert should wake
+ * somebody. Each has a summary of the problem and a remedy.
  */
 
 import { InvalidOptionsError } from "../base/errors.ts";
@@ -21,25 +22,34 @@ export interface Alert {
 }
 
 /**
- * Only the leader reports metrics of the whole store, but after an election two may do so for a
- * moment.
+ * These two helpers take the maximum of a store-wide gauge. Only the process of the leading Beat
+ * reports such gauges, but after an election two processes may do so for a moment.
  */
-const ofQueue = (name: MetricName): string => `max by (queue) (${name})`;
-const ofStore = (name: MetricName): string => `max(${name})`;
+const maxByQueue = (name: MetricName): string => `max by (queue) (${name})`;
+const maxOverall = (name: MetricName): string => `max(${name})`;
+/** PromQL for a counter's increase in the last 10 minutes. `where` is a label selector. */
 const lately = (name: MetricName, where = ""): string => `increase(${name}${where}[10m])`;
 
 const ALL_FAILED = `sum by (task) (${lately("etask_attempts_total", '{outcome="failed"}')})`;
+/** Failures whose error has `noAlert`, which must not trigger an alert. */
 const ROUTINE = `sum by (task) (${lately("etask_routine_failures_total")})`;
-/** compat(live, 0.8): an older process does not report routine failures. */
+/**
+ * The failures that count: all but the routine ones. compat(live, 0.8): an older process does not
+ * report routine failures, so `or` falls back to all failures.
+ */
 const FAILED = `(${ALL_FAILED} - ${ROUTINE} or ${ALL_FAILED})`;
 const ENDED = `sum by (task) (${lately("etask_attempts_total", '{outcome=~"succeeded|failed"}')})`;
-const SLOW: MetricName = "etask_store_call_seconds";
+const STORE_CALLS: MetricName = "etask_store_call_seconds";
 const LEADING: MetricName = "etask_beat_leading";
 
 const FINDINGS: MetricName = "etask_findings";
 
-/** A finding is reported only once it has lasted, so its alert waits just for a second sample. */
-const ofFindings = (level: string) => ({
+/**
+ * The alert for the findings of one severity. etask reports a finding only after the problem has
+ * lasted a while, so the alert just waits for a second sample. `UNALERTED` is the finding that
+ * there are no workers, which is normal when they are scaled to zero.
+ */
+const findingsAlert = (level: string) => ({
   when: `max by (code, queue) (${FINDINGS}{severity="${level}",code!="${UNALERTED}"}) > 0`,
   lasting: "15s",
   summary: "etask reports {{ $labels.code }}{{ with $labels.queue }} in queue {{ . }}{{ end }}.",
@@ -48,8 +58,8 @@ const ofFindings = (level: string) => ({
 
 /** All alerts, most frequent causes of incidents first. */
 export const ALERTS: readonly Alert[] = [
-  { name: "EtaskError", severity: "critical", ...ofFindings("error") },
-  { name: "EtaskWarning", severity: "warning", ...ofFindings("warning") },
+  { name: "EtaskError", severity: "critical", ...findingsAlert("error") },
+  { name: "EtaskWarning", severity: "warning", ...findingsAlert("warning") },
   {
     name: "EtaskNoBeat",
     when: `absent(${LEADING} == 1)`,
@@ -62,7 +72,7 @@ export const ALERTS: readonly Alert[] = [
   },
   {
     name: "EtaskStoreAway",
-    when: `sum(increase(${SLOW}_count{ok="false"}[2m])) > 5`,
+    when: `sum(increase(${STORE_CALLS}_count{ok="false"}[2m])) > 5`,
     lasting: "1m",
     severity: "critical",
     summary: "Store calls are failing.",
@@ -71,8 +81,8 @@ export const ALERTS: readonly Alert[] = [
   {
     name: "EtaskQueueWithoutWorker",
     when:
-      `${ofQueue("etask_queue_waiting")} > 0 and ${ofQueue("etask_queue_workers")} == 0 ` +
-      `unless ${ofQueue("etask_queue_paused_seconds")} > 0`,
+      `${maxByQueue("etask_queue_waiting")} > 0 and ${maxByQueue("etask_queue_workers")} == 0 ` +
+      `unless ${maxByQueue("etask_queue_paused_seconds")} > 0`,
     lasting: "2m",
     severity: "critical",
     summary: "Tasks are waiting in queue {{ $labels.queue }}, but no worker serves it.",
@@ -81,8 +91,8 @@ export const ALERTS: readonly Alert[] = [
   {
     name: "EtaskStoreNearlyFull",
     when:
-      `${ofStore("etask_store_used_bytes")} / ${ofStore("etask_store_quota_bytes")} > 0.7 ` +
-      `or ${ofStore("etask_store_accepting")} == 0`,
+      `${maxOverall("etask_store_used_bytes")} / ${maxOverall("etask_store_quota_bytes")} > 0.7 ` +
+      `or ${maxOverall("etask_store_accepting")} == 0`,
     lasting: "1m",
     severity: "critical",
     summary: "The store is nearly full; it refuses new tasks, or soon will.",
@@ -91,8 +101,8 @@ export const ALERTS: readonly Alert[] = [
   {
     name: "EtaskQueueBehind",
     when:
-      `${ofQueue("etask_queue_oldest_seconds")} > 600 ` +
-      `unless ${ofQueue("etask_queue_paused_seconds")} > 0`,
+      `${maxByQueue("etask_queue_oldest_seconds")} > 600 ` +
+      `unless ${maxByQueue("etask_queue_paused_seconds")} > 0`,
     lasting: "5m",
     severity: "warning",
     summary:
@@ -120,7 +130,7 @@ export const ALERTS: readonly Alert[] = [
   },
   {
     name: "EtaskStoreSlow",
-    when: `histogram_quantile(0.95, sum by (le) (rate(${SLOW}_bucket{call="commit"}[5m]))) > 1`,
+    when: `histogram_quantile(0.95, sum by (le) (rate(${STORE_CALLS}_bucket{call="commit"}[5m]))) > 1`,
     lasting: "10m",
     severity: "warning",
     summary: "The 95th percentile of commit latency is {{ humanizeDuration $value }}.",
@@ -128,7 +138,7 @@ export const ALERTS: readonly Alert[] = [
   },
   {
     name: "EtaskPausedLong",
-    when: `${ofQueue("etask_queue_paused_seconds")} > 86400`,
+    when: `${maxByQueue("etask_queue_paused_seconds")} > 86400`,
     lasting: "0m",
     severity: "warning",
     summary: "Queue {{ $labels.queue }} has been paused for more than a day.",
@@ -151,6 +161,7 @@ export function alertRules(match?: string): string {
       `match must be PromQL label matchers, such as namespace="shop"; got ${shown(match)}.`,
     );
   }
+  // Adds `match` to the label selector of every etask metric in an expression.
   const matched = (expression: string) =>
     match === undefined
       ? expression

@@ -19,15 +19,21 @@ interface Panel {
   readonly stacked?: true;
 }
 
-/** For metrics of single processes, which are summed up. */
+/**
+ * PromQL for the rate of a per-process counter, summed by the labels `by`. `where` adds label
+ * matchers, and starts with a comma.
+ */
 const rate = (name: MetricName, by: string, where = ""): string =>
   `sum by (${by}) (rate(${name}{job=~"$job"${where}}[$__rate_interval]))`;
 /** Selects the task and queue chosen in the dashboard's variables. */
 const CHOSEN = ',queue=~"$queue",task=~"$task"';
-/** For metrics of the whole store, which two processes may report for a moment. */
+/**
+ * PromQL for a store-wide gauge. It takes the maximum, because two processes may report the gauge
+ * for a moment while the leading Beat changes.
+ */
 const store = (name: MetricName, by = ""): string =>
   by === "" ? `max(${name}{job=~"$job"})` : `max by (${by}) (${name}{job=~"$job",queue=~"$queue"})`;
-/** For metrics of the whole store by limit. */
+/** PromQL for a store-wide gauge with one series for each limit. */
 const perLimit = (name: MetricName): string => `max by (limit) (${name}{job=~"$job"})`;
 const quantile = (share: number, name: MetricName, by: string, where: string): string =>
   `histogram_quantile(${share}, sum by (${by}) ` +
@@ -196,7 +202,7 @@ function variable(name: string, metric: MetricName, label: string): object {
     datasource: DATASOURCE,
     query: { query, refId: name },
     definition: query,
-    // Whenever the time range changes.
+    // 2 makes Grafana reload the variable's values whenever the time range changes.
     refresh: 2,
     multi: true,
     includeAll: true,
@@ -232,6 +238,7 @@ function panelOf({ title, help, unit, lines, ...look }: Panel, index: number): o
       tooltip: { mode: "multi", sort: "desc" },
     },
     targets: lines.map(([expr, legendFormat], line) => ({
+      // Grafana names the queries of a panel A, B, C and so on.
       refId: String.fromCharCode(65 + line),
       datasource: DATASOURCE,
       expr,

@@ -1,6 +1,7 @@
 /**
- * Counts the events that are published in this process anyway. The number of series is bounded:
- * labels are names of queues, tasks and loops, and a few fixed words.
+ * Collects the counters and histograms of this process by listening to etask's events, such as
+ * `etask:task:finished`. The number of series is bounded, because labels are only the names of
+ * queues, task types and background loops, and a few fixed words.
  */
 import { listen } from "../base/events/events.ts";
 import {
@@ -16,6 +17,7 @@ import type { MetricName } from "./names.ts";
 /** Most series per counter; all others are counted together as `_other`. */
 const SERIES_MAX = 600;
 
+/** One counter metric, with a value for each combination of labels. */
 class Counter {
   readonly #series = new Map<string, { readonly labels: readonly string[]; value: number }>();
 
@@ -47,17 +49,23 @@ const COUNTERS = [
 
 /** The metrics of a process. */
 export class ProcessMetrics implements Disposable {
+  /** Outcomes, run times and wait times of attempts, by queue and task type (its `kinds`). */
   readonly #attempts = new Statistics();
-  readonly #calls = new Map<string, { readonly labels: string[]; readonly value: TimeCounter }>();
+  /** Durations of store calls, by operation and success. */
+  readonly #storeCalls = new Map<
+    string,
+    { readonly labels: string[]; readonly value: TimeCounter }
+  >();
   readonly #lateness = new TimeCounter();
   readonly #counters = new Map(COUNTERS.map((name) => [name, new Counter()]));
   readonly #stops: (() => void)[] = [];
   #zombies = 0;
 
-  /** Tasks with these names and queues are reported from the beginning, with 0. */
+  /** Starts listening. The task types in `kinds` are reported as 0 before their first attempt. */
   constructor(kinds: readonly { readonly queue: string; readonly name: string }[]) {
     for (const { queue, name } of kinds) this.#attempts.expect(queue, name);
-    // A counter that starts with its first event shows no increase, so no alert would fire.
+    // Start these series at 0. Prometheus sees no increase in a series that first appears with the
+    // value 1, so no alert would fire for the first event.
     for (const state of ["pending", "failed", "cancelled"]) {
       this.#counters.get("etask_tasks_rescued_total")?.add([state], 0);
     }
@@ -82,7 +90,7 @@ export class ProcessMetrics implements Disposable {
     on("etask:task:zombie", () => {
       this.#zombies += 1;
     });
-    // Anything after the first word may be the id of a task.
+    // Only the first word of a loop's name is used, because the rest may be a task id.
     on("etask:loop:failed", ({ loop }) => {
       this.#count("etask_loop_failures_total", loop.split(" ")[0] as string);
     });
@@ -90,10 +98,10 @@ export class ProcessMetrics implements Disposable {
     on("etask:schedule:ticked", ({ lateMs }) => this.#lateness.note(Math.max(0, lateMs)));
     on("etask:store:called", ({ call, ok, ms }) => {
       const key = `${call} ${ok}`;
-      let times = this.#calls.get(key);
+      let times = this.#storeCalls.get(key);
       if (!times) {
         times = { labels: [call, String(ok)], value: new TimeCounter() };
-        this.#calls.set(key, times);
+        this.#storeCalls.set(key, times);
       }
       times.value.note(ms);
     });
@@ -110,7 +118,7 @@ export class ProcessMetrics implements Disposable {
       { name: "etask_routine_failures_total", series: kinds.map(routineFailuresOf) },
       { name: "etask_attempt_duration_seconds", series: timesOf("ran") },
       { name: "etask_task_wait_seconds", series: timesOf("waited") },
-      { name: "etask_store_call_seconds", series: this.#calls.values() },
+      { name: "etask_store_call_seconds", series: this.#storeCalls.values() },
       single("etask_schedule_lateness_seconds", this.#lateness),
       single("etask_zombies_total", this.#zombies),
     ];
@@ -130,7 +138,9 @@ function routineFailuresOf({ queue, name, routine }: Statistics["kinds"][number]
   return { labels: [queue, name], value: routine?.failed ?? 0 };
 }
 
-/** A series that starts with its first failure shows no increase, so both outcomes start at 0. */
+/**
+ * One series for each outcome. `succeeded` and `failed` start at 0, so their first increase shows.
+ */
 function outcomesOf({ queue, name, ended }: Statistics["kinds"][number]): Series[] {
   const counts = { succeeded: 0, failed: 0, ...ended };
   return Object.entries(counts).map(([outcome, value]) => ({

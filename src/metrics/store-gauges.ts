@@ -1,6 +1,10 @@
 /**
- * Gauges of the whole store, reported only by the process that leads the Beat: if several did so,
- * sums would be too high. The others report only the findings about a missing Beat or store.
+ * Reads the gauges that describe the whole store, such as queue lengths, limits and used space,
+ * when metrics are scraped. Only the process of the leading Beat reports them, because sums over
+ * several processes would be too high. The other processes report only that they do not lead, and
+ * findings about a missing Beat or store.
+ *
+ * These reads are expensive, so a `SparingReader` caches their results for a few seconds.
  */
 
 import type { App } from "../app/app.ts";
@@ -28,7 +32,9 @@ import { OTHERS } from "../task/records/statistics.ts";
 import { type Measured, type Series, single } from "./measured.ts";
 import type { MetricName } from "./names.ts";
 
+/** The key range of the agents' records, without the heartbeat key that follows them. */
 const AGENTS = beforeHeartbeat(AGENTS_RANGE);
+/** The most queues or limits that get a series of their own. */
 const NAMES_MAX = 100;
 /** Most limits that are read and reported. */
 const LIMITS_MAX = 1_000;
@@ -37,6 +43,7 @@ const LIMITS_MAX = 1_000;
 export class StoreGauges {
   readonly #app: App;
   readonly #clock: Clock;
+  /** A view of the store that avoids fetching large unchanged values again in each poll. */
   readonly #view: RepeatedReads;
   readonly #readers: readonly SparingReader<readonly Measured[]>[];
 
@@ -44,7 +51,7 @@ export class StoreGauges {
     this.#app = app;
     this.#clock = clock;
     this.#view = new RepeatedReads(app.checkedStore);
-    this.#readers = [() => this.#read(), () => this.#findings()].map(
+    this.#readers = [() => this.#readGauges(), () => this.#findings()].map(
       (read) => new SparingReader(() => read().catch(() => []), clock),
     );
   }
@@ -55,6 +62,7 @@ export class StoreGauges {
     return parts.flatMap((part) => part ?? []);
   }
 
+  /** Counts the current findings by code, severity and queue. */
   async #findings(): Promise<readonly Measured[]> {
     const findings = await periodicDiagnosis(this.#app.checkedStore, this.#clock).ownFindings();
     const labels = findings.map(({ check, code = check, level, queue = "" }) => [
@@ -62,12 +70,13 @@ export class StoreGauges {
       level,
       queue,
     ]);
-    const alike = [...groupBy(labels, (each) => each.join()).values()];
-    const series = alike.map((own) => ({ labels: own[0] ?? [], value: own.length }));
+    const groups = [...groupBy(labels, (each) => each.join()).values()];
+    const series = groups.map((own) => ({ labels: own[0] ?? [], value: own.length }));
     return [{ name: "etask_findings", series }];
   }
 
-  async #read(): Promise<readonly Measured[]> {
+  /** Reads all other gauges. A process that does not lead returns only `etask_beat_leading`. */
+  async #readGauges(): Promise<readonly Measured[]> {
     const { limits } = this.#app;
     const leads = await leadsHere(this.#app.checkedStore);
     const leading = single("etask_beat_leading", leads ? 1 : 0);
@@ -104,6 +113,7 @@ export class StoreGauges {
       perLimit("etask_limit_used", ({ used }) => used),
       single("etask_tasks_scheduled", await countIn(store, dueRange(INSTANT_MS_MAX))),
       single("etask_agents", await countIn(store, AGENTS)),
+      // This key exists while the store is too full to accept new tasks.
       single("etask_store_accepting", (await store.get(ADMISSION_KEY)) ? 0 : 1),
       ...(usage
         ? [
@@ -115,7 +125,10 @@ export class StoreGauges {
   }
 }
 
-/** Codes that only newer versions know are one series. */
+/**
+ * Counts the workers that leave a slot free although a task is waiting, by the reason (`obstacle`).
+ * Reasons that this version does not know share the series `_other`.
+ */
 function heldBack(workers: readonly WorkerView[]): Measured {
   const codes = workers.flatMap(({ obstacle }) => obstacle?.code ?? []);
   const isKnown = (code: string) => OBSTACLE_CODES.some((each) => each === code);
@@ -129,8 +142,8 @@ function heldBack(workers: readonly WorkerView[]): Measured {
 }
 
 /**
- * If there are too many names, the last ones are reported as one, with their sum or, for ages,
- * their maximum.
+ * Makes one series for each name. Names beyond `NAMES_MAX` are merged into `_other`, which has
+ * their sum or, for a metric in seconds, their maximum.
  */
 function seriesOf(
   names: readonly string[],

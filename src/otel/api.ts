@@ -1,4 +1,7 @@
-/** The OpenTelemetry API, for the exports that not all of its versions have. */
+/**
+ * Gives access to `@opentelemetry/api` as a namespace, and checks its version. Users install that
+ * package themselves, and an old version should cause a clear error instead of a failed import.
+ */
 
 // Named imports would fail with a SyntaxError if the installed API has no metrics.
 import * as api from "@opentelemetry/api";

@@ -71,7 +71,10 @@ export function otel(options: OtelOptions = {}): Telemetry {
   };
 }
 
-/** Makes an SDK export what it has collected. The process's own SDK is behind the API. */
+/**
+ * Makes a provider export what it has collected. By default `given` is the API's global `trace` or
+ * `metrics` object, which has no `forceFlush`, so the registered SDK behind it is looked up.
+ */
 async function flush(given: TracerProvider | MeterProvider): Promise<void> {
   const registered = given === trace ? trace.getTracerProvider() : given;
   const provider = registered === api.metrics ? api.metrics.getMeterProvider() : registered;

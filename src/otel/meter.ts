@@ -2,6 +2,9 @@
  * Reports the metrics of `etask/metrics` to a meter under the same names, so that one set of
  * dashboards serves both: `etask.attempts` becomes `etask_attempts_total` in Prometheus, and
  * `etask.attempt.duration.seconds` becomes `etask_attempt_duration_seconds`.
+ *
+ * Counters and gauges are read whenever the SDK collects (`observeGauges`). Histograms are recorded
+ * as etask's events occur (`recordHistograms`).
  */
 import type { Attributes, Meter, MeterProvider, Observable } from "@opentelemetry/api";
 import type { App } from "../app/app.ts";
@@ -13,12 +16,12 @@ import { METRICS, type MetricName, type MetricSpec } from "../metrics/names.ts";
 import { TIME_BUCKETS_S } from "../task/records/statistics.ts";
 import { api } from "./api.ts";
 
-/** Series of gauges, by name and labels. */
+/** The gauge series that were last reported, by name and labels, to notice when one disappears. */
 type Gauges = Map<string, { readonly name: MetricName; readonly attributes: Attributes }>;
 
 /**
- * The open apps of this process by their meter provider. Events come from all apps, so only the
- * first one is observed; when it closes, the next one is.
+ * The open apps of this process, by meter provider. Events are process-wide, so observing two apps
+ * would count each event twice. Only the first app is observed, and when it closes, the next.
  */
 const observed = new WeakMap<MeterProvider, Observed>();
 
@@ -46,7 +49,7 @@ export function observeApp(app: App, provider: MeterProvider): Disposable {
     group.stop();
     const [first] = group.apps;
     group.stop = first
-      ? feed(meter, first, group.lastValues)
+      ? startReporting(meter, first, group.lastValues)
       : observeGauges(meter, group.lastValues);
   };
   if (group.apps.length === 1) observeFirst();
@@ -59,12 +62,21 @@ export function observeApp(app: App, provider: MeterProvider): Disposable {
   };
 }
 
-/** Reports events from now on. Returns a function that stops it. */
-function feed(meter: Meter, app: App, lastValues: Gauges): () => void {
+/** Starts reporting all metrics of an app. Returns a function that stops the reporting. */
+function startReporting(meter: Meter, app: App, lastValues: Gauges): () => void {
   const metrics = new AppMetrics(app, app.services.clock);
   const stops = [
     () => metrics[Symbol.dispose](),
-    ...feedTimes(meter),
+    ...recordHistograms(meter),
+    /**
+     * Reports the counters and gauges from `read` whenever the SDK collects. Returns a stop
+     * function.
+     *
+     * An SDK keeps exporting a series' last value for ever, even if its queue is gone or another
+     * process now reports the store's gauges. So a gauge series that is no longer measured is set
+     * to NaN, which no comparison matches and a maximum ignores. 0 would be misleading: it could
+     * mean that the store accepts no tasks.
+     */
     observeGauges(meter, lastValues, () => metrics.read()),
   ];
   return () => {
@@ -114,8 +126,11 @@ function observeGauges(
   return () => meter.removeBatchObservableCallback(callback, all);
 }
 
-/** The meter builds histograms itself, and also limits the number of series. */
-function feedTimes(meter: Meter): (() => void)[] {
+/**
+ * Records durations from etask's events in histograms, and returns the functions that unsubscribe.
+ * The SDK does the bucketing and limits the number of series.
+ */
+function recordHistograms(meter: Meter): (() => void)[] {
   const histogram = (name: MetricName) => {
     const { help }: MetricSpec = METRICS[name];
     const times = meter.createHistogram(meterName(name), {
@@ -140,7 +155,10 @@ function feedTimes(meter: Meter): (() => void)[] {
   ];
 }
 
-/** The unit stays in the name, because not every path to Prometheus adds it. */
+/**
+ * Converts a Prometheus name to OpenTelemetry's style. The unit stays in the name, because not
+ * every exporter to Prometheus appends it.
+ */
 function meterName(name: MetricName): string {
   return name.replace(/_total$/, "").replaceAll("_", ".");
 }

@@ -1,3 +1,4 @@
+/** Reports errors to OpenTelemetry, for the spans of enqueues and attempts. */
 import { type Context, type Span, SpanStatusCode } from "@opentelemetry/api";
 import { VERSION } from "../base/version.ts";
 
@@ -16,6 +17,7 @@ export interface ExceptionLogs {
   };
 }
 
+/** The severity number of ERROR in OpenTelemetry's log data model. */
 const SEVERITY_ERROR = 17;
 
 /** Marks a span as failed. */

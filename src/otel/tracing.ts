@@ -56,6 +56,7 @@ export class TracingMiddleware implements Middleware {
     this.#options = options;
   }
 
+  /** Wraps an enqueue in a producer span. `next` enqueues, and stores the headers with the task. */
   async enqueue(
     { name, queue, schedule }: EnqueueCall,
     next: (headers: MoreHeaders) => Promise<Enqueued>,
@@ -64,9 +65,14 @@ export class TracingMiddleware implements Middleware {
       kind: SpanKind.PRODUCER,
       attributes: attributesOf("send", "enqueue", { name, queue, schedule }),
     });
-    const own = trace.setSpan(context.active(), span);
+    const spanContext = trace.setSpan(context.active(), span);
     try {
-      const { id, count } = await context.with(own, next, undefined, this.#headersOf(own));
+      const { id, count } = await context.with(
+        spanContext,
+        next,
+        undefined,
+        this.#headersOf(spanContext),
+      );
       if (id !== undefined) span.setAttribute("messaging.message.id", id);
       else span.setAttribute("messaging.batch.message_count", count);
     } catch (error) {
@@ -76,6 +82,11 @@ export class TracingMiddleware implements Middleware {
     }
   }
 
+  /**
+   * Wraps an attempt in a consumer span. `next` runs the handler, and resolves to its outcome even
+   * if the handler throws. The span's parent is the workflow's trace if there is one, or else the
+   * enqueue with `context: "parent"`. Otherwise the span starts a new trace.
+   */
   async run(
     attempt: AttemptCall,
     next: (headers: MoreHeaders) => Promise<AttemptReport>,
@@ -102,14 +113,14 @@ export class TracingMiddleware implements Middleware {
       },
       workflowTrace ? propagation.extract(ROOT_CONTEXT, workflowTrace) : parent,
     );
-    const own = trace.setSpan(this.#options.baggage ? enqueueContext : ROOT_CONTEXT, span);
-    const headers = this.#headersOf(own);
-    const { outcome, error, waitedMs } = await context.with(own, next, undefined, headers);
+    const spanContext = trace.setSpan(this.#options.baggage ? enqueueContext : ROOT_CONTEXT, span);
+    const headers = this.#headersOf(spanContext);
+    const { outcome, error, waitedMs } = await context.with(spanContext, next, undefined, headers);
     span.setAttribute("etask.outcome", outcome);
     if (waitedMs !== undefined) span.setAttribute("etask.wait_ms", waitedMs);
     if (error) {
       markFailed(span, error);
-      reportError(span, error, own, this.#options.loggerProvider);
+      reportError(span, error, spanContext, this.#options.loggerProvider);
     }
     span.end();
   }
@@ -119,12 +130,14 @@ export class TracingMiddleware implements Middleware {
     return this.#options.tracerProvider.getTracer("etask", VERSION, { schemaUrl: SCHEMA_URL });
   }
 
+  /** Serializes a context as headers. Baggage is included only if enabled and short enough. */
   #headersOf(from: Context): MoreHeaders {
     const headers: Record<string, string> = {};
     propagation.inject(from, headers);
     const { [BAGGAGE]: baggage = "", ...rest } = headers;
-    const isKept = this.#options.baggage && baggage !== "" && baggage.length <= BAGGAGE_LENGTH_MAX;
-    return isKept ? headers : rest;
+    const keepsBaggage =
+      this.#options.baggage && baggage !== "" && baggage.length <= BAGGAGE_LENGTH_MAX;
+    return keepsBaggage ? headers : rest;
   }
 }
 

@@ -1,9 +1,10 @@
 /**
- * Answers for monitoring a process: Kubernetes, Prometheus, KEDA. They contain numbers and names,
- * never payloads.
+ * Computes the responses of the *probe*, the HTTP endpoints for monitoring a process: `/livez` and
+ * `/readyz` for Kubernetes, `/metrics` for Prometheus, and `/scale` for autoscalers such as KEDA.
+ * Responses contain numbers and names, never payloads.
  *
- * Clients may ask as often as they like. The store is read sparingly, and an answer never waits for
- * it longer than the client would.
+ * Clients may poll as often as they like. Expensive reads of the store are cached by a
+ * `SparingReader`, and a response never waits for the store longer than the client would.
  */
 
 import type { App } from "../app/app.ts";
@@ -20,8 +21,9 @@ import { requireQueue } from "../task/keys/names.ts";
 import { answerText, REPLACED, type WebAnswer } from "./http.ts";
 import { readScale, type Scale, soonMs } from "./scale.ts";
 
-/** Kubernetes waits for 1 s by default. */
+/** How long a response waits for the store. Kubernetes gives up after 1 s by default. */
 const ANSWER_MS_MAX = 800;
+/** `/readyz` fails once the store has not answered for this long. */
 const SILENT_MS_MAX = 10_000;
 const SCALES_MAX = 100;
 
@@ -30,14 +32,17 @@ export class Answers implements Disposable {
   readonly #app: App;
   readonly #clock: Clock;
   readonly #metrics: AppMetrics;
+  /** The cached readers of `/scale`, by queue and `soon` parameter. */
   readonly #scales = new Map<string, SparingReader<Scale>>();
-  /** Whether a check of the store is under way, and since when it has not answered. */
+  /** Whether a check of the store is under way. */
   #isChecking = false;
+  /** When the first check since the store's last answer began. */
   #silentSince: number | undefined;
   #isReadOnly = false;
+  /** Whether a deploy has removed etask's files under this process, which then needs a restart. */
   #isReplaced = false;
   readonly #stopListening: () => void;
-  /** Ensures that only one reading is under way at a time. */
+  /** The end of a promise chain that makes the reads of `/scale` run one at a time. */
   #previous: Promise<unknown> = Promise.resolve();
 
   /** `replaced` is called when `/livez` begins to fail. */
@@ -101,6 +106,7 @@ export class Answers implements Disposable {
     try {
       const store = this.#app.checkedStore;
       this.#isReadOnly = (await store.upkeep?.isReadOnly?.().catch(() => false)) ?? false;
+      // The value does not matter. The read only shows that the store answers.
       if (!this.#isReadOnly) await store.get(ADMISSION_KEY);
       this.#silentSince = undefined;
     } catch {
@@ -110,6 +116,7 @@ export class Answers implements Disposable {
     }
   }
 
+  /** Answers `/scale?queue=NAME`. With `&soon=DURATION`, tasks due within that time count too. */
   async #scale(params: URLSearchParams): Promise<WebAnswer> {
     try {
       const queue = requireQueue(params.get("queue") ?? undefined);

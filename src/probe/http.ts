@@ -1,4 +1,7 @@
-/** An HTTP response. */
+/**
+ * HTTP helpers shared by the two ways to serve the monitoring endpoints: from a thread of their own
+ * (`serveProbe`), or within the user's server (`createProbe`).
+ */
 export interface WebAnswer {
   readonly status: number;
   readonly type: string;
@@ -25,7 +28,10 @@ export function headersFor(type: string): Record<string, string> {
   };
 }
 
-/** The answer of `/livez` and `/readyz` once a worker, Beat or agent has ended for this reason. */
+/**
+ * The response of `/livez` and `/readyz` after a worker, Beat or agent has ended because a deploy
+ * removed etask's files from under the running process.
+ */
 export const REPLACED: WebAnswer = answerText(
   503,
   "PACKAGE_REPLACED: a deploy has removed files of etask. Restart the process.",

@@ -1,4 +1,10 @@
-/** The probe's HTTP server thread. It answers `/livez`, and asks the main thread for the rest. */
+/**
+ * The entry point of the worker thread that `serveProbe` starts. It runs the HTTP server of the
+ * monitoring endpoints, so that they respond even while a task's handler blocks the main thread.
+ *
+ * `/livez` is answered here. Every other request is posted to the main thread, and gets a fallback
+ * response (`answerForBusy`) if the main thread does not reply in time.
+ */
 import { createServer, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { parentPort, workerData } from "node:worker_threads";
@@ -7,7 +13,7 @@ import { durationMs } from "../base/time/duration.ts";
 import { answerText, headersFor, REPLACED, refusal, type WebAnswer } from "./http.ts";
 import type { ProbeAddress, ProbeQuestion, ProbeReply } from "./serve-probe.ts";
 
-/** The main thread answers sooner, unless a handler blocks it. */
+/** How long to wait for the main thread, which replies sooner unless a handler blocks it. */
 const ANSWER_MS_MAX = 950;
 const METRICS_MS_MAX = 3_000;
 const DAY_MS = 86_400_000;
@@ -18,30 +24,35 @@ const CONNECTIONS_MAX = 100;
 
 const port = parentPort;
 if (!port) throw new Error("probe-thread.ts must be run as a worker thread.");
-const ask = (question: ProbeQuestion) => port.postMessage(question);
+const postToMain = (question: ProbeQuestion) => port.postMessage(question);
+/** The requests that wait for the main thread's reply, by id. */
 const pending = new Map<number, (answer: WebAnswer) => void>();
-let count = 0;
+let lastRequestId = 0;
 
 /** The last metrics, so that a busy process still reports some. */
 let metrics: WebAnswer | undefined;
 
-/** Monitoring must not mistake a busy process for a dead one. */
+/**
+ * The response while the main thread is blocked: 503, except that `/metrics` succeeds with the last
+ * known values, so that Prometheus does not mistake a busy process for a dead one.
+ */
 function answerForBusy(url: string): WebAnswer {
-  if (isFor("metrics", url)) return metrics ?? answerText(200, `# ${BUSY}`);
+  if (isEndpoint("metrics", url)) return metrics ?? answerText(200, `# ${BUSY}`);
   return answerText(503, BUSY);
 }
 
-function isFor(name: string, url: string): boolean {
+function isEndpoint(name: string, url: string): boolean {
   return new RegExp(`/${name}(\\?|$)`).test(url);
 }
 
-function answerTo(url: string): Promise<WebAnswer> {
+/** Forwards a request to the main thread, and resolves to its reply or to the fallback. */
+function forwardToMain(url: string): Promise<WebAnswer> {
   if (pending.size >= PENDING_MAX) return Promise.resolve(answerForBusy(url));
   return new Promise((resolve) => {
-    count += 1;
-    const id = count;
+    lastRequestId += 1;
+    const id = lastRequestId;
     // Kubernetes waits for 1 s, Prometheus for 10 s.
-    const ms = isFor("metrics", url) ? METRICS_MS_MAX : ANSWER_MS_MAX;
+    const ms = isEndpoint("metrics", url) ? METRICS_MS_MAX : ANSWER_MS_MAX;
     const cancel = systemClock.after(ms, () => end(answerForBusy(url)));
     const end = (answer: WebAnswer) => {
       cancel();
@@ -49,15 +60,16 @@ function answerTo(url: string): Promise<WebAnswer> {
       resolve(answer);
     };
     pending.set(id, (answer) => {
-      if (isFor("metrics", url)) metrics = answer;
+      if (isEndpoint("metrics", url)) metrics = answer;
       end(answer);
     });
-    ask({ id, url });
+    postToMain({ id, url });
   });
 }
 
 /** When the ping that the main thread has yet to answer was sent. */
 let pingedAt: number | undefined;
+/** Whether a deploy has removed etask's files under this process, which then needs a restart. */
 let isReplaced = false;
 
 /**
@@ -72,7 +84,7 @@ function answerToLivez(url: string): WebAnswer {
     const maxMs = durationMs("busy", given as never, 1_000, DAY_MS);
     if (pingedAt === undefined) {
       pingedAt = systemClock.monotonic();
-      ask({ ping: true });
+      postToMain({ ping: true });
     }
     const busyMs = systemClock.monotonic() - pingedAt;
     if (busyMs < maxMs) return answerText(200, "ok");
@@ -90,11 +102,11 @@ const server = createServer({ requestTimeout: REQUEST_MS_MAX }, async (request, 
   const { method, url = "/" } = request;
   const refused = refusal(method);
   if (refused) return send(response, refused);
-  send(response, isFor("livez", url) ? answerToLivez(url) : await answerTo(url));
+  send(response, isEndpoint("livez", url) ? answerToLivez(url) : await forwardToMain(url));
 });
 server.maxConnections = CONNECTIONS_MAX;
 server.on("error", (error: NodeJS.ErrnoException) => {
-  ask({ failed: { code: error.code ?? "", message: error.message } });
+  postToMain({ failed: { code: error.code ?? "", message: error.message } });
 });
 port.on("message", (reply: ProbeReply) => {
   if ("answer" in reply) pending.get(reply.id)?.(reply.answer);
@@ -107,5 +119,5 @@ port.on("message", (reply: ProbeReply) => {
 });
 const { host, port: wanted } = workerData as ProbeAddress;
 server.listen(wanted, host, () => {
-  ask({ listening: (server.address() as AddressInfo).port });
+  postToMain({ listening: (server.address() as AddressInfo).port });
 });

@@ -1,3 +1,7 @@
+/**
+ * Computes the response of `/scale`, which tells an autoscaler such as KEDA how many tasks of a
+ * queue need a worker slot.
+ */
 import type { App } from "../app/app.ts";
 import { durationMs, TEN_YEARS_MS } from "../base/time/duration.ts";
 import { viewQueue } from "../broker/queues/queue-view.ts";
@@ -33,14 +37,23 @@ export interface Scale {
 const NONE: Startable = { count: 0, exact: true };
 const ROUND_QUEUES_MAX = 1_000;
 
+/** For each app, the current polling round: its view of the store, and the queues asked so far. */
 const rounds = new WeakMap<App, { readonly reads: RepeatedReads; readonly queues: Set<string> }>();
 
-/** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless it is a duration. */
+/**
+ * Parses the query parameter `soon`: how far ahead scheduled tasks are counted.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) unless it is a duration.
+ */
 export function soonMs(given: string | null): number | undefined {
   return given === null ? undefined : durationMs("soon", given as never, 0, TEN_YEARS_MS);
 }
 
-/** The reads of an autoscaler's polling round, which ends when a queue is asked for again. */
+/**
+ * Returns the view of the store to read through. `RepeatedReads` avoids fetching large values again
+ * that have not changed since the previous round of polling, so it must be told when a round
+ * begins. An autoscaler asks for each queue once per round, so a repeated queue begins a new one.
+ */
 function readsFor(app: App, queue: string): RepeatedReads {
   const round = rounds.get(app) ?? {
     reads: new RepeatedReads(app.checkedStore),

@@ -1,6 +1,9 @@
 /**
- * Serves a probe from its own thread, so that a process whose event loop is blocked by a handler
- * does not seem dead. `/livez` is answered there; everything else is forwarded to the main thread.
+ * Serves the *probe*, the monitoring endpoints `/livez`, `/readyz`, `/metrics` and `/scale`, from a
+ * thread of its own, so that a process whose event loop is blocked by a handler does not seem dead.
+ *
+ * This file is the main thread's side. It starts `probe-thread.ts`, which runs the HTTP server and
+ * answers `/livez` itself, and it replies to the other requests, which that thread forwards.
  */
 
 import type { Worker as Thread } from "node:worker_threads";
@@ -25,14 +28,20 @@ export interface ProbeAddress {
   readonly port: number;
 }
 
-/** Messages from the thread: its address, why it cannot listen, or a request. */
+/**
+ * Messages from the server thread: the port on which it listens, why it cannot listen, a ping to
+ * see whether the main thread is blocked, or a forwarded request.
+ */
 export type ProbeQuestion =
   | { readonly listening: number }
   | { readonly failed: { readonly code: string; readonly message: string } }
   | { readonly ping: true }
   | { readonly id: number; readonly url: string };
 
-/** Messages to the thread: an answer, that `/livez` must fail, or the order to end. */
+/**
+ * Messages to the server thread: the reply to a ping, that a deploy has removed etask's files so
+ * that `/livez` must fail, the response to a request, or the order to stop.
+ */
 export type ProbeReply =
   | { readonly pong: true }
   | { readonly replaced: true }
@@ -83,9 +92,9 @@ export async function serveProbe(app: App, address: ProbeAddress): Promise<Probe
     return stopped;
   };
   try {
-    const taken = await listening.promise;
+    const boundPort = await listening.promise;
     thread.unref();
-    const url = `http://${addressText({ host, port: taken })}`;
+    const url = `http://${addressText({ host, port: boundPort })}`;
     return { url, stop, [Symbol.asyncDispose]: stop };
   } catch (error) {
     await stop();
@@ -102,6 +111,7 @@ function notListening(
   return new InvalidOptionsError(`The probe cannot listen on ${host}, port ${port}: ${why}.`);
 }
 
+/** Asks the thread to stop, and terminates it if it has not exited in time. */
 async function stopThread(thread: Thread, ended: Promise<void>, clock: Clock): Promise<void> {
   thread.ref();
   thread.postMessage({ stop: true } satisfies ProbeReply);

@@ -1,4 +1,11 @@
-/** Reads schedules, and changes them by compare-and-swap. */
+/**
+ * Reads and writes the stored records of schedules, for `app.schedules` and for the schedules that
+ * an app declares in code. A change is a compare-and-swap: read the record, compute the new one,
+ * and commit it if the record is unchanged. `untilHeld` repeats that while it returns `AGAIN`.
+ *
+ * The Beat also rewrites the record with every run. To tell edits from runs, each `changeSchedule`
+ * stores a new random `nonce`, which runs leave as it is.
+ */
 
 import type { Runtime } from "../base/async/loop.ts";
 import { AGAIN, untilHeld } from "../coordination/until-held.ts";
@@ -57,9 +64,10 @@ export async function changeSchedule(
   const nonce = random.hex(8);
   const attempt = async () => {
     const stored = await readSchedule(store, name);
-    // After a lost answer and a run in between, only the nonce tells that this change was applied.
+    // Our own nonce means that an earlier try was applied although it seemed to fail. That happens
+    // if the store's response was lost and a run has rewritten the record since.
     if (stored?.record.nonce === nonce) return stored;
-    if (stored) await requireSeen(store, seen, stored);
+    if (stored) await requireNotEditedSince(store, seen, stored);
     const changed = await change(stored);
     if (changed === undefined) {
       if (stored) return stored;
@@ -69,14 +77,16 @@ export async function changeSchedule(
     const key = scheduleKey(name);
     const guards = [keyUnchanged(key, stored?.revision ?? 0)];
     const writes = [put(key, encodeSchedule(record))];
+    // `witness` names the key that shows, after a lost response, whether the commit applied.
     const [result] = await store.commit([{ guards, writes, witness: key }]);
     return result?.applied ? { name, record, revision: result.revision } : AGAIN;
   };
-  return untilHeld(attempt, () => keptChanging(name));
+  return untilHeld(attempt, () => contentionError(name));
 }
 
 /**
- * Changes a schedule's `declared` field, if `amend` returns something. The schedule itself does not
+ * Changes a schedule's `declared` field, the bookkeeping about the app whose code declares it. Does
+ * nothing if there is no such field or `amend` returns `undefined`. The schedule's settings do not
  * change, so the nonce stays.
  *
  * @throws ScheduleConflictError (`SCHEDULE_CONFLICT`) when it changed during each of 200 tries.
@@ -95,17 +105,24 @@ export async function amendDeclared(
     const [result] = await store.commit([{ guards: [keyUnchanged(key, stored.revision)], writes }]);
     return result?.applied ? true : AGAIN;
   };
-  await untilHeld(attempt, () => keptChanging(name));
+  await untilHeld(attempt, () => contentionError(name));
 }
 
-function keptChanging(name: string): ScheduleConflictError {
+function contentionError(name: string): ScheduleConflictError {
   return new ScheduleConflictError(
     `The schedule ${name} kept changing during the update. Try again later.`,
   );
 }
 
-/** Checks `ifRevision`. Runs are no conflict: they change the revision, but not the nonce. */
-async function requireSeen(store: Store, seen: IfRevision, stored: StoredSchedule): Promise<void> {
+/**
+ * Enforces the caller's `ifRevision`: throws if the schedule was edited after that revision. A
+ * newer revision with the same nonce was written by a run, and is no conflict.
+ */
+async function requireNotEditedSince(
+  store: Store,
+  seen: IfRevision,
+  stored: StoredSchedule,
+): Promise<void> {
   const { name, record, revision } = stored;
   try {
     const now = record.paused ? "it has been paused" : "it has had its current settings";

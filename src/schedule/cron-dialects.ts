@@ -1,6 +1,11 @@
 /**
- * The cron syntax of other tools. `?` and a step from a number, as in `5/15`, have the meaning that
- * BullMQ's cron-parser gives them. They are stored as wildcards and ranges, which every Beat reads.
+ * Handles the cron syntax of other tools, for the parser in `cron.ts`.
+ *
+ * - `?` and a step from a number are accepted, with the meaning that BullMQ's cron-parser gives
+ *   them. They are rewritten to standard syntax before they are stored, so that every Beat can read
+ *   them: `?` becomes `*`, and the minute `5/15` becomes `5-59/15`.
+ * - AWS's six fields, which end in a year, are only recognized, so that the parser can reject them
+ *   and suggest an equivalent.
  */
 
 /** The names of the six fields, in order. */
@@ -26,13 +31,16 @@ const RANGES: Readonly<Record<FieldName, readonly [first: number, last: number]>
 };
 const AWS_WEEKDAYS = ["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"];
 
-/** Writes a field without `?` and without steps from a number. Any other field stays as it is. */
+/** Rewrites `?` and steps from a number in one field. A standard field is returned unchanged. */
 export function standardField(text: string, name: FieldName): string {
   if (text === "?") return "*";
-  // Only a wildcard also runs in the hour that a change of the clock repeats.
+  // "Every hour" must become `*`, because only a wildcard also runs in the hour that is repeated
+  // when daylight saving time ends.
   if (name === "hour" && /^[0?]\/1$/.test(text)) return "*";
   const [first, last] = RANGES[name];
-  // `?/2` becomes a range, because a leading `*` would change how the two day fields combine.
+  // In order: `?` in a list or before a step becomes the full range, any other `?` becomes `*`, and
+  // `5/15` gets the field's last value. `?/2` must not start with `*`, because that would change
+  // how the two day fields combine.
   return text
     .replace(/(?<=^|,)\?(?=[,/])/g, `${first}-${last}`)
     .replaceAll("?", "*")
@@ -45,8 +53,8 @@ export function withoutWildcard(text: string, name: FieldName): string {
 }
 
 /**
- * Whether these are AWS's fields: minute to year, with `?` for one of the two days. Read with
- * seconds first, a daily schedule would run every hour.
+ * Whether the fields are in AWS's syntax: minute to year, with `?` in one of the two day fields.
+ * etask reads six fields as starting with seconds, so a daily AWS schedule would run every hour.
  */
 export function isAwsSyntax(texts: readonly string[]): boolean {
   const [, , day, , weekday, year = ""] = texts;
@@ -55,10 +63,12 @@ export function isAwsSyntax(texts: readonly string[]): boolean {
   return hasYear && questionMarks.length === 1 && (day === "?" || weekday === "?");
 }
 
-/** The five fields with the meaning of AWS's six, or `undefined` if that is not certain. */
+/**
+ * Translates AWS's six fields to five standard ones; `undefined` if that is not safely possible.
+ */
 export function fromAws(texts: readonly string[]): string | undefined {
   const [minute, hour, day, month, weekday = "", year] = texts;
-  // AWS counts from Sunday as 1. Names mean the same everywhere.
+  // AWS counts Sunday as 1 and cron as 0, so numbers become names, which mean the same in both.
   const named = weekday.replace(/(?<![#\d])\d+/g, (each) => AWS_WEEKDAYS[Number(each) - 1] ?? each);
   const isPlain = /^([?*]|[a-z]{3}(#[1-5]|([,-][a-z]{3})*))$/i.test(named);
   if (year !== "*" || !isPlain) return undefined;

@@ -1,5 +1,7 @@
 /**
- * Maps the wall-clock times of a cron pattern to instants in a time zone.
+ * Computes when a cron schedule runs next in a time zone, including across daylight saving changes.
+ * A *tick* is an instant at which the schedule is due. A wall-clock time is a number too: the
+ * instant plus the zone's offset from UTC. A *stretch* is a period with a constant offset.
  *
  * Within a stretch of constant offset, wall-clock times and instants correspond one to one. Special
  * cases exist only at the beginning of a stretch, where the clock was changed:
@@ -24,7 +26,10 @@ export interface DstRecord {
   readonly repeated: "first" | "both";
 }
 
-/** The first instant after `after` at which the pattern runs. */
+/**
+ * Returns the first tick after `after`. It searches stretch by stretch, because a candidate that
+ * was computed with one stretch's offset is valid only if it lies within that stretch.
+ */
 export function nextCronTick(
   pattern: CronPattern,
   zone: Zone,
@@ -44,16 +49,25 @@ export function nextCronTick(
   return undefined;
 }
 
+/** The first tick at or after `from`, by the stretch's own offset. */
 function plainTick(pattern: CronPattern, stretch: Stretch, dst: DstRecord, from: number) {
   const { start, offset, before } = stretch;
-  const once = dst.repeated === "first" && !pattern.everyHour;
-  const firstWall = once ? Math.max(from + offset, start + before) : from + offset;
+  const firstPassOnly = dst.repeated === "first" && !pattern.everyHour;
+  // `before` is the previous offset, so `start + before` is the wall-clock time at which the clock
+  // was changed. If it was put back, starting there skips the second pass of the repeated times.
+  const firstWall = firstPassOnly ? Math.max(from + offset, start + before) : from + offset;
   const wall = pattern.atOrAfter(firstWall);
   return wall === undefined ? undefined : wall - offset;
 }
 
+/**
+ * The first tick at or after `from` whose wall-clock time was skipped when the clock was put
+ * forward at the start of the stretch. It is computed with the previous offset, so if the clock
+ * jumps from 02:00 to 03:00, a run at 02:30 happens at 03:30.
+ */
 function shiftedTick(pattern: CronPattern, stretch: Stretch, dst: DstRecord, from: number) {
   const { start, offset, before } = stretch;
+  // There is none if the clock was not put forward, or if `from` is past all shifted times.
   if (before >= offset || from >= start + offset - before) return undefined;
   if (dst.missing === "skip" || pattern.everyHour) return undefined;
   const wall = pattern.atOrAfter(Math.max(from, start) + before);

@@ -1,4 +1,10 @@
-/** Cron expressions as patterns of wall-clock time. `cron-ticks.ts` applies time zones. */
+/**
+ * Parses and validates cron expressions. The library croner does the matching. This file adds
+ * errors that name the wrong field and its position, accepts some syntax of other tools
+ * (`cron-dialects.ts`), and caches the parsed patterns.
+ *
+ * A pattern knows only wall-clock time. `cron-ticks.ts` applies time zones.
+ */
 import { Cron, type CronOptions } from "croner";
 import { shown } from "../base/values/options.ts";
 import {
@@ -58,6 +64,7 @@ export function parseCron(expression: string): CronPattern {
   return pattern;
 }
 
+/** One field of an expression, with its `text` as the user wrote it. */
 interface Field {
   readonly text: string;
   /** The same in standard syntax. */
@@ -67,6 +74,7 @@ interface Field {
   readonly position: number;
 }
 
+/** Parses an expression without the cache. */
 function readPattern(expression: string): CronPattern {
   if (typeof expression !== "string" || expression.length > EXPRESSION_LENGTH_MAX) {
     throw new InvalidScheduleError(
@@ -85,27 +93,31 @@ function readPattern(expression: string): CronPattern {
   // must match both.
   const domAndDow = daysOf(fields).some(({ standard }) => standard.startsWith("*"));
   const job = compile(joined, { domAndDow });
-  if (job instanceof Error) throw refusal(expression, fields[0], reasonOf(job));
+  if (job instanceof Error) throw invalidFieldError(expression, fields[0], reasonOf(job));
   if (job.nextRun(new Date(0)) === null) {
+    // Fields are counted from the end, because seconds are optional: -3 is the day, -4 the hour.
     const day = fields.at(-3);
-    throw refusal(expression, day, "none of the selected months has that day");
+    throw invalidFieldError(expression, day, "none of the selected months has that day");
   }
   return {
     standard: isStandard ? expression : joined,
     everyHour: fields.at(-4)?.standard.startsWith("*") === true,
+    // croner returns a time strictly after its argument, so start one whole second earlier.
     atOrAfter: (wall) =>
       job.nextRun(new Date(Math.ceil(wall / 1_000) * 1_000 - 1_000))?.getTime() ?? undefined,
     matches: (wall) => wall % 1_000 === 0 && job.match(new Date(wall)),
   };
 }
 
+/** Expands a nickname, and splits the expression into its five or six fields. */
 function fieldsOf(expression: string): Field[] {
   const name = expression.trim().toLowerCase();
   const nickname = Object.hasOwn(NICKNAMES, name) ? NICKNAMES[name] : undefined;
   const texts = [...(nickname ?? expression).matchAll(/\S+/g)];
   if (texts.length !== 5 && texts.length !== 6) {
     const position = (texts[6]?.index ?? expression.length) + 1;
-    // Without its year, an expression of Quartz is valid, but numbers mean the next weekday.
+    // Seven fields suggest Quartz. A user who only removed the year would get a valid expression
+    // whose weekday numbers are off by one, so the message warns of that.
     const quartz =
       " Unlike Quartz, etask has no year, and counts weekdays from Sunday as 0, not 1.";
     throw new InvalidScheduleError(
@@ -159,12 +171,16 @@ function checkField(expression: string, field: Field): void {
   };
   const error = errorIn(field.standard);
   if (!error) return;
-  // The fault of `70/5` is its number, not the range that stands for it.
+  // For `70/5`, report the number 70, not the range `70-59/5` to which it was rewritten.
   const withoutSteps = field.text.replace(/(?<=\w)\/\d*/g, "");
-  throw refusal(expression, field, reasonOf(errorIn(withoutSteps) ?? error));
+  throw invalidFieldError(expression, field, reasonOf(errorIn(withoutSteps) ?? error));
 }
 
-/** Checks that an expression in another tool's syntax can be stored, and has only one meaning. */
+/**
+ * Checks an expression that was rewritten from another tool's syntax to `joined`. It must still fit
+ * the length limit, and must mean the same in BullMQ and in cron. The two disagree if both day
+ * fields are restricted and one of them starts with `*`.
+ */
 function checkRewritten(expression: string, fields: readonly Field[], joined: string): void {
   if (joined.length > EXPRESSION_LENGTH_MAX) {
     throw new InvalidScheduleError(
@@ -174,14 +190,14 @@ function checkRewritten(expression: string, fields: readonly Field[], joined: st
     );
   }
   const days = daysOf(fields);
-  // croner's `+` says that a day must match both.
+  // There is no ambiguity if a day field is unrestricted, or has croner's `+` for "match both".
   if (days.some(({ standard }) => standard === "*" || standard.startsWith("+"))) return;
   const starred = days.filter(({ standard }) => standard.startsWith("*"));
   if (starred.length === 0) return;
   const either = fields.map((field) =>
     starred.includes(field) ? withoutWildcard(field.standard, field.name) : field.standard,
   );
-  throw refusal(
+  throw invalidFieldError(
     expression,
     starred[0],
     "BullMQ runs it on days that match either day field, and cron on days that match both. For " +
@@ -202,7 +218,11 @@ function reasonOf(error: Error): string {
   return error.message.replace(/^CronPattern: /, "").replace(/\.$/, "");
 }
 
-function refusal(expression: string, field: Field | undefined, why: string): InvalidScheduleError {
+function invalidFieldError(
+  expression: string,
+  field: Field | undefined,
+  why: string,
+): InvalidScheduleError {
   const { name = "", text = "", position = 1 } = field ?? {};
   return new InvalidScheduleError(
     "cron",

@@ -1,6 +1,7 @@
 /**
- * Stores the schedules that an app declares in its code when the app opens, also while other
- * versions of the app run.
+ * Stores the schedules that an app declares in its code. When the app opens, it calls
+ * `resolveDeclared` to validate them, `requireStorable` to check for conflicts, and
+ * `declareSchedules` to write them. Other versions of the app may be running at the same time.
  *
  * `broker/declarations/rule.ts` says whose definition is stored. When one replaces another, the
  * instants handled so far, the pause, the runs and the counts stay.
@@ -14,6 +15,11 @@
  * so any number of processes may open at once. If one dies in between, the missing schedules are
  * stored when the app opens again. A schedule that is no longer declared stays, and is reported
  * (`dropped-schedules.ts`).
+ *
+ * A record's `declared` field holds the owning app, the definition's hash and version, and the
+ * hashes of the definitions that it has replaced (its *history*). In short, a higher version wins,
+ * and at the same version a definition wins at once only if the history does not have it yet. A
+ * *rhythm* is the part of a definition that says when it runs, and an *instant* is one due time.
  */
 
 import type { Runtime } from "../base/async/loop.ts";
@@ -93,9 +99,11 @@ export async function requireStorable(
 
 /**
  * Stores schedules that have passed {@link requireStorable}, unless newer ones are stored.
- * `isNewest` says that this code is known to be the newest, even if it returns to an earlier
- * definition or version. Returns their comparison with the records in `undecoded`, a view of the
- * store that needs no codec.
+ * `isNewest` says that this code is known to be the newest, so it wins even with an earlier
+ * definition or version. `undecoded` is a view of the store that needs no payload codec.
+ *
+ * Returns a function that compares the code's schedules with the stored ones. A running worker or
+ * Beat uses it to report differences, and to bring its own definition back after a rollback.
  */
 export async function declareSchedules(
   store: PlainStore,
@@ -107,20 +115,27 @@ export async function declareSchedules(
   await Promise.all(
     declarations.map(async (each) => {
       const declared = await declare(store, runtime, each, isNewest);
+      // Record whether this process had to leave a different definition in the store.
       const flags = { refused: Number(declared?.hash !== each.hash) };
       if (!declared || !withFlags(declared, flags)) return;
-      await setFlags(undecoded, each.name, declared, flags).catch(reportDeclarationFailure);
+      await updateDeclaredFlags(undecoded, each.name, declared, flags).catch(
+        reportDeclarationFailure,
+      );
     }),
   );
   return () =>
     mapConcurrent(declarations, async (each) => ({
       ...comparisonOf(store, runtime, each, await readDeclared(undecoded, each.name)),
-      markRun: (judged: DeclaredHistory) => setFlags(undecoded, each.name, judged, { ran: 1 }),
+      markRun: (judged: DeclaredHistory) =>
+        updateDeclaredFlags(undecoded, each.name, judged, { ran: 1 }),
     }));
 }
 
-/** Changes the flags of the stored definition, unless its history is no longer `judged`. */
-function setFlags(
+/**
+ * Sets flags on the stored declaration: `ran` (a worker or Beat has run with it) or `refused`. Does
+ * nothing if the declaration's history has changed since the caller read it as `judged`.
+ */
+function updateDeclaredFlags(
   store: Store,
   name: string,
   judged: DeclaredHistory,
@@ -131,10 +146,10 @@ function setFlags(
   );
 }
 
-/** What the store has of a declared schedule. A damaged record has neither member. */
+/** The stored state of a schedule that the code declares. Empty if the record is damaged. */
 export interface FoundSchedule {
   readonly declared?: DeclaredRecord;
-  /** Why there is no declaration. */
+  /** Set instead of `declared` if the schedule was removed, or was created by hand. */
   readonly byOperator?: Difference;
 }
 
@@ -167,15 +182,19 @@ export async function resolveDeclared(
     }
     seen.add(name);
     const definition = await resolveSchedule(options, find);
-    // compat(data): programs that declare the same schedule agree, whether or not they list its
-    // task, and also with 0.3.0, which does not record where the limits came from.
+    // compat(data): the hash leaves out two fields, so that programs that declare the same schedule
+    // agree whether or not they list its task (`byName`), and also agree with 0.3.0, which does not
+    // record where the limits came from (`limitsGiven`).
     const { byName: _unlisted, limitsGiven: _source, ...declared } = definition;
     declarations.push({ app, name, version, hash: digestOf(declared), definition });
   }
   return declarations;
 }
 
-/** Returns the declaration that is stored afterwards. */
+/**
+ * Creates or replaces one schedule, and returns the declaration that is stored afterwards. If an
+ * *obstacle*, such as a higher stored version, prevents the replacement, that is reported.
+ */
 async function declare(
   store: Store,
   runtime: Runtime,
@@ -200,6 +219,7 @@ async function declare(
   return declared;
 }
 
+/** Pairs a schedule in code with the stored one, with callbacks to store ours or to report. */
 function comparisonOf(
   store: Store,
   runtime: Runtime,
@@ -232,7 +252,7 @@ function reportDifference(
   publish("etask:schedule:superseded", { schedule, version, storedVersion, ...text });
 }
 
-/** The stored declaration, with the app that owns it from now on. */
+/** Returns the stored declaration with its future owner. Throws if it is not this app's. */
 function requireOwn(declaration: ScheduleInCode, stored: StoredSchedule): DeclaredRecord {
   const { declared, definition } = stored.record;
   const app = declared && ownerOf(declaration, declared, definition);
@@ -293,6 +313,7 @@ function created({ app, hash, version, definition }: ScheduleInCode, now: number
   return withNextTick(record, now);
 }
 
+/** The record with the code's definition in place of the stored one; `undefined` if up to date. */
 function replaced(
   { hash, version, definition }: ScheduleInCode,
   { record }: StoredSchedule,

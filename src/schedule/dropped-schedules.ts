@@ -1,14 +1,15 @@
 /**
- * Marks and reports schedules that the code of an app no longer declares, because they were renamed
- * or removed there. They keep running, because older code of the app may still need them. But
- * after a renaming everything is done twice, under the old name and the new one, so each of them is
- * reported.
+ * Detects *dropped* schedules: stored schedules that an app's code once declared, and has since
+ * renamed or removed. They keep running, because older code of the app may still need them. But
+ * after a rename the work would be done twice, so each is marked with `droppedAt` and reported.
  *
- * A program that opens an app with schedules marks those stored for the app that are not among
- * them. A program without schedules may be another part of the same app, such as a web server. So
- * it marks nothing when it opens. Only its starting worker does, and only a schedule of one of its
- * own tasks that a worker or Beat has declared before. Declaring a schedule again removes the
- * marker. The marker does not count while a live worker or Beat declares the schedule.
+ * Normally this happens when an app that has schedules opens (`noteDropped`). A program without any
+ * schedules may just be another part of the app, such as its web server, so it marks nothing when
+ * it opens. Only when it starts a worker does it mark schedules (`reviewSchedules`), and only those
+ * that run one of its own tasks and that a worker or Beat has declared before.
+ *
+ * Declaring a schedule again removes the marker. The marker is ignored while a live worker or Beat
+ * still declares the schedule.
  */
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { publish } from "../base/events/events.ts";
@@ -19,7 +20,7 @@ import { kindsKnownTo, readWorkers } from "../task/read/live-workers.ts";
 import { amendDeclared, readSchedules, type StoredSchedule } from "./change-schedule.ts";
 import { NAMELESS } from "./declare-schedules.ts";
 
-/** What the code of a program has. */
+/** What a program's code declares. `app` is `NAMELESS` if the program gives no app name. */
 export interface AppCode {
   readonly app: string;
   /** The names of its schedules and of its tasks. */
@@ -41,9 +42,9 @@ export async function noteDropped(store: Store, now: number, code: AppCode): Pro
 }
 
 /**
- * For a starting worker, which can run the `tasks` of its code: reports the schedules whose task no
- * worker has, except those of other apps. If its app has no schedules, it also marks and reports
- * the last ones that the app had.
+ * Called when a worker starts. Reports the schedules whose task type no worker can run, except
+ * those of other apps. If the code declares no schedules at all, it also marks and reports the ones
+ * that the app used to declare.
  */
 export async function reviewSchedules(store: Store, now: number, code: AppCode): Promise<void> {
   const { app, schedules, tasks } = code;
@@ -58,10 +59,12 @@ export async function reviewSchedules(store: Store, now: number, code: AppCode):
     publish("etask:schedule:task-unknown", { schedule, name: record.definition.task });
   }
   if (schedules.length > 0) return;
+  // `ran` is set once a worker or Beat has run with the declaration.
   const dropped = ours.filter((each) => hasTask(each) && each.record.declared?.ran);
   if (dropped.length === 0) return;
   await markDropped(store, now, dropped);
-  // The finding reports the others once their declarers are gone, as at the end of a deploy.
+  // Do not warn about a schedule that a live process still declares, as during a deploy.
+  // `etask doctor` reports it once those processes are gone.
   const live = await readDeclarers(store);
   for (const each of dropped) if (!live.has(scheduleKey(each.name))) reportDropped(each);
 }

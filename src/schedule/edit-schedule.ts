@@ -1,6 +1,10 @@
 /**
- * Changes some fields of a stored definition. The others stay as they are stored, so a process
- * without the task's code loses none of the defaults that came from it.
+ * Computes the new definition for `schedules.edit`. The changed options are validated and converted
+ * like those of a new schedule, and the resulting fields are copied over the stored definition. All
+ * other fields stay as stored, so a process without the task's code loses none of the defaults that
+ * came from that code.
+ *
+ * A *rhythm* is the part of a definition that says when it runs: `cron`, `every` or `at`.
  */
 
 import { InvalidOptionsError } from "../base/errors.ts";
@@ -29,6 +33,7 @@ const TASK_FIELDS = {
   expiresIn: "expiresInMs",
 } as const;
 
+/** Maps every editable option, apart from those of the rhythm, to its stored field. */
 const FIELDS = {
   ...TASK_FIELDS,
   input: "input",
@@ -40,7 +45,11 @@ const FIELDS = {
 /** The options of a schedule's tasks that an edit can change. */
 export const EDITED_TASK_OPTIONS: readonly string[] = Object.keys(TASK_FIELDS);
 
-/** The changes that have a value. @throws InvalidOptionsError for an unknown one, or for none. */
+/**
+ * Returns the options to change, without `ifRevision` and undefined values.
+ *
+ * @throws InvalidOptionsError for an unknown option, or if there is nothing to change.
+ */
 export function namedChanges(given: ScheduleEdit): ScheduleEdit {
   requireKnownKeys("edit", given, [...RHYTHM_MEMBERS, ...Object.keys(FIELDS), "ifRevision"]);
   const named = Object.entries(given).filter(
@@ -51,7 +60,8 @@ export function namedChanges(given: ScheduleEdit): ScheduleEdit {
 }
 
 /**
- * The definition after an edit. `task` is its task, if this process has that.
+ * Returns the definition after an edit. `task` is the schedule's task, if this process has its
+ * code.
  *
  * @throws what `resolveSchedule` throws for the changed fields.
  */
@@ -61,8 +71,11 @@ export async function editedDefinition(
   task: RegisteredTask | undefined,
 ): Promise<DefinitionRecord> {
   const named = Object.entries(FIELDS).filter(([option]) => option in changes);
-  const [ofParts] = named.find(([option]) => option === "input" || option in TASK_FIELDS) ?? [];
-  if (stored.task === CANVAS && ofParts) throw needsReplace(ofParts, "it runs a canvas");
+  // A canvas is a composition of several tasks, so it has no single input or task options to edit.
+  const [taskOptionName] =
+    named.find(([option]) => option === "input" || option in TASK_FIELDS) ?? [];
+  if (stored.task === CANVAS && taskOptionName)
+    throw needsReplace(taskOptionName, "it runs a canvas");
   if ("input" in changes) requireDecoded(stored);
   const options = {
     ...changes,
@@ -70,7 +83,8 @@ export async function editedDefinition(
     ...(changes.retry && { retry: retryAfter(stored, changes.retry) }),
     task: stored.task,
   } as ScheduleOptions<never>;
-  // By name, so that only the named fields are checked, and `byName` lists them.
+  // Resolve without the task's code, so that only the changed options are checked, and `byName`
+  // lists exactly the task options that this edit sets.
   const fresh = await resolveSchedule(options, () => undefined);
   if ("input" in changes) await requireSameKeys(stored, options, task);
   const byName = stored.byName && [...new Set([...stored.byName, ...(fresh.byName ?? [])])];
@@ -95,7 +109,11 @@ function requireDecoded({ input }: DefinitionRecord): void {
   );
 }
 
-/** A new kind of rhythm keeps the fields that apply to it. */
+/**
+ * Merges the stored rhythm with the changes, as options. When the kind of rhythm changes, the
+ * settings that still apply are kept: from `cron` to `every`, `start` and `end` stay, and the time
+ * zone goes.
+ */
 function rhythmAfter(stored: RhythmRecord, changes: ScheduleEdit): ScheduleSettings {
   const hasKind = "cron" in changes || "every" in changes || "at" in changes;
   if ("at" in changes) return changes;
@@ -116,14 +134,15 @@ function retryAfter({ retry }: DefinitionRecord, changes: object): object {
   return retry && typeof changes === "object" ? changedRetry(retry, { ...changes }) : changes;
 }
 
-/** Changes that are no object are passed on, for the check of their option to refuse them. */
+/** Merges nested options. A value that is not an object is passed on, for validation to reject. */
 function merged<Options extends object>(stored: Options, changes: object = {}): Options {
   return typeof changes === "object" ? { ...stored, ...changes } : changes;
 }
 
 /**
- * Checks a new input against the task's schema. The record does not tell which keys were computed
- * from the old input, so an input that may need other keys is refused.
+ * Checks a new input against the task's schema, and refuses it if it would change what the task
+ * derives from its input: the key of `unique`, `throttle` or `debounce`, its limits, or its tags.
+ * The record does not say which of those came from the old input, so an edit cannot update them.
  */
 async function requireSameKeys(
   stored: DefinitionRecord,

@@ -1,16 +1,20 @@
 /**
- * Recognizes a declared `start` that is computed from the time, such as `new Date()`. Each process
- * then stores a new rhythm, which postpones the next run.
+ * Detects a mistake in a schedule that is declared in code: a `start` computed from the current
+ * time, such as `start: new Date()`. Every process then declares a different schedule, and each
+ * process start postpones the next run. The caller publishes a warning.
  */
 import type { RhythmRecord } from "./rhythm.ts";
 import type { ScheduleRecord } from "./schedule-record.ts";
 
 /** How much the time from loading the code to opening the app may differ between processes. */
 const SLACK_MS = 300_000;
-/** People write whole seconds, so such a start has to follow the clock closely. */
+/** The tolerance for a start in whole seconds, which a person has probably written by hand. */
 const WHOLE_SLACK_MS = 2_000;
 
-/** Whether `start` has moved as far as the clock has since the record was stored. */
+/**
+ * Whether the declared `startAt` differs from the stored one by about the time that has passed
+ * since the record was stored.
+ */
 export function followsClock(
   { startAt }: RhythmRecord,
   { definition, updatedAt }: ScheduleRecord,

@@ -1,6 +1,12 @@
 /**
- * Decides the next step of a schedule: a pure function of its record, the states of its last runs
- * and the time. The ticker takes steps until there is none left.
+ * Decides what the Beat does next with a schedule. This is a pure function of the schedule's
+ * record, the states of its last runs and the time. The Beat commits the step, and asks again until
+ * none is left.
+ *
+ * An *instant*, or *tick*, is a time at which the schedule is due, and a *run* is the task created
+ * for it. Normally the step creates the run of the due tick and advances `nextTick`. A tick that is
+ * too late is skipped as missed, according to `catchUp`. If an earlier run has not ended, `overlap`
+ * decides whether the tick is skipped or *buffered*, which means that it runs after that end.
  */
 import { nextInstant, reckonedAtOf } from "./reckoning.ts";
 import { lastTickUpTo, ticksFrom } from "./rhythm.ts";
@@ -20,7 +26,7 @@ const ON_TIME_MS = 10_000;
 /** Most missed runs that are counted in one step. */
 const MISSED_COUNTED_MAX = 1_000;
 
-/** One step; `next` is the record after it. */
+/** `"run"` creates a task, and `"advance"` only updates the record. `next` is the new record. */
 export type ScheduleStep =
   | { readonly kind: "run"; readonly next: ScheduleRecord; readonly run: RunRecord }
   | {
@@ -42,9 +48,9 @@ export function hasBuffered(record: ScheduleRecord): boolean {
 }
 
 /**
- * The runs that must end before a new one starts. If the schedule was set back after a clock that
- * was ahead, the runs of that clock's instants do not count while they are scheduled.
- * Nor does an orphan, which may wait forever.
+ * Returns the unfinished runs that block a new one. Two kinds do not block. One is a run that is
+ * still scheduled for a tick after `lastTick`, which a clock that was ahead has created. The other
+ * is an orphan: a waiting run of a former task type that no worker has, which may wait forever.
  */
 export function runsInTheWay(record: ScheduleRecord, runs: readonly RunNow[]): readonly RunNow[] {
   if (record.definition.overlap === "allow") return [];
@@ -65,18 +71,18 @@ export function nextStep(
   const [first, ...others] = record.buffered;
   const free = runsInTheWay(record, runs).length === 0;
   if (first !== undefined && free) {
-    return runOf(name, { ...refreshed, buffered: others }, first);
+    return runStep(name, { ...refreshed, buffered: others }, first);
   }
   const tick = record.nextTick;
   if (tick === undefined || tick > now) return undefined;
-  const from = caughtUpFrom(record, tick, now);
+  const from = catchUpCutoff(record, tick, now);
   if (tick < from) return skipMissed(refreshed, tick, from);
   const after = advanced(refreshed, tick);
-  return free ? runOf(name, after, tick) : overlapped(after, tick);
+  return free ? runStep(name, after, tick) : overlapStep(after, tick);
 }
 
-/** Instants from this time on still run at `now`; earlier ones are skipped as missed. */
-function caughtUpFrom({ definition }: ScheduleRecord, tick: number, now: number): number {
+/** The cutoff set by `catchUp`: ticks from this time on still run, and earlier ones are missed. */
+function catchUpCutoff({ definition }: ScheduleRecord, tick: number, now: number): number {
   const onTime = now - ON_TIME_MS;
   const { catchUp, rhythm } = definition;
   if (tick >= onTime || catchUp === "none") return onTime;
@@ -84,13 +90,15 @@ function caughtUpFrom({ definition }: ScheduleRecord, tick: number, now: number)
   return Math.min(onTime, now - catchUp);
 }
 
+/** Skips all ticks from `tick` until just before `from`. */
 function skipMissed(record: ScheduleRecord, tick: number, from: number): ScheduleStep {
   const skipped = ticksFrom(record.definition.rhythm, tick, from, MISSED_COUNTED_MAX);
   const after = { ...advanced(record, from - 1), reckonedAt: from - 1 };
   return skip(after, skipped, "missed");
 }
 
-function overlapped(record: ScheduleRecord, tick: number): ScheduleStep {
+/** Applies the `overlap` policy to a tick that is due while an earlier run has not ended. */
+function overlapStep(record: ScheduleRecord, tick: number): ScheduleStep {
   const { buffered } = record;
   switch (record.definition.overlap) {
     case "bufferOne":
@@ -105,6 +113,7 @@ function overlapped(record: ScheduleRecord, tick: number): ScheduleStep {
   }
 }
 
+/** Sets the buffered ticks. The ticks in `replaced` leave the buffer, and count as skipped. */
 function buffer(
   record: ScheduleRecord,
   buffered: readonly number[],
@@ -124,13 +133,18 @@ function skip(
   if (first === undefined || last === undefined) {
     return { kind: "advance", next: record, skipped, why };
   }
+  // `skips` describes the current streak of skipped ticks. The streak continues if no run was
+  // created since the last skip, which shows in an unchanged `fired` count.
   const { since = first, count = 0 } = before?.fired === fired ? before : {};
   const skips = { why, since, last, count: count + skipped.length, fired };
   const next = { ...record, skips, skipped: record.skipped + skipped.length };
   return { kind: "advance", next, skipped, why };
 }
 
-/** Skips a run because another task holds its `unique`, `throttle` or `debounce` key. */
+/**
+ * Turns a `"run"` step into a skip, because another task holds the run's `unique`, `throttle` or
+ * `debounce` key. The first argument is the record from before the step.
+ */
 export function leftOut(
   { runs, fired, skipped }: ScheduleRecord,
   { next, run }: ScheduleStep & { kind: "run" },
@@ -139,7 +153,7 @@ export function leftOut(
   return skip({ ...next, runs, fired, skipped }, [run.tick], why);
 }
 
-function runOf(name: string, record: ScheduleRecord, tick: number): ScheduleStep {
+function runStep(name: string, record: ScheduleRecord, tick: number): ScheduleStep {
   const run = { tick, id: tickId(name, tick) };
   return { kind: "run", next: withRun(record, run), run };
 }

@@ -1,15 +1,18 @@
 /**
- * Computes the next instant of a schedule, also after a clock was ahead.
+ * Computes a schedule's `nextTick` when it is created, changed or resumed, and repairs the record
+ * after a clock was wrong. An *instant*, or *tick*, is a time at which the schedule is due.
  *
- * A record tells up to which instant all were handled, so a clock that goes back repeats nothing.
- * But a clock that was an hour ahead for a moment skips the instants of that hour, and its record
- * would keep the schedule silent until then. So a record also tells when the next instant was last
- * computed from the time, and not from the instant before it (`reckonedAt`). If that time is in the
- * future, the instants up to it were not handled, and resuming or changing the schedule sets it
- * back. The Beat never does: to a Beat whose own clock is behind, correct records look the same.
+ * The record's `lastTick` says up to when all instants were handled, so a clock that goes back
+ * repeats nothing. But suppose that a clock jumps from 12:00 to 13:00 for a moment. The Beat skips
+ * that hour's instants as missed, and the schedule would stay silent until the real 13:00.
  *
- * Instants that the clock handled early while it was ahead are remembered, and skipped when their
- * time comes. So none of them creates a second task.
+ * To detect this, `reckonedAt` records when the next instant was last computed from the clock
+ * instead of from the previous instant. If that time is in the future, the instants before it were
+ * never handled, and resuming or changing the schedule moves it back to the present (`setBack`).
+ * The Beat never does that, because correct records look the same to a Beat whose clock is behind.
+ *
+ * Instants that were handled while the clock was ahead are remembered as ranges in `early`, and are
+ * passed over when their real time comes. So none of them creates a second task.
  */
 import { CLOCKS_APART_MS } from "../base/time/clock.ts";
 import { nextTick } from "./rhythm.ts";
@@ -37,11 +40,12 @@ export function nextInstant(
 }
 
 /** Computes the next instant again, from `now` or from the last handled one, if that is later. */
-export function withNextTick<Some extends Change>(record: Some, now: number): Some {
+export function withNextTick<Schedule extends Change>(record: Schedule, now: number): Schedule {
   const { nextTick: _old, early = [], ...rest } = setBack(record, now) ?? record;
   const { lastTick = 0 } = rest;
   const from = reckonedAtOf(record);
-  // If the clock goes back behind `now`, only this tells that these instants were handled.
+  // Remember the instants handled since `reckonedAt`, which is overwritten below. If `now` itself
+  // turns out to be ahead, only this range shows that they must not run again.
   const handled = lastTick > from ? [...early, [from + 1, lastTick] as const] : early;
   const next = {
     ...rest,
@@ -49,10 +53,10 @@ export function withNextTick<Some extends Change>(record: Some, now: number): So
     ...(handled.length === 0 ? {} : { early: handled.slice(-EARLY_MAX) }),
   };
   const tick = nextInstant(next, Math.max(now, lastTick));
-  return { ...next, ...(tick === undefined ? {} : { nextTick: tick }) } as unknown as Some;
+  return { ...next, ...(tick === undefined ? {} : { nextTick: tick }) } as unknown as Schedule;
 }
 
-/** Whether the record has a time in the future, so that {@link setBack} must check it. */
+/** Whether the record has a time further in the future than healthy clocks can differ. */
 function isAhead(record: Change, now: number): boolean {
   const { lastTick = 0, updatedAt } = record;
   return Math.max(lastTick, updatedAt, reckonedAtOf(record)) > now + CLOCKS_APART_MS;
@@ -62,29 +66,36 @@ function isAhead(record: Change, now: number): boolean {
  * Corrects a record whose next instant was put off by a clock that was ahead; `undefined` if the
  * next instant is right.
  */
-export function setBack<Some extends Change>(record: Some, now: number): Some | undefined {
+export function setBack<Schedule extends Change>(
+  record: Schedule,
+  now: number,
+): Schedule | undefined {
   if (!isAhead(record, now)) return undefined;
   const { nextTick: old, ...rest } = record;
   const { lastTick = 0, updatedAt, early = [] } = rest;
   const reckonedAt = reckonedAtOf(record);
-  const leapt = reckonedAt > now + CLOCKS_APART_MS;
-  const stretches = early.filter(([, to]) => to > now);
-  if (leapt && lastTick > reckonedAt) stretches.push([reckonedAt + 1, lastTick]);
-  // A change in the future does not show that the instants before it were handled by a wrong clock.
-  const goesBack = leapt && lastTick > now + CLOCKS_APART_MS;
+  const clockHadJumped = reckonedAt > now + CLOCKS_APART_MS;
+  const earlyRanges = early.filter(([, to]) => to > now);
+  if (clockHadJumped && lastTick > reckonedAt) earlyRanges.push([reckonedAt + 1, lastTick]);
+  // `lastTick` goes back only if `reckonedAt` is in the future too. An `updatedAt` in the future
+  // does not prove that a wrong clock handled the instants before it.
+  const goesBack = clockHadJumped && lastTick > now + CLOCKS_APART_MS;
   const next = {
     ...rest,
     updatedAt: Math.min(updatedAt, now),
     lastTick: goesBack ? now : Math.max(now, lastTick),
     reckonedAt: now,
-    early: stretches.slice(-EARLY_MAX),
+    early: earlyRanges.slice(-EARLY_MAX),
   };
   const tick = nextInstant(next, next.lastTick);
   if (tick === undefined || (old !== undefined && old <= tick)) return undefined;
-  return { ...next, nextTick: tick } as unknown as Some;
+  return { ...next, nextTick: tick } as unknown as Schedule;
 }
 
-/** `reckonedAt`. compat(data): for older records it is estimated from the runs that they list. */
+/**
+ * Returns the record's `reckonedAt`. compat(data): older records lack the field, so it is estimated
+ * as just before the first listed run that was not triggered by hand.
+ */
 export function reckonedAtOf({ reckonedAt, lastTick, updatedAt, runs }: Change): number {
   if (reckonedAt !== undefined) return reckonedAt;
   const first = runs.find(({ triggered }) => !triggered);

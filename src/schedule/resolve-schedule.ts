@@ -1,4 +1,11 @@
-/** Validates the options of a schedule and turns them into the definition that is stored. */
+/**
+ * Validates the options of a schedule and turns them into the definition that is stored. It is used
+ * whenever a schedule is created, edited or declared in code. The definition includes the defaults
+ * of the task, so that the Beat can create runs without the task's code.
+ *
+ * A *rhythm* is the part that says when the schedule runs: `every`, `cron` or `at`, with their
+ * bounds. A *claim* is the key that a task holds for `unique`, `throttle` or `debounce`.
+ */
 
 import { InvalidOptionsError } from "../base/errors.ts";
 import { instantMs } from "../base/time/date.ts";
@@ -99,6 +106,7 @@ export async function resolveSchedule(
   const { overlap = "skip" } = given;
   const jitterMs = durationMs("jitter", given.jitter ?? 0, 0, DAY_MS);
   const claims = resolveClaims(task, given, parsed);
+  // Some claims need an extra limit, which makes a new task wait until the running one has ended.
   const limits = withOnceMore(
     task.name,
     claimOfRuns(claims),
@@ -118,6 +126,7 @@ export async function resolveSchedule(
   };
 }
 
+/** Resolves the option `task`. For a name that `find` does not know, only the name is returned. */
 function taskOf(
   task: unknown,
   find: (task: string) => RegisteredTask | undefined,
@@ -191,6 +200,7 @@ function resolveCron(cron: string, { timeZone = "UTC", dst = {} }: ScheduleSetti
   return { cron: standard, timeZone, dst: { missing, repeated } };
 }
 
+/** Throws if no run is due between the rhythm's start and end. */
 function requireRun(rhythm: RhythmRecord): void {
   const { startAt = 0, endAt } = rhythm;
   if (endAt === undefined) return;
@@ -233,6 +243,7 @@ function resolveCatchUp(given: ScheduleSettings["catchUp"] = "last"): Definition
   }
 }
 
+/** Resolves the settings of the runs, such as queue and retry, with the task's own as defaults. */
 function resolveTaskOptions(
   task: Pick<RegisteredTask, "name"> & TaskOptions,
   given: ScheduleSettings,

@@ -1,4 +1,8 @@
-/** Pure functions that compute the instants of a schedule from its rhythm. */
+/**
+ * Pure functions that compute when a schedule is due. A *rhythm* is the stored form of the options
+ * `every`, `cron` or `at`, with the optional `start` and `end`. Each due time is called a *tick* or
+ * *instant*.
+ */
 import { parseCron } from "./cron.ts";
 import { type DstRecord, nextCronTick } from "./cron-ticks.ts";
 import { zoneNamed } from "./zone.ts";
@@ -56,8 +60,8 @@ export function ticksFrom(
 }
 
 /**
- * The last instant up to `now`; `first` is an earlier one. A binary search, so the number of
- * instants in between does not matter.
+ * Returns the last tick at or before `now`, given a known earlier tick `first`. It searches by
+ * bisection, so it stays fast however many ticks lie in between.
  */
 export function lastTickUpTo(rhythm: RhythmRecord, first: number, now: number): number {
   let [tick, high] = [first, now];

@@ -1,4 +1,12 @@
-/** Builds the atomic write for a run: the schedule advances and its task is created, or neither. */
+/**
+ * Builds the store writes that create a *run*, the task for one due time (*tick* or *instant*) of a
+ * schedule. The Beat and `schedules.trigger` commit them. Each is a `Part`: a conditional
+ * transaction whose writes apply only if all of its guards hold, and which otherwise returns the
+ * entries of the keys in `otherwise`. The schedule's record and the new task are written in one
+ * part, so either both change or neither does.
+ *
+ * A *claim* is the key that a task holds for `unique`, `throttle` or `debounce`.
+ */
 
 import { hash } from "../base/values/hash.ts";
 import { enqueuePart } from "../broker/enqueue/enqueue.ts";
@@ -32,12 +40,12 @@ export function jitterOf(schedule: string, tick: number, jitterMs = 0): number {
   return jitterMs === 0 ? 0 : hash(`${schedule}@${tick}`) % (jitterMs + 1);
 }
 
-/** The sequence and the creation time of a new task. */
+/** The values of a new task that do not come from its schedule. */
 export interface RunFacts {
   /** A fresh ULID. */
   readonly sequence: string;
   readonly now: number;
-  /** For a tick in a store of layout 3: the store's salt. */
+  /** The store's salt, from which the task's seed is derived. Only for ticks, in store layout 3. */
   readonly salt?: string | undefined;
 }
 
@@ -47,10 +55,12 @@ export function callOf({ name, record: { definition } }: StoredSchedule): Enqueu
 }
 
 /**
- * Creates the task of a run and replaces the schedule with `next`. Guarded by the schedule being
- * unchanged, the task not existing, and new tasks being accepted. If the part is refused, it reads
- * in this order: the task's spec, the schedule, the key whose presence means that no new tasks are
- * accepted, and, if the task has a claim, the holder of that.
+ * Builds the part that creates a run's task and replaces the schedule's record with `next`. It
+ * applies if the schedule is unchanged, the task does not exist, and the store accepts new tasks.
+ * `added` is what middleware adds to the task.
+ *
+ * A refused part returns these entries, in order: the task's spec, the schedule, the key that
+ * exists while the store refuses new tasks, and the task's claim, if it has one.
  */
 export function runPart(
   { name, record, revision }: StoredSchedule,
@@ -95,8 +105,9 @@ export function advancePart(
 }
 
 /**
- * Merges an instant of the schedule into the waiting task of a debounce, like any other call.
- * `undefined` if the claim is not held by a debounce, or by a task with other tags.
+ * Builds the part that merges a run into the waiting task that holds its `debounce` key, as any
+ * other enqueue would. Returns `undefined` if there is nothing to merge into: the schedule has no
+ * debounce, or the holder is missing or has other tags.
  */
 export async function joinPart(
   store: Store,
@@ -110,9 +121,11 @@ export async function joinPart(
 }
 
 /**
- * Adds a run to the record, whose runs must have the ends that were just read. If there are too
- * many, those that have ended are dropped. The others hold back later runs, so they stay up to a
- * higher bound, at which the oldest triggered one goes.
+ * Appends a run to the record's list of recent runs, whose `end` fields must be up to date.
+ *
+ * Beyond `RUNS_KEPT`, the oldest ended runs are dropped. Unless overlap is allowed, unfinished runs
+ * block later ones and must be remembered, so the list may grow to `OPEN_RUNS_MAX`. Beyond that,
+ * the oldest run that was triggered by hand is dropped, or else the oldest of all.
  */
 export function withRun(record: ScheduleRecord, run: RunRecord): ScheduleRecord {
   const runs = [...record.runs, run];

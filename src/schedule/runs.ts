@@ -1,4 +1,11 @@
-/** The last runs of a schedule, with the states of their tasks. */
+/**
+ * Looks up the current state of a schedule's recent *runs*, the tasks that it has created. The
+ * schedule's record lists only their ids and, once seen, how they ended. The Beat needs the states
+ * to apply the `overlap` policy, and `app.schedules` shows them.
+ *
+ * An *orphan* is a run that may wait forever: the schedule was changed to another task type, and no
+ * live worker has the old one. Orphans do not block new runs.
+ */
 
 import { readBounded } from "../store/bounded-reads.ts";
 import type { Store } from "../store/store.ts";
@@ -30,7 +37,7 @@ async function readRun(store: Store, run: RunRecord): Promise<RunNow> {
   return isFinal(state) ? { ...run, end: state, state } : { ...run, state, task: task.spec.name };
 }
 
-/** Whether a run waits as a task that its schedule no longer names. */
+/** Whether a run is still waiting, and has a task type that the schedule no longer uses. */
 export function waitsAsFormerTask({ definition }: ScheduleRecord, run: RunNow): boolean {
   const waits = run.state === "pending" || run.state === "scheduled";
   return waits && run.task !== definition.task;
@@ -51,7 +58,7 @@ export async function withOrphans(
   }));
 }
 
-/** A run as it is stored. */
+/** Strips the looked-up fields from a run, so that it can be stored. */
 export function runRecord(now: RunNow): RunRecord {
   const { state: _state, task: _task, isOrphan: _isOrphan, ...run } = now;
   return run;

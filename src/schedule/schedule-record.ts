@@ -1,4 +1,13 @@
-/** `schedule/{name}`: the stored record of a schedule. */
+/**
+ * The record of a schedule, stored at `schedule/{name}`: its types, encoding and validation. The
+ * record holds the user's definition and the Beat's progress through it. An *instant*, or *tick*,
+ * is a time at which the schedule is due, and a *run* is the task created for it. A *claim* is the
+ * key that a task holds for `unique`, `throttle` or `debounce`.
+ *
+ * Each shape is written once, as a table from field name to *kind*, such as
+ * `{ tick: "whole", end: "end?" }`, where `?` means optional. `RecordOf` derives the TypeScript
+ * type from a table, and `fitting` and `decoder` derive the runtime check.
+ */
 import type { ResolvedClaim, ResolvedDebounce } from "../task/define/claim.ts";
 import type { ClaimKind } from "../task/keys/claim-keys.ts";
 import { isLimitRecords } from "../task/records/decode-limit.ts";
@@ -40,7 +49,10 @@ export const OVERLAPS: readonly Overlap[] = [
 /** Why an instant creates no task. */
 export type SkipReason = "missed" | "overlap" | "buffer-full" | "replaced" | ClaimKind;
 
-/** The last instants in a row that created no task, and the schedule's `fired` at that time. */
+/**
+ * The latest streak of instants that created no task: the last reason, the first and last instant,
+ * and their number. `fired` is the schedule's count of runs then, so a new run ends the streak.
+ */
 const SKIPS = {
   why: "text",
   since: "number",
@@ -49,6 +61,7 @@ const SKIPS = {
   fired: "number",
 } as const;
 
+/** The TypeScript type of each kind that the tables below use, besides the common kinds. */
 interface ScheduleKinds extends Kinds {
   readonly skips: RecordOf<typeof SKIPS> & { readonly why: SkipReason };
   readonly definition: DefinitionRecord;
@@ -98,7 +111,7 @@ export function claimOfRuns(claims: Pick<DefinitionRecord, ClaimKind>): Resolved
   return debounce && { kind: "debounce", ...debounce };
 }
 
-/** The settings of a schedule's tasks. */
+/** Returns the settings that each run inherits, by leaving out the schedule's own fields. */
 export function settingsOfRuns(definition: DefinitionRecord): TaskSettings {
   const { task, input, rhythm, jitterMs, overlap, catchUp, expiresInMs, ...rest } = definition;
   const { unique, throttle, debounce, ...settings } = rest;
@@ -128,8 +141,9 @@ const DECLARED = {
   superseded: "texts",
   /** Since when the code of the app no longer declares it. */
   droppedAt: "number?",
-  /** See `DefinitionFlags`. */
+  /** 1 once a worker or Beat has run with this definition. */
   ran: "number?",
+  /** 1 if the last process that opened the app had another definition, and could not store it. */
   refused: "number?",
 } as const;
 
@@ -147,7 +161,7 @@ const SCHEDULE_RECORD = {
   lastTick: "number?",
   /** The next instant to handle; absent if there is none. */
   nextTick: "number?",
-  /** When the next instant was last computed from the time: see `reckoning.ts`. */
+  /** When `nextTick` was last computed from the clock, which reveals a clock that was ahead. */
   reckonedAt: "number?",
   /** Ranges of instants, as first and last, that were handled early by a clock that was ahead. */
   early: "stretches?",
@@ -159,7 +173,7 @@ const SCHEDULE_RECORD = {
   buffered: "ticks",
   /** The last runs, in order. */
   runs: "runs",
-  /** New with every `changeSchedule`, to tell a lost answer from a conflict. */
+  /** Random, and new with each edit but not with a run. A writer recognizes its own edit by it. */
   nonce: "text",
 } as const;
 
@@ -174,6 +188,7 @@ export function encodeSchedule(record: ScheduleRecord): Uint8Array {
   return formatOf(record.definition).encode(record);
 }
 
+/** The runtime check for each kind in `ScheduleKinds`. */
 const GUARDS: Guards<ScheduleKinds> = {
   ...COMMON,
   definition: (value) => isDefinition(value),
@@ -189,7 +204,7 @@ const GUARDS: Guards<ScheduleKinds> = {
   runs: (value) => isListOf(value, isRun),
   end: (value) => value === "removed" || TASK_STATES.some((state) => state === value),
   ticks: (value) => isListOf(value, COMMON.whole),
-  stretches: (value) => isListOf(value, isStretch),
+  stretches: (value) => isListOf(value, isInstantRange),
 };
 
 const RHYTHM = { startAt: "number?", endAt: "number?", everyMs: "number?", at: "number?" } as const;
@@ -207,6 +222,6 @@ function isRhythm(value: unknown): boolean {
   return at !== undefined || everyMs >= 1 || (isCron(value) && isObject(Object(value).dst));
 }
 
-function isStretch(value: unknown): boolean {
+function isInstantRange(value: unknown): boolean {
   return isListOf(value, COMMON.whole) && (value as unknown[]).length === 2;
 }

@@ -1,3 +1,7 @@
+/**
+ * Converts the stored record of a schedule into the `ScheduleView` that `app.schedules` returns. An
+ * *instant* is a time at which the schedule is due, and a *run* is the task created for it.
+ */
 import { shownPayload } from "../base/values/envelope.ts";
 import type { PauseView } from "../broker/queues/queue-view.ts";
 import type { Revision } from "../store/store.ts";
@@ -40,7 +44,7 @@ export interface ScheduleView extends SettingsView {
   readonly totalTimeout: number | undefined;
   /** The key by which its tasks are unique. */
   readonly unique: string | undefined;
-  /** The claim that the task's definition sets for all calls, if that is not `unique`. */
+  /** The `throttle` or `debounce` of the task's definition, which applies to every run. */
   readonly throttle: { readonly key: string; readonly perMs: number } | undefined;
   readonly debounce: ({ readonly key: string } & ResolvedDebounce) | undefined;
   readonly timeout: TimeoutRecord | undefined;
@@ -139,12 +143,15 @@ function runView({ tick, id, state, triggered = false }: RunNow): RunView {
   return { tick: new Date(tick), id, state, triggered };
 }
 
-/** A claim with its key as the user gave it. */
+/** Converts the key of a throttle or debounce from its stored form back to the user's text. */
 function withText<Claim extends { readonly key: string }>(claim: Claim): Claim {
   return { ...claim, key: keyText(claim.key) };
 }
 
-/** The input of a schedule is redacted like that of its tasks. */
+/**
+ * Hides sensitive data in a schedule's input and headers. `redact` works on tasks, so it is applied
+ * to a stand-in for the task that the schedule would create next.
+ */
 export function redactedSchedule(
   schedule: ScheduleView,
   redact: (task: TaskView) => TaskView,

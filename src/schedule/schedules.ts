@@ -1,3 +1,11 @@
+/**
+ * Implements `app.schedules`, the API for managing schedules. Most methods validate their options
+ * and then change the schedule's record by compare-and-swap (`#change`). The leading Beat creates
+ * the tasks when they are due; only `trigger` creates one here.
+ *
+ * A *rhythm* says when a schedule runs (`every`, `cron` or `at`), an *instant* or *tick* is one due
+ * time, and a *run* is the task created for it. A `Part` is one conditional transaction.
+ */
 import type { Runtime } from "../base/async/loop.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { publish } from "../base/events/events.ts";
@@ -73,12 +81,12 @@ export interface SchedulePage extends Page<ScheduleView> {
 export interface SchedulesApp {
   /** Returns a task of the app by name; inputs are validated by its schema. */
   find(task: string): RegisteredTask | undefined;
-  /** Tells the caller what a schedule for a task that `find` does not know lacks. */
+  /** Warns about options that a schedule lacks because this app does not have its task's code. */
   checkByName?(task: string, options: ScheduleSettings): Promise<unknown>;
   handle(receipt: EnqueueReceipt): TaskHandle;
   /** The middleware around every enqueue. */
   readonly middleware: readonly Middleware[];
-  /** The extras for the part that creates a task. */
+  /** Returns what the app adds to a commit that creates a task, if anything. */
   extras(): Extras | undefined;
 }
 
@@ -180,7 +188,7 @@ export class Schedules {
     requireKnownKeys("get", options, ["at"]);
     const store = storeAsOf(this.#store, this.#runtime.clock, options.at);
     const stored = await readSchedule(store, requireScheduleName(name));
-    return stored && viewed(store, stored);
+    return stored && readView(store, stored);
   }
 
   /**
@@ -197,7 +205,7 @@ export class Schedules {
     const stored = schedulesIn(page.entries);
     const last = page.more ? page.entries.at(-1) : undefined;
     const isDeclared = declaredIn(store);
-    const view = (each: StoredSchedule, store: Store) => viewed(store, each, isDeclared);
+    const view = (each: StoredSchedule, store: Store) => readView(store, each, isDeclared);
     const items = await readBounded(store, stored, view, stored.length);
     const next = last && nameOfKey(last.key);
     return { items, schedules: items, cursor: next, revision: page.revision };
@@ -296,6 +304,11 @@ export class Schedules {
     return datesOf(definition.rhythm, Math.max(now, lastTick), count);
   }
 
+  /**
+   * Creates a run now, in one transaction with the schedule's record. `seen` is the schedule as
+   * first read, and `added` is what middleware adds to the task. `untilHeld` repeats `attempt`
+   * while it returns `AGAIN`, which happens after a conflicting write.
+   */
   async #trigger(seen: StoredSchedule, added: Additions): Promise<TaskHandle> {
     const { name } = seen;
     let known: StoredSchedule | undefined = seen;
@@ -306,7 +319,8 @@ export class Schedules {
       const stored = known ?? (await readSchedule(this.#store, name));
       known = undefined;
       if (!stored) throw new ScheduleNotFoundError(name);
-      // After a lost answer, the task may be gone already, but the schedule lists its run.
+      // An earlier try may have applied although its response was lost. Its task may already be
+      // removed, but the schedule still lists the run.
       if (stored.record.runs.some(({ id }) => id === run.id)) {
         return this.#app.handle({ id: run.id, revision: stored.revision, created: true });
       }
@@ -314,9 +328,13 @@ export class Schedules {
       const next = withRun({ ...stored.record, runs }, run);
       const part = runPart(stored, next, run, { sequence, now }, added);
       const [result] = await commitWith(this.#store, [part], this.#app.extras());
+      // A refused part returns `reads`: [0] the task if it exists, [1] the schedule, and [3] the
+      // claim, which is the key of the task's `unique`, `throttle` or `debounce`.
       const changed = result?.reads[1]?.modRevision !== stored.revision;
       if (!result || (!result.applied && changed && !result.reads[0])) return AGAIN;
       const claim = result.reads[0] ? undefined : result.reads[3];
+      // The normal case: this try or an earlier one has created the task. `receiptOf` throws if the
+      // store refused it instead.
       if (!claim) {
         const { task, queue, ...settings } = stored.record.definition;
         const own = { ...settings, id: run.id, name: task };
@@ -325,6 +343,7 @@ export class Schedules {
         publish("etask:task:enqueued", { name: task, queue, how: "created", count: 1 });
         return this.#app.handle(receipt);
       }
+      // Another task has the claim. Return that task, after merging into it for a debounce.
       const holder = await holderOf(this.#store, claim, now);
       if (holder) await requireJoinable(this.#store, holder, stored.record.definition);
       const join = holder && (await joinPart(this.#store, stored.record, holder, now));
@@ -332,6 +351,7 @@ export class Schedules {
       if (join && !joined.applied) return AGAIN;
       const { revision } = joined;
       if (holder) return this.#app.handle({ id: holder.id, revision, created: false });
+      // No task holds the claim any more, so delete it and try again.
       await this.#store.commit([dropClaimPart(claim)]);
       return AGAIN;
     };
@@ -348,6 +368,7 @@ export class Schedules {
     return definition;
   }
 
+  /** Returns the record with a new definition. Throws for a schedule that is declared in code. */
   #redefined(name: string, record: ScheduleRecord, definition: DefinitionRecord): ScheduleChange {
     if (!isSameZone(record.definition.rhythm, definition.rhythm)) {
       refuseAbbreviation(definition.rhythm);
@@ -361,6 +382,7 @@ export class Schedules {
     return withDefinition({ ...record, definition, updatedAt: now }, record.definition, now);
   }
 
+  /** Throws if the definition has no run in the future. */
   #requireRun(definition: DefinitionRecord): void {
     const now = this.#runtime.clock.now();
     if (nextTick(definition.rhythm, now) === undefined) {
@@ -384,12 +406,15 @@ export class Schedules {
     seen: IfRevision = {},
   ): Promise<ScheduleView> {
     const stored = await changeSchedule(this.#store, this.#runtime, name, change, seen);
-    return viewed(this.#store, stored);
+    return readView(this.#store, stored);
   }
 }
 
-/** The view of a schedule, with the stored states of its last runs. */
-async function viewed(
+/**
+ * Builds the view of a schedule with the current states of its last runs. `droppedAt` is hidden
+ * while a live worker or Beat still declares the schedule.
+ */
+async function readView(
   store: Store,
   stored: StoredSchedule,
   isDeclared = declaredIn(store),

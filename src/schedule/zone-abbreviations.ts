@@ -1,6 +1,10 @@
 /**
  * Ambiguous abbreviations of time zones: `BST` is British Summer Time to some and Bangladesh
  * Standard Time to others. Node accepts them, each for one of the zones that may be meant.
+ *
+ * New schedules that are created through the API are refused with such an abbreviation. Stored and
+ * declared ones keep working, with a warning. A `RhythmRecord` is the part of a schedule that says
+ * when it runs, and has a `timeZone` if it is a cron expression.
  */
 import { publish } from "../base/events/events.ts";
 import { shown } from "../base/values/options.ts";
@@ -11,7 +15,7 @@ import { InvalidScheduleError } from "./schedule-errors.ts";
  * The abbreviations that Node accepts but the time-zone database does not have, with the zones that
  * may be meant. Node uses the first one.
  */
-const MEANT: Readonly<Record<string, readonly string[]>> = {
+const ZONES_BY_ABBREVIATION: Readonly<Record<string, readonly string[]>> = {
   ACT: ["Australia/Darwin", "America/Rio_Branco"],
   AET: ["Australia/Sydney"],
   AGT: ["America/Argentina/Buenos_Aires"],
@@ -63,5 +67,5 @@ export function reportAbbreviation(schedule: string, rhythm: RhythmRecord): void
 }
 
 function zonesMeantBy(rhythm: RhythmRecord): readonly string[] | undefined {
-  return "timeZone" in rhythm ? MEANT[rhythm.timeZone.toUpperCase()] : undefined;
+  return "timeZone" in rhythm ? ZONES_BY_ABBREVIATION[rhythm.timeZone.toUpperCase()] : undefined;
 }

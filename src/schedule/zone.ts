@@ -1,5 +1,7 @@
 /**
- * Time zones as stretches of constant offset, from the time-zone database of Node (ICU).
+ * Finds out when a time zone changes its offset from UTC, so that cron schedules can handle
+ * daylight saving time. A zone is modelled as a sequence of *stretches*, periods with a constant
+ * offset. The data comes from Node's time-zone database (ICU).
  *
  * Within a stretch, wall-clock times and instants correspond one to one. Between two stretches the
  * clock is put forward, and some wall-clock times are missing, or it is put back, and some are
@@ -12,8 +14,8 @@ import { InvalidScheduleError } from "./schedule-errors.ts";
 /** A stretch of time during which a zone's offset from UTC is constant. Milliseconds throughout. */
 export interface Stretch {
   /**
-   * Its first instant. Unless the clock changed at that instant, it is at least two days before the
-   * requested one.
+   * The stretch's first instant. If the clock was not changed there, this is merely where the
+   * search began, at least two days before the instant that was asked for.
    */
   readonly start: number;
   /** The first instant after it; the next stretch may have the same offset. */
@@ -34,7 +36,10 @@ export interface Zone {
 
 const DAY_MS = 86_400_000;
 const BLOCK_MS = 32 * DAY_MS;
-/** More than the largest change of a clock ever, which is a whole day, across the date line. */
+/**
+ * How far before a block the search begins, because a change just before the block still affects
+ * times in it. The largest change ever was a whole day, across the date line.
+ */
 const LOOK_BACK_MS = 2 * DAY_MS;
 const BLOCKS_MAX = 5_000;
 const ZONES_MAX = 1_000;
@@ -51,7 +56,7 @@ export function zoneNamed(name: string): Zone {
   return zone;
 }
 
-function formatOf(timeZone: string): Intl.DateTimeFormat {
+function createFormatter(timeZone: string): Intl.DateTimeFormat {
   try {
     // Newer versions of Node also accept offsets such as "+01:00", but a schedule must mean the
     // same on all versions.
@@ -79,13 +84,17 @@ function formatOf(timeZone: string): Intl.DateTimeFormat {
   }
 }
 
+/**
+ * Returns a function that gives the zone's offset at an instant. It formats the instant as local
+ * time, reads those fields as if they were UTC, and subtracts the instant.
+ */
 function offsetsOf(timeZone: string): (instant: number) => number {
-  const format = formatOf(timeZone);
+  const format = createFormatter(timeZone);
   return (instant) => {
     const second = Math.floor(instant / 1_000) * 1_000;
     const fields = (format.format(second).match(/\d+/g) ?? []).map(Number);
-    const [month = 0, day = 0, year = 0, hour = 0, minute = 0, rest = 0] = fields;
-    return Date.UTC(year, month - 1, day, hour, minute, rest) - second;
+    const [month = 0, day = 0, year = 0, hour = 0, minute = 0, seconds = 0] = fields;
+    return Date.UTC(year, month - 1, day, hour, minute, seconds) - second;
   };
 }
 

@@ -1,17 +1,19 @@
 /**
- * # Work on many tasks, within a bound in bytes
+ * Maps over many items concurrently, where each item reads tasks from the store, while keeping the
+ * memory for those reads bounded. Listings and bulk operations use it.
  *
- * Tasks differ in size by a factor of ten thousand, and only a read shows the size. Small ones must
- * be handled many at a time, so that they share statements and commits. Large ones must not.
+ * Tasks differ in size by a factor of ten thousand, and only a read shows the size. Small ones
+ * should be handled many at a time, so that they share statements and commits, but doing so with
+ * large ones would take too much memory.
  *
- * So several items are processed at once, each through its own view of the store. The oldest
- * unfinished item, the *first*, reads without a bound. Each read of the others may return only a
- * share of {@link WINDOW_BYTES}. A larger answer is withheld by the store or dropped here, and is
- * read again when its item becomes the first. So small tasks cost no further read, and large ones
+ * So each item reads through its own view of the store. The oldest unfinished item, called the
+ * *first*, reads without a bound. Each read of another item may return only a share of
+ * {@link WINDOW_BYTES}. A larger response is withheld by the store or dropped here, and the read is
+ * repeated when that item becomes the first. Small tasks thus cost no extra read, and large ones
  * are handled one by one.
  *
- * An item must not wait for a read that a later item makes through its view. Read what items share
- * from the store itself.
+ * To avoid a deadlock, an item must not wait for a read that a later item makes through its view.
+ * Data that items share must be read from the store itself.
  */
 import { createDeferred, type Deferred } from "../base/async/deferred.ts";
 import { PAGE_BYTES } from "./limits.ts";
@@ -27,8 +29,9 @@ const WINDOW_BYTES = 2 * PAGE_BYTES;
 export type ItemView = <Viewed extends Store>(store: Viewed) => Viewed;
 
 /**
- * Maps items that read tasks; results keep their order. They should hold no payload, because all of
- * them are kept. Otherwise use {@link readInBatches}.
+ * Maps up to `atOnce` items at a time, and returns the results in order. `map` must read through
+ * the store that it is given. All results stay in memory, so if they contain payloads, use
+ * {@link readInBatches} instead.
  */
 export function readBounded<Viewed extends Store, In, Out>(
   store: Viewed,
@@ -74,7 +77,7 @@ async function* batchesOf<In, Out>(
     const quota = new ReadQuota(underWay.length === 0 ? undefined : share);
     const view: ItemView = (store) => new ItemStore(store, quota) as Store as typeof store;
     const result = (async () => map(item, view))();
-    // A failure is thrown when its item is the first.
+    // Prevents an unhandled rejection. The error is thrown below, when this item is the first.
     result.catch(() => {});
     underWay.push({ quota, result });
   };
@@ -104,16 +107,17 @@ class ReadQuota {
   bytes = 0;
   /** The most for one read; `undefined` once the item is the first. */
   share: number | undefined;
-  #begun: Deferred<void> | undefined;
+  #becameFirst: Deferred<void> | undefined;
   #isCancelled = false;
 
   constructor(share: number | undefined) {
     this.share = share;
   }
 
+  /** Lifts the bound, because the item is now the first. */
   begin(): void {
     this.share = undefined;
-    this.#begun?.resolve();
+    this.#becameFirst?.resolve();
   }
 
   /** Nobody wants the item's result any more. */
@@ -124,8 +128,8 @@ class ReadQuota {
 
   /** Resolves when the item is the first. */
   async wait(): Promise<void> {
-    this.#begun ??= createDeferred();
-    if (this.share !== undefined) await this.#begun.promise;
+    this.#becameFirst ??= createDeferred();
+    if (this.share !== undefined) await this.#becameFirst.promise;
     if (this.#isCancelled) throw new Error("The operation has ended before this read.");
   }
 
@@ -137,7 +141,10 @@ class ReadQuota {
   }
 }
 
-/** One item's view. It uses `then`, because a suspended `await` would retain a dropped answer. */
+/**
+ * One item's view of the store, which postpones reads that exceed the item's quota. It uses `then`,
+ * because a suspended `await` would keep a dropped response in memory.
+ */
 class ItemStore extends PassingStore {
   readonly #quota: ReadQuota;
 
@@ -158,6 +165,7 @@ class ItemStore extends PassingStore {
     const isOwnBound = share !== undefined && share < (options?.bytesMax ?? Infinity);
     const bounded = isOwnBound ? { ...options, bytesMax: share } : options;
     return this.below.range(range, bounded).then((page) => {
+      // An empty page with `more` means that the store withheld the entries because of our bound.
       const isWithheld = isOwnBound && page.more && page.entries.length === 0;
       if (!isWithheld && this.#quota.accepts(sizeOf(page.entries))) return page;
       return this.#quota.wait().then(() => this.range(range, options));

@@ -1,3 +1,8 @@
+/**
+ * Lets a caller limit how long an operation waits for the store, with `wait: { timeout, signal }`.
+ * Store calls can take long during an outage. `boundedBy` runs the operation on a wrapper of the
+ * store whose calls reject with `StoreUnavailableError` as soon as the caller's wait is over.
+ */
 import { limitWait, waitMs } from "../base/async/wait-limit.ts";
 import { within } from "../base/async/within.ts";
 import { type Applied, WaitTimeoutError } from "../base/errors.ts";
@@ -11,12 +16,14 @@ import type { Entry, PartResult, RangeOptions, RangePage, Store } from "./store.
 import { StoreUnavailableError } from "./store-errors.ts";
 
 /**
- * A view of a store for one caller who waits until `signal` aborts. No call starts after that. A
- * commit under way cannot be taken back and may still be applied, which its error says.
+ * Forwards calls to the store `below` until `signal` aborts. After that, pending calls reject and
+ * no new call starts. A commit that was already sent cannot be taken back and may still apply, so
+ * the error then has `applied: "unknown"`.
  */
 export class BoundedStore extends PassingStore {
   readonly signal: AbortSignal | undefined;
-  #sent = false;
+  /** Whether any commit has been passed to the store. */
+  #hasSentCommit = false;
 
   constructor(below: Store, signal?: AbortSignal) {
     super(below);
@@ -33,13 +40,13 @@ export class BoundedStore extends PassingStore {
 
   override commit(parts: readonly Part[]): Promise<PartResult[]> {
     return this.until(() => {
-      this.#sent = true;
+      this.#hasSentCommit = true;
       return this.below.commit(parts);
     });
   }
 
   /**
-   * Resolves like `act`, unless the caller gives up first.
+   * Runs `act` and returns its result, but rejects as soon as `signal` aborts.
    *
    * @throws StoreUnavailableError (`STORE_UNAVAILABLE`)
    */
@@ -49,12 +56,13 @@ export class BoundedStore extends PassingStore {
 
   async #until<T>(signal: AbortSignal, act: () => Promise<T>): Promise<T> {
     if (signal.aborted) throw givenUp(signal);
+    // `within` resolves to `undefined` on an abort, so the value is wrapped to tell the two apart.
     const answer = await within(
       act().then((value) => ({ value })),
       { signals: [signal] },
     );
     if (answer) return answer.value;
-    throw givenUp(signal, this.#sent ? "unknown" : "no");
+    throw givenUp(signal, this.#hasSentCommit ? "unknown" : "no");
   }
 }
 

@@ -1,22 +1,32 @@
+/**
+ * The data structures of the group commit (`group-commit-store.ts`), which merges the commits of
+ * concurrent callers into fewer commits to the store.
+ *
+ * A `Call` is one caller's commit, and consists of *parts*: conditional transactions. It first
+ * waits for earlier calls that use the same keys, is then *ready*, and is *in flight* once it has
+ * been sent. Every unsent call is in `WaitingCalls`, and a ready one is also in a `ReadyCalls`
+ * queue. There is one queue for deletions and one for other writes.
+ */
 import type { CallLocks, KeyLocks } from "./key-locks.ts";
 import type { Part } from "./part.ts";
 import type { PartResult } from "./store.ts";
 
-// The lists of the group commit (`group-commit-store.ts`). They are linked through the calls
-// themselves, and a call that leaves is unlinked on both sides. A Set was half as fast: its
-// discarded tables, like chains of finished calls, keep calls alive through minor garbage
-// collections.
+// Both lists are linked through the calls themselves, and a call that leaves is unlinked on both
+// sides. A Set is half as fast, because its discarded hash tables keep finished calls alive through
+// minor garbage collections. Links left in finished calls would have the same effect.
 
 /** One caller's commit, from its arrival to its answer. */
 export class Call {
   readonly parts: readonly Part[];
   readonly bytes: number;
   readonly arrivedMs: number;
+  /** The queue that the call joins when it is ready. */
   readonly queue: ReadyCalls;
+  /** The call's locks on its keys, which order it behind earlier conflicting calls. */
   readonly locks: CallLocks<Call>;
   readonly resolve: (results: PartResult[]) => void;
   readonly reject: (error: unknown) => void;
-  /** Whether the caller has been told already that this call is not sent. */
+  /** Whether the call was rejected while it waited, so that it must not be sent. */
   abandoned = false;
   /** The next ready call in the same queue. */
   nextReady: Call | undefined;
@@ -46,9 +56,10 @@ export type CallFacts = Pick<
  * carry other calls of this queue.
  */
 export class ReadyCalls {
-  /** From this many commits in flight on, a further one is sent only if it is large. */
+  /** Once this many commits are in flight, another one is sent only if it is large. */
   readonly busyFlights: number;
   readonly flightsMax: number;
+  /** The number of commits in flight from this queue; at most `flightsMax`. */
   flights = 0;
   /** Commits that were sent at once in this turn of the event loop, not in the next one. */
   sentEarly = 0;

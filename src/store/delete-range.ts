@@ -5,8 +5,12 @@ import type { KeyRange } from "./range.ts";
 import type { Store } from "./store.ts";
 
 /**
- * Deletes all entries of a range page by page, also while others write to it. `guards` apply to
- * each part; once they fail, the remaining entries stay. Entries are read from `source`.
+ * Deletes all keys in a range, page by page, and works even while others write to the range. The
+ * deletion is not atomic: each page is split into *parts*, conditional transactions of limited
+ * size.
+ *
+ * `guards` are conditions that every part checks. Once they fail, the deletion stops and the
+ * remaining keys stay. The keys are listed through `source`, which is normally the store itself.
  */
 export async function deleteRange(
   store: Store,

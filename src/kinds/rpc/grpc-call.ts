@@ -1,3 +1,9 @@
+/**
+ * Makes the gRPC call of a `grpcTask`. For each attempt, the task's handler encodes the request
+ * (`encodedRequest`), builds its metadata (`requestMetadata`) and sends both (`callGrpc`). The
+ * method may answer with one message or with a stream. Aborting the attempt cancels the call, and a
+ * status other than OK becomes one of etask's errors.
+ */
 import { AsyncResource } from "node:async_hooks";
 import type {
   CallOptions,
@@ -17,20 +23,24 @@ import type { GrpcMessage, GrpcMethod } from "./grpc-service.ts";
 import { type GrpcVerdicts, statusError } from "./grpc-status.ts";
 import { MESSAGE_BYTES_MAX, traceMetadata } from "./protocol.ts";
 
-/** Most messages of a stream that are collected if nobody handles them one by one. */
+/** The most messages of a stream that are collected into a list when there is no `onMessage`. */
 const MESSAGES_MAX = 1_000;
 
-/** Checks the fields of requests. Loaded on demand, because agents share this entry point. */
+/**
+ * The module that checks the field names of requests. It is loaded on demand, because agents import
+ * the same entry point of the package and do not need it.
+ */
 export const FIELDS: OnDemand<typeof import("./grpc-fields.ts")> = new OnDemand(
   () => import("./grpc-fields.ts"),
 );
 
-/** What to call, and how to judge its statuses. */
+/** The settings that all calls of one `grpcTask` share. */
 export interface GrpcTarget {
   readonly method: GrpcMethod;
   /** Service and method, for error messages. */
   readonly name: string;
   readonly rules: RequestRules;
+  /** The user's overrides of which gRPC statuses are retried. */
   readonly verdicts: GrpcVerdicts;
   readonly clock: Clock;
   /** Longest duration of a call. */
@@ -92,7 +102,11 @@ export async function encodedRequest(target: GrpcTarget, request: unknown): Prom
   }
 }
 
-/** The metadata of every request: the task and the trace context. */
+/**
+ * Builds the metadata of a request: the trace context, the task's identity, and then the user's
+ * entries (`given`). `fence` is a number that grows with each attempt, so that a service can reject
+ * an outdated attempt.
+ */
 export function requestMetadata(
   given: Readonly<Record<string, string>>,
   { id, idempotencyKey, attempt, fence, headers }: TaskContext<never>,
@@ -116,14 +130,14 @@ async function callUnary(
   const { path, responseDeserialize } = method;
   const call = client.makeUnaryRequest(
     path,
-    asIs,
+    passThrough,
     responseDeserialize,
     body,
     metadata,
     options,
     (error, message) => (error ? answer.reject(error) : answer.resolve(message ?? {})),
   );
-  return cancelledBy(signal, call, answer.promise);
+  return awaitOrCancel(signal, call, answer.promise);
 }
 
 async function callStream(
@@ -141,7 +155,7 @@ async function callStream(
   };
   const stream: ClientReadableStream<GrpcMessage> = client.makeServerStreamRequest(
     method.path,
-    asIs,
+    passThrough,
     decode,
     body,
     metadata,
@@ -150,9 +164,10 @@ async function callStream(
   const receive = (message: GrpcMessage) => {
     try {
       onMessage?.(message);
+      // With `onMessage`, only the last message is kept, as the result.
       if (onMessage) messages.length = 0;
       else if (messages.length === MESSAGES_MAX || bytes > MESSAGE_BYTES_MAX) {
-        throw tooMany(name);
+        throw streamTooLargeError(name);
       }
       messages.push(message);
     } catch (error) {
@@ -160,22 +175,24 @@ async function callStream(
       stream.cancel();
     }
   };
-  // The connection is shared, so its events have the context of the task that opened it.
+  // Tasks share the connection, so its events would run in the async context of the task that
+  // opened it. Binding makes `onMessage` run in the context of this task.
   stream.on("data", AsyncResource.bind(receive));
   stream.on("error", (error) => ended.reject(error));
   stream.on("end", () => ended.resolve());
-  await cancelledBy(signal, stream, ended.promise);
+  await awaitOrCancel(signal, stream, ended.promise);
   return onMessage ? messages[0] : messages;
 }
 
-function tooMany(name: string): PayloadTooLargeError {
+function streamTooLargeError(name: string): PayloadTooLargeError {
   return new PayloadTooLargeError(
     `${name} returned more than the limit of ${MESSAGES_MAX} messages or ${MESSAGE_BYTES_MAX} ` +
       "bytes. Use onMessage to process them one at a time.",
   );
 }
 
-async function cancelledBy<T>(
+/** Waits for `ended`, and cancels the call if `signal` aborts meanwhile. */
+async function awaitOrCancel<T>(
   signal: AbortSignal,
   call: { cancel(): void },
   ended: Promise<T>,
@@ -189,11 +206,12 @@ async function cancelledBy<T>(
   }
 }
 
-function asIs(bytes: Buffer): Buffer {
+/** The serializer for a request that is already encoded. */
+function passThrough(bytes: Buffer): Buffer {
   return bytes;
 }
 
-/** gRPC's own errors have a status and its text. */
+/** Whether an error is a gRPC status, as opposed to an error thrown by `onMessage` or by us. */
 function isStatus(error: unknown): error is ServiceError {
   return error instanceof Error && "details" in error && "metadata" in error;
 }

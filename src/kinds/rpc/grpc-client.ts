@@ -1,4 +1,8 @@
-/** Settings shared by all gRPC clients, of agents and of other services. */
+/**
+ * Creates the gRPC clients with which workers call agents and other services, and classifies their
+ * connection errors. gRPC reports both a network failure and a failed TLS handshake as
+ * `UNAVAILABLE`, so the two are told apart by the error's text.
+ */
 import { type ChannelOptions, Client, credentials, type ServiceError, status } from "@grpc/grpc-js";
 import type { TlsMaterial } from "../../base/security/tls-files.ts";
 import { tlsNameOf } from "../../base/security/tls-name.ts";
@@ -6,23 +10,23 @@ import type { FailureHints } from "../../task/failure.ts";
 import { MESSAGE_BYTES_MAX } from "./protocol.ts";
 import { RpcDeniedError, RpcUnavailableError } from "./rpc-errors.ts";
 
-/** Acceptable age of cached certificates, because every call asks for them. */
+/** How long certificates that were read from files may be cached. Every call asks for them. */
 export const FILES_MS = 1_000;
 
 const CHANNEL_OPTIONS: ChannelOptions = {
   // By default, servers close a connection that is pinged more often than every 5 minutes.
   "grpc.keepalive_time_ms": 330_000,
-  // Long, because a method that blocks its event loop answers no pings although it lives.
+  // This is long, because a live server answers no pings while a method blocks its event loop.
   "grpc.keepalive_timeout_ms": 20_000,
   "grpc.keepalive_permit_without_calls": 0,
   "grpc.max_receive_message_length": MESSAGE_BYTES_MAX,
   "grpc.use_local_subchannel_pool": 1,
   "grpc.initial_reconnect_backoff_ms": 100,
   "grpc.max_reconnect_backoff_ms": 1_000,
-  // With this, gRPC only repeats what no server has started to process; the retry policy does the
-  // rest.
+  // Ignore retry settings that a service publishes. gRPC then repeats only requests that no server
+  // has started to process, and all other retries follow the task's retry policy.
   "grpc.service_config_disable_resolution": 1,
-  // The environment's proxy is meant for the web.
+  // Ignore proxies in environment variables, which are meant for web requests.
   "grpc.enable_http_proxy": 0,
 };
 
@@ -50,7 +54,7 @@ export function isPermissionDenied(error: ServiceError): boolean {
 }
 
 /** The statuses that gRPC gives a broken connection, depending on how it broke. */
-const BROKEN: ReadonlySet<status> = new Set([
+const BROKEN_CONNECTION_STATUSES: ReadonlySet<status> = new Set([
   status.UNAVAILABLE,
   status.CANCELLED,
   status.INTERNAL,
@@ -59,10 +63,13 @@ const BROKEN: ReadonlySet<status> = new Set([
 
 /** Whether a call failed because its connection broke, or could not be made for now. */
 export function isConnectionLost(error: ServiceError): boolean {
-  return BROKEN.has(error.code) && !isPermissionDenied(error);
+  return BROKEN_CONNECTION_STATUSES.has(error.code) && !isPermissionDenied(error);
 }
 
-/** The error for a call that did not reach `where`, or whose connection broke. */
+/**
+ * Creates the error for a call whose connection failed or broke: `RpcDeniedError` if TLS was the
+ * cause, and otherwise `RpcUnavailableError` with the retry `hints`. `where` names the server.
+ */
 export function unavailable(where: string, error: ServiceError, hints: FailureHints = {}): Error {
   const description = errorTextOf(error);
   if (isPermissionDenied(error)) {

@@ -1,8 +1,12 @@
 /**
- * Checks the fields of a request. proto-loader's encoder picks the names that it knows and ignores
- * the rest, so a misspelt field, or one spelled as in the description, would silently arrive empty.
+ * Checks and normalizes the field names of a `grpcTask` request before it is encoded.
  *
- * Loaded with the first `grpcTask`: agents need no reflection.
+ * proto-loader's encoder silently ignores names that it does not know. A misspelt field would
+ * arrive empty, and so would `size_bytes` where the encoder expects `sizeBytes`. So this file walks
+ * the request alongside its protobuf type, renames each field to the encoder's spelling, and throws
+ * for a field that the type does not have.
+ *
+ * The module is loaded with the first `grpcTask`, because agents need no protobuf reflection.
  */
 import { types } from "node:util";
 import type { MessageTypeDefinition } from "@grpc/proto-loader";
@@ -14,7 +18,10 @@ import type { GrpcMethod } from "./grpc-service.ts";
 
 /** What a request may contain besides the fields of its message. */
 export interface RequestRules {
-  /** Whether further top-level fields are allowed, which are not meant for the service. */
+  /**
+   * Whether unknown top-level fields are dropped instead of rejected. That is needed when the
+   * task's input serves as the request but also has fields for computing the address or metadata.
+   */
   readonly spare: boolean;
   /** Whether the encoder expects maps as lists of keys and values. */
   readonly mapsAreLists: boolean;
@@ -42,6 +49,7 @@ export function withKnownFields(
   return rename(type, request, "", rules);
 }
 
+/** Builds the reflected type of a method's request from the descriptors that proto-loader keeps. */
 function requestType({ path, requestType }: GrpcMethod): protobuf.Type {
   const { fileDescriptorProtos } = requestType as MessageTypeDefinition<object, object>;
   const { FileDescriptorProto } = descriptor;
@@ -49,14 +57,18 @@ function requestType({ path, requestType }: GrpcMethod): protobuf.Type {
     (bytes): IFileDescriptorProto =>
       FileDescriptorProto.toObject(FileDescriptorProto.decode(bytes)),
   );
-  // The import above adds this method. The names of the fields were already chosen by proto-loader.
+  // Importing `protobufjs/ext/descriptor` adds this method. The descriptors already have the field
+  // names that proto-loader chose.
   const { fromDescriptor } = protobuf.Root as unknown as FromDescriptor;
   const root = fromDescriptor({ file }).resolveAll();
   const [, service = "", method = ""] = path.split("/");
   return root.lookupService(service).methods[method]?.resolvedRequestType as protobuf.Type;
 }
 
-/** `path`: position of the message in the request, ending in a dot. */
+/**
+ * Returns a copy of `message` with the encoder's field names, recursively. `path` is the message's
+ * position in the request, for errors: `""` at the top, or else such as `"disk.options."`.
+ */
 function rename(type: protobuf.Type, message: unknown, path: string, rules: RequestRules): unknown {
   if (!hasMembers(message, path)) return message;
   if (type.fullName === ".google.protobuf.Any" && "@type" in message) {
@@ -76,12 +88,13 @@ function rename(type: protobuf.Type, message: unknown, path: string, rules: Requ
     }
     // If both spellings are given, the encoder's own one counts.
     if (field.name !== name && (message[field.name] ?? undefined) !== undefined) continue;
-    result[field.name] = valuesOf(field, value, `${path}${name}`, rules);
+    result[field.name] = renameInField(field, value, `${path}${name}`, rules);
   }
   return result;
 }
 
-function valuesOf(
+/** Renames the fields of the messages in one field's value: a single value, a list or a map. */
+function renameInField(
   field: protobuf.Field,
   value: unknown,
   path: string,
@@ -100,7 +113,7 @@ function valuesOf(
   if (!map) return within(value, path);
   const list = Array.isArray(value);
   if (!list && !hasMembers(value, path)) return value;
-  // A map may be given in either form.
+  // The user may give a map as an object or as a list of `{ key, value }`.
   const entries = list ? value.map((each) => [each.key, each.value]) : Object.entries(value);
   const known = entries.map(([key, member]) => [key, within(member, `${path}.${key}`)]);
   if (rules.mapsAreLists) return known.map(([key, member]) => ({ key, value: member }));
@@ -117,6 +130,7 @@ function jsonName(name: string): string {
   return name.replace(/_+(.?)/g, (_, next: string) => next.toUpperCase());
 }
 
+/** Finds the type of the message inside a `google.protobuf.Any` by its `@type` URL. */
 function packedType(any: protobuf.Type, url: unknown): protobuf.Type {
   const name = String(url).replace(/^.*\//, "");
   const type = any.lookup(name, [protobuf.Type]);

@@ -1,3 +1,7 @@
+/**
+ * Loads the definition of the method that a `grpcTask` calls, from a `.proto` file or a compiled
+ * descriptor set. This happens once, when the task is defined.
+ */
 import { readFileSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -36,7 +40,8 @@ export interface GrpcServiceOptions {
 }
 
 const NAME_LENGTH_MAX = 300;
-const LOADING: Options = {
+/** Makes decoded messages plain JSON data, so that they can be stored as a task's result. */
+const LOADER_OPTIONS: Options = {
   longs: String,
   enums: String,
   bytes: String,
@@ -78,11 +83,11 @@ function load(given: GrpcServiceOptions): PackageDefinition {
   try {
     if (proto !== undefined) {
       const path = pathOf("proto", proto);
-      return loadSync(path, { ...LOADING, includeDirs: [dirname(path), ...includeDirs] });
+      return loadSync(path, { ...LOADER_OPTIONS, includeDirs: [dirname(path), ...includeDirs] });
     }
     const bytes =
       descriptor instanceof Uint8Array ? descriptor : readFileSync(pathOf(option, descriptor));
-    return loadFileDescriptorSetFromBuffer(Buffer.from(bytes), LOADING);
+    return loadFileDescriptorSetFromBuffer(Buffer.from(bytes), LOADER_OPTIONS);
   } catch (error) {
     if (error instanceof InvalidOptionsError) throw error;
     const why = messageOf(error);
@@ -96,7 +101,7 @@ function pathOf(option: string, path: unknown): string {
   throw new InvalidOptionsError(`${option} must be a file path; got ${shown(path)}.`);
 }
 
-/** Messages and enums have a format; services consist of methods. */
+/** Tells services from messages and enums, whose definitions have a `format` property. */
 function isService(definition: object): definition is ServiceDefinition {
   return !("format" in definition);
 }

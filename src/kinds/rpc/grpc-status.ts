@@ -1,3 +1,8 @@
+/**
+ * Turns the status of a failed `grpcTask` call into an error that tells the worker whether to retry
+ * the task. Each status has a *verdict*, `"retry"` or `"final"`, which the user can override with
+ * the option `statuses`. A server can also delay or forbid the retry with gRPC's pushback trailer.
+ */
 import { type ServiceError, status } from "@grpc/grpc-js";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { requireOneOf, shown } from "../../base/values/options.ts";
@@ -13,7 +18,7 @@ export type GrpcVerdict = "retry" | "final";
 /** Verdicts by status; the others keep their defaults. */
 export type GrpcVerdicts = Readonly<Partial<Record<GrpcStatusName, GrpcVerdict>>>;
 
-const DEFAULTS: Readonly<Record<GrpcStatusName, GrpcVerdict>> = {
+const DEFAULT_VERDICTS: Readonly<Record<GrpcStatusName, GrpcVerdict>> = {
   CANCELLED: "retry",
   UNKNOWN: "retry",
   INVALID_ARGUMENT: "final",
@@ -43,21 +48,25 @@ export function requireVerdicts(given: unknown = {}): GrpcVerdicts {
     );
   }
   for (const [name, verdict] of Object.entries(given)) {
-    requireOneOf("a name in statuses", name, Object.keys(DEFAULTS));
+    requireOneOf("a name in statuses", name, Object.keys(DEFAULT_VERDICTS));
     requireOneOf(`statuses.${name}`, verdict, ["retry", "final"]);
   }
   return { ...given };
 }
 
-/** The error for a status from `where`, or for one that means that there was no answer. */
+/**
+ * Creates the error for a failed call. `where` names the method and its address. A retryable
+ * `UNAVAILABLE` is reported as a connection failure, and every other status as `RpcFailedError`.
+ */
 export function statusError(where: string, error: ServiceError, verdicts: GrpcVerdicts): Error {
   const name = (status[error.code] ?? "UNKNOWN") as GrpcStatusName;
-  const verdict = verdicts[name] ?? (isTooLarge(error) ? "final" : DEFAULTS[name]);
+  const verdict = verdicts[name] ?? (isTooLarge(error) ? "final" : DEFAULT_VERDICTS[name]);
   const pushbackMs = pushbackOf(error);
   const final = verdict === "final" || (pushbackMs ?? 0) < 0;
   if (name === "UNAVAILABLE" && verdict === "retry") {
-    const waits = { retryAfterMs: Math.max(0, pushbackMs ?? 0), pausesLimit: true };
-    const hints = pushbackMs === undefined ? {} : { final, ...waits };
+    // A pushback concerns all callers of the service, so it also pauses the task's limit.
+    const pauseHints = { retryAfterMs: Math.max(0, pushbackMs ?? 0), pausesLimit: true };
+    const hints = pushbackMs === undefined ? {} : { final, ...pauseHints };
     return unavailable(where, error, hints);
   }
   const facts = { status: name, final, retryAfterMs: Math.max(0, pushbackMs ?? 0) };
@@ -66,7 +75,7 @@ export function statusError(where: string, error: ServiceError, verdicts: GrpcVe
   });
 }
 
-/** By gRPC's rules, a value that is not an integer counts as negative. */
+/** Reads the pushback trailer. By gRPC's rules, a value that is not an integer means "never". */
 function pushbackOf({ metadata }: ServiceError): number | undefined {
   const [text] = metadata?.get(PUSHBACK_TRAILER) ?? [];
   if (text === undefined) return undefined;

@@ -1,3 +1,8 @@
+/**
+ * Defines `grpcTask`, a ready-made task that calls a method of any gRPC service. The options are
+ * validated and the service definition is loaded once, when the task is defined. Each attempt then
+ * computes the address and the request from its input, and makes the call on a pooled connection.
+ */
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { readTls } from "../../base/security/tls-files.ts";
@@ -103,7 +108,8 @@ export function grpcTask<In = void, Out = unknown, Progress = unknown, Parsed = 
     method: loadMethod(given),
     name: `${service}/${method}`,
     rules: {
-      // In these cases the input contains more than the request.
+      // If the input itself is the request and also feeds `address` or `metadata`, it may have
+      // fields that are not meant for the service. Those are dropped instead of rejected.
       spare: !given.request && (typeof address === "function" || given.metadata !== undefined),
       mapsAreLists: given.descriptor !== undefined,
     },
@@ -114,7 +120,8 @@ export function grpcTask<In = void, Out = unknown, Progress = unknown, Parsed = 
   };
   requireFunctions(given, target);
   if (typeof address !== "function") requireText("address", address, ADDRESS_LENGTH_MAX);
-  // Now, because a deploy may remove the file before the first call, which reports a failure.
+  // Preload the module that checks requests, because a deploy may remove its file before the first
+  // call. If loading fails, that call reports the error.
   FIELDS.load().catch(() => {});
   const pool = new ClientPool(tls && readTls(tls), systemClock);
   const { proto, includeDirs, descriptor, request, onMessage, response, metadata, ...own } = rest;
@@ -141,6 +148,7 @@ export function grpcTask<In = void, Out = unknown, Progress = unknown, Parsed = 
   return defineTask(definition) as unknown as BaseTask<In, Out, Progress>;
 }
 
+/** Checks that the callback options are functions, and that `onMessage` has a stream to read. */
 function requireFunctions(given: object, { method, name }: GrpcTarget): void {
   for (const option of ["request", "onMessage", "response", "metadata"]) {
     const value = (given as Record<string, unknown>)[option];

@@ -1,11 +1,16 @@
-/** The warning that a method ends its agent in the middle of other calls. */
+/**
+ * A method that is about to end its agent, for example by rebooting the node, announces that with
+ * `call.endsAgent()`. Other calls that run on the same agent will then be interrupted. This file
+ * warns about them, and tells the user how to prevent it.
+ */
 import { publish } from "../../base/events/events.ts";
 import { firstFew } from "../../base/text/first-few.ts";
 import type { ServedCall } from "./served-call.ts";
 
 /**
- * Warns in the agent's log if other calls have a slot beside `call`, and returns the line for the
- * task's log. `undefined` if there are none.
+ * Publishes the warning for the agent's log, and returns it as a line for the task's log. Returns
+ * `undefined` if no other call is affected. `call` is the call that ends the agent, and `open` are
+ * the agent's unfinished calls.
  */
 export function warnOfInterruption(
   agent: string,
@@ -24,7 +29,10 @@ export function warnOfInterruption(
   return `etask: ${message}`;
 }
 
-/** A preempted call is meant to be interrupted, and starts again later. */
+/**
+ * Whether a call is about to run (`admitted`) or running (`begun`). Preemptible idle calls do not
+ * count, because they expect interruptions and start again later.
+ */
 function wouldBeInterrupted({ state, request }: ServedCall): boolean {
   const isPreemptible = request.idle && request.preemptible;
   return (state === "admitted" || state === "begun") && !isPreemptible;

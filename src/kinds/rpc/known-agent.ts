@@ -1,3 +1,15 @@
+/**
+ * What a worker knows about one agent. The worker's `AgentDirectory` follows the agents' keys in
+ * the store and keeps a `KnownAgent` for each. Tasks use that object to decide whether to call the
+ * agent, and to get a connection to it.
+ *
+ * There are two sources of knowledge. The agent's *key* holds its record, and exists while the
+ * agent renews its lease. Health checks (*probes*) show whether this worker can actually reach it.
+ * An agent that fails a probe is *suspect* until it answers one.
+ *
+ * An *incarnation* is the random id of one life of an agent. A restarted agent has a new one, and
+ * gets a new `KnownAgent`.
+ */
 import { type ServiceError, status } from "@grpc/grpc-js";
 import { sharedAbort } from "../../base/async/shared-abort.ts";
 import { within } from "../../base/async/within.ts";
@@ -11,15 +23,17 @@ import { errorTextOf, FILES_MS, unavailable } from "./grpc-client.ts";
 import { RpcDeniedError, RpcUnavailableError } from "./rpc-errors.ts";
 import { StartFailures } from "./start-failures.ts";
 
-/** How long an agent may take to answer. Long, because a method may block its event loop. */
+/** The timeout of a probe. It is long, because a method may block the agent's event loop. */
 const PROBE_MS = 20_000;
-/** How long tasks wait in their slots for an agent's first answer, and for a suspect agent. */
-const UNTRIED_MS = 2_000;
-const SUSPECT_MS = 200;
+/** How long a task waits, occupying its worker slot, for an agent's first answer to a probe. */
+const UNTRIED_WAIT_MS = 2_000;
+/** How long a task waits for the probe of a suspect agent. */
+const SUSPECT_WAIT_MS = 200;
+/** The shortest interval between two writes that record the agent as unreachable. */
 const REPORT_MS = 1_000;
-/** How often a suspect is asked while tasks go to other agents. */
+/** How often a suspect agent is probed while tasks go to other agents. */
 const RECHECK_MS = 2_000;
-/** How long a refusal counts if the agent's key does not change. */
+/** How long an agent counts as busy after it refused a call, unless its key changes sooner. */
 const REFUSAL_MS = 1_000;
 
 /** A health check that is under way. */
@@ -27,7 +41,7 @@ export interface AgentProbe {
   readonly connection: AgentConnection;
   /** When it was sent, by the monotonic clock. */
   readonly at: number;
-  /** `undefined` if there was any answer. */
+  /** Resolves to the error if the agent was unreachable or silent, and else to `undefined`. */
   readonly failure: Promise<ServiceError | undefined>;
 }
 
@@ -38,9 +52,9 @@ interface Connected {
 }
 
 /**
- * A worker's view of one *life* of an agent (one `incarnation`): its record, its connections and
- * whether it answers. Its key may disappear for a while, for example when the store was away. The
- * life ends when another one has its name, or when nobody can find it any more.
+ * One incarnation of an agent: its record, its connections and whether it answers. The object
+ * outlives a temporary loss of the key, as during a store outage. It ends when another incarnation
+ * takes the name, or when the directory drops it.
  */
 export class KnownAgent {
   readonly name: string;
@@ -48,24 +62,26 @@ export class KnownAgent {
   /** Revision of the last write to its key; 0 while there is none. */
   revision: Revision;
   /**
-   * What calls have found out: `"suspect"` while it does not answer, `"lost"` once another life
-   * answered in its place, or it reported its own end.
+   * What probes and calls have shown. `"suspect"`: the agent does not answer. `"lost"`: another
+   * incarnation answered at its address, or the agent reported its own end.
    */
   trust: "untried" | "trusted" | "suspect" | "lost" = "untried";
-  /** Number of calls from here that have not ended; call `end` for each that was counted. */
+  /** This worker's unfinished calls to the agent. Whoever increments it must call `end()`. */
   calls = 0;
   readonly startFailures: StartFailures;
   readonly #runtime: DialRuntime;
   #probe: AgentProbe | undefined;
+  /** The last write that recorded the agent as unreachable, and when it began. */
   #report: { readonly at: number; readonly done: Promise<unknown> } | undefined;
   #recheckAt = 0;
-  /** The revision of its key when it last refused a call, and until when that counts. */
+  /** The last refused call: the key's revision at that time, and when the refusal expires. */
   #refusal: { readonly seen: Revision; readonly until: number } | undefined;
   #gone = sharedAbort();
   #replaced = false;
   #retired = false;
+  /** One connection for each TLS configuration that tasks use; `undefined` is plain text. */
   readonly #connections = new Map<TlsFiles | undefined, Connected>();
-  /** Connections with certificates that were renewed since; their calls may continue. */
+  /** Replaced connections, as after a certificate renewal. They close once no call is left. */
   #outdated: AgentConnection[] = [];
 
   constructor(name: string, revision: Revision, record: AgentRecord, runtime: DialRuntime) {
@@ -76,41 +92,45 @@ export class KnownAgent {
     this.record = record;
   }
 
-  /** Aborts when its key goes; there is a new signal once the key is back. */
+  /** Aborts when the agent's key disappears. There is a new signal once the key is back. */
   get gone(): AbortSignal {
     return this.#gone.signal;
   }
 
-  /** Whether another life has its name. */
+  /** Whether another incarnation has taken the agent's name. */
   get replaced(): boolean {
     return this.#replaced;
   }
 
-  /** compat(api): whether it may be written for the protocol as it was before 0.5.0. */
+  /** compat(api): whether the agent may implement the protocol as it was before 0.5.0. */
   get isOlder(): boolean {
     return isOlderVersion(this.record.version ?? "", "0.5.0");
   }
 
-  /** Whether it can be called. */
+  /** Whether the agent can be called: it has a key, and is neither shutting down nor lost. */
   get open(): boolean {
     return !this.gone.aborted && this.record.leaving !== true && this.trust !== "lost";
   }
 
-  /** False if it has just refused a call, or if the call is idle and its host is busy. */
+  /**
+   * Whether a call is worth offering now. It is not if the agent has just refused one, or if the
+   * task is `idle` (it uses only spare capacity) and the host reports no headroom (`room`).
+   */
   isReady(idle = false): boolean {
     const { seen, until = 0 } = this.#refusal ?? {};
     const hasRefused = seen === this.revision && this.#runtime.clock.monotonic() < until;
     return !hasRefused && !(idle && this.record.room?.idle === false);
   }
 
-  /** Notes that it has refused a call that was sent when its key had this revision. */
+  /** Notes that the agent refused a call that was sent when its key had the revision `seen`. */
   refused(seen: Revision): void {
     this.#refusal = { seen, until: this.#runtime.clock.monotonic() + REFUSAL_MS };
   }
 
   /**
-   * Resolves to why no call should be sent; `undefined` if the agent answers. With `waitsLong` it
-   * waits up to 20 s, unless the agent is suspect already.
+   * Checks before a call that the agent answers. Resolves to `undefined` if it does, and otherwise
+   * to an error that explains why not. A trusted agent is not probed. For an untried agent,
+   * `waitsLong` extends the wait from 2 s to 20 s.
    */
   async reach(
     tls: TlsFiles | undefined,
@@ -120,7 +140,8 @@ export class KnownAgent {
     if (this.trust === "trusted") return undefined;
     const { clock } = this.#runtime;
     const { at, failure } = this.probe(tls);
-    const waitMs = this.trust === "suspect" ? SUSPECT_MS : waitsLong ? PROBE_MS : UNTRIED_MS;
+    const waitMs =
+      this.trust === "suspect" ? SUSPECT_WAIT_MS : waitsLong ? PROBE_MS : UNTRIED_WAIT_MS;
     const bounds = { ms: Math.max(0, at + waitMs - clock.monotonic()), clock, signals: [signal] };
     const outcome = failure.then((error) => ({ error }));
     const answer = await within(outcome, bounds);
@@ -129,16 +150,16 @@ export class KnownAgent {
     return new RpcUnavailableError(`The ${this.text} is not responding.`);
   }
 
-  /** Sends a health check, unless one is under way. */
+  /** Sends a health check, or returns the one under way. Its outcome updates `trust`. */
   probe(tls: TlsFiles | undefined): AgentProbe {
     const connection = this.connection(tls);
     if (this.#probe?.connection === connection) return this.#probe;
     const { clock } = this.#runtime;
-    const asked = connection.health(clock, PROBE_MS).then(
+    const healthCheck = connection.health(clock, PROBE_MS).then(
       () => undefined,
       (error: ServiceError) => error,
     );
-    const failure = asked.then((error) => {
+    const failure = healthCheck.then((error) => {
       const isSilent = error?.code === status.DEADLINE_EXCEEDED;
       const failed = error && (isSilent || error.code === status.UNAVAILABLE) ? error : undefined;
       if (this.#probe?.connection === connection) this.#probe = undefined;
@@ -152,7 +173,7 @@ export class KnownAgent {
     return this.#probe;
   }
 
-  /** Asks a suspect in the background, so that it is used again, or reported as unreachable. */
+  /** Probes a suspect agent in the background, to trust it again or report it as unreachable. */
   recheck(tls: TlsFiles | undefined, store: Store): void {
     const now = this.#runtime.clock.monotonic();
     if (this.trust !== "suspect" || now < this.#recheckAt) return;
@@ -179,7 +200,7 @@ export class KnownAgent {
     return `agent ${this.name} at ${this.record.address}`;
   }
 
-  /** The connection with these certificates, shared by all calls. */
+  /** Returns the shared connection for `tls`, or a new one if the certificates have changed. */
   connection(tls: TlsFiles | undefined): AgentConnection {
     const material = tls?.(FILES_MS);
     const known = this.#connections.get(tls);
@@ -190,7 +211,7 @@ export class KnownAgent {
     return connection;
   }
 
-  /** Updates it from its key. */
+  /** Takes over the record that was just read from the agent's key. */
   see(revision: Revision, record: AgentRecord): void {
     this.revision = revision;
     this.record = record;
@@ -198,20 +219,20 @@ export class KnownAgent {
     this.#gone = sharedAbort();
   }
 
-  /** Notes that its key has gone. */
+  /** Notes that the agent's key has disappeared from the store. */
   vanish(): void {
     this.revision = 0;
     this.#gone.abort();
   }
 
-  /** Notes that another life has its name. */
+  /** Notes that another incarnation has taken the agent's name. */
   replace(): void {
     this.#replaced = true;
     this.vanish();
     this.retire();
   }
 
-  /** Closes its connections after its last call, once the directory has dropped it. */
+  /** Called when the directory drops the agent. Its connections close after the last call. */
   retire(): void {
     this.#retired = true;
     if (this.calls > 0) return;
@@ -227,11 +248,16 @@ export class KnownAgent {
     if (this.#retired) this.retire();
   }
 
-  /** An agent closes the connection of a worker whose certificate has expired, without a reason. */
+  /**
+   * Creates the error for a failed probe. The worker checks the expiry of its own certificate here,
+   * because an agent rejects an expired one by closing the connection without a reason.
+   */
   #errorOf(error: ServiceError, tls: TlsFiles | undefined): Error {
-    const isOwn = (certifiedUntil(tls) ?? Number.POSITIVE_INFINITY) < this.#runtime.clock.now();
-    if (!isOwn && !isExpiredCertificate(error.details)) return unavailable(this.text, error);
-    const text = isOwn
+    const isOwnCertExpired =
+      (certifiedUntil(tls) ?? Number.POSITIVE_INFINITY) < this.#runtime.clock.now();
+    if (!isOwnCertExpired && !isExpiredCertificate(error.details))
+      return unavailable(this.text, error);
+    const text = isOwnCertExpired
       ? `The worker's certificate has expired, so it cannot call ${this.text}.`
       : `The certificate of ${this.text} is not valid now: ${errorTextOf(error)}`;
     return new RpcDeniedError(text, { cause: error });

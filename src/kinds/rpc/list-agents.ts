@@ -1,3 +1,8 @@
+/**
+ * Lists the live agents of a store. Each agent publishes a record in the store while it is alive.
+ * `readAgents` returns those records, and `listAgents` also sends every agent a health check to
+ * learn how many calls it is running.
+ */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { readTls, type TlsFiles, type TlsOptions } from "../../base/security/tls-files.ts";
 import { systemClock } from "../../base/time/clock.ts";
@@ -51,16 +56,20 @@ export async function listAgents(
   const tls = options.tls && readTls(options.tls);
   return mapConcurrent(await readAgents(store), async (agent) => ({
     ...agent,
-    running: await runningAt(agent, tls, timeoutMs),
+    running: await askRunningCount(agent, tls, timeoutMs),
   }));
 }
 
 /** All live agents of a store, sorted by name, without asking them. */
 export async function readAgents(store: Store): Promise<readonly AgentFacts[]> {
-  return [...(await listLiveAgents(store))].map(([name, record]) => factsOf(name, record));
+  return [...(await listLiveAgents(store))].map(([name, record]) => toAgentFacts(name, record));
 }
 
-async function runningAt(
+/**
+ * Asks an agent for its number of running calls. Returns `undefined` if it does not answer in time,
+ * or if another incarnation, such as a restarted agent, answers at its address.
+ */
+async function askRunningCount(
   { address, incarnation, tls }: AgentFacts,
   files: TlsFiles | undefined,
   timeoutMs: number,
@@ -70,7 +79,7 @@ async function runningAt(
   return health?.incarnation === incarnation ? health.running : undefined;
 }
 
-function factsOf(name: string, record: AgentRecord): AgentFacts {
+function toAgentFacts(name: string, record: AgentRecord): AgentFacts {
   const { incarnation, address, tls, labels, methods, version, host, pid } = record;
   return {
     name,

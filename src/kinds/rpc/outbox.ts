@@ -1,12 +1,14 @@
 /**
- * What a call at an agent still has to send to its caller.
+ * Buffers the messages that an agent sends to the worker (the *caller*) while a method runs: log
+ * lines, progress, and finally the result or failure. Each call has one `Outbox`.
  *
- * A handler never waits for its caller. If the stream is blocked, because the network or the worker
- * is slow, only this much is kept: the newest progress, the last log lines (`call-log.ts`), and the
- * end. Once the stream is writable again, they are sent in the order lines, progress, end. So a
- * call needs a bounded amount of memory, however much its handler reports.
+ * Normally a message is written to the gRPC stream at once. A method never waits for its caller, so
+ * while the stream is blocked or no caller is connected, the outbox keeps only the last log lines,
+ * the newest progress and the final message. It sends them in that order once it can. A call
+ * therefore needs bounded memory, however much its method reports.
  *
- * The next caller gets all of that again, since it is unknown what has reached the one before.
+ * A call can outlive its caller, and another attempt can attach to it. The new caller is sent the
+ * kept messages again, because it is unknown which of them reached the previous one.
  */
 
 import { Metadata, type ServerWritableStream, type status } from "@grpc/grpc-js";
@@ -25,16 +27,16 @@ import {
 /** The server's side of a call's stream. */
 export type CallStream = ServerWritableStream<CallRequest, CallEvent>;
 
-/** Why a call ends without an outcome of its handler. */
+/** The gRPC error status with which a call ends instead of a result or failure of its method. */
 export interface Refusal {
   readonly status: status;
   readonly code: ErrorCode;
   readonly text: string;
-  /** How the method's program ended. */
+  /** How the method's child program exited, if it ran one that was stopped. */
   readonly exit?: TaskFailure;
 }
 
-/** Ends a stream with a status. `notBegun`: the method has not begun, and never will. */
+/** Ends a stream with an error status. `notBegun` promises that the method never starts. */
 export function refuse(stream: CallStream, refusal: Refusal, notBegun: boolean): void {
   const { status, code, text, exit } = refusal;
   const metadata = new Metadata();
@@ -52,8 +54,10 @@ export class Outbox {
   #linesSent = 0;
   /** The newest progress, and whether it still has to be sent. */
   #progress: CallEvent | undefined;
-  #progressWaits = false;
+  #isProgressUnsent = false;
+  /** The final message: the method's result or failure. */
   #end: CallEvent | undefined;
+  /** Whether the final message was written to a stream. */
   #sent = false;
   #closed = false;
 
@@ -76,10 +80,11 @@ export class Outbox {
     return this.#sent;
   }
 
-  /** Sends everything that is kept to a new caller, and from now on the rest. */
+  /** Makes `stream` the caller. Sends it the call's state (`how`), then the kept messages. */
   attach(stream: CallStream, how: AcceptedMessage | undefined): void {
     this.#stream = stream;
-    this.#progressWaits = this.#progress !== undefined;
+    this.#isProgressUnsent = this.#progress !== undefined;
+    // A caller with `countsLog` skips lines that it already has, so the log can be sent again.
     if (stream.request.countsLog) this.#linesSent = 0;
     stream.on("drain", () => {
       if (stream === this.#stream) this.#flush();
@@ -93,7 +98,7 @@ export class Outbox {
     if (accepted) this.#stream?.write({ event: "accepted", accepted });
   }
 
-  /** A caller is gone. Returns whether the call has no caller now. */
+  /** Notes that a stream has closed. Returns true if that stream was the current caller. */
   detach(stream: CallStream): boolean {
     if (stream !== this.#stream) return false;
     this.#stream = undefined;
@@ -111,7 +116,7 @@ export class Outbox {
   progress(percent: number, detail: Buffer): void {
     if (this.#hasEnded) return;
     this.#progress = { event: "progress", progress: { percent, detail } };
-    this.#progressWaits = true;
+    this.#isProgressUnsent = true;
     this.#flush();
   }
 
@@ -148,6 +153,7 @@ export class Outbox {
     return this.#closed || this.#end !== undefined;
   }
 
+  /** Writes pending messages until none is left or the stream blocks. The final one ends it. */
   #flush(): void {
     for (;;) {
       const stream = this.#stream;
@@ -164,11 +170,15 @@ export class Outbox {
 
   #next(request: CallRequest): CallEvent | undefined {
     if (this.#linesSent < this.#log.count) return this.#nextLines(request);
-    const progress = this.#progressWaits ? this.#progress : undefined;
-    this.#progressWaits = false;
+    const progress = this.#isProgressUnsent ? this.#progress : undefined;
+    this.#isProgressUnsent = false;
     return progress ?? this.#end;
   }
 
+  /**
+   * Builds one message of all unsent log lines. For a caller with `countsLog` it includes their
+   * position in the log. Other callers get only the text, and never get a line twice.
+   */
   #nextLines({ countsLog }: CallRequest): CallEvent {
     const tail = this.#log.from(this.#linesSent);
     const log = countsLog

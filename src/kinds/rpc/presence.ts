@@ -1,16 +1,17 @@
 /**
- * Keeps an agent's key `agent/{name}` in the store on a session, so that the key exists exactly
- * while the agent is believed alive. It is written when the agent registers, and again for changes
- * that callers should know: that it has no capacity, or is about to leave.
+ * Registers an agent in the store, so that workers can find it. The agent's record is stored at
+ * `agent/{name}` under a *session*: a lease that the process keeps renewing. If the process dies at
+ * any step, the lease expires and the key disappears. The record is written again when workers
+ * should know of a change, such as that the agent has no capacity or is shutting down.
  *
- * The key is only created if it is absent, so two live agents never share a name. An agent that
- * finds its name taken calls the other at its address. If that answers with the incarnation in the
- * key, it is alive, and the name is refused immediately. Otherwise the other is dead or about to
- * end, and its key goes when its lease expires. That is awaited, so an agent that has crashed can
- * be restarted right away. An agent that lost its lease but is alive registers again with the same
- * incarnation, and may find its own key.
+ * The key is created only if it is absent, so two live agents never share a name. The record has
+ * the agent's *incarnation*, a random id that a restart changes. If the key already exists:
  *
- * If the process dies at any step, the lease expires and the key goes.
+ * - With our own incarnation, it is left over from a lease that this agent lost, and is deleted.
+ * - Otherwise the other agent gets a health check. If it answers with the incarnation in the key,
+ *   it is alive, and registration fails at once.
+ * - If it does not, it is dead or about to end, and registration waits for its lease to expire. So
+ *   an agent that has crashed can be restarted right away.
  */
 import { hostname } from "node:os";
 import type { Runtime } from "../../base/async/loop.ts";
@@ -28,10 +29,11 @@ import type { ResolvedAgentOptions } from "./agent-options.ts";
 import { PROTOCOL } from "./protocol.ts";
 import { AgentNameTakenError } from "./rpc-errors.ts";
 
-/** Servers notice late that a lease has expired. */
+/** Extra time to wait for a key to disappear, because stores notice an expired lease late. */
 const EXPIRY_LATE_MS = 3_000;
 const INCARNATION_BYTES = 8;
 
+/** The fields of an agent's record that may change after it has registered. */
 type ChangingField =
   | "leaving"
   | "free"
@@ -42,7 +44,7 @@ type ChangingField =
   | "recalls"
   | "strays";
 
-/** What an agent adds to its registration: fields of its record, and other writes. */
+/** What the `open` callback returns: fields for the record, and writes to commit with it. */
 interface Opened extends Pick<AgentRecord, "free" | "records" | "recalls"> {
   readonly also?: readonly Write[];
 }
@@ -52,8 +54,8 @@ export interface AgentPresence {
   readonly incarnation: string;
   readonly session: Session;
   /**
-   * Updates the published data. A failure is harmless: callers then learn it from the agent itself.
-   * If the key is gone, this ends the session and resolves to false.
+   * Updates the agent's record, and resolves to true. If the key is gone, this ends the session and
+   * resolves to false. A failed write is harmless: workers learn of the change when they call.
    *
    * @throws what the store throws.
    */
@@ -72,9 +74,9 @@ export function newIncarnation(random: Runtime["random"]): string {
 }
 
 /**
- * Registers an agent that can be called at `address`. `open` is called once nobody else has the
- * name and before anybody can find the agent, because calls may arrive before the store's answer
- * does.
+ * Registers an agent that can be called at `address`. The callback `open` prepares the agent for
+ * calls. It runs once the name is free but before the key is written, because workers may see the
+ * key and call before the store has acknowledged the write.
  *
  * @throws AgentNameTakenError (`AGENT_NAME_TAKEN`) when another live agent has the name.
  */
@@ -86,7 +88,7 @@ export async function register(
 ): Promise<AgentPresence> {
   const { clock, random, name, leaseTtlMs } = options;
   const key = agentKey(name);
-  await untilFree(store, { ...options, dial }, key, incarnation);
+  await untilNameIsFree(store, { ...options, dial }, key, incarnation);
   const { also = [], ...fields } = await open(incarnation);
   let record: AgentRecord = {
     incarnation,
@@ -101,13 +103,14 @@ export async function register(
     pid: process.pid,
     startedAt: clock.now(),
     ttlMs: leaseTtlMs,
+    // `keeps` tells workers that a method keeps running for a while if its caller disconnects.
     ...(options.callerGraceMs > 0 ? { keeps: true } : undefined),
     ...fields,
     ...certificateOf(options),
   };
   const unlisted = new AbortController();
   const sessionOptions = { key, also, ends: unlisted.signal };
-  const session = await enter(store, { clock, random }, record, sessionOptions);
+  const session = await openAgentSession(store, { clock, random }, record, sessionOptions);
   return {
     incarnation,
     session,
@@ -120,7 +123,8 @@ export async function register(
   };
 }
 
-async function enter(
+/** Opens the session, which creates the agent's key if it is absent. */
+async function openAgentSession(
   store: Store,
   runtime: Runtime,
   record: AgentRecord,
@@ -133,14 +137,14 @@ async function enter(
       ttlMs: record.ttlMs,
     });
   } catch (error) {
-    // Another agent was faster.
+    // If the key exists now, another agent has registered the name since it was checked.
     const entry = error instanceof StoreRefusedError ? await store.get(options.key) : undefined;
     throw entry ? nameTaken(entry) : error;
   }
 }
 
-/** Waits until the key of a silent agent has gone, or removes the key if it is our own. */
-async function untilFree(
+/** Resolves once the name is free, as described at the top. Throws if the name stays taken. */
+async function untilNameIsFree(
   store: Store,
   { clock, tls, dial }: ResolvedAgentOptions & { readonly dial: Dial },
   key: string,

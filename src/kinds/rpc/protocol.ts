@@ -1,4 +1,12 @@
-/** The protocol between workers and agents, as documented in `proto/etask/agent.proto`. */
+/**
+ * The gRPC protocol between workers and agents: TypeScript types for the messages of
+ * `proto/etask/agent.proto`, the service definition, and the encoding of payloads.
+ *
+ * A worker (the *caller*) sends a `CallRequest`, and the agent answers with a stream of
+ * `CallEvent`s: `accepted`, any number of `progress` and `log`, and finally `result` or `failure`.
+ * An agent that refuses or abandons the call ends the stream with an error status and the trailers
+ * below.
+ */
 import { Metadata } from "@grpc/grpc-js";
 import { fromJSON, type MethodDefinition } from "@grpc/proto-loader";
 import { decodeJson, encodeJson } from "../../base/values/json.ts";
@@ -22,28 +30,47 @@ export const EXIT_TRAILER = "etask-exit-bin";
 /** Asks an agent to run a method for one attempt. */
 export interface CallRequest {
   readonly protocol: number;
+  /** The id of the agent's life that the caller expects, which a restart changes; empty for any. */
   readonly incarnation: string;
   readonly task: string;
   readonly attempt: number;
+  /** Grows with each attempt of a task. The agent refuses a lower one than it has seen. */
   readonly fence: number;
   readonly method: string;
   readonly input: Buffer;
   readonly headers: Readonly<Record<string, string>>;
+  /** The next attempt will come to this agent, so the method may go on if the caller is lost. */
   readonly keep?: boolean;
+  /** Identifies the run of the task. It changes with a manual retry, or when the id is reused. */
   readonly edition?: string;
+  /** How many attempts have recorded an outcome. An attempt that was lost does not count. */
   readonly outcomes?: number;
+  /** The agent accepts the call only while its node has spare capacity. */
   readonly idle?: boolean;
+  /** The agent may stop this idle call when the node gets busy. */
   readonly preemptible?: boolean;
+  /**
+   * Set if the agent must record the call in the store before the method begins. That write applies
+   * only while this worker is alive and the task's state has the revision `revision`.
+   */
   readonly worker?: string;
   readonly revision?: number;
+  /** The task's position in the agent's waitlist; a lower string comes first. */
   readonly order?: string;
+  /** How many times a method will have begun for the task once this call begins. */
   readonly begun?: number;
+  /** The method must not begin after this time, in epoch milliseconds; 0 for no limit. */
   readonly expiresAt?: number;
+  /** The caller has a payload codec, so an agent that stores results needs one too. */
   readonly hasCodec?: boolean;
   readonly idempotencyKey?: string;
+  /** The task chose this agent by its labels, not by its name. */
   readonly byLabels?: boolean;
+  /** If refused, the task may go to another agent, so this one keeps no slot for it. */
   readonly mayMove?: boolean;
+  /** The caller skips log lines that it already has, so lines may be sent again. */
   readonly countsLog?: boolean;
+  /** How many times this attempt has made the same call before. */
   readonly repeat?: number;
 }
 
@@ -63,11 +90,11 @@ export interface FailureMessage {
   readonly noAlert?: boolean;
 }
 
-/** The call was accepted; with its state. */
+/** Tells the caller that the method begins, unless one of these flags reports another state. */
 export interface AcceptedMessage {
-  /** It waits for the end of an older attempt. */
+  /** The method does not begin yet, because an older call of the task is still running. */
   readonly waits?: boolean;
-  /** Its method has announced that it ends the agent. */
+  /** The method has announced that it will end the agent, for example by a reboot. */
   readonly endsAgent?: boolean;
 }
 

@@ -1,5 +1,6 @@
 /**
- * Postpones tasks that no agent can handle now.
+ * Postpones an `rpcTask` whose agent is absent, busy or unreachable. The task's handler calls these
+ * functions on the worker and returns their `Snooze`, a request to run the task again later.
  *
  * The worker snoozes such a task, which uses up no attempt and frees the slot. The task joins a
  * *waitlist*: the tasks that wait for the same agent, or for the same labels. When an agent comes
@@ -32,17 +33,21 @@ import { AgentAbsentError, AgentGoneError, NotAccepted } from "./rpc-errors.ts";
 const POLL_SOON_MS = 5_000;
 /** How often it checks if a Beat will release it, in case that release is missed. */
 const POLL_LATE_MS = 86_400_000;
-/** The same if it fails once its agent is absent, because no release tells it of that. */
+/** How often a task with `ifAbsent: "fail"` checks. No release tells it that its agent is gone. */
 const POLL_PRESENCE_MS = 3_600_000;
-/** How often a task checks whether its agent is late. */
+/** How often a task that waits for its agent to restart checks whether the agent is overdue. */
 const RESTART_MS = 30_000;
-/** How long an agent that does not publish its capacity is left alone. */
+/** How long a task waits after a refusal by an agent that does not publish its free slots. */
 const BUSY_MS = 1_000;
 /** How often a task checks whether its earlier call has ended, or widens its choice of nodes. */
 const EARLIER_CALL_MS = 2_000;
 
 /** The error codes for a lost agent or connection, as opposed to a failed method. */
-const LOSSES: ReadonlySet<string> = new Set(["AGENT_GONE", "AGENT_RESTARTED", "RPC_UNAVAILABLE"]);
+const CONNECTION_LOSS_CODES: ReadonlySet<string> = new Set([
+  "AGENT_GONE",
+  "AGENT_RESTARTED",
+  "RPC_UNAVAILABLE",
+]);
 
 /** An agent that was called. `seen`: the revision of the agent's key before the call. */
 export interface Called {
@@ -64,8 +69,8 @@ export async function untilPresent(call: CallOptions): Promise<Snooze> {
   // A node that has the labels but lacks the method releases no task. So a task that chooses by
   // labels checks by itself, at growing intervals, and fails once it finds only such nodes.
   const backoffMs = POLL_SOON_MS * 2 ** (1 + (call.context.calls?.refused ?? 0));
-  const mostMs = agent ? POLL_LATE_MS : Math.min(backoffMs, POLL_LATE_MS);
-  return { ...(await joinWaitlist(call, text, { agent, seen }, mostMs)), unbegun: true };
+  const maxWaitMs = agent ? POLL_LATE_MS : Math.min(backoffMs, POLL_LATE_MS);
+  return { ...(await joinWaitlist(call, text, { agent, seen }, maxWaitMs)), unbegun: true };
 }
 
 /** Postpones a task while an earlier call of the task still runs, or has taken its node down. */
@@ -95,9 +100,11 @@ export async function untilCallEnds(call: CallOptions, earlier: Acceptance): Pro
  */
 export async function putOff(error: unknown, call: CallOptions, called?: Called): Promise<Snooze> {
   const { context, directory, choice } = call;
+  // First, find out whether the cause is temporary. If it is not, the attempt fails.
   const isRefused = error instanceof NotAccepted;
   const cause = (isRefused ? error.cause : error) as EtaskError;
   if (context.signal.aborted) throw cause;
+  // The agent lacks the key to decode the task. `waitForKey` pauses the task by throwing.
   if (isRefused && cause instanceof DecodeFailedError) context.calls?.waitForKey(cause);
   const others = directory.find(choice).filter((other) => other !== called?.agent);
   const isBusy = cause?.code === "AGENT_BUSY";
@@ -108,17 +115,19 @@ export async function putOff(error: unknown, call: CallOptions, called?: Called)
     isRefused &&
     cause.code === "RPC_DENIED" &&
     (isExpiredCertificate(cause.message) || others.some(isTrusted));
-  const mayPass = isBusy || isDenied || LOSSES.has(cause?.code);
-  if (!mayPass) throw cause;
+  const isTemporary = isBusy || isDenied || CONNECTION_LOSS_CODES.has(cause?.code);
+  if (!isTemporary) throw cause;
   // The connection is expected to break if the method has announced that it ends its agent.
   if (!isBusy && !call.isRecorded && (await hasEnded(call)))
     return untilBack(call, choice as string);
+  // The method may have begun, so `requireRepeatable` throws for a task with `atMostOnce`.
   if (!isRefused) {
     const options = exitIn(failureOf(cause)) && { cause };
     context.calls?.requireRepeatable(`its call was interrupted (${cause.message})`, options);
   }
   const stopped = cause instanceof AgentGoneError && cause.stopped ? cause : undefined;
   if (!isRefused && !isBusy && !stopped) throw cause;
+  // The task will run again: at once if another agent would accept it, or else after a wait.
   if (isBusy) called?.agent.refused(called.seen);
   const isUnreachable = isDenied || cause.code === "RPC_UNAVAILABLE";
   const hasAlternative = !called || others.some((other) => wouldAccept(other, call));
@@ -147,21 +156,25 @@ function untilBack(call: CallOptions, agent: string): Promise<Snooze> {
   return joinWaitlist(call, `agent ${agent} to be back`, { agent, seen }, RESTART_MS);
 }
 
-/** Postpones a task until an agent that it may call has capacity, or for at most `mostMs`. */
+/**
+ * Builds the snooze that puts a task into the waitlist of its agent or labels. The task runs again
+ * when the Beat releases it, or else after about `maxWaitMs`. `reason` is shown to users.
+ */
 async function joinWaitlist(
   { directory, choice: wanted, context, ifAbsent, reviewMs = EARLIER_CALL_MS }: CallOptions,
   reason: string,
   wait: Omit<AgentWait, "choice">,
-  mostMs = ifAbsent === "fail" ? POLL_PRESENCE_MS : POLL_LATE_MS,
+  maxWaitMs = ifAbsent === "fail" ? POLL_PRESENCE_MS : POLL_LATE_MS,
 ): Promise<Snooze> {
   const leader = await readLeader(context.store);
   const isNamed = typeof wanted === "string";
   const choice = isNamed ? wanted : encodeSelector(wanted);
   // A task that allows or excludes certain nodes checks soon, because it may widen that choice.
   const isNarrowed = !isNamed && (wanted.only ?? wanted.except) !== undefined;
-  const checkMs = leader ? mostMs : POLL_SOON_MS;
+  const checkMs = leader ? maxWaitMs : POLL_SOON_MS;
   const jitter = 0.75 + 0.5 * directory.runtime.random.next();
   const delayMs = Math.round(Math.min(checkMs, isNarrowed ? reviewMs : checkMs) * jitter);
+  // Passed on so that the task notices if an operator removes ("forgets") its node meanwhile.
   const forgottenSeen = context.calls?.forgottenSeen;
   return { ...snooze(delayMs, reason), calls: { choice, ...wait, forgottenSeen } };
 }

@@ -1,14 +1,18 @@
 /**
- * Routes a task with a running call back to its node, after a restore has lost the call's record.
- * The node lists such tasks under `recalls` in its key (`call-recovery.ts`), but needs a moment to
- * notice the loss.
+ * Sends a task back to the agent that is still running its method, after the store has lost writes,
+ * as in a restore from a backup.
+ *
+ * Normally a worker finds a running call through the call's record in the store. If that record is
+ * lost, the worker could start the method a second time on another node. So an agent that notices
+ * the loss *recalls* the tasks of its calls: it lists hashes of their ids under `recalls` in its
+ * own record. This file is the worker's side, which waits for those lists and searches them.
  */
 import { createHash } from "node:crypto";
 import { within } from "../../base/async/within.ts";
 import type { CallOptions } from "./call-options.ts";
 import type { KnownAgent } from "./known-agent.ts";
 
-/** How long agents get to notice a loss. They use the store at least once per lease. */
+/** How long agents get to notice lost writes. They use the store at least once per lease. */
 const NOTICE_MS = 10_000;
 const RECALL_LENGTH = 11;
 
@@ -17,7 +21,7 @@ export function recallOf(task: string): string {
   return createHash("sha256").update(task).digest("base64url").slice(0, RECALL_LENGTH);
 }
 
-/** The agent that has a call of this task from before a loss, if the task has labels. */
+/** Finds the agent that recalls this task. Only a task that chooses by labels needs to search. */
 export function recallingAgent(options: CallOptions): KnownAgent | undefined {
   const { directory, choice, context } = options;
   if (typeof choice === "string") return undefined;
@@ -27,9 +31,12 @@ export function recallingAgent(options: CallOptions): KnownAgent | undefined {
 }
 
 /**
- * After a loss, waits until the task's agent has a key, or for labels until one lists the task, or
- * until all have had the time for that. The task keeps its permits, because its method may be
- * running. Resolves to whether the records must be read again.
+ * Waits for the task's agent if the store has recently lost writes (at `directory.lostAt`). The
+ * wait ends when the named agent is registered, when an agent with the task's labels recalls the
+ * task, or when agents have had `NOTICE_MS` to do so. The task keeps its permits meanwhile, because
+ * its method may be running.
+ *
+ * Resolves to true if the loss was recent, so that the caller must read the call records again.
  */
 export async function untilRecalled(options: CallOptions): Promise<boolean> {
   const { directory, choice, context } = options;

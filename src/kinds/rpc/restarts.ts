@@ -11,6 +11,11 @@
  *
  * The restarted agent polls the tasks of old promises, and removes a promise once its task has
  * ended and its call has no record left, which would need the promise for a late result.
+ *
+ * A promise here is a stored record, not a JavaScript `Promise`. `Restarts` is the agent's side,
+ * and `hasEnded` and `deadlineOfCall` are the worker's. The `accepted/` record is the agent's note
+ * that it has accepted a call. An *edition* identifies one run of a task, so that a promise does
+ * not answer a manual retry.
  */
 
 import { aborted } from "../../base/async/aborted.ts";
@@ -40,7 +45,7 @@ import { isTaskWanted } from "./task-wanted.ts";
 
 const POLL_MS = 2_000;
 
-/** The stored promises of one agent. */
+/** Stores, answers from and cleans up the restart promises of one agent. */
 export class Restarts {
   readonly #store: Store;
   readonly #agent: string;
@@ -48,7 +53,7 @@ export class Restarts {
   readonly #inherited = new Map<string, RestartRecord>();
   /** The tasks for which this process has stored a promise. */
   readonly #own = new Set<string>();
-  /** Whether the agent's role allows it to record calls. */
+  /** Whether the agent's role in the store gives it access to `accepted/` records. */
   readonly #mayRecord: boolean;
 
   private constructor(store: Store, agent: string, records: boolean) {
@@ -72,9 +77,11 @@ export class Restarts {
   }
 
   /**
-   * Records that a call will have succeeded if the agent is back by this time.
+   * Stores the promise that a call has succeeded if the agent is back in time. It is called when
+   * the method announces the agent's end, and again with `result` if the method still returns one.
    *
-   * @throws AgentGoneError if the call counts as lost, because its permits are free then.
+   * @throws AgentGoneError if the call is already recorded as lost. Its permits have been released
+   *   then, so the method may no longer take the node down.
    */
   async promise(
     request: CallRequest,
@@ -89,6 +96,7 @@ export class Restarts {
       ...time,
       ...(result !== undefined && { result }),
     };
+    // A request without `worker` has no `accepted/` record to check.
     if (!request.worker) return write(this.#store, this.#agent, task, record);
     const key = acceptanceKey(this.#agent, task);
     const writes = [restartWrite(this.#agent, task, record)];
@@ -98,7 +106,9 @@ export class Restarts {
       await this.#store.commit([{ guards, writes }]);
       return;
     }
-    // These guards contradict, so the commit only returns the call's record. A read could be stale.
+    // The first commit has contradictory guards on purpose: it fails and returns the call's record
+    // (`otherwise`), whereas a plain read could be stale. The next one requires that record to be
+    // unchanged.
     let guards = [keyPresent(key), keyAbsent(key)];
     for (;;) {
       const [answer] = await this.#store.commit([{ guards, writes, otherwise: [key] }]);
@@ -119,6 +129,7 @@ export class Restarts {
     return (await readRestart(this.#store, this.#agent, task))?.edition === edition;
   }
 
+  /** Deletes the promise of a call. */
   async withdraw({ task }: CallRequest): Promise<void> {
     this.#inherited.delete(task);
     this.#own.delete(task);
@@ -135,6 +146,8 @@ export class Restarts {
       await this.#readInherited();
       mustRead = false;
     };
+    // An epoch is a period in which the store loses no writes. After each one, the promises are
+    // read again, because a restore may have brought deleted ones back.
     return inEachEpoch(this.#store, signal, async (_, ends) => {
       while (!ends.aborted && (mustRead || this.#inherited.size > 0)) {
         if (mustRead) await read().catch(() => {});
@@ -147,6 +160,7 @@ export class Restarts {
     });
   }
 
+  /** Loads the promises of earlier processes, and deletes unreadable and obsolete ones. */
   async #readInherited(): Promise<void> {
     const [store, agent] = [this.#store, this.#agent];
     for (const [task, record] of await listRestarts(store, agent)) {
@@ -156,6 +170,7 @@ export class Restarts {
     }
   }
 
+  /** Deletes a promise if its task no longer needs it and its call has no `accepted/` record. */
   async #prune(task: string): Promise<void> {
     if (await isTaskWanted(this.#store, task)) return;
     const guards = this.#mayRecord ? [keyAbsent(acceptanceKey(this.#agent, task))] : [];
@@ -166,8 +181,8 @@ export class Restarts {
 }
 
 /**
- * Whether a task has ended the agent that it names, and may still wait for its return. For calls
- * that are not recorded.
+ * Whether this task's method has shut down the agent that the task names, and the agent still has
+ * time to come back. It is used for calls without an `accepted/` record.
  *
  * @throws AgentNotBackError (`AGENT_NOT_BACK`) when the time for it is over.
  */

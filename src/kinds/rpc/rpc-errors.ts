@@ -1,3 +1,8 @@
+/**
+ * The errors of tasks that call agents or gRPC services. Errors that implement `FailureHints` steer
+ * the task's retry: `final` forbids further attempts, `retryAfterMs` delays the next one, and
+ * `pausesLimit` also pauses the limit that the task shares with others.
+ */
 import { EtaskError } from "../../base/errors.ts";
 import { ABORT_TEXTS, type AbortReason, type FailureHints } from "../../task/failure.ts";
 import { withFacts } from "../../task/failure-facts.ts";
@@ -23,7 +28,7 @@ export class AgentNotBackError extends EtaskError implements FailureHints {
   readonly final: boolean = true;
 }
 
-/** The agent was restarted during the call and is alive. The call died with its former life. */
+/** The agent was restarted during the call. It is alive again, but the call was lost. */
 export class AgentRestartedError extends EtaskError {
   readonly code = "AGENT_RESTARTED";
 }
@@ -33,7 +38,7 @@ export class AgentAbsentError extends EtaskError {
   readonly code = "AGENT_ABSENT";
 }
 
-/** The agent has reached its limit of calls, or waits there for the end of an older call. */
+/** The agent has reached its limit of calls, or an older call of the task is still running. */
 export class AgentBusyError extends EtaskError implements FailureHints {
   readonly code = "AGENT_BUSY";
   readonly retryAfterMs: number = 1_000;
@@ -122,23 +127,28 @@ const TEXTS: Readonly<Record<CallAbortReason, string>> = {
   "agent-lease-lost": "The agent lost its lease and is considered dead.",
 };
 
-/** The reason with this name; if it is unknown, that the caller is gone. */
+/** Parses a reason that a worker has sent. An unknown one counts as `"disconnected"`. */
 export function abortReasonOf(text: string): CallAbortReason {
   return Object.hasOwn(TEXTS, text) ? (text as CallAbortReason) : "disconnected";
 }
 
-const ABOUT_CALL = /^(RPC_|AGENT_|OUTCOME_UNKNOWN$|ATTEMPT_ABORTED$)/;
+/** Matches the error codes that concern a call to a node. */
+const CALL_ERROR_CODE = /^(RPC_|AGENT_|OUTCOME_UNKNOWN$|ATTEMPT_ABORTED$)/;
 
 /**
- * @internal Records the node with the error of a call. The error of a method arrives without its
- * class. Other errors of etask, such as those of the store, are not about the node.
+ * @internal Attaches the node's name to an error of a call. That includes every error that is not
+ * an `EtaskError`, because a method's errors arrive without their class. Errors of etask that are
+ * not about the node, such as those of the store, are returned unchanged.
  */
 export function onNode(error: unknown, node: string): unknown {
-  const isUnrelated = error instanceof EtaskError && !ABOUT_CALL.test(error.code);
+  const isUnrelated = error instanceof EtaskError && !CALL_ERROR_CODE.test(error.code);
   return error instanceof Error && !isUnrelated ? withFacts(error, { node }) : error;
 }
 
-/** @internal The method of a call has not begun; `cause` says why. Never leaves the task. */
+/**
+ * @internal Wraps the error (`cause`) of a call whose method has certainly not begun. The task's
+ * handler unwraps it, so users never see this class.
+ */
 export class NotAccepted extends Error {
   constructor(cause: Error) {
     super(cause.message, { cause });

@@ -1,3 +1,16 @@
+/**
+ * Defines `rpcTask`, a task whose work is done by a method of an agent. The task's handler runs on
+ * a worker, where each attempt goes through these steps (see `run`):
+ *
+ * - It reads the *records* of the task's earlier calls, which agents store when they accept a call.
+ *   If this very call is recorded, the attempt follows it to its end instead of calling again.
+ * - It chooses a live agent, by name or by labels.
+ * - It runs `beforeCall`, calls the agent, and returns the method's result.
+ *
+ * If the task cannot run now, the handler returns a `Snooze`, which postpones it without using up
+ * an attempt. `unbegun` on a snooze says that no method has started. `context.calls` is the
+ * worker's bookkeeping of the attempt's calls, which isolated handlers and `runHandler` lack.
+ */
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { readTls, type TlsFiles, type TlsOptions } from "../../base/security/tls-files.ts";
@@ -124,15 +137,16 @@ export function rpcTask<In = void, Out = unknown, Progress = unknown, Parsed = I
     ...(input && { input }),
     run: async (value, context) => {
       const check = beforeCall && (() => beforeCall(value, context));
-      return (await runAt(route, value, context, check)) as Out;
+      return (await runAttempt(route, value, context, check)) as Out;
     },
   };
   // Producers see the input's type before validation, handlers the type after it.
   const call = defineTask(definition) as unknown as BaseTask<In, Out, Progress>;
-  Object.assign(call, { callsAgent: true, agentOf: (value: Parsed) => nameOf(agent, value) });
-  return output === undefined ? call : call.derive({ run: checkedBy(output, method) });
+  Object.assign(call, { callsAgent: true, agentOf: (value: Parsed) => agentNameOf(agent, value) });
+  return output === undefined ? call : call.derive({ run: withOutputCheck(output, method) });
 }
 
+/** The validated options that say which agent to call, and how. */
 interface Route<Input> {
   readonly agent: AgentChoice | ((input: Input) => AgentChoice);
   readonly method: string;
@@ -141,7 +155,10 @@ interface Route<Input> {
 }
 
 /** Calls the agent like the base task, and validates its result. */
-function checkedBy<In, Out, Progress>(output: StandardSchemaV1<unknown, Out>, method: string) {
+function withOutputCheck<In, Out, Progress>(
+  output: StandardSchemaV1<unknown, Out>,
+  method: string,
+) {
   return async (base: Handler<In, Out, Progress>, input: In, context: TaskContext<Progress>) => {
     const result = await base(input, context);
     if (isSnooze(result)) return result;
@@ -149,7 +166,8 @@ function checkedBy<In, Out, Progress>(output: StandardSchemaV1<unknown, Out>, me
   };
 }
 
-async function runAt<Input>(
+/** The task's handler. It resolves the choice of agent, encodes the input, and calls `run`. */
+async function runAttempt<Input>(
   { agent: given, ...route }: Route<Input>,
   input: Input,
   context: CallOptions["context"],
@@ -160,12 +178,15 @@ async function runAt<Input>(
   const needs = { method: route.method, tls: !!route.tls, whileDrained: calls?.whileDrained };
   const choice = typeof asked === "string" ? asked : { labels: asked.labels, ...needs };
   const bytes = encodeValue(input);
-  // A task that was enqueued by name has not been checked for this.
+  // The producer of a task that was enqueued by name could not check this limit. `payloadOf` is
+  // called only to throw the usual error for an input that is too large.
   if (bytes.byteLength > MESSAGE_PAYLOAD_BYTES_MAX) {
     const bytesMax = MESSAGE_PAYLOAD_BYTES_MAX;
     payloadOf(input, { what: "input", of: route.method, bytesMax, bounded: "agents" });
   }
+  // One attempt may make the same call several times. The count tells those calls apart.
   const repeat = (await calls?.count(callDigest(route.method, bytes))) ?? 0;
+  // The directory is this process's shared view of the live agents.
   const directory = AgentDirectory.of(calls?.lastingStore ?? context.store);
   const done = directory.use();
   try {
@@ -176,7 +197,11 @@ async function runAt<Input>(
   }
 }
 
-/** Handles the error of a call. A program that did not start may start on another node. */
+/**
+ * Postpones the task after a failed call, or throws. If the agent could not start the method's
+ * program, the error is thrown. For a task that chooses by labels it is made retryable, because the
+ * program may start on another node.
+ */
 async function afterError(error: unknown, call: CallOptions, called?: Called): Promise<Snooze> {
   if (!isStartFailure(error)) return putOff(error, call, called);
   called?.agent.startFailures.failed(call.method);
@@ -185,14 +210,17 @@ async function afterError(error: unknown, call: CallOptions, called?: Called): P
   throw error;
 }
 
+/** Follows an earlier call, or chooses an agent and calls it. Resolves to a result or a snooze. */
 async function run(given: CallOptions, beforeCall?: () => unknown): Promise<unknown> {
   const { calls } = given.context;
+  // `followed` is the record of this very call. `awaited` is another call that must end first.
   const { records, followed, awaited } = await readEarlierCalls(given);
   if (calls?.isRepeat || followed) await calls?.recallLog();
   if (followed) {
     const stopped = (error: unknown) => afterError(error, { ...given, isRecorded: true });
     return followRecorded(given, followed).catch(stopped).catch(rethrowWithNode(followed.agent));
   }
+  // Throws if the task has `atMostOnce` and has already begun with a different call.
   await requireFirstCall(given);
   const ending = ifExpired(given) ?? (await ifForgotten(given));
   if (ending) return ending;
@@ -206,7 +234,7 @@ async function run(given: CallOptions, beforeCall?: () => unknown): Promise<unkn
     // The chosen agent may have replaced a node that was forgotten since the check above.
     const forgotten = await ifForgotten(options);
     if (forgotten) return forgotten;
-    const pause = beforeCall && (pauseOf(await beforeCall()) ?? ifExpired(options));
+    const pause = beforeCall && (requireSnoozeOrNothing(await beforeCall()) ?? ifExpired(options));
     if (pause) return pause;
     const seen = records.find((record) => record.agent === agent.name)?.revision ?? 0;
     return await callAgent(call, agent, seen)
@@ -230,28 +258,29 @@ function rethrowWithNode(choice: CallOptions["choice"]): (error: unknown) => nev
   };
 }
 
+/** Whether the agent can be asked to record this call in the store. */
 function canRecord({ context: { calls }, repeat }: CallOptions, agent: KnownAgent): boolean {
   // compat(api): an older agent would take a repeated call for the first one.
   if (repeat > 0 && agent.isOlder) return false;
   return calls !== undefined && Boolean(agent.record.records);
 }
 
-/** Gives back a task that may no longer start. The Beat ends it. */
+/** Returns a snooze if the task's deadline for starting has passed. The Beat then expires it. */
 function ifExpired({ context, directory }: CallOptions): Snooze | undefined {
   const expiresAt = context.calls?.expiresAt ?? Number.POSITIVE_INFINITY;
   if (expiresAt > directory.runtime.clock.now()) return undefined;
   return { ...snooze(0, "its expiry"), unbegun: true };
 }
 
-/** Cancels and gives back a task that was meant for a forgotten node. */
+/** Cancels the task and returns a snooze if an operator has removed ("forgotten") its node. */
 async function ifForgotten({ choice, context }: CallOptions): Promise<Snooze | undefined> {
   if (typeof choice !== "string") return undefined;
   const isCancelled = await context.calls?.cancelIfForgotten(choice);
   return isCancelled ? { ...snooze(0, "its cancellation"), unbegun: true } : undefined;
 }
 
-/** Reads the answer of `beforeCall`. A `false` is refused, not read as "go on". */
-function pauseOf(answer: unknown): Snooze | undefined {
+/** Validates what `beforeCall` returned. `false` is an error, so that it cannot mean "go on". */
+function requireSnoozeOrNothing(answer: unknown): Snooze | undefined {
   if (answer === undefined) return undefined;
   if (isSnooze(answer)) return { ...answer, reason: answer.reason ?? "beforeCall", unbegun: true };
   throw new InvalidOptionsError(
@@ -259,8 +288,11 @@ function pauseOf(answer: unknown): Snooze | undefined {
   );
 }
 
-/** The agent's name as far as a producer can tell it. The worker decides, and reports errors. */
-function nameOf<Input>(agent: Route<Input>["agent"], input: Input): string | undefined {
+/**
+ * Computes the agent's name when a task is enqueued; `undefined` for labels. Errors are ignored
+ * here, because the worker computes the choice again and reports them.
+ */
+function agentNameOf<Input>(agent: Route<Input>["agent"], input: Input): string | undefined {
   try {
     const choice = typeof agent === "function" ? agent(input) : agent;
     return isTaskName(choice) ? choice : undefined;

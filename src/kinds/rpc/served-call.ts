@@ -1,12 +1,17 @@
 /**
- * One call at an agent: runs its method, and keeps the outcome for a worker that asks again.
+ * The agent's side of one call. The agent creates a `ServedCall` for a worker's request, and calls
+ * `run` once the call has a slot. `run` invokes the user's method, and streams its progress, log
+ * and result to the *caller*, which is one attempt of a task on a worker.
  *
- * Its caller is one attempt at a task. When the connection breaks because the caller is gone,
- * either the handler is told to stop immediately, or the call is kept, which happens if the task's
- * next attempt will come here. A kept call continues without a caller until that attempt takes it
- * over. It is told to stop if none has come within {@link KeepOptions.graceMs}, or as soon as the
- * store says that the task is over. The grace period restarts whenever the store cannot confirm a
- * new caller.
+ * If the caller disconnects, the method is normally aborted at once. A *kept* call is the
+ * exception: its request says that the task's next attempt will come to this agent, so the method
+ * continues until that attempt takes the call over (`isFor`, `takeOver`). It is aborted if no
+ * attempt has come within {@link KeepOptions.graceMs}, or once the store shows that the task has
+ * ended. The grace period restarts whenever the store cannot confirm a new caller.
+ *
+ * A *recorded* call also has a record in the store, from which a later attempt can learn how it
+ * ended. A request's `fence` identifies the attempt, and `outcomes` counts the task's attempts that
+ * stored an outcome, so it does not change when an attempt is merely lost.
  */
 
 import { untilOver } from "../../base/async/within.ts";
@@ -40,7 +45,7 @@ export const NOT_BEGUN: MethodEnd = { is: "stopped", notBegun: true };
 
 /** What happens to calls without a caller. */
 export interface KeepOptions extends AgentEndDeps {
-  /** How long they continue; 0: not at all. */
+  /** How long a method continues without a caller; 0 aborts it at once. */
   readonly graceMs: number;
   /** Whether the task still needs an attempt, as far as is known. */
   readonly isWanted: (call: WantedCall) => Promise<boolean>;
@@ -48,9 +53,9 @@ export interface KeepOptions extends AgentEndDeps {
 
 /** A call that this agent has taken on. */
 export class ServedCall {
-  /** Its task has `whileDrained`. */
+  /** Whether the task has the option `whileDrained`, so that it may run on a drained node. */
   isExempt = false;
-  /** The store has lost writes since its caller came, and may not know of its attempt. */
+  /** Whether the store has lost writes, as in a restore, since the current caller attached. */
   predatesLoss = false;
   readonly #deps: KeepOptions;
   readonly #onAnnounce: (call: ServedCall) => string | undefined;
@@ -61,7 +66,7 @@ export class ServedCall {
   readonly #abort = new AbortController();
   /** Ends the wait for another caller. */
   #callerWait: AbortController | undefined;
-  /** Set while it is rebooting. */
+  /** Set once the method has announced that it will end the agent, for example by a reboot. */
   #agentEnd: AgentEnd | undefined;
   /** When the wait for another caller is over, by the monotonic clock. */
   #waitsUntil = 0;
@@ -85,7 +90,7 @@ export class ServedCall {
     return this.#state;
   }
 
-  /** Changes the state, and reports it to the caller. Returns false if that is too late. */
+  /** Applies a state change and tells the caller. Returns false if the state does not allow it. */
   change(change: CallChange): boolean {
     const before = this.#state;
     this.#state = nextState(before, change);
@@ -99,13 +104,13 @@ export class ServedCall {
     return this.#request;
   }
 
-  /** Tells it apart from other calls of its task. */
+  /** A hash of the method, input and repeat count, which tells the calls of a task apart. */
   get digest(): string {
     this.#digest ??= digestOf(this.#request);
     return this.#digest;
   }
 
-  /** The result or failure of its method, as its record would have it. */
+  /** The method's result or failure, in the form in which the call's record stores it. */
   get end(): MethodEnd | undefined {
     const { last } = this.#outbox;
     if (last?.event === "result") {
@@ -153,29 +158,38 @@ export class ServedCall {
     return fence === own.fence && (!worker || !own.worker || worker === own.worker);
   }
 
-  /** Whether this call, running or finished, does what another one asks for. */
+  /**
+   * Whether `request` asks for the same work as this call, so that it may take the call over, or
+   * get its outcome, instead of running the method again. That needs the same run of the task, the
+   * same method and input, and an outcome that no earlier attempt has already used.
+   */
   isFor(request: CallRequest): boolean {
     const { method, input, outcomes = 0 } = this.#request;
     if (this.#state === "refused") return false;
     const hasEnded = this.#state === "ended";
-    // The attempt of a recorded call follows it to its end, even if it was told to stop.
+    // A running recorded call can be joined even after an abort, until an outcome is stored. Any
+    // other call must be kept and not aborted.
     const isFollowed = this.isRecorded && !hasEnded && outcomes === request.outcomes;
     if (!isFollowed && (!this.isKept || request.keep !== true || this.signal.aborted)) return false;
     if (request.method !== method || !this.#isOfEdition(request)) return false;
     if (request.repeat !== this.#request.repeat) return false;
     if (hasEnded ? digestOf(request) !== this.digest : !request.input.equals(input)) return false;
     const { last, sent } = this.#outbox;
-    // If an outcome was recorded since, a caller may have acted on this result already.
+    // The work is the same. It can be shared if it is still running, or if the task has stored no
+    // outcome since this call's attempt.
     if (!last || this.isOfCaller(request) || this.#request.outcomes === request.outcomes) {
       return true;
     }
+    // A lower count means that the store has lost outcomes, so this one is needed again.
     if (this.predatesLoss && (request.outcomes ?? 0) < outcomes) return true;
+    // A later outcome exists, so only a result that no caller has received is still of use.
     return last.event === "result" && !sent;
   }
 
   /**
-   * Whether a request is of the same run of the task: its `edition` is its creation time and its
-   * counts of restarts. A task that was lost and created again has a new time, but its old key.
+   * Whether a request belongs to the same run of the task. An `edition` consists of the task's
+   * creation time and its counts of restarts. A task that the store lost and that was created again
+   * has a new time but the same idempotency key, so the time is ignored in that case.
    */
   #isOfEdition({ edition, idempotencyKey }: CallRequest): boolean {
     const own = this.#request;
@@ -187,7 +201,8 @@ export class ServedCall {
 
   /** Gives the call to another attempt, or to the same one on another connection. */
   takeOver(stream: CallStream): void {
-    // A caller that has seen the record sends no expiry, but the method may not have begun yet.
+    // Keep the original expiry: a caller that has seen the call's record sends none, although the
+    // method may not have begun yet.
     const { input, expiresAt = 0 } = this.#request;
     this.predatesLoss &&= this.isOfCaller(stream.request);
     this.#request = { ...stream.request, input, expiresAt };
@@ -212,7 +227,11 @@ export class ServedCall {
     this.#callerWait?.abort();
   }
 
-  /** Aborts for a newer attempt. A caller that has stopped the method still learns its end. */
+  /**
+   * Aborts the method because a newer attempt has called, and tells the old caller that it is
+   * stale. The exception is the caller of a running recorded call that has itself stopped the
+   * method, by a timeout or a cancel: it stays connected to learn how the method ends.
+   */
   supersede(): void {
     const { reason } = (this.signal.reason ?? {}) as Partial<CallAbortedError>;
     const isAwaited = reason === "timeout" || reason === "cancelled";
@@ -220,7 +239,9 @@ export class ServedCall {
     this.abort("superseded");
   }
 
-  /** Ends the caller's stream. A method that runs goes on; any other will not begin. */
+  /**
+   * Ends the caller's stream with an error. A running method continues; a waiting one never begins.
+   */
   refuse(refusal: Refusal): void {
     if (!isBegun(this.#state)) this.change("refuse");
     this.#outbox.refuse(refusal, this.#state === "refused");
@@ -230,25 +251,27 @@ export class ServedCall {
   /** Why the method of a call that was told to stop will not begin; `undefined` for other calls. */
   get abortRefusal(): Refusal | undefined {
     const error = this.signal.reason as CallAbortedError | undefined;
-    return error && (STOPS[error.reason] ?? busy(error.message));
+    return error && (STOP_REFUSALS[error.reason] ?? busy(error.message));
   }
 
   /**
-   * Runs the method, unless the call was refused, and tells the caller its outcome. Resolves to
-   * what its record is to say; to `undefined` if it ends the agent. Never rejects.
+   * Runs the method, unless the call was refused, and sends the outcome to the caller. Resolves to
+   * the outcome for the call's record, or to `undefined` if the method ends the agent. Never
+   * rejects.
    */
   async run(method: AgentMethod): Promise<MethodEnd | undefined> {
     // The agent may have begun to stop while it waited for the call's record.
-    const stop = this.signal.aborted && STOPS[(this.signal.reason as CallAbortedError).reason];
+    const stop =
+      this.signal.aborted && STOP_REFUSALS[(this.signal.reason as CallAbortedError).reason];
     if (stop) this.refuse(stop);
     if (!this.change("begin")) return NOT_BEGUN;
-    // The message must be out before a method blocks the event loop.
+    // Let the `accepted` message go out first, because the method may block the event loop.
     await nextTurn(this.#deps.clock);
-    const end = await this.#call(method);
+    const end = await this.#invoke(method);
     if (!end) this.refuse(GONE);
     this.change("end");
     this.#callerWait?.abort();
-    // An ended call only has to recognize its input, which may be large.
+    // Free the input, which may be large. Its digest is enough to recognize a repeated request.
     if (this.isKept) {
       this.#digest = this.digest;
       this.#request = { ...this.#request, input: encodeValue(undefined) };
@@ -256,13 +279,15 @@ export class ServedCall {
     return end && this.#withLog(end);
   }
 
+  /** Adds the last log lines to an outcome, unless both together are too large for one commit. */
   #withLog(end: MethodEnd): MethodEnd {
     // Beside a result of the largest size, the lines would not fit into a commit.
     const fits = this.#outbox.bytes <= MESSAGE_PAYLOAD_BYTES_MAX;
     return { ...end, log: this.#log.from(fits ? 0 : this.#log.count) };
   }
 
-  async #call(method: AgentMethod): Promise<MethodEnd | undefined> {
+  /** Invokes the method and queues its result or failure. `undefined`: the agent is ending. */
+  async #invoke(method: AgentMethod): Promise<MethodEnd | undefined> {
     try {
       this.signal.throwIfAborted();
       if (this.hasExpired)
@@ -280,12 +305,17 @@ export class ServedCall {
     }
   }
 
+  /**
+   * Handles an error of the method. If the method was aborted for a reason that is not the task's
+   * fault, the call ends as `stopped`. Any other error is sent to the caller as a failure.
+   */
   #fail(error: unknown): MethodEnd {
     const reason = this.signal.aborted
       ? (this.signal.reason as CallAbortedError).reason
       : undefined;
     const stop =
-      reason && (STOPS[reason] ?? (this.isRecorded ? RECORDED_STOPS[reason] : undefined));
+      reason &&
+      (STOP_REFUSALS[reason] ?? (this.isRecorded ? RECORDED_STOP_REFUSALS[reason] : undefined));
     if (stop) {
       const exit = exitIn(failureOf(error));
       this.refuse({ ...stop, ...(exit && { exit }) });
@@ -313,6 +343,7 @@ export class ServedCall {
     }
   }
 
+  /** Waits for a new caller. Aborts the method if the grace period or the task ends first. */
   async #awaitCaller(): Promise<void> {
     const { clock, isWanted } = this.#deps;
     const caller = new AbortController();
@@ -329,6 +360,7 @@ export class ServedCall {
     }
   }
 
+  /** Builds the method's `call` argument. Its getters follow a takeover by another attempt. */
   #context(): AgentCall {
     const call = this;
     let percent = 0;
@@ -368,15 +400,15 @@ export class ServedCall {
   }
 }
 
-/** The reasons to stop a method after which its task waits again, and what its caller is told. */
-const STOPS: Partial<Record<CallAbortReason, Refusal>> = {
+/** The abort reasons after which the task waits again instead of failing, each with its status. */
+const STOP_REFUSALS: Partial<Record<CallAbortReason, Refusal>> = {
   stopping: GONE,
   "agent-lease-lost": GONE,
   preempted: busy("The agent has no capacity for idle tasks."),
 };
 
-/** The same for reasons that only the next attempt learns, from the stored record. */
-const RECORDED_STOPS: Partial<Record<CallAbortReason, Refusal>> = {
+/** Further such reasons for recorded calls, whose next attempt reads the stop from the record. */
+const RECORDED_STOP_REFUSALS: Partial<Record<CallAbortReason, Refusal>> = {
   shutdown: busy("The call was stopped along with its worker."),
   "lease-lost": busy("The call was stopped along with its worker."),
   superseded: STALE,

@@ -1,19 +1,22 @@
 /**
- * Recognizes that an agent could not start a program. That is the fault of the node, so a task with
- * labels loses only its attempt, and workers keep such tasks away from the node.
+ * Recognizes errors which mean that an agent's method could not start its program, for example
+ * because the command is not installed. That is the node's fault. So a task that chooses its agent
+ * by labels loses only the attempt, and workers avoid a node on which a method keeps failing so.
  *
- * The error's code alone does not prove that nothing ran: a method may pass on such an error after
- * other work. So a task with `atMostOnce` is retried only if the error has the agent's marker.
+ * The error's code alone does not prove that nothing ran, because a method may throw such an error
+ * after other work. A task with `atMostOnce` is therefore retried only if the agent has also set
+ * `notStarted` on the error.
  */
 import type { Clock } from "../../base/time/clock.ts";
 
-/** A node is avoided for so long after so many failures. Fewer would not show in the findings. */
+/** How long a node is avoided after its last failure. */
 const AVOID_MS = 30_000;
+/** Failures in a row before a node is avoided. Fewer would not show up in the findings. */
 const FAILURES_MIN = 5;
 
-const CODES: readonly unknown[] = ["COMMAND_NOT_FOUND", "COMMAND_NOT_EXECUTABLE"];
+const START_FAILURE_CODES: readonly unknown[] = ["COMMAND_NOT_FOUND", "COMMAND_NOT_EXECUTABLE"];
 
-interface ErrorFacts {
+interface ErrorFields {
   readonly code?: unknown;
   readonly notStarted?: unknown;
 }
@@ -23,15 +26,15 @@ export function markNotStarted(error: Error): Error {
   return Object.assign(error, { notStarted: true });
 }
 
-/** Whether an error has that marker. `COMMAND_FAILED` has it if the node lacked resources. */
+/** Whether an error is marked `notStarted`. A `COMMAND_FAILED` is if the node lacked resources. */
 export function isNotStarted(error: unknown): boolean {
-  const { code, notStarted } = Object(error) as ErrorFacts;
-  return notStarted === true && (CODES.includes(code) || code === "COMMAND_FAILED");
+  const { code, notStarted } = Object(error) as ErrorFields;
+  return notStarted === true && (START_FAILURE_CODES.includes(code) || code === "COMMAND_FAILED");
 }
 
 /** Whether an error, or a stored failure, says that a program could not be started. */
 export function isStartFailure(error: unknown): boolean {
-  return CODES.includes((Object(error) as ErrorFacts).code) || isNotStarted(error);
+  return START_FAILURE_CODES.includes((Object(error) as ErrorFields).code) || isNotStarted(error);
 }
 
 /** The methods that an agent has lately failed to start for this worker. */

@@ -1,12 +1,15 @@
 /**
- * What an agent does about calls that were recorded as lost while it was cut off.
+ * Runs in an agent, and handles the calls that were declared lost while the agent was cut off from
+ * the store. When an agent's lease expires, a worker or the Beat marks the records of its calls as
+ * lost, and the tasks may be retried elsewhere. A call whose method is still running is a *stray*.
  *
- * Their methods go on, because the next attempt may take them over, and a result still counts. But
- * a method is told to stop once another node has accepted its task. The agent's role may not read
- * the records of other nodes, so it learns that from the task.
+ * After the agent has registered again, it polls the records of its running calls. A stray method
+ * continues, because the next attempt may take it over and its result still counts. It is aborted
+ * only once another node has accepted the task. The agent reads that from the task's state, because
+ * its role in the store may not allow it to read the call records of other nodes.
  *
- * The store no longer shows these calls as open. So the agent's key lists them as `strays` until
- * they end, or an attempt takes them over.
+ * The store no longer shows strays as open calls, so the agent lists their tasks under `strays` in
+ * its own record until they end or an attempt takes them over.
  */
 
 import { type Runtime, runLoop } from "../../base/async/loop.ts";
@@ -20,7 +23,7 @@ import type { CallRequest } from "./protocol.ts";
 import type { ServedCall } from "./served-call.ts";
 
 const POLL_MS = 1_000;
-/** How long after the agent's return a worker may still act on its absence. */
+/** For this long after the agent's return, a worker may still mark one of its calls as lost. */
 const DOUBT_MS = 30_000;
 /** Most tasks that the agent's key lists. */
 const STRAYS_MAX = 100;
@@ -41,7 +44,7 @@ export class StrayCalls {
   #watched: readonly ServedCall[] = [];
   /** When the agent last registered again, by the monotonic clock. */
   #returnedAt = 0;
-  /** The tasks that the agent's key lists; `undefined` after a write that may have failed. */
+  /** The task ids last written to `strays`, one per line; `undefined` if that is uncertain. */
   #reported: string | undefined = "";
 
   constructor(deps: StrayCallsDeps) {
@@ -67,12 +70,15 @@ export class StrayCalls {
     });
   }
 
+  /** Checks each watched call once, and publishes the list of strays. */
   async #check(): Promise<void> {
     const watched = this.#watched;
     const isInDoubt = this.#deps.clock.monotonic() < this.#returnedAt + DOUBT_MS;
     const running = watched.filter(({ state }) => state === "begun");
     const isStray = await mapConcurrent(running, (call) => this.#checkCall(call));
     const strays = running.filter((_, index) => isStray[index]);
+    // Once no more calls can be marked as lost, only the strays need watching. A list that
+    // `noteReturn` has replaced meanwhile is left alone.
     if (watched === this.#watched) this.#watched = isInDoubt ? running : strays;
     await this.#report(strays.slice(0, STRAYS_MAX).map(({ request }) => request.task));
   }
@@ -91,13 +97,16 @@ export class StrayCalls {
     return true;
   }
 
-  /** Whether another node has accepted the task since its start number `begun`, which was here. */
+  /**
+   * Whether another node has accepted the task after this call. The task's state counts the calls
+   * that agents have accepted (`accepted`), and `begun` is this call's number in that count.
+   */
   async #hasMoved(request: CallRequest, begun: number): Promise<boolean> {
     const { task, stateRevision } = await readRecords(this.#deps.store, request.task);
     if (!task?.state || stateRevision <= (request.revision ?? request.fence)) return false;
     const { agent, accepted = 0 } = task.state;
     if (accepted > begun) return true;
-    // A start is counted only with the outcome of its attempt.
+    // `accepted` is only updated when an attempt ends, so also check where the task runs now.
     const latest = agentRunning(task) ?? (accepted === begun ? agent : undefined);
     return latest !== undefined && latest !== this.#deps.agent;
   }

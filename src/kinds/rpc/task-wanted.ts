@@ -1,3 +1,7 @@
+/**
+ * Lets an agent check in the store whether a task still needs its work. The agent uses this to
+ * abort a method whose worker has disconnected, and to clean up records of tasks that have ended.
+ */
 import type { Store } from "../../store/store.ts";
 import { mustKeepEntries, readRecords } from "../../task/read/task-reader.ts";
 import { editionOf } from "../../task/records/current.ts";
@@ -7,6 +11,7 @@ import type { CallRequest } from "./protocol.ts";
 /** What decides whether a call is still wanted. */
 export interface WantedCall {
   readonly request: CallRequest;
+  /** Whether the store has lost writes, as in a restore, since the call's worker attached. */
   readonly predatesLoss: boolean;
 }
 
@@ -17,14 +22,17 @@ export interface WantedCall {
  */
 export async function isTaskWanted(store: Store, id: string): Promise<boolean> {
   const read = await readRecords(store, id);
+  // A task whose records cannot be read may still be active.
   if (mustKeepEntries(read)) return true;
   const { task } = read;
   return task !== undefined && !task.cancel && !(task.state && isFinal(task.state.state));
 }
 
 /**
- * The same for a call. One from before the store lost writes is also wanted if its task is missing,
- * or has expired because its start is missing.
+ * Whether a call should continue, which is normally so while its task is wanted. If the store has
+ * lost writes since the call began, the task's records may be outdated. The call is then also
+ * wanted if the task is missing, has expired because its start was lost, or shows another run
+ * (`edition`) than the call's.
  */
 export async function isCallWanted(store: Store, call: WantedCall): Promise<boolean> {
   if (await isTaskWanted(store, call.request.task)) return true;

@@ -1,16 +1,20 @@
 /**
- * Gives an agent's last free slots to its tasks in *order*: by priority, then age.
+ * Runs in an agent, and gives its last free slots to tasks in the right order: by priority, then
+ * age. A task's `order` is a string that sorts that way.
  *
- * Workers take tasks in parallel, so calls arrive in any order. The store knows the earlier ones:
- * those that wait in the agent's waitlist (`call/`), and those that are on their way (`expected/`).
- * A task whose producer did not know its agent is in neither while it is taken or given back, so
- * the agent also remembers those that it has refused or seen in the waitlist. It does not remember
- * a task that may go to another node: that counts only while it is in a waitlist by labels, or
- * reserved here.
+ * Workers take tasks in parallel, so calls arrive in any order. Before the agent starts a call, it
+ * asks `admits`, which counts the tasks that should go first. If they outnumber the other free
+ * slots, the call is refused, and the slots are *kept* for them. Earlier tasks are known from:
  *
- * A slot is kept free for an earlier task for at most {@link KEPT_MS}. That bounds how long a task
- * that waits for a limit or a worker, or is cancelled meanwhile, holds up the others. If a call has
- * been held up that long by a succession of such tasks, all that come before it lose their slots.
+ * - the waitlists in the store (`call/`), of tasks that wait for this agent by name or by labels;
+ * - the `expected/` entries in the store, of tasks that are on their way to this agent;
+ * - memory, of tasks that this agent has refused or seen in its own waitlist. If a producer did not
+ *   know a task's agent, the task is in neither list while a worker takes or requeues it. Tasks
+ *   that may go to another node are not remembered.
+ *
+ * A slot is kept for at most {@link KEPT_MS}, so that a task that waits for a limit or a worker, or
+ * is cancelled, cannot hold up the others for long. If a succession of such tasks has held up a
+ * call for that long, all tasks before that call lose their slots.
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { remember } from "../../base/collections/remember.ts";
@@ -30,20 +34,18 @@ import type { CallRequest } from "./protocol.ts";
 import { isTaskWanted } from "./task-wanted.ts";
 
 const KEPT_MS = 5_000;
-/** Most tasks whose slots are kept. With more free slots, all of these can start anyway. */
+/** How many tasks are read from the front of each list. With this many free slots, none is kept. */
 const HEAD_SIZE = CONTESTED_SLOTS;
-/**
- * If it takes several reads to find the waitlists by labels, they are cached this long for each.
- */
+/** The list of label waitlists is cached this long for each extra read that it took to find it. */
 const WAITLISTS_CACHED_MS = 100;
-/** How soon a role that lacks access to those waitlists is tried again. */
+/** How long to wait before reading the label waitlists again after the store denied access. */
 const DENIED_MS = 30_000;
 
-/** The `until` of a task whose time starts only when it first holds up another one. */
+/** The `until` of a task whose time limit has not started, because it has held up no call yet. */
 const NOT_YET = Number.POSITIVE_INFINITY;
 
 /** Tasks by id, with their order and until when their slot is kept. */
-type Kept = Map<string, { readonly order: string; until: number }>;
+type KeptSlots = Map<string, { readonly order: string; until: number }>;
 
 /** The slots of an agent. */
 export interface WaitlistSlots {
@@ -62,17 +64,20 @@ export class Waitlist {
   readonly #store: Store;
   readonly #agent: string;
   readonly #clock: Clock;
-  readonly #waiting: Kept = new Map();
-  #expected: Kept = new Map();
+  /** The remembered tasks: refused here, or seen in the waitlist under this agent's name. */
+  readonly #waiting: KeptSlots = new Map();
+  /** The first tasks under `expected/`, as last read. */
+  #expected: KeptSlots = new Map();
   readonly #node: NodeFacts;
-  /** The waitlists by labels that select this node, and their first tasks. */
+  /** The cached names (`callees`) of the label waitlists that match this node, and their expiry. */
   #byLabels = { callees: [] as readonly string[], until: 0 };
-  #labelled: Kept = new Map();
+  /** The first tasks of those label waitlists. */
+  #labelled: KeptSlots = new Map();
   /** The calls that were refused for earlier tasks since the last admission, and since when. */
   readonly #heldUp = new Map<string, number>();
-  /** Tasks before this order have lost their slots, as long as any of them is seen. */
+  /** Tasks that sort before this order have lost their slots. It is reset once none is left. */
   #cutoff = "";
-  /** The Beat neither releases nor removes these tasks, so no slot is kept for them. */
+  /** Tasks with unreadable records. The Beat never releases them, so no slot is kept for them. */
   #unreadable: readonly string[] = [];
 
   constructor(store: Store, agent: string, node: NodeFacts, clock: Clock) {
@@ -88,14 +93,14 @@ export class Waitlist {
       readWaitlist(this.#store, this.#agent, HEAD_SIZE),
       this.#readLabelled(),
     ]);
-    for (const { id, order } of named) this.#keep(id, order);
-    this.#labelled = keptOf(labelled, this.#labelled);
+    for (const { id, order } of named) this.#keepSlotFor(id, order);
+    this.#labelled = toKeptSlots(labelled, this.#labelled);
     return [...named, ...labelled].map(({ order }) => order).sort()[0];
   }
 
   /** Notes that a call was refused, and will come again. */
   refused({ task, order, mayMove }: CallRequest): void {
-    if (order && !mayMove) this.#keep(task, order);
+    if (order && !mayMove) this.#keepSlotFor(task, order);
   }
 
   /** Whether a call that has a slot may go next. If so, its task leaves the waitlist. */
@@ -103,6 +108,7 @@ export class Waitlist {
     if (order && slots.free < HEAD_SIZE) {
       const before = await this.#tasksAhead(order, slots);
       const now = this.#clock.monotonic();
+      // The map removes duplicates, because a task may be in several lists.
       if (new Map(before).size > slots.free) {
         const since = this.#heldUp.get(task) ?? now;
         remember(this.#heldUp, task, since, HEAD_SIZE);
@@ -110,7 +116,7 @@ export class Waitlist {
         if (now < since + KEPT_MS) return false;
         this.#cutoff = order;
       }
-      // The tasks behind this one hold up no slot for now.
+      // This call goes first, so the tasks behind it hold up nobody, and their time limit is reset.
       for (const other of this.#labelled.values()) if (other.order > order) other.until = NOT_YET;
     }
     this.#heldUp.clear();
@@ -120,7 +126,8 @@ export class Waitlist {
 
   /** The earlier tasks for which a slot is kept. */
   async #tasksAhead(order: string, slots: WaitlistSlots) {
-    // In this order, because a task with labels that leaves its waitlist becomes an expected one.
+    // Read the waitlists first: a task moves from a label waitlist to `expected/`, and reading in
+    // the opposite order could miss it in both.
     await this.read().catch(() => {});
     await this.#readExpected().catch(() => {});
     const now = this.#clock.monotonic();
@@ -134,7 +141,8 @@ export class Waitlist {
   }
 
   /**
-   * Finds unreadable tasks. compat(data): deletes entries that older workers left of ended tasks.
+   * Updates the list of unreadable tasks. compat(data): also deletes the `expected/` entries that
+   * older workers left behind for tasks that have ended.
    */
   async tidy(): Promise<void> {
     const kept = [...this.#waiting].filter(([, { until }]) => until > this.#clock.monotonic());
@@ -150,7 +158,7 @@ export class Waitlist {
   /** Reads the first tasks under `expected/`, and deletes the entries of those that are late. */
   async #readExpected(): Promise<void> {
     const head = this.expects ? await readExpected(this.#store, this.#agent, HEAD_SIZE) : [];
-    const [expected, now] = [keptOf(head, this.#expected), this.#clock.monotonic()];
+    const [expected, now] = [toKeptSlots(head, this.#expected), this.#clock.monotonic()];
     this.#expected = expected;
     const late = head.filter(
       ({ id, order }) => order < this.#cutoff || (expected.get(id)?.until ?? NOT_YET) <= now,
@@ -158,6 +166,7 @@ export class Waitlist {
     await forgetExpected(this.#store, late);
   }
 
+  /** Reads the first tasks of every label waitlist that matches this node. */
   async #readLabelled(): Promise<WaitingCall[]> {
     if (this.#byLabels.until <= this.#clock.monotonic()) {
       const { waitlists, reads } = await readLabelWaitlists(this.#store).catch((error: unknown) => {
@@ -176,7 +185,8 @@ export class Waitlist {
     return (await mapConcurrent(this.#byLabels.callees, readHead)).flat();
   }
 
-  #keep(task: string, order: string): void {
+  /** Keeps a slot for a task from now on. When too many are remembered, only the first stay. */
+  #keepSlotFor(task: string, order: string): void {
     if (this.#unreadable.includes(task)) return;
     const now = this.#clock.monotonic();
     this.#waiting.set(task, { order, until: now + KEPT_MS });
@@ -188,8 +198,8 @@ export class Waitlist {
   }
 }
 
-/** The slots of these tasks, with the times that they had before. */
-function keptOf(calls: readonly WaitingCall[], before: Kept): Kept {
+/** Indexes freshly read tasks by id, carrying over each task's `until` from `before`. */
+function toKeptSlots(calls: readonly WaitingCall[], before: KeptSlots): KeptSlots {
   return new Map(
     calls.map(({ id, order }) => [id, { order, until: before.get(id)?.until ?? NOT_YET }]),
   );

@@ -1,10 +1,13 @@
 /**
- * Finds out what happened to an agent whose call was interrupted, or whose key has gone.
+ * Lets a worker find out what happened to an agent after a call was interrupted, or after the
+ * agent's key disappeared from the store. The worker repeats health checks until it can tell:
  *
- * The agent is asked for its state until something is certain: its own answer, the answer or the
- * key of a restarted agent (its next *life*), or a host that reports that nobody listens there any
- * more. A silent host may be cut off. It gets its lease's time while its key exists, and
- * {@link SILENT_MS} once that is gone.
+ * - `"alive"`: the agent answers with the same incarnation, the random id that a restart changes.
+ * - `"restarted"`: another incarnation answers, or has registered under the agent's name.
+ * - `"gone"`: the key is gone, and the host refuses connections or is silent for {@link SILENT_MS}.
+ * - `"unknown"`: the key still exists, but the agent has been silent for longer than its lease.
+ *
+ * Silence alone proves little, because the agent may only be cut off from this worker.
  */
 import type { ServiceError } from "@grpc/grpc-js";
 import { untilOver, within } from "../../base/async/within.ts";
@@ -15,19 +18,19 @@ import type { KnownAgent } from "./known-agent.ts";
 
 const PROBE_MS = 1_000;
 const PROBE_PAUSE_MS = 200;
-/** Servers notice late that a lease has expired. */
+/** Extra time to wait for the key to disappear, because stores notice an expired lease late. */
 const EXPIRY_LATE_MS = 2_000;
 /** How long an agent without a key may be cut off. */
 const SILENT_MS = 20_000;
-/** How long to wait for the agent's next life, to tell a restart from its end. */
+/** How long to wait for the agent to register again, to tell a restart from a final exit. */
 const NEXT_LIFE_MS = 500;
 
 /** `"unknown"` if it has a key but does not answer, or the attempt has to stop. */
 export type Whereabouts = "alive" | "restarted" | "gone" | "unknown";
 
 /**
- * Finds out the state of an agent. If its end is `expected`, it is gone as soon as it does not
- * answer.
+ * Finds out the state of an agent. `expected` says that the agent is expected to end, in which case
+ * the first unanswered health check means `"gone"`.
  */
 export async function whereabouts(
   { directory, tls }: { readonly directory: AgentDirectory; readonly tls: TlsFiles | undefined },
@@ -50,10 +53,12 @@ export async function whereabouts(
     }
     if (expected) return "gone";
     const silentMs = clock.monotonic() - begunAt;
+    // The signal `gone` aborts when the agent's key disappears.
     if (agent.gone.aborted) {
       const isRefused = health !== undefined && REFUSED.test(errorTextOf(health));
       if (isRefused || silentMs > SILENT_MS) {
-        const next = await nextLife(agent, directory);
+        const next = await awaitRegistration(agent, directory);
+        // If the same incarnation has registered again, keep checking.
         if (next !== agent) return next ? "restarted" : "gone";
       }
     } else if (silentMs > agent.record.ttlMs + EXPIRY_LATE_MS) return "unknown";
@@ -64,7 +69,8 @@ export async function whereabouts(
 
 const REFUSED = /ECONNREFUSED/;
 
-async function nextLife(
+/** Waits briefly for an agent with this name to be registered, and returns that agent. */
+async function awaitRegistration(
   agent: KnownAgent,
   directory: AgentDirectory,
 ): Promise<KnownAgent | undefined> {

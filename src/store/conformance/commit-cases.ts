@@ -1,3 +1,12 @@
+/**
+ * Conformance cases for `Store.commit`, which every store driver must pass. A commit is a list of
+ * *parts*. Each part is a conditional transaction: its writes apply atomically if all of its guards
+ * (conditions on keys) hold, and otherwise it returns the entries of the keys in `otherwise`.
+ *
+ * Each case gets an empty store. `write` commits without guards and returns the revision, `writes`
+ * builds a part without guards, and `plain` makes an entry comparable. `alone` marks a case during
+ * which nothing else may use the store.
+ */
 import assert from "node:assert/strict";
 import { del, keyAbsent, keyPresent, keyUnchanged, type Part } from "../part.ts";
 import { prefixRange } from "../range.ts";

@@ -1,10 +1,17 @@
+/**
+ * Conformance cases for *guards*, the conditions on a key that a store checks before it applies a
+ * transaction's writes. Every store driver must pass them.
+ *
+ * Each row of `table` becomes one case. The case gives the key `k` a history, commits a write to
+ * `w` under a guard on `k`, and checks that the write applied exactly if the guard should hold.
+ */
 import assert from "node:assert/strict";
 import { del, type Guard, keyAbsent, keyCreatedAt, keyPresent, keyUnchanged } from "../part.ts";
 import type { Revision, Store } from "../store.ts";
 import type { StoreCases, StoreHarness } from "./harness.ts";
 import { commitPart, putValue, text, write } from "./support.ts";
 
-/** What happened to the key `k` before a guard on it is judged. */
+/** Ways to prepare the key `k`. Each returns the revisions of the changes that it made. */
 const histories = {
   "a key that never was": async () => [],
   "a new key": async (store: Store) => [await write(store, putValue("k", "1"))],
@@ -24,21 +31,23 @@ const histories = {
 } satisfies Record<string, (store: Store) => Promise<Revision[]>>;
 
 type History = keyof typeof histories;
+/** Builds a guard from the revisions that a history returned. */
 type GuardOf = (revisions: readonly Revision[]) => Guard;
 
-const first: (of: (revision: Revision) => Guard) => GuardOf =
-  (of) =>
+/** Builds the guard from the history's first revision; `last` does so from its last one. */
+const first: (makeGuard: (revision: Revision) => Guard) => GuardOf =
+  (makeGuard) =>
   ([revision]) =>
-    of(revision as Revision);
-const last: (of: (revision: Revision) => Guard) => GuardOf = (of) => (revisions) =>
-  of(revisions.at(-1) as Revision);
+    makeGuard(revision as Revision);
+const last: (makeGuard: (revision: Revision) => Guard) => GuardOf = (makeGuard) => (revisions) =>
+  makeGuard(revisions.at(-1) as Revision);
 const unchanged = (revision: Revision) => keyUnchanged("k", revision);
 const created = (revision: Revision) => keyCreatedAt("k", revision);
 
 // Built by hand, because `keyUnchanged` treats revision 0 specially.
 const modifiedAt = (modRevision: Revision): Guard => ({ key: "k", is: "unchanged", modRevision });
 
-const table: readonly [guard: string, history: History, holds: boolean, of: GuardOf][] = [
+const table: readonly [guard: string, history: History, holds: boolean, makeGuard: GuardOf][] = [
   ["absent", "a key that never was", true, () => keyAbsent("k")],
   ["absent", "a new key", false, () => keyAbsent("k")],
   ["absent", "a deleted key", true, () => keyAbsent("k")],
@@ -71,8 +80,13 @@ const table: readonly [guard: string, history: History, holds: boolean, of: Guar
   ["created at its old creation", "a key deleted and made again", false, first(created)],
 ];
 
-async function judge({ store }: StoreHarness, history: History, holds: boolean, of: GuardOf) {
-  const guard = of(await histories[history](store));
+async function checkGuard(
+  { store }: StoreHarness,
+  history: History,
+  holds: boolean,
+  makeGuard: GuardOf,
+) {
+  const guard = makeGuard(await histories[history](store));
   const result = await commitPart(store, { guards: [guard], writes: [putValue("w", "written")] });
   assert.equal(result.applied, holds);
   const written = await store.get("w");
@@ -82,8 +96,8 @@ async function judge({ store }: StoreHarness, history: History, holds: boolean, 
 
 /** Every kind of guard on every kind of key. */
 export const guardCases: StoreCases = Object.fromEntries(
-  table.map(([guard, history, holds, of]) => [
+  table.map(([guard, history, holds, makeGuard]) => [
     `guard: "${guard}" ${holds ? "holds" : "does not hold"} for ${history}`,
-    (harness: StoreHarness) => judge(harness, history, holds, of),
+    (harness: StoreHarness) => checkGuard(harness, history, holds, makeGuard),
   ]),
 );

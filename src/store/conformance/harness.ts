@@ -1,9 +1,15 @@
+/**
+ * The types of the conformance suite, which checks that a store driver fulfils the `Store`
+ * contract. The driver's author provides a `StoreHarness`, and passes a fresh one to each
+ * `StoreCase`.
+ */
 import type { Revision, Store } from "../store.ts";
 
 /**
  * A driver under test, with an empty store for each case.
  *
- * The store may start at any revision, and keys that it cannot see may share its revisions.
+ * The store may start at any revision. It may also be one namespace of a shared server, so writes
+ * that a case cannot see may advance the revision.
  */
 export interface StoreHarness extends AsyncDisposable {
   readonly store: Store;

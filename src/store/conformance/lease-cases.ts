@@ -1,3 +1,11 @@
+/**
+ * Conformance cases for leases, which every store driver must pass. A lease has a time to live that
+ * `keepAlive` renews. When it expires or is revoked, the store deletes the keys attached to it.
+ *
+ * Each case gets an empty store. `write` commits without conditions and returns the revision,
+ * `collect` reads a number of events from a watch, and `elapse` lets the store's time pass. `alone`
+ * marks a case during which nothing else may use the store.
+ */
 import assert from "node:assert/strict";
 import { LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from "../limits.ts";
 import { del, keyAbsent, keyCreatedAt, keyPresent } from "../part.ts";

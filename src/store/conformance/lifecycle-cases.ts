@@ -1,3 +1,8 @@
+/**
+ * Conformance cases for sharing a store between clients and for closing it, which every store
+ * driver must pass. Each case gets an empty store, and `harness.another()` opens a second client of
+ * the same data. `write` commits and returns the revision, and `collect` reads events from a watch.
+ */
 import assert from "node:assert/strict";
 import { prefixRange } from "../range.ts";
 import type { StoreCases } from "./harness.ts";

@@ -1,3 +1,9 @@
+/**
+ * Conformance cases for size limits, which every store driver must pass: a commit at a limit works,
+ * and one beyond it is rejected. A commit is a list of *parts*, each a conditional transaction of
+ * guards (conditions on keys) and writes. `refused` asserts that a commit is rejected as invalid
+ * and changes nothing.
+ */
 import assert from "node:assert/strict";
 import * as limits from "../limits.ts";
 import { del, keyAbsent, keyPresent, type Part, put as putBytes } from "../part.ts";
@@ -8,7 +14,10 @@ import { commitPart, contents, numbered, putValue, refused, write, writes } from
 
 const { KEY_BYTES_MAX, PAGE_BYTES, PART_OPS_MAX, limitsOf } = limits;
 
-/** What a store must refuse. One that states no limits may wrap any of ours. */
+/**
+ * The limits beyond which a store must refuse a commit. A store that declares none may be a wrapper
+ * around any of our drivers, so the highest limits, those of PostgreSQL, are assumed.
+ */
 function upperLimits(store: Store): limits.AllLimits {
   return store.limits ? limitsOf(store) : limits.POSTGRES_LIMITS;
 }
@@ -23,7 +32,7 @@ function partOf(prefix: string, bytes: number): Part {
   );
 }
 
-/** A commit with the most parts and operations that are allowed. */
+/** A commit with the most parts and operations allowed. `holds` says whether its guards hold. */
 function largest(store: Store, holds: boolean): Part[] {
   return numbered("p", limitsOf(store).commitPartsMax).map((name) => {
     const keys = numbered(`${name}/`, PART_OPS_MAX);

@@ -1,3 +1,11 @@
+/**
+ * Conformance cases for reads, which every store driver must pass: `get` of one key, and `range`,
+ * which returns a page of entries in key order, at the current or at a past revision.
+ *
+ * Each case gets an empty store. `write` commits and returns the revision, `numbered` generates
+ * keys, and `plain` makes an entry comparable. `alone` marks a case during which nothing else may
+ * use the store.
+ */
 import assert from "node:assert/strict";
 import { RANGE_LIMIT_MAX } from "../limits.ts";
 import { del, keyPresent } from "../part.ts";
@@ -17,12 +25,14 @@ import {
 
 const keysOf = ({ entries }: RangePage): string[] => entries.map(({ key }) => key);
 
-/** What a page says apart from its values. Other users of the store may change its revision. */
-function factsOf({ entries, more, count }: RangePage) {
+/**
+ * A page for comparison, without values, and without its revision, which other users may advance.
+ */
+function pageSummary({ entries, more, count }: RangePage) {
   return { entries: entries.map((entry) => plain(withoutValue(entry))), more, count };
 }
 
-/** Reading the present. */
+/** Reads of the current state. */
 export const rangeCases: StoreCases = {
   "get: an absent key has no entry": async ({ store }) => {
     assert.equal(await store.get("a"), undefined);
@@ -138,7 +148,7 @@ export const rangeCases: StoreCases = {
         store.range(prefixRange(""), { ...options, keysOnly: true }),
         store.range(prefixRange(""), options),
       ]);
-      assert.deepEqual(factsOf(keys), factsOf(before));
+      assert.deepEqual(pageSummary(keys), pageSummary(before));
       assert.ok([...before.entries, ...after.entries].every(({ value }) => value.byteLength > 0));
     }
   },

@@ -1,3 +1,8 @@
+/**
+ * Helpers for the conformance cases that store drivers must pass. They let the cases use text
+ * instead of bytes, and assert the rules that hold for every commit and watch. A `Part` is one
+ * conditional transaction in a commit: guards (conditions on keys) and writes.
+ */
 import assert from "node:assert/strict";
 import { type Part, put as putWrite, type Write } from "../part.ts";
 import { type KeyRange, prefixRange } from "../range.ts";
@@ -126,7 +131,7 @@ export function checkBatch(batch: WatchBatch, position: Revision): void {
   assert.ok(batch.revision >= last, "a batch ends at or after its last event");
 }
 
-/** Events as sorted lines, since their order within a revision is free. */
+/** Formats events as lines, sorted by key within a revision, where drivers may use any order. */
 export function lines(events: readonly WatchEvent[]): string[] {
   const sorted = [...events].sort(
     (one, other) => one.modRevision - other.modRevision || (one.key < other.key ? -1 : 1),

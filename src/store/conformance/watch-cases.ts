@@ -1,3 +1,11 @@
+/**
+ * Conformance cases for what `Store.watch` delivers, which every store driver must pass. A watch
+ * yields batches with every change in a key range after a given revision, in order and only once.
+ *
+ * Each case gets an empty store. `write` commits and returns the revision, `collect` reads a number
+ * of events, and `lines` formats them like `12 put a=1`, where 12 is the revision. `alone` marks a
+ * case during which nothing else may use the store.
+ */
 import assert from "node:assert/strict";
 import { del } from "../part.ts";
 import { keyRange, prefixRange } from "../range.ts";

@@ -1,3 +1,11 @@
+/**
+ * Conformance cases for how a `Store.watch` ends, for example when it is aborted or when the
+ * history that it needs has been compacted. Every store driver must pass them.
+ *
+ * Each case gets an empty store. `write` commits and returns the revision, and events are compared
+ * as lines like `12 put a=1`, where 12 is the revision. `alone` marks a case during which nothing
+ * else may use the store.
+ */
 import assert from "node:assert/strict";
 import { prefixRange } from "../range.ts";
 import type { Revision, Store, WatchBatch } from "../store.ts";

@@ -1,3 +1,9 @@
+/**
+ * Applies writes to the LMDB tables of the embedded store, with the semantics of etcd. The writer
+ * calls `makeChange` within a transaction, after it has checked any conditions. That updates the
+ * entries, the index of keys by lease (`attached`), the log of changes from which watches and reads
+ * of the past are served, and the store's revision.
+ */
 import type { Write } from "../part.ts";
 import type { LeaseId, Revision } from "../store.ts";
 import type { PackedKey } from "./packing.ts";
@@ -17,9 +23,9 @@ import { META, type Tables, textOf } from "./tables.ts";
 export const FIRST_REVISION: Revision = 1;
 
 /**
- * Size at which a new log record is started. A revision may have any size; a record exceeds this
- * one only if it holds a single change. LMDB stores large values in whole pages of 4 KiB: without
- * any compression, this size fills four.
+ * The size at which the changes of one revision are split into another log record. A record is
+ * larger only if it holds a single change. LMDB stores large values in whole pages of 4 KiB, and
+ * this size fills four of them without compression.
  */
 const LOG_RECORD_BYTES = 16_352;
 
@@ -28,9 +34,13 @@ export function storedRevision({ meta }: Tables): Revision {
   return decodeNumber(meta.get(META.revision)) || FIRST_REVISION;
 }
 
-/** The entry at a key before the current commit. Call it within a transaction. */
+/**
+ * Returns the encoded entry at a key as it was before the current commit, and caches it in
+ * `key.record`, which is `null` until then. Call it within a transaction.
+ */
 export function recordAt({ entriesByBytes }: Tables, key: PackedKey): Buffer | undefined {
   if (key.record !== null) return key.record;
+  // `getBinaryFast` returns a buffer that LMDB's binding reuses, so the bytes are copied.
   const found = entriesByBytes.getBinaryFast(key);
   key.record = found && Buffer.allocUnsafe(found.length);
   if (found !== undefined) key.record?.set(found.subarray(0, found.length));
@@ -59,6 +69,10 @@ export function makeChange(
   return revision;
 }
 
+/**
+ * Applies one put or delete, and returns it for the log; `undefined` if the key to delete is
+ * absent.
+ */
 function makeWrite(
   tables: Tables,
   write: Write<PackedKey>,
@@ -67,6 +81,7 @@ function makeWrite(
   const { entriesByBytes, attached } = tables;
   const { key } = write;
   const before = recordAt(tables, key);
+  // The head is the entry's metadata: its revisions, version and lease.
   const head = before && decodeHead(before);
   const lease = write.op === "put" ? write.lease : undefined;
   if (head?.lease !== undefined && head.lease !== lease) {
@@ -104,20 +119,20 @@ function appendLog(
   time: number,
   changes: readonly Change[],
 ): void {
-  let part = 0;
+  let recordIndex = 0;
   let bytes = 0;
   let record: Change[] = [];
-  const close = () => {
-    log.putSync(historyKey(revision, part), encodeLog(time, record));
-    part += 1;
+  const flushRecord = () => {
+    log.putSync(historyKey(revision, recordIndex), encodeLog(time, record));
+    recordIndex += 1;
     bytes = 0;
     record = [];
   };
   for (const change of changes) {
-    const more = changeBytes(change);
-    if (record.length > 0 && bytes + more > LOG_RECORD_BYTES) close();
+    const changeSize = changeBytes(change);
+    if (record.length > 0 && bytes + changeSize > LOG_RECORD_BYTES) flushRecord();
     record.push(change);
-    bytes += more;
+    bytes += changeSize;
   }
-  close();
+  flushRecord();
 }

@@ -1,11 +1,3 @@
-import { closeSync, fstatSync, openSync, readSync, statSync } from "node:fs";
-import { endianness } from "node:os";
-import { join } from "node:path";
-import { StoreRefusedError } from "../store-errors.ts";
-import { HEAD, MAGIC, NODE, NODE_FLAG, newestHead, PAGE, PAGE_FLAG, TREE } from "./file-layout.ts";
-import { decodeNumber, encodeNumber } from "./records.ts";
-import { DATA_FILE, type DataFile, META, type Tables } from "./tables.ts";
-
 /**
  * Checks the data file before LMDB opens it. LMDB maps the file and trusts its content, so a
  * foreign or truncated file would crash the process without a message.
@@ -21,12 +13,26 @@ import { DATA_FILE, type DataFile, META, type Tables } from "./tables.ts";
  * Another process may be writing meanwhile, so a page may be replaced before it is read. The file
  * counts as damaged only if it looks so several times.
  */
+import { closeSync, fstatSync, openSync, readSync, statSync } from "node:fs";
+import { endianness } from "node:os";
+import { join } from "node:path";
+import { StoreRefusedError } from "../store-errors.ts";
+import { HEAD, MAGIC, NODE, NODE_FLAG, newestHead, PAGE, PAGE_FLAG, TREE } from "./file-layout.ts";
+import { decodeNumber, encodeNumber } from "./records.ts";
+import { DATA_FILE, type DataFile, META, type Tables } from "./tables.ts";
 
+/** How many times in a row the file must look damaged before it is refused. */
 const READS_MAX = 5;
+/** The version of LMDB's file format that these checks understand. */
 const DATA_VERSION = 2;
+/** The page number that LMDB stores as the root of an empty tree. */
 const NO_PAGE = 2n ** 64n - 1n;
 
-/** @throws StoreRefusedError (`STORE_REFUSED`) unless the file is missing, empty or sound. */
+/**
+ * Checks the data file before LMDB opens it.
+ *
+ * @throws StoreRefusedError (`STORE_REFUSED`) unless the file is missing, empty or sound.
+ */
 export function requireSound(path: string): void {
   // Fields are in the machine's byte order; big-endian machines are left to LMDB.
   if (endianness() !== "LE") return;
@@ -71,7 +77,7 @@ export function requireInPlace({ directory, inode }: DataFile): number {
 }
 
 /**
- * Call it within a snapshot.
+ * Checks that the file is at least as large as `noteSize` last recorded. Call it within a snapshot.
  *
  * @throws StoreRefusedError (`STORE_REFUSED`) when the file is shorter than it was.
  */
@@ -98,6 +104,11 @@ function problemOf(file: number): string | undefined {
   }
 }
 
+/**
+ * Describes what is wrong with the open file; `undefined` if nothing is. An LMDB file begins with
+ * two *head* (meta) pages. The newer one points to the root pages of the tree of free pages and of
+ * the main tree, which in turn lists the roots of the tables.
+ */
 function findProblem(file: number): string | undefined {
   if (fstatSync(file).size === 0) return undefined;
   const first = readAt(file, 0, HEAD.end);
@@ -113,8 +124,10 @@ function findProblem(file: number): string | undefined {
   const roots = [free, main, ...treeRoots(file, main, pageSize)];
   // Read after the pages, because another process may have made the file grow meanwhile.
   const size = BigInt(fstatSync(file).size);
-  const cut = roots.some((root) => root !== NO_PAGE && (root + 1n) * BigInt(pageSize) > size);
-  return cut ? "the file is truncated" : undefined;
+  const isTruncated = roots.some(
+    (root) => root !== NO_PAGE && (root + 1n) * BigInt(pageSize) > size,
+  );
+  return isTruncated ? "the file is truncated" : undefined;
 }
 
 function isHead(page: Buffer): boolean {
@@ -127,6 +140,7 @@ function treeRoots(file: number, main: bigint, pageSize: number): bigint[] {
   const page = main === NO_PAGE ? undefined : readAt(file, Number(main) * pageSize, pageSize);
   if (page === undefined || (page.readUInt16LE(PAGE.flags) & PAGE_FLAG.leaf) === 0) return [];
   const roots: bigint[] = [];
+  // The page starts with an array of 2-byte offsets of its nodes, whose size is in `lower`.
   const count = page.readUInt16LE(PAGE.lower) / 2;
   for (let index = 0; index < count; index++) {
     const at = PAGE.body + page.readUInt16LE(PAGE.body + 2 * index);

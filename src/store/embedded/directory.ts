@@ -1,3 +1,9 @@
+/**
+ * Opens the directory of an embedded store, which keeps its data in an LMDB file. `openDirectory`
+ * creates the directory if needed, checks that it is ours, writable and undamaged, opens the
+ * tables, and checks their format version. Problems become a `StoreRefusedError` that says what to
+ * do.
+ */
 import {
   accessSync,
   closeSync,
@@ -45,24 +51,25 @@ const STORE_FILES = [DATA_FILE, LOCK_FILE, GATE_FILE, GATE_LOCK_FILE, NOTICE_FIL
 /**
  * Opens the store's tables in a directory, creating both if they are missing.
  *
- * A foreign directory is left untouched. Ours are empty, or contain our files: another process may
- * have died between creating them, or may be doing so right now.
+ * A directory that has other files and no data file is refused and left untouched. One with only
+ * some of our files is accepted, because another process may be creating them right now, or may
+ * have died while doing so.
  *
  * @throws StoreRefusedError (`STORE_REFUSED`) saying what is wrong and what to do.
  */
 export function openDirectory(directory: string, random: Random): Tables {
   refuseDeno(directory);
-  const made = prepareDirectory(directory);
+  const isNew = prepareDirectory(directory);
   requireSound(join(directory, DATA_FILE));
-  refusing(directory, () => requireSpaceForLocks(directory));
-  const file = refusing(directory, () => openDataFile(directory));
+  withRefusalErrors(directory, () => requireSpaceForLocks(directory));
+  const file = withRefusalErrors(directory, () => openDataFile(directory));
   try {
-    refusing(directory, () => requireOurs(file));
-    const tables = refusing(directory, () => openTables(file));
+    withRefusalErrors(directory, () => requireOurs(file));
+    const tables = withRefusalErrors(directory, () => openTables(file));
     snapshot(tables, () => requireWhole(tables));
     requireFormat(directory, tables, random);
     keepOutOfGit(directory);
-    if (made) [directory, dirname(directory)].forEach(syncDirectory);
+    if (isNew) [directory, dirname(directory)].forEach(syncDirectory);
     return tables;
   } catch (error) {
     void closeDataFile(file);
@@ -81,7 +88,7 @@ function refuseDeno(directory: string): void {
 
 /** Returns whether the directory or its first file is new and must be made durable. */
 function prepareDirectory(directory: string): boolean {
-  return refusing(directory, () => {
+  return withRefusalErrors(directory, () => {
     makeDirectory(directory);
     const files = readdirSync(directory);
     const foreign = files.find(isForeign);
@@ -145,7 +152,7 @@ function requireSpaceForLocks(directory: string): void {
   if (locks.some((lock) => lock === undefined || lock.blocks === 0)) requireSpace(directory, 0);
 }
 
-/** The list of tables in the file tells whether it is ours, before anything is written. */
+/** Rejects another program's LMDB file before anything is written. Ours is empty or has `meta`. */
 function requireOurs(file: DataFile): void {
   const { directory, root } = file;
   const names = snapshot(file, () => [...root.getKeys({ start: " " })]);
@@ -165,6 +172,7 @@ interface Format {
   readonly id: string;
 }
 
+/** Writes the format record of a new store, and checks that this version supports the format. */
 function requireFormat(directory: string, tables: Tables, random: Random): void {
   const { meta } = tables;
   if (snapshot(tables, () => meta.get(META.format)) === undefined) {
@@ -175,7 +183,7 @@ function requireFormat(directory: string, tables: Tables, random: Random): void 
       }
       return format;
     };
-    refusing(directory, () => transaction(tables, write));
+    withRefusalErrors(directory, () => transaction(tables, write));
   }
   const format = parseFormat(snapshot(tables, () => meta.get(META.format)));
   if (format?.name !== FORMAT_NAME) {
@@ -209,8 +217,8 @@ const REASONS: Readonly<Record<string, string>> = {
   EFBIG: "has a file size limit that is too low. Raise the system's limit",
 };
 
-/** Turns errors of the system and of LMDB into refusals. */
-function refusing<T>(directory: string, act: () => T): T {
+/** Runs `act`, and turns errors of the system and of LMDB into a `StoreRefusedError`. */
+function withRefusalErrors<T>(directory: string, act: () => T): T {
   try {
     return act();
   } catch (error) {

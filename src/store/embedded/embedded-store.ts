@@ -1,3 +1,12 @@
+/**
+ * The `Store` that keeps its data in a local folder, in LMDB, and needs no server. Several
+ * processes can open the same folder.
+ *
+ * Reads run in the calling thread, on a snapshot. Commits and lease operations are sent to a
+ * writer, which normally runs in a thread of its own. Every change is also appended to a log, from
+ * which watches and reads of past revisions are served. A commit is a list of *parts*: conditional
+ * transactions that are applied or refused individually.
+ */
 import { resolve } from "node:path";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { type Clock, isSystemClock, systemClock } from "../../base/time/clock.ts";
@@ -78,7 +87,10 @@ function requireDirectory(directory: unknown): string {
   throw new InvalidOptionsError(`directory must be a directory path; got ${shown(directory)}.`);
 }
 
-/** One result per part. Applied parts share a single object, since their results are equal. */
+/**
+ * Expands the writer's outcome, which lists only refused parts, to one result per part. `judged` is
+ * the revision at which their conditions were checked. Applied parts share one result object.
+ */
 function resultsOf({ revision, judged, refused }: RequestOutcome, count: number): PartResult[] {
   const results = new Array<PartResult>(count).fill({ applied: true, revision, reads: [] });
   for (const { index, reads } of refused) {
@@ -113,10 +125,13 @@ export class EmbeddedStore implements Store {
     read: async (id) => this.#read((tables) => leaseTime(tables, id, this.#clock.monotonic())),
   };
   readonly #tables: Tables;
+  /** Follows the end of the log, for watches. */
   readonly #tail: Tail;
   readonly #writer: StoreWriter;
   readonly #clock: Clock;
+  /** Serves range reads, including those at a past revision. */
   readonly #past: Past;
+  /** Whether the data file has been checked in this turn of the event loop. */
   #isInPlace = false;
   #closing: Promise<void> | undefined;
 
@@ -225,7 +240,10 @@ export class EmbeddedStore implements Store {
     if (this.#closing !== undefined) throw new StoreClosedError();
   }
 
-  /** Checked once per turn of the event loop: a check takes as long as a read. */
+  /**
+   * Throws if the data file was deleted or replaced after it was opened. The check costs as much as
+   * a read, so it is made only once per turn of the event loop.
+   */
   #requireInPlace(): void {
     if (this.#isInPlace) return;
     requireInPlace(this.#tables);

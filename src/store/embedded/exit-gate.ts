@@ -1,5 +1,3 @@
-import { getEnvironmentData, isMainThread, setEnvironmentData } from "node:worker_threads";
-
 /**
  * Keeps the process from exiting while a thread is using LMDB.
  *
@@ -16,13 +14,18 @@ import { getEnvironmentData, isMainThread, setEnvironmentData } from "node:worke
  * Each thread enters before it checks whether the gate is closed, and the handler closes the gate
  * before it checks who is inside, so at least one of the two notices the other.
  */
+import { getEnvironmentData, isMainThread, setEnvironmentData } from "node:worker_threads";
+
 const KEY = "etask:embedded:exit-gate";
+/** The index of the gate's flag in its shared array: 1 once the process is exiting. */
 const CLOSED = 0;
+/** The index of the gate's counter: how many threads are using LMDB. */
 const INSIDE = 1;
 
 /**
- * Longest delay of an exit, by a stuck disk or by another process that was stopped while it held
- * the lock. Node would then wait for the thread for ever, so the process aborts.
+ * How long the exit waits for a thread to leave the gate. The thread may be stuck on the disk, or
+ * behind another process that was suspended while it held the lock. Node would wait for that thread
+ * for ever, so the process kills itself after this time.
  */
 const WAIT_MS_MAX = 5_000;
 

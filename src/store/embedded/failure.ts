@@ -1,3 +1,10 @@
+/**
+ * Translates errors of LMDB and of the operating system into the errors of the embedded store.
+ *
+ * Writes normally run in a separate thread. There, `transactionFailure` describes an error as plain
+ * data, and the calling thread turns that into an error object with `toError`. Its `applied` field
+ * tells the caller whether the write may have taken effect. Reads are wrapped in `reading`.
+ */
 import { statfsSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { type Applied, InvalidOptionsError } from "../../base/errors.ts";
@@ -23,16 +30,17 @@ export type TransactionFailure =
     };
 
 /** Codes that mean "no space": ENOSPC, EDQUOT, EFBIG, and LMDB's map and transaction limits. */
-const FULL = [28, 122, 27, -30792, -30788];
+const NO_SPACE_NUMBERS = [28, 122, 27, -30792, -30788];
 
 /** The system's names of the first three. */
-const FULL_NAMES = ["ENOSPC", "EDQUOT", "EFBIG"];
+const NO_SPACE_NAMES = ["ENOSPC", "EDQUOT", "EFBIG"];
 
 /** EIO, which LMDB also reports after a partial write. */
 const IO_ERROR = 5;
 
 const REASON_LENGTH_MAX = 200;
-const RESTART = " An earlier write by this process may have failed partway: restart the process.";
+const RESTART_ADVICE =
+  " An earlier write by this process may have failed partway: restart the process.";
 
 /** With less free space than this, a partial write means that the disk is full. */
 const SPACE_BYTES_MIN = 16_777_216;
@@ -54,11 +62,11 @@ export function toError(failure: TransactionFailure): Error {
 }
 
 /**
- * What a failed transaction means for its requests.
+ * Classifies the error of a failed write transaction, for all requests that were in it.
  *
- * A commit takes effect with its very last write, that of the head page. If that write fails, its
- * effect is unknown, and LMDB refuses everything from then on, which is how this case is
- * recognized.
+ * Normally nothing was applied. But an LMDB commit takes effect with its last write, that of the
+ * meta page, and if that write fails, the effect is unknown. LMDB refuses all further use after
+ * such a failure, which is how `isBroken` recognizes the case.
  */
 export function transactionFailure(tables: Tables, error: unknown): TransactionFailure {
   const phase = error instanceof TransactionError ? error.phase : "body";
@@ -70,20 +78,24 @@ export function transactionFailure(tables: Tables, error: unknown): TransactionF
     const message = `The disk of the embedded store is full (${reason}). Free some space.`;
     return { code: "STORE_FULL", message, applied };
   }
-  const advice = phase === "begin" || applied === "unknown" ? RESTART : "";
+  const advice = phase === "begin" || applied === "unknown" ? RESTART_ADVICE : "";
   const message = `The embedded store could not write: ${reason}.${advice}`;
   return { code: "STORE_UNAVAILABLE", message, applied };
 }
 
+/**
+ * Whether an error number means that the disk is full. EIO is ambiguous, so in that case the free
+ * space is measured, and `requireSpace` tests whether the data file could grow.
+ */
 function isFull(directory: string, code: number): boolean {
-  if (code !== IO_ERROR) return FULL.includes(code);
+  if (code !== IO_ERROR) return NO_SPACE_NUMBERS.includes(code);
   try {
     const { bavail, bsize } = statfsSync(directory);
     if (bavail * bsize < SPACE_BYTES_MIN) return true;
     requireSpace(directory, statSync(join(directory, DATA_FILE)).size);
     return false;
   } catch (error) {
-    return FULL_NAMES.includes(String((error as { code?: unknown }).code));
+    return NO_SPACE_NAMES.includes(String((error as { code?: unknown }).code));
   }
 }
 
@@ -98,13 +110,13 @@ export function reading<T>(read: () => T): T {
   } catch (error) {
     if (error instanceof StoreError) throw error;
     const reason = reasonIn(error);
-    const advice = reason.includes("MDB_PANIC") ? RESTART : "";
+    const advice = reason.includes("MDB_PANIC") ? RESTART_ADVICE : "";
     const message = `The embedded store could not read: ${reason}.${advice}`;
     throw new StoreUnavailableError(message, "no", error);
   }
 }
 
-/** LMDB may repeat a message, with one more copy of it each time. */
+/** The error's message, truncated because LMDB may append another copy with each failure. */
 function reasonIn(error: unknown): string {
   return (error instanceof Error ? error.message : String(error)).slice(0, REASON_LENGTH_MAX);
 }
