@@ -1,9 +1,11 @@
 /**
- * # A view of the store for pollers
+ * # A store wrapper that saves bandwidth for pollers
  *
- * The diagnosis and the gauges make the same reads in every *round* of their polling. Where the
- * previous round received large values, this view reads the keys first, and then only the values
- * that have changed. Every read still goes to the store, so no answer is outdated.
+ * The diagnosis and the metrics' gauges make the same reads in every *round* of their polling. This
+ * wrapper caches the entries of large pages until the next round. When such a range is read again,
+ * it fetches only the keys with their revisions, and then the values of the entries that have
+ * changed, in *stretches* of adjacent keys. Every read still goes to the store, so no answer is
+ * outdated. `this.below` is the wrapped store.
  */
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import type { Epoch } from "./epochs.ts";
@@ -14,7 +16,7 @@ import type { Entry, KeyRange, RangeOptions, RangePage } from "./store.ts";
 
 /** Fewer bytes in a page are not worth a second read. */
 const LARGE_BYTES = 1_024;
-const HELD_BYTES_MAX = 33_554_432;
+const CACHE_BYTES_MAX = 33_554_432;
 /** With more runs of adjacent changed entries, the whole page is read. */
 const STRETCHES_MAX = 16;
 /** About what a protocol adds to an answer, and to each entry. */
@@ -28,8 +30,12 @@ export class RepeatedReads extends PassingStore {
   #previous = new OrderedMap<Entry>();
   #held = new OrderedMap<Entry>();
   #heldBytes = 0;
+  /** The period without lost writes in which the cached entries were read. */
   #epoch: Epoch | undefined = this.epochs?.current;
-  /** Equal reads share a call, but only until any read is answered, so that none is reordered. */
+  /**
+   * Identical concurrent reads share a call. Any answer ends all sharing, so that a read which
+   * starts after that answer cannot get older data.
+   */
   readonly #inFlight = new Map<string, Promise<unknown>>();
 
   /** Forgets the values that the last round has not used. */
@@ -70,7 +76,7 @@ export class RepeatedReads extends PassingStore {
 
   async #readChanged(range: KeyRange, options: RangeOptions): Promise<RangePage> {
     const page = await this.#read(range, { ...options, keysOnly: true });
-    // The store has ignored the option.
+    // A store may ignore `keysOnly`; then the page is already complete.
     if (sizeOf(page.entries) > 0) return page;
     const found = new Map<string, Entry>();
     const stretches: { start: string; end: string }[] = [];
@@ -95,6 +101,7 @@ export class RepeatedReads extends PassingStore {
       const entry = found.get(key);
       return entry?.modRevision === modRevision ? [entry] : [];
     });
+    // If an entry has changed between the two reads, read the whole page again.
     const isWhole = entries.length === page.entries.length;
     return isWhole ? { ...page, entries } : this.#read(range, options);
   }
@@ -113,7 +120,7 @@ export class RepeatedReads extends PassingStore {
   #hold(entries: readonly Entry[]): void {
     for (const entry of entries) {
       if (!this.#held.get(entry.key)) this.#heldBytes += entry.key.length + entry.value.byteLength;
-      if (this.#heldBytes > HELD_BYTES_MAX) return;
+      if (this.#heldBytes > CACHE_BYTES_MAX) return;
       // A value may be a part of a whole answer's buffer, which it would keep in memory.
       const isPart = entry.value.byteLength < entry.value.buffer.byteLength;
       this.#held.set(entry.key, isPart ? { ...entry, value: new Uint8Array(entry.value) } : entry);

@@ -1,4 +1,8 @@
-/** Reads the changes of the last minutes from the store's history, in order. */
+/**
+ * Reads the recent changes of a key range from the store's history, as for a task's history. It
+ * starts a watch at a past revision, and collects events until it reaches `until` or falls silent.
+ * If the start was compacted, it begins again at the oldest revision that is left.
+ */
 import type { Clock } from "../base/time/clock.ts";
 import type { KeyRange } from "./range.ts";
 import type { Revision, Store, WatchEvent } from "./store.ts";
@@ -34,7 +38,8 @@ export async function replay(
   // Nothing follows that a watch could deliver.
   if (after >= until) return { after, events };
   const silence = new AbortController();
-  // Unlike a timer, a sleep keeps the process alive, which a watch on a store in memory does not.
+  // Starts the silence timer, and returns the function that cancels it. It uses `sleep`, which
+  // keeps the process alive; a plain timer and a watch on a store in memory do not.
   const listen = () => {
     const heard = new AbortController();
     clock.sleep(silenceMs, heard.signal).then(

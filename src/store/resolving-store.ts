@@ -1,3 +1,10 @@
+/**
+ * A store wrapper that retries commits, and finds out the result of one whose answer was lost. A
+ * commit consists of *parts*. Each is one conditional transaction: `guards` (conditions on keys),
+ * `writes`, and the keys to read if a guard fails (`otherwise`). A *copy* is one sending of a
+ * commit. An *epoch* is a period in which the store has lost no writes.
+ */
+
 import { pause } from "../base/async/loop.ts";
 import { sharedAbort } from "../base/async/shared-abort.ts";
 import { publish } from "../base/events/events.ts";
@@ -125,6 +132,7 @@ class ResolvingStore extends PassingStore {
     await this.below.close();
   }
 
+  /** Sends the parts once. `unknown`: an earlier copy may have been applied. */
   async #try(given: readonly Part[], unknown: boolean): Promise<PartResult[]> {
     const { epochs } = this;
     epochs?.refuseVoided(given);

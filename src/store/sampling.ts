@@ -1,14 +1,17 @@
 /**
- * Lets the periodic diagnosis run the same readers as `doctor` and `why`, on smaller samples.
+ * Lets the periodic diagnosis run the same code as `etask doctor` and `why`, on smaller samples.
  *
- * Each of its checks uses the same view of the store. So a reader can sample other keys each time,
- * and keep a note for the next check. Notes only choose what is read: every finding rests on reads
- * of its own check.
+ * The diagnosis reads through one store object of its own, the *view*, and calls `useSmallSamples`
+ * on it before each check. Code that reads through a store asks `sampleSize` how much to read. To
+ * cover other keys in each check, it can use `sampleIteration`, or leave itself a `SampleNote`,
+ * such as the key at which to continue. Notes only choose what is read: every finding rests on
+ * reads of its own check.
  */
 import type { Store } from "./store.ts";
 
 type Notes = Map<object, Map<string, unknown>>;
 
+/** The state of the successive checks through one view. `kept` has the current check's notes. */
 interface Series {
   readonly iteration: number;
   /** The last check's notes. Kept separate, so that all readers of a check make the same reads. */

@@ -37,9 +37,10 @@ interface Connection {
   users: number;
 }
 
+/** The open connections of this process, which survive a reload of this module. */
 const OPEN = processWide("stores", () => new Map<StoreKey, Connection>());
 
-/** Any key: only whether the store answers counts. */
+/** The key that is read to test an existing connection. Its value does not matter. */
 const PROBE = "meta";
 
 /**
@@ -79,6 +80,7 @@ function keyOf(store: StoreKey): StoreKey {
   return [...OPEN.keys()].find(isSame) ?? store;
 }
 
+/** Counts one more user of the connection, and returns that user's own store. */
 async function joinedTo(connection: Connection, key: StoreKey): Promise<Store> {
   const forget = () => {
     if (OPEN.get(key) === connection) OPEN.delete(key);
@@ -158,6 +160,7 @@ class SharedStore extends PassingStore {
     return this.#closed;
   }
 
+  /** The shared store; throws if this user has closed its own. */
   get #open(): Store {
     if (this.#closing.signal.aborted) throw new StoreClosedError();
     return this.below;

@@ -135,11 +135,15 @@ export function mayHaveLanded(error: unknown): boolean {
   return !(error instanceof StoreError) || error.applied === "unknown";
 }
 
-/** The same error, saying that an earlier copy of a commit may have been applied. */
+/**
+ * Converts the error of a repeated commit to one with `applied: "unknown"`, because an earlier try
+ * whose answer was lost may have been applied.
+ */
 export function asUnknown(error: unknown): unknown {
   const applied: Applied = "unknown";
   if (!(error instanceof StoreError) || error.applied === applied) return error;
-  // Unchanged, so that the group commit recognizes an ended epoch and spares the other callers.
+  // Returned as it is: the code that batches commits must recognize that the store has lost writes,
+  // so that it does not fail the other callers in the batch.
   if (error instanceof HistoryLostError) return error;
   // Without a cause, no copy was ever sent. With one, the server has refused only the last copy.
   if (error instanceof InvalidCommitError) {

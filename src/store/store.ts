@@ -1,3 +1,9 @@
+/**
+ * The interface that every storage driver implements. A commit consists of *parts* (`part.ts`).
+ * Each part is one conditional transaction: guards, which are conditions on keys, and writes that
+ * are made if all of its guards hold.
+ */
+
 import type { Entry, LeaseId, Revision } from "./entry.ts";
 import type { Epochs } from "./epochs.ts";
 import type { StoreInbox } from "./inbox.ts";

@@ -36,10 +36,11 @@ export interface StoreUpkeep {
   updateSteps?(update: string, identityKey: string): Promise<string[]>;
 
   /**
-   * @internal Notes a committed row of `etask_transactions.steps` on the server at `location`, so
-   * that the next check for lost writes (`epochs.ts`) looks for it. Returns false if the store has
-   * left that location since: then the row may be lost. `onDoubt` is called if the store moves to a
-   * server that has all its revisions, but where it cannot look for the row.
+   * @internal Notes that a transactional step has committed its row of `etask_transactions.steps`
+   * on the server at `location`, so that the next check for lost writes (`epochs.ts`) looks for the
+   * row. Returns false if the store has moved to another server since: then the row may be lost.
+   * `onDoubt` is called if the store later moves to a server that has all its revisions, but where
+   * it cannot look for the row.
    */
   sawStepRow?(location: string, id: string, onDoubt?: () => void): boolean;
 }

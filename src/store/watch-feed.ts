@@ -6,6 +6,7 @@ export const BUFFER_EVENTS_MAX = 20_000;
 /** The same limit in bytes of values. */
 export const BUFFER_BYTES_MAX = 16_777_216;
 
+/** What an event counts against the limit, besides its value. */
 const EVENT_BYTES = 256;
 
 /** What a watch message says about its position. */
@@ -31,7 +32,8 @@ export interface FeedMessage {
  */
 export class WatchFeed {
   readonly #batches: WatchBatch[] = [];
-  #held: WatchEvent[] = [];
+  /** Events of a split message whose revision may be incomplete. */
+  #incomplete: WatchEvent[] = [];
   #events = 0;
   #bytes = 0;
   #position: Revision;
@@ -56,18 +58,19 @@ export class WatchFeed {
 
   /** Accepts a message with events. */
   accept({ events, fragment }: FeedMessage): void {
-    for (const event of events) if (event.modRevision > this.#position) this.#held.push(event);
-    const last = this.#held.at(-1);
+    for (const event of events)
+      if (event.modRevision > this.#position) this.#incomplete.push(event);
+    const last = this.#incomplete.at(-1);
     if (last === undefined) return;
     const cut = fragment
-      ? this.#held.findIndex(({ modRevision }) => modRevision === last.modRevision)
-      : this.#held.length;
-    this.#release(this.#held.splice(0, cut));
+      ? this.#incomplete.findIndex(({ modRevision }) => modRevision === last.modRevision)
+      : this.#incomplete.length;
+    this.#release(this.#incomplete.splice(0, cut));
   }
 
   /** Accepts the server's statement that nothing else happened up to `revision`. */
   progress(revision: Revision): void {
-    if (revision <= this.#position || this.#held.length > 0) return;
+    if (revision <= this.#position || this.#incomplete.length > 0) return;
     this.#position = revision;
     const last = this.#batches.at(-1);
     if (last !== undefined && last.events.length === 0) this.#batches.pop();
@@ -76,7 +79,7 @@ export class WatchFeed {
 
   /** Drops an incomplete revision, which the server will send again as a whole. */
   interrupt(): void {
-    this.#held = [];
+    this.#incomplete = [];
   }
 
   /** The next batch; `undefined` if there is none. */

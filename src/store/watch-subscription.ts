@@ -29,10 +29,11 @@ export class Subscription implements AsyncIterableIterator<WatchBatch> {
   /** The buffer was full, so the server does not send at present. */
   paused = false;
   readonly #owner: SubscriptionOwner;
-  readonly #forget: (() => void) | undefined;
+  readonly #removeAbortListener: (() => void) | undefined;
   readonly #wakeup = new Wakeup();
   #hasEnded = false;
   #failure: StoreError | undefined;
+  /** The last call of `next`, so that concurrent calls run one after the other. */
   #previous: Promise<unknown> = Promise.resolve();
 
   constructor(
@@ -44,9 +45,10 @@ export class Subscription implements AsyncIterableIterator<WatchBatch> {
     this.range = range;
     this.feed = new WatchFeed(after);
     this.#owner = owner;
-    this.#forget = signal && onAbort(signal, () => this.#leave());
+    this.#removeAbortListener = signal && onAbort(signal, () => this.#leave());
   }
 
+  /** Whether the iteration has ended. */
   get over(): boolean {
     return this.#hasEnded;
   }
@@ -107,7 +109,7 @@ export class Subscription implements AsyncIterableIterator<WatchBatch> {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
     this.wake();
-    this.#forget?.();
+    this.#removeAbortListener?.();
     this.#owner.left(this);
   }
 }

@@ -18,7 +18,13 @@ import type { Counts, ReadyRecord } from "./records/records.ts";
 /** The fields of a task that determine its level. */
 export type TaskNeeds = Pick<ReadyRecord, "parent" | "limits" | "atMostOnce" | "round">;
 
-/** Features that some versions of etask know and older ones do not. */
+/**
+ * Features that some versions of etask know and older ones do not.
+ *
+ * In order, the levels above the first add: steps and limits; `atMostOnce`; undos, and starting
+ * over without the earlier steps (`round`). A *shard* is a partition of a queue's waiting tasks.
+ * `counts` has fields of the task's state. `hasFamily` means that a task has steps or is a step.
+ */
 export interface Level {
   /** Version of the records of a task at this level. */
   readonly version: (typeof RECORD_VERSIONS)[number];
@@ -40,7 +46,7 @@ export const LEVELS: readonly Level[] = [
   { version: 1, marker: "", shard: 0, needs: () => true },
   { version: 2, marker: "+", shard: 80, needs: hasStepsOrLimits },
   { version: 3, marker: ",", shard: 70, needs: beginsOnce },
-  { version: 4, marker: "-", shard: 880, needs: undoesOrForgets },
+  { version: 4, marker: "-", shard: 880, needs: hasUndoOrStartedOver },
 ];
 
 function hasStepsOrLimits(task: TaskNeeds, counts: Partial<Counts>, ended: boolean): boolean {
@@ -52,7 +58,7 @@ function beginsOnce(task: TaskNeeds, counts: Partial<Counts>, ended: boolean): b
   return needs === 1 && (!ended || hasFamily(task, counts));
 }
 
-function undoesOrForgets(task: TaskNeeds, counts: Partial<Counts>, ended: boolean): boolean {
+function hasUndoOrStartedOver(task: TaskNeeds, counts: Partial<Counts>, ended: boolean): boolean {
   return Boolean(task.round ?? counts.undo) && (!ended || hasFamily(task, counts));
 }
 

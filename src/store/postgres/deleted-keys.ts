@@ -1,8 +1,13 @@
 /**
- * # Keys of sessions that were deleted with SQL
+ * # Noticing that somebody has deleted a session's key with SQL
  *
- * Such a deletion is not in the log, so no watch reports it. The session's owner finds it with the
- * statement that renews its lease. Then it logs the deletion, so that all other processes see it.
+ * A session is a key on a lease, which exists while its process counts as alive. Watches learn of
+ * changes from the table `log`. If an operator deletes the key's row by hand, the log gets no row,
+ * so no watch reports the deletion.
+ *
+ * Therefore the session's process checks its key each time that it renews the lease
+ * (`renewWithKey`). If the key is gone, the process adds the deletion to the log (`logDeletion`),
+ * so that all other processes see it. In the SQL, `s` is the quoted name of the schema.
  */
 import type { LeaseId, Revision } from "../store.ts";
 import { leaseNumber } from "./commit.ts";
@@ -11,8 +16,9 @@ import { sqlStateOf } from "./failure.ts";
 import { SET_TRANSACTION } from "./install.ts";
 
 /**
- * Renews a lease, and returns whether it has a key with that create revision. Returns `undefined`
- * if the server has refused the statement, and so has not renewed the lease.
+ * Renews a lease, and returns whether the lease still has a key that was created at the revision
+ * `keyCreatedAt`. Returns `undefined` if the server answered with an SQL error, such as a lock
+ * timeout. The lease was then not renewed, and the caller renews it without the check.
  *
  * @throws StoreError
  */
@@ -44,14 +50,16 @@ from set_config('lock_timeout', '10ms', true) a, set_config('enable_seqscan', 'o
 }
 
 /**
- * Logs the deletion of `key`, if it is missing although its lease exists. The next write or tick
- * publishes that revision.
+ * Adds a revision to the log that deletes `key`, provided that the key is missing although its
+ * lease exists. Watches see that revision once the next write or periodic poll has marked it as
+ * durable.
  *
  * @throws StoreError
  */
 export async function logDeletion(database: Database, lease: LeaseId, key: string): Promise<void> {
   const { s } = database;
-  // The lock comes first, so that the snapshot of the insert shows a new owner of the key.
+  // The writers' lock is taken in a statement of its own, before the insert. So the insert's
+  // snapshot shows the key if another process has just created it again.
   const text = `${SET_TRANSACTION} set local synchronous_commit = off; select ${s}.lock();
     insert into ${s}.log
     select head + 1, length(gone), array[row(gone, null, head, head + 1, 1, null)::${s}.entries]

@@ -1,3 +1,12 @@
+/**
+ * The SQL that etask runs inside the application's own transaction, for calls with the option `tx`.
+ * Such a call does not write to the store. It inserts a *deposit*: a row of the table `inbox`,
+ * which the store moves to its keys after the transaction has committed. A *request* is a deposit
+ * that a process must still carry out, such as a cancel.
+ *
+ * A *server* is a string that names one run of a PostgreSQL server and its database, so it changes
+ * with every restart, failover or restore. In the SQL, `s` is the quoted name of the schema.
+ */
 import { within } from "../../base/async/within.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { publish } from "../../base/events/events.ts";
@@ -14,13 +23,18 @@ import { hasRequestedSql } from "./sql/requests.ts";
 import { isRequestedSql } from "./sql/waiting-requests.ts";
 import type { CallerTransaction } from "./transaction.ts";
 
-/** The schema, a table or a function is missing. */
+/** The SQLSTATEs for a missing schema, table and function. */
 const NOT_INSTALLED = ["3F000", "42P01", "42883"];
 /** Maximum number of tries in one call if the server keeps restarting. */
-const SERVERS_MAX = 3;
+const TRIES_MAX = 3;
 /** How long a call that would otherwise be refused waits for the store to name its server. */
 const IDENTIFY_MS = 5_000;
 
+/**
+ * What `#identify` learns about the transaction's database: its server; the schema's former name,
+ * if it was renamed; its newest revision up to the highest that this process has seen; and whether
+ * its table `log` has the same OID as the store's.
+ */
 type Identity = [server: string, formerName: string | null, newest: unknown, isSameTable: boolean];
 
 /** The caller's transaction, after an insert. */
@@ -33,19 +47,21 @@ export interface Inserted {
 }
 
 /**
- * # The statements that run in the caller's transaction
+ * Reads and inserts deposits through the caller's transaction. Normally this needs no other
+ * connection, which matters behind a pooler, where such transactions may hold all connections.
  *
- * They need no other connection: behind a pooler, such transactions may hold all of them.
+ * Each statement checks that it runs on the server that the store has last reached, and normally it
+ * does. If not, either the store's server has restarted, or the user has passed a transaction of
+ * another database. A second statement in the transaction decides:
  *
- * Each statement checks that it runs on the server that the store's last poll (tick) has reached.
- * If not, the store's server has restarted, or the transaction is in another database. The
- * transaction itself tells which: the store's database has the same name, and passes the proof of
- * `continuity.ts`. A deposit depends on no history, so if the verdict is "unknown", the same table
- * suffices. A physical copy then passes too; the next tick reveals it.
- *
- * A database that has the same name but fails the proof is either another one, or the store's after
- * a failover or restore with a loss. Only the store's own connection can tell, so the call waits
- * briefly for it. Without an answer, it fails with an error that callers retry.
+ * - The database has another name: the call fails with `InvalidOptionsError`.
+ * - It has the same name, and the highest revision that this process has seen (`continuity.ts`):
+ *   the statement is repeated there. If compaction has removed that revision, the same table `log`
+ *   suffices, because a deposit depends on no history. A physical copy of the database passes this
+ *   test too; the store's next poll reveals it, and a warning is published.
+ * - It has the same name, but lacks that revision: it is another database, or the store's after a
+ *   failover or restore that lost writes. Only the store's own connection can tell, so the call
+ *   waits briefly for it. Without an answer, it fails with an error that callers retry.
  */
 export class Deposits {
   readonly #database: Database;
@@ -61,17 +77,19 @@ export class Deposits {
   }
 
   /**
-   * The durable entries at `keys`, and the deposits that will become such entries.
+   * Returns the values at `keys` that the transaction sees: durable entries, or else deposits that
+   * will become entries. The special key `request/` has an empty value if a new deposit would
+   * overtake an earlier request.
    *
-   * An older snapshot may show a row that was deleted since, so in such a snapshot only rows
-   * without `xmax` count. A serializable transaction skips the inbox: two that read and write it
-   * would conflict.
+   * Above "read committed", the transaction's snapshot may show a row that was deleted since, so
+   * there only rows that no transaction has marked as deleted (`xmax`) count. A serializable
+   * transaction skips the inbox, because two transactions that read and write it would conflict.
    */
   async read(tx: CallerTransaction, keys: readonly string[]): Promise<NewValue[]> {
     const { s } = this.#database;
     const isolation = "current_setting('transaction_isolation')";
     const isCurrent = `(xmax = '0' or ${isolation} = 'read committed')`;
-    // A deposit would overtake a committed request for one of these tasks.
+    // The condition that a committed request waits for one of the tasks whose keys are read.
     const follows = this.#database.hasRequests ? isRequestedSql(s, "$2::text::json") : "false";
     const text = `select case when ${s}.server() <> $1::text then 'elsewhere' else (
       select json_agg(encode(coalesce(
@@ -90,7 +108,11 @@ export class Deposits {
     });
   }
 
-  /** Inserts rows into the inbox. `isTicking`: the revision that this process knows is recent. */
+  /**
+   * Inserts the deposits, which are all requests or all ordinary ones. `isTicking` says that this
+   * process is polling the store frequently. The highest revision that it has seen is then recent
+   * enough for the result; otherwise the statement also selects the current revision.
+   */
   async insert(
     tx: CallerTransaction,
     deposits: readonly Deposit[],
@@ -102,7 +124,7 @@ export class Deposits {
     const isRequest = deposits[0]?.key.startsWith(REQUEST_PREFIX);
     if (isRequest && !this.#database.hasRequests) throw needsUpgrade(s.slice(1, -1));
     const text = () => {
-      // For each try, because a failover may have lost the revision of the previous one.
+      // Read again for each try, because a failover may have lost the previous try's revision.
       seen = this.#database.seen;
       const given = `($1::text, $2::text, ${tx.isSurelyOpen()})`;
       const call = isRequest
@@ -112,17 +134,24 @@ export class Deposits {
       return `select ${answer} as answer`;
     };
     let found = await this.#runInStore(tx, text, rows);
+    // "again": the SQL function could not tell whether a transaction is open, and has only taken a
+    // transaction id. If the second call still has that id, it inserts the rows.
     if (found.answer.startsWith("again")) found = await this.#runInStore(tx, text, rows);
+    // "follows": the transaction has already left a request, which a deposit must not overtake.
     if (found.answer.startsWith("follows")) throw FOLLOWS_REQUEST;
+    // On success, the answer is "{transaction id}" or "{transaction id} {revision}".
     const [, id, revision = seen] = /^(\d+)(?: (\d+))?$/.exec(found.answer) ?? [];
     if (id === undefined) throw tx.notOpen();
     return { id, server: found.server, revision: Number(revision) };
   }
 
-  /** Runs a statement that returns `elsewhere` unless it runs on the server named by `$1`. */
+  /**
+   * Runs a statement with the expected server as `$1` and `value` as `$2`. On any other server the
+   * statement answers "elsewhere"; it is then repeated if that server turns out to be the store's.
+   */
   async #runInStore(tx: CallerTransaction, text: () => string, value: string) {
     let { server } = this.#database;
-    for (let tries = 0; tries < SERVERS_MAX; tries += 1) {
+    for (let tries = 0; tries < TRIES_MAX; tries += 1) {
       const answer = await this.#run(tx, text(), [server, value]);
       if (!answer.startsWith("elsewhere")) return { answer, server };
       server = await this.#identify(tx);
@@ -141,7 +170,7 @@ export class Deposits {
     const verdict = verdictOn(seen, newest);
     const mayBeStore = verdict === "kept" || (verdict === "unknown" && isSameTable);
     if (formerName) throw new StoreRefusedError(renamedText(schema, formerName));
-    const [theirs, ours] = [partsOf(server), partsOf(known)];
+    const [theirs, ours] = [parseServer(server), parseServer(known)];
     const isSameRun = theirs.startedAt === ours.startedAt;
     const hasSameName = theirs.database === ours.database;
     const isStore = hasSameName && (isSameRun || mayBeStore) && server !== this.#copy;
@@ -157,6 +186,7 @@ export class Deposits {
     throw actual === undefined ? this.#unconfirmed() : this.#elsewhere();
   }
 
+  /** Warns once that deposits went to `server`, which only holds a copy of the store. */
   #reportCopy(server: string): void {
     if (server === this.#copy) return;
     this.#copy = server;
@@ -182,6 +212,7 @@ export class Deposits {
     );
   }
 
+  /** The error for a transaction that belongs to another database. */
   #elsewhere(cause?: unknown): InvalidOptionsError {
     return new InvalidOptionsError(
       `tx is a transaction of another database than the store's, ${this.#address}. No task was ` +
@@ -199,8 +230,8 @@ function needsUpgrade(schema: string): InvalidOptionsError {
   );
 }
 
-/** See `server()` in `sql/writing.ts`. */
-function partsOf(server: string): { readonly startedAt: unknown; readonly database: string } {
+/** Splits a server's name, which is `{start time}/{database}/{file number of a table}`. */
+function parseServer(server: string): { readonly startedAt: unknown; readonly database: string } {
   const [startedAt, ...rest] = server.split("/");
   return { startedAt, database: rest.slice(0, -1).join("/") };
 }

@@ -15,9 +15,12 @@ export interface PreparedStatement {
 type Callback = (error: Error | undefined, result: { readonly rows: Row[] }) => void;
 
 /**
- * One run of a prepared statement, through the interface that `pg` has for custom queries. The
- * `Query` of `pg` also requests and parses a description of the columns each time, which we do not
- * need, because all of them stay text.
+ * One run of a statement that the connection has already prepared. Pass it to `client.query`: it
+ * implements the interface that `pg` has for custom queries. `pg` calls `submit` to send it, and
+ * then the `handle…` methods with the server's messages.
+ *
+ * It replaces the `Query` of `pg`, which requests and parses a description of the columns on each
+ * run. We need no description, because all columns stay text.
  */
 export class Execution implements Pg.Submittable {
   /** Libraries that trace `pg` read these three. */
@@ -35,7 +38,8 @@ export class Execution implements Pg.Submittable {
   }
 
   submit(connection: Pg.Connection): void {
-    const bound = { statement: this.name, values: this.values, valueMapper: asSent };
+    const bound = { statement: this.name, values: this.values, valueMapper: toWireValue };
+    // Corked, so that the three protocol messages leave in one write.
     connection.stream.cork();
     try {
       connection.bind(bound as Pg.BindConfig, false);
@@ -61,6 +65,6 @@ export class Execution implements Pg.Submittable {
   }
 }
 
-function asSent(value: Parameter): string | Buffer | null {
+function toWireValue(value: Parameter): string | Buffer | null {
   return typeof value === "object" ? value : String(value);
 }

@@ -1,4 +1,11 @@
-/** What the errors of PostgreSQL and of `pg` mean in terms of the store contract. */
+/**
+ * Classifies the errors of PostgreSQL, PgBouncer and `pg`. `postgresError` turns each of them into
+ * a `StoreError`, with advice for the user. The predicates tell the code that runs statements
+ * whether to retry, to reconnect, or to ask for less.
+ *
+ * Most decisions rest on the SQLSTATE, PostgreSQL's five-character error code, whose first two
+ * characters are its class. `RAISED` has the codes that our own SQL functions raise.
+ */
 import { messageOf } from "../../base/errors.ts";
 import { causesOf } from "../../base/values/causes.ts";
 import {
@@ -16,8 +23,9 @@ import { PASSWORD_FAILED } from "./client-config.ts";
 import { RAISED } from "./sql/common.ts";
 
 /**
- * Patterns for "CODE message", and their advice; the first match counts. Messages are needed
- * because PgBouncer gives all of its refusals one code, and `pg` gives its own none.
+ * Ways in which a login or TLS is refused, each with its advice. The patterns are tested against
+ * "CODE message", and the first match counts. The message is needed because PgBouncer gives all of
+ * its refusals one code, and the errors of `pg` itself have no code.
  */
 const DENIALS: readonly (readonly [RegExp, string])[] = [
   [
@@ -60,7 +68,10 @@ export const READ_ONLY_ADVICE: string =
   "default_transaction_read_only off.";
 /** The server, the role or the database has reached its limit of connections. */
 export const TOO_MANY_CONNECTIONS = "53300";
-/** What to do about that. A higher limit would last only minutes against a leak. */
+/**
+ * What to do about too many connections. Against a leak, a higher limit would help only for
+ * minutes.
+ */
 export const CONNECTIONS_ADVICE: string =
   "Fix a program that leaks connections, or connect many processes through PgBouncer. To see " +
   "who holds them, run as a superuser: SELECT usename, application_name, client_addr, state, " +
@@ -69,8 +80,11 @@ export const CONNECTIONS_ADVICE: string =
 const BALANCING_ADVICE =
   "If a proxy balances reads over replicas, send all of etask's statements to the primary. In " +
   "pgpool.conf, set: app_name_redirect_preference_list = 'etask:primary'";
-/** The server is starting, ending or overloaded, or the statement met another one. */
-const PASSING = /^(08|40|53|55P03|57|58)/;
+/**
+ * SQLSTATEs of temporary failures: connection (08), deadlock or serialization (40), resources (53),
+ * lock timeout (55P03), shutdown or cancel (57), and system errors such as I/O (58).
+ */
+const TEMPORARY_STATES = /^(08|40|53|55P03|57|58)/;
 
 /** The disk, the memory, `temp_file_limit` or a limit of the server's program did not suffice. */
 const TOO_LARGE = ["53100", "53200", "53400", "54000"];
@@ -97,13 +111,16 @@ export function lacksConnection(error: unknown): boolean {
   return hasSqlState(error, TOO_MANY_CONNECTIONS) || [...causesOf(error)].some(isPoolerFull);
 }
 
-/** Whether the connection that failed so is of no further use. */
+/**
+ * Whether the connection must be closed after this error: it broke, or its server is read-only or
+ * has interrupted the session.
+ */
 export function endsConnection(error: unknown): boolean {
   const state = sqlStateOf(error);
   return state === undefined || state === READ_ONLY || /^(08|57)/.test(state);
 }
 
-/** Whether a read that failed so may succeed if it asks for less. */
+/** Whether a read that failed with this `StoreError` may succeed if it asks for less. */
 export function needsSmallerRead(error: unknown): boolean {
   return TOO_LARGE.includes(sqlStateOf(Object(error).cause) ?? "");
 }
@@ -111,13 +128,14 @@ export function needsSmallerRead(error: unknown): boolean {
 /** Whether the same statement may succeed later. */
 export function isTemporary(error: unknown): boolean {
   if (!(error instanceof StoreUnavailableError)) return false;
+  // An error without an SQLSTATE counts as a connection failure (class 08).
   const state = sqlStateOf(error.cause) ?? "08";
-  return PASSING.test(state) || state === READ_ONLY || TABLES_MISSING.includes(state);
+  return TEMPORARY_STATES.test(state) || state === READ_ONLY || TABLES_MISSING.includes(state);
 }
 
 /**
- * Only the functions of an earlier release, behind a pooler, depend on the default level;
- * compat(data).
+ * The error for a default isolation level other than "read committed". Only the SQL functions of an
+ * earlier release depend on that default, and only behind a pooler; compat(data).
  */
 function wrongIsolation(address: string, level: string): StoreRefusedError {
   return new StoreRefusedError(
@@ -140,10 +158,11 @@ export function postgresError(
   const cause = { cause: error };
   if (state === RAISED.isolation) return wrongIsolation(address, description);
   if (state === RAISED.leaseLost) return new LeaseLostError(detail);
-  // Without a cause, so that bulk calls split the commit.
+  // This error has no `cause`, which makes bulk calls split the commit and try again.
   if (state === RAISED.readsTooMuch) return new InvalidCommitError(`${text} Send fewer parts.`);
   if (state === RAISED.historyLost) return new HistoryLostError(description, Number(detail));
   if (state === RAISED.ahead) return new StoreUnavailableError(description, "no", error);
+  // 42501: insufficient privilege. Below, 3D000: unknown database; 53100: disk full.
   if (state === "42501") return new StoreDeniedError(text, cause);
   const denial = adviceForDenial(String(code), description);
   if (denial !== undefined) return new StoreDeniedError(`${text} ${denial}`, cause);
@@ -176,7 +195,8 @@ export function postgresError(
 
 /** What to do about an error, if it means that the login or TLS was refused. */
 function adviceForDenial(code: string, message: string): string | undefined {
-  // Whatever a token service says is not about the database, and the next call may succeed.
+  // The user's password function has failed. Its message, perhaps from a token service, may match a
+  // pattern but is not about the database, and the next call may succeed.
   if (message.startsWith(PASSWORD_FAILED)) return undefined;
   return DENIALS.find(([pattern]) => pattern.test(`${code} ${message}`))?.[1];
 }

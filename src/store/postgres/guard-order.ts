@@ -1,39 +1,49 @@
 /**
- * Orders the guards of a commit so that the server looks up each key once, not once for each guard
- * and write. The order is only a hint: every part keeps all of its guards, so the SQL functions of
- * any release come to the same result.
+ * Orders the guards of a commit before it is sent to PostgreSQL, to save the server look-ups.
+ *
+ * A commit consists of *parts*. Each part is one conditional transaction: guards (conditions on
+ * keys) and writes. The server gets all guards as one array and all writes as another. If a guard
+ * and a write at the same index have the same key, it looks that key up only once. For example,
+ * with the writes `[a, b]`, the guards `[b, c]` are sent as `[c, b]`.
+ *
+ * The order affects only speed. Every part keeps all of its guards, so the SQL functions of any
+ * release come to the same result.
  */
 import { type Guard, isSameGuard, type Part } from "../part.ts";
 
 /** A guard and the number of its part. */
 interface PartGuard {
   readonly part: number;
-  /** `undefined` fills a position. It is sent as "the key NULL is absent", which always holds. */
+  /** `undefined` is padding. It is sent as "the key NULL is absent", which always holds. */
   readonly guard: Guard | undefined;
 }
 
 /** All guards of a commit. */
 interface Arranged {
-  /** Each at the position of the write of its key, if its part has one. */
+  /** Each guard is at the index of the write of its key, if its part has such a write. */
   readonly distinct: PartGuard[];
-  /** Equal to one of `distinct`, such as the guard on the worker's key that every take has. */
+  /**
+   * Guards that equal one in `distinct`. For example, when a worker takes several tasks in one
+   * commit, each part guards the worker's key.
+   */
   readonly repeats: readonly PartGuard[];
 }
 
-const GAP: PartGuard = { part: 0, guard: undefined };
+const PADDING: PartGuard = { part: 0, guard: undefined };
 
-/** Arranges the guards of valid parts. The writes keep their order, which is that of the events. */
+/** Arranges the guards. The writes keep their order, because watches report them in that order. */
 export function arrangeGuards(parts: readonly Part[]): Arranged {
-  const atWrites: (PartGuard | undefined)[] = [];
+  const guardByWriteIndex: (PartGuard | undefined)[] = [];
   const others: PartGuard[] = [];
   const repeats: PartGuard[] = [];
   const seen = new Map<string, Guard>();
   for (const [part, { guards, writes }] of parts.entries()) {
-    const first = atWrites.length;
-    for (const _write of writes) atWrites.push(undefined);
+    const first = guardByWriteIndex.length;
+    for (const _write of writes) guardByWriteIndex.push(undefined);
     for (const guard of guards) {
       const at = writes.findIndex(({ key }) => key === guard.key);
-      if (at !== -1 && !atWrites[first + at]) atWrites[first + at] = { part, guard };
+      if (at !== -1 && !guardByWriteIndex[first + at])
+        guardByWriteIndex[first + at] = { part, guard };
       else if (isSameGuard(guard, seen.get(guard.key))) repeats.push({ part, guard });
       else {
         seen.set(guard.key, guard);
@@ -41,6 +51,7 @@ export function arrangeGuards(parts: readonly Part[]): Arranged {
       }
     }
   }
-  const filled = atWrites.map((atWrite) => atWrite ?? others.pop() ?? GAP);
+  // A write without a guard of its own leaves an index free, which any other guard can use.
+  const filled = guardByWriteIndex.map((atWrite) => atWrite ?? others.pop() ?? PADDING);
   return { distinct: filled.concat(others), repeats };
 }

@@ -2,20 +2,33 @@ import { HintCipher } from "./hints.ts";
 import { secretSql } from "./sql/hints.ts";
 import type { SqlRequest, Statements } from "./statements.ts";
 
-/** This process's copy of the secret of hints (`hints.ts`), which a restart or restore replaces. */
+/**
+ * Caches the secret with which *hints* are encrypted and signed. A hint is the list of changed keys
+ * in a commit's notification (`hints.ts`).
+ *
+ * The secret is a row in the database, which is read when the store opens. The server replaces it
+ * after a restart or restore. The store then calls `forget`, and the next call of `cipher` starts
+ * to read the new secret in the background. Until that arrives, the process works without hints.
+ */
 export class HintSecret {
   readonly #statements: Statements;
+  /** The query that selects the secret. */
   readonly #text: string;
   #cipher: HintCipher | undefined;
+  /** Set by `forget`: the secret must be read again, even if a read is under way. */
   #isOutdated = false;
   #isLoading = false;
 
+  /** `s` is the quoted name of the schema. */
   constructor(statements: Statements, s: string) {
     this.#statements = statements;
     this.#text = secretSql(s);
   }
 
-  /** `undefined` if the schema is not upgraded, and while an outdated secret is read again. */
+  /**
+   * The cipher for the current secret. `undefined` while an outdated secret is being read again,
+   * and if the schema has no secret because it was not upgraded.
+   */
   cipher(): HintCipher | undefined {
     if (this.#isOutdated && !this.#isLoading) {
       this.load({ isOnce: true }).catch(() => this.forget());
@@ -23,13 +36,13 @@ export class HintSecret {
     return this.#cipher;
   }
 
-  /** The secret is read again when it is next needed. */
+  /** Discards the secret. It is read again when it is next needed. */
   forget(): void {
     this.#cipher = undefined;
     this.#isOutdated = true;
   }
 
-  /** Takes a secret that has been read already. */
+  /** Sets a secret that the caller has already read with another query. */
   use(hex: string): void {
     this.#cipher = new HintCipher(hex);
     this.#isOutdated = false;

@@ -7,14 +7,20 @@ const VALID_MS = 60_000;
 /** The pause after a denied check, because each one leaves an error in the server's log. */
 const DENIED_MS = 3_600_000;
 const NO_PRIVILEGE = "42501";
-/** The server is starting or ending, or the connection has failed. */
-const AWAY = /^(08|57P)/;
+/** SQLSTATEs for a failed connection, and for a server that is starting or shutting down. */
+const SERVER_UNAVAILABLE = /^(08|57P)/;
 
 /**
- * Whether the entries in notifications (`hinted-entries.ts`) may be believed. Whoever can read the
- * secret can sign a hint, and a role that may only read must not be able to invent an input or a
- * result. So entries count only while there is no such role. Reads of the log check for one.
- * Without a recent check, or if it fails because `pg_roles` is hidden, entries are not trusted.
+ * Decides whether watches may believe the values that come with a commit's notification, instead of
+ * reading them from the log (`hinted-entries.ts`).
+ *
+ * That part of a notification, the *hint*, is signed with a secret that is stored in the database.
+ * So a role that may only read could sign a hint too, and invent a task's input or result. Values
+ * are therefore trusted only while every role that can read the secret may also write entries.
+ *
+ * When `isDue`, the next read of the log also queries the roles, and reports to `checked` or
+ * `failed`. Values are not trusted without a recent check, or if it fails, as when `pg_roles` is
+ * hidden.
  */
 export class HintTrust {
   readonly #clock: Clock;
@@ -26,6 +32,7 @@ export class HintTrust {
     this.#clock = clock;
   }
 
+  /** Whether the values in hints may be believed now. */
   get holds(): boolean {
     return this.#onlyWritersSign && this.#ageMs < VALID_MS;
   }
@@ -35,16 +42,21 @@ export class HintTrust {
     return this.#ageMs >= (this.#isDenied ? DENIED_MS : VALID_MS / 2);
   }
 
+  /** Records the result of a check: whether every role that can sign a hint may also write. */
   checked(onlyWritersSign: boolean): void {
     this.#onlyWritersSign = onlyWritersSign;
     this.#checkedAt = this.#clock.monotonic();
     this.#isDenied = false;
   }
 
-  /** Notes the error of a read with a check. Returns whether the check may have caused it. */
+  /**
+   * Call this when a read of the log that included the check has failed. Returns whether the check
+   * may be the cause; it then counts as negative, and the caller repeats the read without it.
+   */
   failed({ cause }: Error): boolean {
     const state = sqlStateOf(cause);
-    if (!state || AWAY.test(state) || Object.values<string>(RAISED).includes(state)) return false;
+    if (!state || SERVER_UNAVAILABLE.test(state) || Object.values<string>(RAISED).includes(state))
+      return false;
     this.checked(false);
     this.#isDenied = state === NO_PRIVILEGE;
     return true;

@@ -1,40 +1,47 @@
 /**
- * # Entries in hints
+ * # Delivering new entries to watches without a read
  *
- * The hint in a commit's notification (`hints.ts`) lists its keys. It also has the small values on
- * which a task's start or result depends, so that a watch can deliver them without a read. An entry
- * needs its `createRevision` and `version` too, which only the server knows. So if all parts were
- * applied, the server adds the **versions** to its notification and to its answer:
+ * A small commit sends a notification with a *hint*: an encrypted list of the keys that it writes
+ * (`hints.ts`). The writer also puts in the small values on which a task's start or result depends.
+ * But a watch must deliver whole entries, and only the server knows an entry's `createRevision` and
+ * `version`. So if the commit was applied in full, the server appends a hex string, called
+ * `versions`, to its notification and to its answer. This file verifies and decodes that string:
  *
- * - A block for each put that has replaced an entry: its `createRevision`, its `version` and its
- *   position among the writes. Each block is masked with a hash of the seal. Other puts are new.
- * - A signature of these blocks, which also depends on the seal.
+ * - First comes a 128-bit block for each put that has replaced an entry: `createRevision` (64
+ *   bits), `version` (56 bits), and the put's position among the writes, from 1 (8 bits). A put
+ *   without a block has created its key. Each block is XORed with a hash of the *seal*, a value
+ *   that can be derived from the hint only with the store's secret.
+ * - Last comes a signature of the blocks, which also depends on the seal.
  *
- * Without valid versions, the values do not count. `sql/hints.ts` has the server's side.
+ * If the signature is wrong, the values are ignored. `sql/hints.ts` has the server's side.
  */
 import { hash, timingSafeEqual } from "node:crypto";
 import type { Write } from "../part.ts";
 import type { Entry, Revision } from "../store.ts";
 
-/** Every listener receives every hint, so other values would cost more than they save. */
+/**
+ * The keys whose values go into hints: ready tasks, permits of limits, and states of tasks. Every
+ * listening process receives every hint, so other values would cost more than they save.
+ */
 const AWAITED_KEYS = /^(ready|permit)\/|#state$/;
 const VALUE_BYTES_MAX = 1_024;
 /** The hex digits of a block, and of the signature. */
 const BLOCK_LENGTH = 32;
+/** The weight of the upper half of a 64-bit number. */
 const HIGH = 2 ** 32;
 
 /** A key that a revision may have changed. */
 export interface HintedKey {
   readonly key: string;
-  /** It has certainly existed, and was deleted. */
+  /** True if the key has certainly existed, and the commit has deleted it. */
   readonly isDeleted: boolean;
-  /** What the commit has tried to put there, as Latin-1. */
+  /** The value that the commit has tried to write, as Latin-1. */
   value?: string | undefined;
-  /** What it has certainly put there. */
+  /** The entry that the commit has certainly written; set by {@link addEntries}. */
   entry?: Entry;
 }
 
-/** What the server says of a commit with this seal. Nothing in it is verified. */
+/** The `versions` of a commit as they were received, with what is needed to verify them. */
 export interface HintedVersions {
   readonly seal: string;
   readonly revision: Revision;
@@ -42,18 +49,19 @@ export interface HintedVersions {
   readonly versions: string;
 }
 
-/** The value of a write as Latin-1, if a hint should have it. */
+/** The value of a write as Latin-1, if it belongs into the hint; otherwise `undefined`. */
 export function awaitedValue(write: Write): string | undefined {
   if (write.op !== "put" || write.lease !== undefined || !AWAITED_KEYS.test(write.key)) return;
   const { value } = write;
   if (value.byteLength > VALUE_BYTES_MAX) return undefined;
   const text = (Buffer.isBuffer(value) ? value : Buffer.from(value)).toString("latin1");
+  // Line breaks separate the items of a hint.
   return text.includes("\n") ? undefined : text;
 }
 
-/** Sets the entries of the keys that have values, if the versions are the server's. */
+/** Sets `entry` on each key that has a value. Does nothing if the signature is wrong. */
 export function addEntries(keys: readonly HintedKey[], hinted: HintedVersions): void {
-  const replaced = replacedIn(hinted);
+  const replaced = decodeVersions(hinted);
   if (!replaced) return;
   const modRevision = hinted.revision;
   for (const [index, each] of keys.entries()) {
@@ -70,8 +78,11 @@ export function isSameSignature(given: string, right: string): boolean {
   return bytes.length === right.length && timingSafeEqual(bytes, Buffer.from(right));
 }
 
-/** The blocks by their positions, which begin at 1; `undefined` unless the signature is right. */
-function replacedIn({ seal, revision, versions }: HintedVersions) {
+/**
+ * Decodes the blocks into a sparse array, indexed by the position of their put. Returns `undefined`
+ * if the signature is wrong.
+ */
+function decodeVersions({ seal, revision, versions }: HintedVersions) {
   if (versions.length % BLOCK_LENGTH !== 0) return undefined;
   const digest = (text: string) => hash("sha256", `${seal}${revision} ${text}`);
   const blocks = versions.slice(0, -BLOCK_LENGTH);
@@ -83,6 +94,7 @@ function replacedIn({ seal, revision, versions }: HintedVersions) {
     const word = (index: number) =>
       (wordAt(blocks, at + 8 * index) ^ wordAt(mask, 8 * index)) >>> 0;
     const createRevision = word(0) * HIGH + word(1);
+    // The last word has the low 24 bits of the version, and then the position.
     const last = word(3);
     replaced[last & 0xff] = { createRevision, version: word(2) * 2 ** 24 + (last >>> 8) };
   }

@@ -1,23 +1,30 @@
 /**
- * # Hints in notifications
+ * # Hints: telling watches which keys a commit has changed
  *
- * A small commit notifies with `{revision} {signature} {hint}`, and any other with `{revision}`.
- * The hint lists the keys that the commit may have changed, so that watches of other keys need not
- * read the log. Any role can receive and send notifications, so hints depend on a secret that only
- * readers of the table `entries` know:
+ * Each commit sends a PostgreSQL notification with its revision. With only that, every process with
+ * a watch would have to read the log. So a small commit adds a *hint*, the list of keys that it may
+ * have changed, and watches of other keys skip the read. The payload is then `{revision}
+ * {signature} {hint}`.
  *
- * - The **hint** is the padded list, encrypted with AES-CTR. Unlike hashes of prefixes, it can be
- *   tested against any range, and does not show that two commits have a key in common.
- * - The **seal** is the SHA-384 of a key and the hint. The writer gives it only to the server.
- * - The **signature** is the SHA-256 of the seal and the revision, which only the server knows in
- *   time. So a hint cannot be invented, changed, or repeated for another revision.
+ * Any role can receive and send notifications. So hints are encrypted and signed with a secret that
+ * only readers of the table `entries` know:
  *
- * The list marks the deletions that the guards prove, so a watch needs no read for those. If a part
- * was refused, the server signs a `?` after the revision, and these markers do not count.
+ * 1. The writer pads the list and encrypts it with AES-CTR, which gives the **hint**. (Unlike
+ *    hashes of prefixes, a list can be tested against any range, and the ciphertext does not show
+ *    that two commits have a key in common.)
+ * 2. It computes the **seal**, the SHA-384 of a secret key and the hint, and sends both to the
+ *    server with its commit.
+ * 3. The server assigns the revision, and computes the **signature**, the SHA-256 of the seal and
+ *    the revision. So a hint cannot be invented, changed, or replayed for another revision.
+ * 4. A listener computes the seal again, checks the signature, and decrypts the list. A hint with a
+ *    wrong signature counts as absent, so an outdated secret only costs reads.
  *
- * It also has some small values, for which the server appends ` {versions}` (`hinted-entries.ts`).
+ * A commit consists of *parts*, each with guards (conditions on keys) and writes. The list marks a
+ * key as deleted if a guard proves that it existed, so a watch needs no read for that deletion. If
+ * any part was refused, the server signs `{revision}?` instead, and listeners ignore these markers.
  *
- * A hint with a wrong signature counts as absent. So an outdated secret costs only reads.
+ * The list also has some small values. For those, the server appends ` {versions}` to the payload:
+ * the revision numbers that make a value a whole entry (`hinted-entries.ts`).
  */
 import { createCipheriv, createHmac, hash } from "node:crypto";
 import { fillSecurely } from "../../base/values/random.ts";
@@ -30,11 +37,14 @@ import {
   isSameSignature,
 } from "./hinted-entries.ts";
 
-/** A larger commit concerns most processes anyway. A notification holds less than 8,000 bytes. */
+/**
+ * A larger commit gets no hint: it concerns most processes anyway, and a notification holds less
+ * than 8,000 bytes.
+ */
 const LIST_MAX = { keys: 32, bytes: 4_096 };
 /** Lists are padded to a multiple of this, to hide the lengths of their keys. */
 const PADDED_BYTES = 128;
-/** No key contains it. */
+/** Separates the lines of the list. No key contains this character. */
 const SEPARATOR = "\n";
 /** Precedes a key that was deleted. No key contains it either. */
 const DELETED = "\t";
@@ -55,7 +65,7 @@ export interface SealedHint {
   readonly keys: readonly HintedKey[];
 }
 
-/** What is known of a revision without a read. */
+/** A verified hint: what is known of a revision without reading the log. */
 export interface Hint {
   /** The keys that it may have changed. */
   readonly keys: readonly HintedKey[];
@@ -64,16 +74,19 @@ export interface Hint {
 
 /** What a notification claims. Nothing in it is verified. */
 export interface Announcement {
-  /** Infinite if the notification names none. */
+  /** Infinity if the payload does not begin with a number. */
   readonly revision: Revision;
-  /** That of the hint. Without a hint, the stamp of a tick (`shared-ticks.ts`), or empty. */
+  /**
+   * The hint's signature. Without a hint, it is empty, or the stamp by which a process announces
+   * its periodic poll (`shared-ticks.ts`).
+   */
   readonly signature: string;
   /** Empty if there is none. */
   readonly hint: string;
   readonly versions?: string | undefined;
 }
 
-/** Parses any payload. */
+/** Splits the payload of a notification into its fields. Never throws, whatever the payload. */
 export function announcementIn(payload: string): Announcement {
   const [number = "", signature = "", hint = "", versions] = payload.split(" ", 4);
   const revision = /^\d+$/.test(number) ? Number(number) : Number.POSITIVE_INFINITY;
@@ -103,7 +116,7 @@ export function hintedKeys(parts: readonly Part[]): HintedKey[] | undefined {
   return keys;
 }
 
-function listOf(keys: readonly HintedKey[]): string {
+function formatList(keys: readonly HintedKey[]): string {
   let list = "";
   for (const { key, isDeleted, value } of keys) {
     if (list !== "") list += SEPARATOR;
@@ -113,8 +126,8 @@ function listOf(keys: readonly HintedKey[]): string {
   return list;
 }
 
-/** `isWhole`: no part of the commit was refused. */
-function keysIn(list: string, isWhole: boolean): HintedKey[] {
+/** Parses a decrypted list. `isWhole`: no part of the commit was refused. */
+function parseList(list: string, isWhole: boolean): HintedKey[] {
   const keys: HintedKey[] = [];
   // The padding begins with the first empty line.
   for (let at = 0; at < list.length && list[at] !== SEPARATOR; ) {
@@ -132,7 +145,10 @@ function keysIn(list: string, isWhole: boolean): HintedKey[] {
 
 /** Writes and reads the hints of one secret. */
 export class HintCipher {
-  /** Makes the key stream from the counters. A cipher per hint would cost more than the rest. */
+  /**
+   * AES in ECB mode, with which `#crypt` implements CTR mode. Creating a CTR cipher for each hint
+   * would cost more than all other work on the hint.
+   */
   readonly #blocks: ReturnType<typeof createCipheriv>;
   readonly #sealKey: string;
 
@@ -146,7 +162,7 @@ export class HintCipher {
   write(parts: readonly Part[]): SealedHint | undefined {
     const keys = hintedKeys(parts);
     if (!keys?.length) return undefined;
-    const list = listOf(keys);
+    const list = formatList(keys);
     const padded = Math.ceil(list.length / PADDED_BYTES) * PADDED_BYTES;
     const bytes = Buffer.allocUnsafe(IV_BYTES + padded);
     fillSecurely(bytes, NONCE_BYTES);
@@ -158,7 +174,7 @@ export class HintCipher {
     return { hint, seal: this.#sealOf(hint), hasValues, keys };
   }
 
-  /** `undefined` unless the signature is right. */
+  /** Verifies and decrypts the hint of a notification; `undefined` if its signature is wrong. */
   read({ revision, signature, hint, versions }: Announcement): Hint | undefined {
     const bytes = Buffer.from(hint, "base64");
     if (bytes.length <= IV_BYTES || bytes.length % BLOCK_BYTES !== 0) return undefined;
@@ -166,11 +182,14 @@ export class HintCipher {
     const signs = (text: string) => isSameSignature(signature, hash("sha256", seal + text));
     const isWhole = signs(`${revision}`);
     if (!isWhole && !signs(`${revision}?`)) return undefined;
-    const keys = keysIn(this.#crypt(bytes).toString("latin1", IV_BYTES), isWhole);
+    const keys = parseList(this.#crypt(bytes).toString("latin1", IV_BYTES), isWhole);
     return { keys, versions: versions ? { seal, revision, versions } : undefined };
   }
 
-  /** The signature of a tick's number. It reveals no seal, because no hint has a space. */
+  /**
+   * Signs the number of a periodic poll (`shared-ticks.ts`). The result is never the seal of a real
+   * hint, because the signed text has a space, which base64 does not.
+   */
   signTick(number: number): string {
     return this.#sealOf(`tick ${number}`).slice(0, TICK_SIGNATURE_LENGTH);
   }
@@ -190,7 +209,7 @@ export class HintCipher {
     return bytes;
   }
 
-  /** Cheaper than an HMAC, and as safe here, because SHA-384 allows no length extension. */
+  /** A keyed hash: cheaper than an HMAC, and as safe, because SHA-384 has no length extension. */
   #sealOf(hint: string): string {
     return hash("sha384", this.#sealKey + hint);
   }

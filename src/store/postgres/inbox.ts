@@ -1,3 +1,11 @@
+/**
+ * The inbox of the PostgreSQL store, and the timer that empties it.
+ *
+ * A call with the option `tx` inserts a *deposit* into the table `inbox`, in the application's own
+ * transaction. After that has committed, the store *takes the deposit in*: it moves the row to its
+ * keys. This is done by the *tick*, a periodic call of the SQL procedure `tend`, which also ends
+ * expired leases. A *request* is a deposit that a process must still carry out, such as a cancel.
+ */
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import { within } from "../../base/async/within.ts";
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
@@ -19,23 +27,23 @@ import { TickStamps } from "./shared-ticks.ts";
 import { TICK_MS } from "./sql/writing.ts";
 import { transactionOf } from "./transaction.ts";
 
-/** A process that ticks for others is a little early, so that they skip their own tick. */
+/** The interval of a process that ticks for others: a little shorter, so that it precedes them. */
 const SHARED_TICK_MS = TICK_MS - 100;
 /** Longest pause while a transaction with deposits is open, or after a failure. */
 const SHORT_TICK_MS = 500;
-/** The first tick after a deposit; the pauses double while its transaction stays open. */
+/** The pause between a deposit and the next tick. It doubles while the transaction stays open. */
 const SOON_MS = 10;
-/** One statement takes no further deposit after this many bytes. */
+/** Deposits are inserted in batches; a batch ends once it has this many bytes. */
 const STATEMENT_BYTES = 1_048_576;
 const EVERYTHING = prefixRange("");
 /** Most keys in one read, since each may have a megabyte. */
 const READ_KEYS = 100;
 
-/** A transaction with deposits of this process. */
+/** A transaction of the application in which this process has made deposits. */
 interface OpenTransaction {
-  /** The server that gave it its id. After a restart, no such transaction is open any more. */
+  /** The run of the server that assigned its id. If that changes, the transaction has ended. */
   readonly server: string;
-  /** The object that its first deposit came with. */
+  /** The `tx` object that was passed with its first deposit. */
   readonly tx: unknown;
   readonly deposits: Map<string, Uint8Array>;
   readonly ended: Deferred<void>;
@@ -43,22 +51,25 @@ interface OpenTransaction {
 
 /** What the tick needs to know of its store. */
 export interface TickOwner {
-  /** While false, it ticks only for its own deposits. */
+  /** Whether to tick regularly. While false, the process ticks only for its own deposits. */
   isTending(): boolean;
+  /** Whether the process receives PostgreSQL's notifications. */
   isListening(): boolean;
 }
 
 /**
- * The inbox (`../inbox.ts`), and the *tick*: a periodic statement that takes deposits in and ends
- * expired leases.
+ * Makes deposits, and schedules the ticks.
  *
  * A process that uses the store ticks at least every two seconds, and when a lease is about to
- * expire; an idle one does not. A tick also reveals revisions that were not announced. The caller's
- * transaction notifies nobody, because that would make all commits of the application wait for each
- * other. Instead the process that made a deposit ticks more often until the transaction has ended.
- * If it dies, the tick of any other process takes the deposit in.
+ * expire; an idle one does not tick. A tick's answer also reveals revisions whose notification was
+ * missed.
  *
- * Of the processes that listen, only one makes the regular tick; see `shared-ticks.ts`.
+ * The application's transaction sends no notification, because NOTIFY would make all commits of the
+ * application wait for each other. Instead, the process that made a deposit ticks more often until
+ * the transaction has ended. If that process dies, any other's tick takes the deposit in.
+ *
+ * Of the processes that receive notifications, only one makes the regular tick. It announces each
+ * tick with a *stamp*, a signed number, and the others postpone theirs (`shared-ticks.ts`).
  */
 export class TickingInbox implements StoreInbox {
   readonly requests: RequestIntake;
@@ -67,9 +78,10 @@ export class TickingInbox implements StoreInbox {
   readonly #clock: Clock;
   readonly #owner: TickOwner;
   readonly #stamps: TickStamps;
-  /** By the id of the transaction. */
+  /** The transactions with deposits that may still be open, by their PostgreSQL id. */
   readonly #open = new Map<string, OpenTransaction>();
   #pauseMs = TICK_MS;
+  /** Cancels the timer of the next tick; `undefined` while a tick is running. */
   #cancelTick: CancelTimer | undefined;
   /** Whether the last tick left rows in the inbox. */
   #hasMore = false;
@@ -85,6 +97,7 @@ export class TickingInbox implements StoreInbox {
     this.#tickAfter(SHORT_TICK_MS);
   }
 
+  /** Returns the entries and deposits at `keys` that the transaction `tx` sees. */
   async read(tx: unknown, keys: readonly string[]): Promise<NewValue[]> {
     if (this.#isClosed) throw new StoreClosedError();
     const transaction = transactionOf(tx);
@@ -99,11 +112,12 @@ export class TickingInbox implements StoreInbox {
     return found;
   }
 
+  /** Inserts the deposits in `tx`, and ticks soon. Returns a revision from before their writes. */
   async put(tx: unknown, deposits: readonly Deposit[]): Promise<Revision> {
     if (this.#isClosed) throw new StoreClosedError();
     let before: Revision | undefined;
     const transaction = transactionOf(tx);
-    for (const batch of portionsOf(deposits)) {
+    for (const batch of batchesOf(deposits)) {
       const isTicking = this.#open.size > 0;
       const { id, server, revision } = await this.#deposits.insert(transaction, batch, isTicking);
       before ??= revision;
@@ -116,18 +130,23 @@ export class TickingInbox implements StoreInbox {
       this.#open.set(id, open);
       for (const { key, value } of batch) open.deposits.set(key, value);
     }
+    // A tick that is already due soon is left alone, so that many deposits cannot postpone it.
     const isSlow = this.#pauseMs > 2 * SOON_MS;
     this.#pauseMs = SOON_MS;
     if (isSlow && this.#cancelTick) this.#tickAfter(SOON_MS);
     return before ?? this.#database.seen;
   }
 
+  /**
+   * This process's deposit for `key`, if its transaction may still be open. With `tx`, the last one
+   * that was made with that object.
+   */
   pending(key: string, tx?: unknown): PendingDeposit | undefined {
     const own = () => [...this.#open].filter(([, open]) => open.tx === tx).reverse();
     for (const [id, { deposits, ended }] of tx === undefined ? this.#open : own()) {
       const value = deposits.get(key);
       if (!value || this.#isClosed) continue;
-      const isOpen = () => this.#tend(false).then(() => this.#open.has(id));
+      const isOpen = () => this.#tick(false).then(() => this.#open.has(id));
       return { value, isOpen, ended: ended.promise };
     }
     return undefined;
@@ -137,17 +156,20 @@ export class TickingInbox implements StoreInbox {
   heardTick(stamp: string): void {
     if (!this.#stamps.accept(stamp) || !this.#cancelTick || this.#isClosed) return;
     if (this.#open.size > 0 || this.#hasMore || !this.#owner.isTending()) return;
-    // Otherwise the next task would have to wait for a login.
+    // Without ticks the idle connection would close, and the next task would wait for a login.
     this.#database.statements.keepConnected();
     this.#tickAfter(TICK_MS);
   }
 
-  /** Takes in what was committed just before, so that it does not wait for another process. */
+  /**
+   * Stops ticking. A last tick takes in this process's deposits that were committed just before, so
+   * that they do not wait for another process.
+   */
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#cancelTick?.();
     if (this.#open.size > 0) {
-      await within(this.#tend(true), { ms: OVERDUE_MS, clock: this.#clock }).catch(() => {});
+      await within(this.#tick(true), { ms: OVERDUE_MS, clock: this.#clock }).catch(() => {});
     }
     for (const { ended } of this.#open.values()) ended.resolve();
     this.#open.clear();
@@ -163,21 +185,27 @@ export class TickingInbox implements StoreInbox {
     });
   }
 
-  /** Returns the longest pause that may follow. */
+  /**
+   * Ticks unless the store is idle. Returns the longest allowed pause before the next tick, in ms.
+   */
   async #tickIfNeeded(): Promise<number> {
     this.#stamps.advance();
-    if (this.#open.size > 0 || this.#hasMore) return this.#tend(true);
+    if (this.#open.size > 0 || this.#hasMore) return this.#tick(true);
     if (!this.#owner.isTending()) return TICK_MS;
-    if (!this.#owner.isListening()) return this.#tend(true);
+    if (!this.#owner.isListening()) return this.#tick(true);
     const nextAt = this.#clock.monotonic() + SHARED_TICK_MS;
-    const dueMs = await this.#tend(true, this.#stamps.current());
+    const dueMs = await this.#tick(true, this.#stamps.current());
     return Math.min(dueMs, Math.max(SHORT_TICK_MS, nextAt - this.#clock.monotonic()));
   }
 
-  /** Ticks once; returns the time until there is more to do. */
-  async #tend(isOnce: boolean, stamp = ""): Promise<number> {
+  /**
+   * Ticks, and drops the transactions that have ended. Returns the ms until there is more to do.
+   * `isOnce`: a failed statement is not retried.
+   */
+  async #tick(isOnce: boolean, stamp = ""): Promise<number> {
     const transactions = [...this.#open];
     const ids = transactions.map(([id]) => id);
+    // The procedure has no parameter for the stamp, so it is appended to the end of the range.
     const range = { ...EVERYTHING, end: EVERYTHING.end + stamp };
     const { more, open, server, expiryMs } = await this.#database.tend(range, ids, { isOnce });
     this.#hasMore = more;
@@ -191,7 +219,7 @@ export class TickingInbox implements StoreInbox {
   }
 }
 
-function* portionsOf(deposits: readonly Deposit[]): Generator<readonly Deposit[], void> {
+function* batchesOf(deposits: readonly Deposit[]): Generator<readonly Deposit[], void> {
   let [from, bytes] = [0, 0];
   for (const [index, { value }] of deposits.entries()) {
     bytes += value.byteLength;

@@ -1,3 +1,14 @@
+/**
+ * Checks, creates and upgrades the schema of a PostgreSQL store while the store is being opened.
+ *
+ * `ensureInstalled` goes through these steps: check the server's version and that it is writable;
+ * create the schema if it is missing; check the role's privileges and the version of the tables;
+ * upgrade outdated SQL functions; publish warnings. Every refusal tells the user what to change.
+ * `requireInstalled` is the variant that changes nothing. The SQL itself is in `sql/install.ts`.
+ *
+ * The *marker table* identifies a schema as ours, and holds the version of its tables. SQLSTATE
+ * 42501 means "insufficient privilege".
+ */
 import { publish } from "../../base/events/events.ts";
 import { shellOption } from "../../base/text/shell-word.ts";
 import { type AllLimits, LARGE_LIMITS, POSTGRES_LIMITS } from "../limits.ts";
@@ -28,12 +39,15 @@ import { type PostgresLocation, quoted } from "./url.ts";
 
 /** PostgreSQL 14. */
 export const SERVER_VERSION_MIN = 140_000;
-/** A table, function or type with one of our names exists. */
+/** SQLSTATEs that say that a table, function or type with one of our names already exists. */
 const NAME_TAKEN = ["42P07", "42723", "42710"];
-/** These hold for the statements that follow in the same text. */
+/** A prefix for SQL text, which sets the isolation level and timeouts for the rest of that text. */
 export const SET_TRANSACTION = `set transaction isolation level read committed;
   set local statement_timeout = 0; set local lock_timeout = '2500ms';`;
-/** As an error, this is waited out like any other state of a failover. */
+/**
+ * Fails on a read-only server. It raises an error instead of returning a flag, so that the
+ * statement is retried like any other during a failover.
+ */
 const REQUIRE_WRITABLE = `do $$ begin if current_setting('transaction_read_only') = 'on' then
   raise 'read-only' using errcode = '${READ_ONLY}'; end if; end $$;`;
 
@@ -41,12 +55,13 @@ const REQUIRE_WRITABLE = `do $$ begin if current_setting('transaction_read_only'
 export interface Installed {
   /** False if it still has the functions of 0.3.0; compat(data). */
   readonly isUpgraded: boolean;
-  /** What its functions allow. */
+  /** The sizes of commits that its SQL functions allow. */
   readonly limits: AllLimits;
-  /** The additions that it lacks. */
+  /** The optional groups of objects that it lacks: "views", "requests" (`sql/additions.ts`). */
   readonly missing: readonly string[];
+  /** The OID of its table `log`, which survives a restart and a failover. */
   readonly logOid: number;
-  /** The secret of hints, which holds while the server is the same. */
+  /** The secret that signs notifications (`hints.ts`), and the server run for which it is valid. */
   readonly secret?: { readonly hex: string; readonly server: string } | undefined;
 }
 
@@ -108,6 +123,7 @@ export async function requireInstalled(
     `select quote_ident(current_user), ${hasTablesSql(schema)}, ${formerNameSql(schema)}`,
     ...(["text", "boolean", "text?"] as const),
   );
+  // The schema was renamed, and its functions still use the former name.
   if (formerName) throw new StoreRefusedError(renamedText(schema, formerName));
   if (hasTables !== "t") {
     throw new StoreRefusedError(
@@ -131,7 +147,7 @@ export async function requireInstalled(
   }
 }
 
-/** A {@link Run} that gives a server that is starting or failing over `connectTimeoutMs`. */
+/** A {@link Run} that retries for up to `connectTimeoutMs`, as while a server starts. */
 export function runnerFor(statements: Statements, location: PostgresLocation): Run {
   const budgetMs = location.connectTimeoutMs;
   return (text, ...columns) =>
@@ -146,7 +162,11 @@ export interface CheckedServer {
   readonly lackedRights: string | null | undefined;
 }
 
-/** Changes nothing. @throws StoreRefusedError unless the server can hold a store in the schema. */
+/**
+ * Asks the server about itself, the schema and the role. Changes nothing.
+ *
+ * @throws StoreRefusedError if the server is read-only or too old, or the schema was renamed.
+ */
 export async function checkServer(run: Run, location: PostgresLocation): Promise<CheckedServer> {
   const { schema, address } = location;
   const [version, user, hasTables, formerName, needsUpgrade, lackedRights] = await run(
@@ -176,7 +196,11 @@ export function needsUpgradeSql(schema: string): string {
   return `(${needsFunctionsSql(schema)} or ${hasOldViewSql(quoted(schema))})`;
 }
 
-/** Null if the role may not even use the schema; the server says so at the next statement. */
+/**
+ * The expression for the table privileges that the role lacks, such as "INSERT on log". It is null
+ * if none is lacking, and also if the role may not use the schema at all: in that case the next
+ * statement fails.
+ */
 export function lackedRightsSql(schema: string): string {
   const s = quoted(schema);
   return `case when has_schema_privilege(to_regnamespace('${s}'), 'usage') then (
@@ -185,15 +209,21 @@ export function lackedRightsSql(schema: string): string {
       where not has_table_privilege(to_regclass('${s}.' || t), p)) end`;
 }
 
-/** @throws StoreRefusedError unless the tables are complete and have our version. */
+/**
+ * Reads the tables' version, the schema's catalog data and the secret. Tables that are all empty,
+ * as after TRUNCATE, get their first rows.
+ *
+ * @throws StoreRefusedError unless the tables are complete and have our version.
+ */
 async function inspect(run: Run, { schema, address }: PostgresLocation): Promise<Inspected> {
   const s = quoted(schema);
-  // By way of text, so that tables of another version need not have a log.
+  // The cast through `text` delays the look-up of `log`, which another version may not have.
   const select = `select version, ${schemaFactsSql(schema)},
       case version when ${TABLES_VERSION} then '${s}.log'::text::regclass::oid end
     from (select max(version) as version from ${s}.${MARKER_TABLE}) marker`;
   const columns = ["integer?", "text", "integer?"] as const;
-  // This saves a round trip at each start, but fails on tables of another form.
+  // Reading the secret here saves a round trip at each start. If the tables have another layout,
+  // the query fails with an error of class 42, and is repeated without the secret.
   const withSecret = `select *, (${secretSql(s)}), (select max(server::text) from ${s}.${MARKER_TABLE})
     from (${select}) inspected`;
   let row = await run(withSecret, ...columns, "hex?", "text?").catch((error: Error) => {
@@ -201,7 +231,8 @@ async function inspect(run: Run, { schema, address }: PostgresLocation): Promise
     return run(select, ...columns);
   });
   if (row[0] === null) {
-    // The error is waited out, because a dump may be on its way into the tables.
+    // The marker table is empty. If it stays so, this raises `no_data_found` (P0002), which is
+    // retried for a while, because a dump may still be loading into the tables.
     const seed = `do $$ begin ${firstRowsSql(s)}
       if not exists (select from ${s}.${MARKER_TABLE}) then raise no_data_found; end if; end $$;`;
     row = await run(`${seed} ${select}`, ...columns).catch((error: Error) => {
@@ -230,7 +261,11 @@ async function inspect(run: Run, { schema, address }: PostgresLocation): Promise
   return { facts: JSON.parse(String(json)) as SchemaFacts, logOid: Number(logOid), secret };
 }
 
-/** Publishes the schema's warnings. @throws StoreRefusedError if it cannot work. */
+/**
+ * Turns what was read about a schema into an {@link Installed}, and publishes its warnings.
+ *
+ * @throws StoreRefusedError if required SQL functions are missing.
+ */
 export function accepted(schema: string, { facts, logOid }: Inspected): Installed {
   if (facts.lacksFunctions) {
     throw new StoreRefusedError(
@@ -246,7 +281,7 @@ export function accepted(schema: string, { facts, logOid }: Inspected): Installe
   return { isUpgraded: functionsVersion >= UNTIMED_VERSION, limits, missing, logOid };
 }
 
-/** The error with the remedy, if it is about a missing right or a name that is taken. */
+/** Adds the remedy to an error about a missing privilege or a taken name; returns others as is. */
 export function explained(
   error: unknown,
   { schema, address }: PostgresLocation,

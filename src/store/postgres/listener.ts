@@ -6,7 +6,7 @@ import { channelOf, type PostgresLocation } from "./url.ts";
 /** How often the log is read while there are no notifications. */
 const POLL_MS = 100;
 /** Pause before the next try to listen. */
-const AGAIN_MS = 1_000;
+const RECONNECT_MS = 1_000;
 
 /** A payload, and the server process that has sent it. */
 export interface Notification {
@@ -15,11 +15,15 @@ export interface Notification {
 }
 
 /**
- * Says when there may be new revisions. Nothing depends on it but speed: the log is the only source
- * of changes, and the regular tick shows what was not announced.
+ * Tells the watches of a store when its log may have new revisions.
  *
- * It listens on a connection of its own. A pooler would hand that connection's notifications to
- * other clients, so behind one it polls instead, as it does while it cannot connect.
+ * Normally it runs LISTEN on a connection of its own, and passes each notification to `onNotify`.
+ * While it has no such connection, it calls `onNotify` every 100 ms instead, so that the watches
+ * poll, and keeps trying to connect. Behind a pooler it polls for good, because the pooler would
+ * hand the notifications to other clients, unless the URL gives a direct address with `listen`.
+ *
+ * A lost notification only causes a delay: changes are in the log, and the store's periodic poll
+ * (`inbox.ts`) reveals revisions that were not announced.
  */
 export class Listener {
   readonly #location: PostgresLocation;
@@ -28,7 +32,7 @@ export class Listener {
   #connection: Connection | undefined;
   #isListening = false;
   #isClosed = false;
-  /** The earliest time for the next try; infinite during one, and behind a pooler. */
+  /** The earliest time for the next try to connect; infinite during a try, and behind a pooler. */
   #connectsAt = 0;
   #cancelPoll: CancelTimer | undefined;
 
@@ -60,6 +64,7 @@ export class Listener {
     void this.#connection?.close();
   }
 
+  /** While not listening: connects if that is due, and schedules the next poll. */
   #poll(): void {
     this.#cancelPoll = undefined;
     if (this.#isClosed || this.#isListening) return;
@@ -78,6 +83,7 @@ export class Listener {
       const connection = new Connection(config, this.#clock, () => this.renew());
       this.#connection = connection;
       await connection.openWithin(connectTimeoutMs);
+      // A pooler is in between. `#connectsAt` stays infinite, so polling goes on.
       if (listener === undefined && !connection.isDirect) {
         void connection.close();
         return;
@@ -86,9 +92,10 @@ export class Listener {
         this.#onNotify({ payload, backend }),
       );
       this.#isListening = true;
+      // Revisions may have been written before LISTEN took effect.
       this.#onNotify();
     } catch {
-      this.#connectAgain(AGAIN_MS);
+      this.#connectAgain(RECONNECT_MS);
     }
   }
 

@@ -1,9 +1,18 @@
+/**
+ * An index in memory that speeds up reads at past revisions (`past-reader.ts`).
+ *
+ * The table `log` has one row for each revision, whose array `replaced` holds the entries that the
+ * revision overwrote or deleted. The table has no index by key. So this process downloads the keys
+ * of those entries, without values, in *segments* of consecutive revisions, and sorts each segment
+ * by key. `find` then says in which row, and where in its array, the old entries of a key range
+ * are.
+ */
 import type { KeyRange } from "../range.ts";
 import type { Revision } from "../store.ts";
 import type { Database } from "./database.ts";
 
 /** The most that one read of the log covers. */
-const STEP = { revisions: 1_000, bytes: 2_097_152 };
+const SEGMENT_READ_MAX = { revisions: 1_000, bytes: 2_097_152 };
 /** The index stops growing at this size, which is about a million replaced entries. */
 const BYTES_MAX = 134_217_728;
 /** Memory for one version, without its key. */
@@ -29,15 +38,15 @@ interface Segment {
 }
 
 /**
- * An index in memory for `past-reader.ts`. It locates in the log the entries that the revisions
- * after `from` and up to `to` have replaced. Rows of the log never change, so the index is right
- * for as long as the server's history contains `to`.
+ * Covers the entries that were replaced by the revisions after `from` and up to `to`. Rows of the
+ * log never change, so the index is valid unless a failover or restore loses the revision `to`.
  */
 export class LogIndex {
   from: Revision;
   to: Revision;
   readonly #database: Database;
   #segments: Segment[] = [];
+  /** The read of the next segment, which concurrent calls of `extend` share. */
   #extending: Promise<void> | undefined;
 
   constructor(database: Database, from: Revision) {
@@ -107,15 +116,19 @@ export class LogIndex {
   }
 }
 
+/**
+ * Selects the last revision of the next segment after `$1`, and its replaced entries as a
+ * comma-separated list of "{key in hex} {writtenAt} {replacedAt} {position}".
+ */
 function segmentSql(s: string): string {
   return `select max(l.revision), string_agg(
       encode(o.key, 'hex') || ' ' || o.modified || ' ' || l.revision || ' ' || o.ordinality, ',')
     from (
       select revision, replaced, sum(bytes) over (order by revision) - bytes as before
       from ${s}.log where revision > $1 and revision <= (select ${s}.readable($1))
-      order by revision limit ${STEP.revisions}
+      order by revision limit ${SEGMENT_READ_MAX.revisions}
     ) l left join lateral unnest(l.replaced) with ordinality o on true
-    where l.before < ${STEP.bytes}`;
+    where l.before < ${SEGMENT_READ_MAX.bytes}`;
 }
 
 function parseVersion(line: string): Version {

@@ -1,11 +1,19 @@
-/** Decides which watches share a read of the log. */
+/**
+ * Groups the watches that have to read the log, so that they need few statements.
+ *
+ * A watch's *position* is the revision up to which it has all changes of its key range. One
+ * statement reads the changes after one revision for several ranges. Watches at the same position
+ * always share a statement. A watch at a later position joins an earlier one if that fetches few
+ * changes which it already has.
+ */
 import { afterKey } from "../range.ts";
 import type { Revision } from "../store.ts";
 import type { Subscription } from "../watch-subscription.ts";
 
 /**
- * Only this close to the newest revision do different positions share a read. The server checks
- * just the first of them, and further back a later one may have been lost in a restore.
+ * Different positions share a read only within this distance of the newest revision. The server
+ * checks only that the lowest position exists, and further back a higher one may have been lost in
+ * a restore.
  */
 const RECENT_REVISIONS = 1_000;
 /** Most revisions whose changes are fetched for a range although its watch does not need them. */
@@ -34,10 +42,12 @@ export function logReadsFor(behind: readonly Behind[], newest: Revision): LogRea
   return reads;
 }
 
+/** Whether a watch may join the read that begins after the revision `after`. */
 function mayReadFrom(after: Revision, { watch, position }: Behind, newest: Revision): boolean {
   if (position === after) return true;
   if (position > newest || newest - after > RECENT_REVISIONS) return false;
   const { range, feed } = watch;
-  // The range has no changes between the feed's position and the watch's.
+  // A range of a single key always joins. For others, the changes that would be fetched twice end
+  // at `feed.position`: between that and `position`, the range is known to have none.
   return range.end === afterKey(range.start) || feed.position - after <= OVERLAP_REVISIONS_MAX;
 }

@@ -1,7 +1,10 @@
 /**
- * Opens the schema of a store. Usually it is installed and current, and nothing is due. The first
- * statement of the connection finds that out, so it costs no round trip. In any other case,
- * `install.ts` makes each check separately, and repairs the schema or says what is wrong.
+ * Connects to PostgreSQL when a store is opened, and makes sure that its schema is usable.
+ *
+ * Usually the schema is installed and current, and no lease has expired. A *greeting*, SQL that is
+ * sent along with the first statement of the new connection, finds that out, so the check costs no
+ * round trip. If anything is amiss, the greeting has no answer. Then `install.ts` makes each check
+ * separately, and repairs the schema or says what is wrong.
  */
 import type { Revision } from "../store.ts";
 import type { Greeting } from "./connection.ts";
@@ -22,10 +25,13 @@ import { MARKER_TABLE, TABLES_VERSION } from "./sql/tables.ts";
 import type { Statements } from "./statements.ts";
 import { type PostgresLocation, quoted } from "./url.ts";
 
-/** Short, because it counts as connecting. Otherwise a lock would look like an absent server. */
+/**
+ * The greeting's wait for a locked table. It is short because it counts against the time limit for
+ * connecting, so a long wait would look like an unreachable server.
+ */
 const LOCK_WAIT_MS = 10;
 
-/** What the server says of a schema that needs nothing. */
+/** The greeting's answer if the schema is ready for use. */
 interface ReadySchema {
   readonly facts: SchemaFacts;
   readonly logOid: number;
@@ -34,7 +40,12 @@ interface ReadySchema {
   readonly revision: Revision;
 }
 
-/** @throws StoreError when the server cannot be reached, refuses us or must not be used. */
+/**
+ * `isReader`: the store only reads, so nothing is installed. `isLeaseThread`: it only renews
+ * leases, and can do without the secret that signs notifications.
+ *
+ * @throws StoreError when the server cannot be reached, refuses us or must not be used.
+ */
 export async function openDatabase(
   statements: Statements,
   location: PostgresLocation,
@@ -45,6 +56,7 @@ export async function openDatabase(
   if (ready) return ready;
   const installed = await (isReader ? requireInstalled : ensureInstalled)(statements, location);
   const database = new Database(statements, quoted(schema), installed, isReader);
+  // The first poll ends expired leases, and learns the server's identity and newest revision.
   await database.tend(undefined, [], { budgetMs });
   if (installed.secret?.server === database.server) database.secret.use(installed.secret.hex);
   else if (!isLeaseThread) await database.secret.load({ budgetMs });
@@ -63,7 +75,10 @@ async function openIfReady(statements: Statements, schema: string): Promise<Data
   return database;
 }
 
-/** Asks for a {@link ReadySchema}. An error leaves no answer, and nothing in the server's log. */
+/**
+ * The SQL that selects a {@link ReadySchema}. A DO block returns nothing, so it leaves its result
+ * in the setting `etask.ready`. It swallows errors, so that they do not reach the server's log.
+ */
 function greetingFor(schema: string): Greeting {
   const s = quoted(schema);
   const before = `${SET_TRANSACTION} set local lock_timeout = ${LOCK_WAIT_MS}; do $ready$ begin

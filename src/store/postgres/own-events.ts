@@ -1,3 +1,12 @@
+/**
+ * Derives watch events from a commit that this process has just made, so that its own watches need
+ * not read that commit back from the log.
+ *
+ * A commit consists of *parts*, each with guards (conditions on keys) and writes. The guards of an
+ * applied part prove what was there before. A put of a key that was absent has created the entry,
+ * at version 1. A delete of a key that existed has really deleted it. For any other write, only the
+ * server knows the event.
+ */
 import type { Part, Write } from "../part.ts";
 import { inRange, type KeyRange } from "../range.ts";
 import type { Revision, WatchEvent } from "../store.ts";
@@ -8,10 +17,7 @@ export interface OwnCommit {
   readonly parts: readonly Part[];
 }
 
-/**
- * The events of this process's own commit in `range`, which saves a read of the log. `undefined`
- * unless the guards show that each put has created its key, and each deleted key has existed.
- */
+/** The commit's events in `range`; `undefined` if the guards do not prove all of them. */
 export function ownEvents(
   { parts, revision }: OwnCommit,
   range: KeyRange,

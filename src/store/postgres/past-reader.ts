@@ -13,27 +13,33 @@ import { bigints, boundsOf, byteArrays, entriesIn, ints } from "./wire.ts";
 const LIMIT_MAX = 32;
 /** Scanning this many of the newest revisions is cheaper than indexing them. */
 const RECENT_REVISIONS = 4;
-/** Building the index costs about as much as this many scans, so it waits for them. */
+/** The index is built only after this many scans, because it costs about as much as they do. */
 const SCANS_MAX = 3;
 /** Interval at which the part of the index that no read has needed is freed. */
 const TRIM_MS = 30_000;
 
 /**
- * # Many small reads of the past
+ * # Makes many small reads at past revisions cheap
  *
- * To read the past, the server scans all of the log since then: an index by key would slow down
- * every commit. A watch that is behind reads one task after another, each at its own revision, and
- * would take quadratic time. So after a few such reads this process builds a {@link LogIndex}.
+ * All range reads of the store pass through this class, and most go straight on to `PageSource`. To
+ * read at a past revision, the server scans all of the log since then, because an index by key
+ * would slow down every commit. A watch that is behind reads one task after another, each at its
+ * own revision, and would take quadratic time.
  *
- * A range at a past revision is then the range at the index's end, without the entries written in
- * between, and with those replaced in between. The index only affects the cost of a read: the
- * server checks both revisions each time, and whatever the index cannot answer is scanned.
+ * So after a few such scans this process builds a {@link LogIndex}, which knows where in the log
+ * the replaced entries of each key are. A read then takes the range as of the index's last
+ * revision, drops the entries written after the wanted revision, and adds those replaced in
+ * between.
+ *
+ * The index only affects the cost of a read: the server checks each time that it has both
+ * revisions, and whatever the index cannot answer is scanned.
  */
 export class PastReader {
   readonly #database: Database;
   readonly #pages: PageSource;
   readonly #clock: Clock;
   #index: LogIndex | undefined;
+  /** The reads that the server had to scan for, since the index was last created or trimmed. */
   #scans = 0;
   /** The oldest revision that was read since the last trim. */
   #oldest: Revision | undefined;
@@ -103,6 +109,7 @@ export class PastReader {
       isSlow: true,
     });
     const [newest, more, later, replaced] = row ?? [];
+    // If the answer may come from a new server, this first checks that no writes were lost.
     await this.#database.admit(Number(newest), 0);
     const unchanged = entriesIn(later).filter(({ modRevision }) => modRevision <= revision);
     const entries = [...unchanged, ...entriesIn(replaced)];
@@ -111,6 +118,7 @@ export class PastReader {
     return { entries, revision, more: false };
   }
 
+  /** Frees the revisions that no read has needed since the last trim; if none was read, all. */
   readonly #trim = (): void => {
     if (this.#oldest === undefined) this.#index = undefined;
     else this.#index?.trim(this.#oldest);
@@ -120,7 +128,11 @@ export class PastReader {
   };
 }
 
-/** "materialized" unpacks a row of the log once, and not for each field of the entry. */
+/**
+ * Selects the newest revision, whether the page is incomplete, the page at the index's end (`$1` to
+ * `$5`), and the replaced entries at the revisions `$6` and array positions `$7`. `$8` is the
+ * wanted revision. "materialized" unpacks a row of the log once, not for each field of the entry.
+ */
 function indexedSql(s: string, keysOnly: boolean): string {
   const columns = keysOnly ? columnsWith("''::bytea", "(entry)") : resolvedColumns(s, "(entry)");
   return `with replaced as materialized (

@@ -18,9 +18,14 @@ export const CONNECTION_IDLE_MS = 5_000;
 /** A connection to a read-only server is not used again once it is this old. */
 const READ_ONLY_AGE_MS_MAX = 5_000;
 
+/** In the order in which waiters are considered. */
 const PURPOSES = ["probe", "lease", "write", "read"] as const;
 
-/** What a connection is taken for. A `write` is anything that may wait for a replica. */
+/**
+ * What a connection is taken for. The `probe` asks the server whether a silent statement is still
+ * running. A `lease` statement grants or renews a lease. A `write` is any other statement that may
+ * wait for a replica.
+ */
 export type PoolPurpose = (typeof PURPOSES)[number];
 
 /** The size of a pool. */
@@ -36,36 +41,43 @@ interface Waiter extends Deferred<Connection> {
 }
 
 /**
- * # The connections of a store
+ * # The connection pool of a PostgreSQL store
  *
- * - **There are never more than `max`**, counting those that are being opened or closed, and the
- *   statements that the server still runs although their connection is closed.
- * - **No purpose takes all of them.** One is reserved for the probe, one for leases, and one for
- *   reads, as far as `max` allows.
- * - **There is only one until the process is busy**, and none while it is idle.
+ * `Statements` calls `take` before each statement and `release` after it. `take` returns an idle
+ * connection, or queues the caller until one is released or opened. The pool keeps these rules:
+ *
+ * - **There are never more than `max` connections**, counting those that are being opened or
+ *   closed, and the statements that the server still runs although their connection is closed.
+ * - **No purpose takes all of them**, so blocked writes cannot starve the rest. One is reserved for
+ *   the probe, one for leases, and one for reads, as far as `max` allows.
+ * - **It grows only under load.** One connection serves until the process is busy or a caller has
+ *   waited for 100 ms. Idle connections are closed, down to `min`.
  * - **A slow server and a dead address look alike.** So one attempt to connect gets all of
- *   `connectTimeoutMs`, and short ones are made beside it, in case the address has moved.
- * - **None stays on a former server.** A process that only reads gets no error there, so a
- *   connection whose server reports that it is read-only is replaced after a short time.
+ *   `connectTimeoutMs`, and short attempts are made beside it, in case the address has moved.
+ * - **No connection stays on a demoted primary.** A process that only reads gets no error there, so
+ *   a connection whose server reports that it is read-only is replaced after a short time.
  */
 export class Pool {
-  /** While this is set, new connections send it with their first statement. */
+  /** While this is set, new connections send this SQL along with their first statement. */
   greeting: Greeting | undefined;
   readonly #location: PostgresLocation;
   readonly #size: PoolSize;
   readonly #clock: Clock;
-  /** The one that was used last comes last. */
+  /** The idle connections; the most recently used is at the end, and is taken first. */
   #idle: { readonly connection: Connection; readonly since: number }[] = [];
-  /** Each with the time at which its attempt began. */
+  /** The connections that are being opened, each with the time at which that began. */
   readonly #connecting = new Map<Connection, number>();
-  /** When each open connection was made, unless {@link renew} was called since. */
+  /** When each connection was opened. One that is missing here is closed on its release. */
   #openedAt = new WeakMap<Connection, number>();
   #closingCount = 0;
   readonly #taken = byPurpose(() => 0);
   readonly #waiting = byPurpose(() => new Set<Waiter>());
   readonly #succeededAt = byPurpose(() => 0);
+  /** The number of statements in the one-second window that began at `from`. */
   #rate = { from: 0, statements: 0 };
+  /** How long the last successful attempt to connect took. */
   #lastConnectMs = 0;
+  /** Until this time no connection is opened, because the server had too many. */
   #fullUntil = 0;
   #cancelGrow: CancelTimer | undefined;
   #cancelShrink: CancelTimer | undefined;
@@ -77,8 +89,8 @@ export class Pool {
   }
 
   /**
-   * Takes a connection, which counts until `release`. Gives up after `ms` in which no statement of
-   * the purpose has succeeded.
+   * Takes a connection, which counts against `max` until `release`. A waiting caller is rejected
+   * after `ms` in which no statement with the same purpose has succeeded.
    */
   take(purpose: PoolPurpose, ms: number): Connection | Promise<Connection> {
     const now = this.#clock.monotonic();
@@ -141,6 +153,10 @@ export class Pool {
     return this.#size.max - this.#takenCount - others;
   }
 
+  /**
+   * Whether `purpose` is below its share. The probe and leases get one connection each. Reads and
+   * writes together leave two for them, and writes leave a third for reads.
+   */
   #mayTake(purpose: PoolPurpose): boolean {
     const { probe, lease, write, read } = this.#taken;
     const allBut = (reserved: number) => Math.max(1, this.#size.max - reserved);
@@ -189,6 +205,7 @@ export class Pool {
     return next;
   }
 
+  /** Hands idle connections to waiters, and opens another one if they do not suffice. */
   #dispatch(): void {
     for (let next = this.#next(); next; next = this.#next()) {
       const connection = this.#takeIdle(next.purpose);
@@ -201,6 +218,10 @@ export class Pool {
     }
   }
 
+  /**
+   * Starts an attempt to connect for `waiter` if one is due, and checks again later. At most two
+   * attempts run at once: the second begins when the first has taken unusually long.
+   */
   #grow(waiter: Waiter): void {
     if (this.#remaining <= 0 || this.#connecting.size > 1) return;
     const [connectingSince] = this.#connecting.values();
@@ -211,6 +232,7 @@ export class Pool {
         ? waiter.since + (isUrgent ? 0 : GROW_AFTER_MS)
         : connectingSince + shortMs;
     if (this.#clock.monotonic() >= Math.max(dueAt, this.#fullUntil)) {
+      // A long attempt must leave a free slot for the short ones beside it.
       const mayBeLong = connectingSince === undefined && this.#remaining > 1;
       this.#connect(mayBeLong ? this.#location.connectTimeoutMs : shortMs)
         .catch((error: unknown) => this.#connectFailed(error))
@@ -231,7 +253,7 @@ export class Pool {
     try {
       await connection.open(this.greeting);
     } catch (error) {
-      // An attempt that we have ended is no failure: each waiter has a time limit of its own.
+      // If the pool itself has ended the attempt, nobody fails: each waiter has its own time limit.
       if (this.#connecting.delete(connection)) throw error;
     } finally {
       cancel();
@@ -244,7 +266,7 @@ export class Pool {
   }
 
   #connectFailed(error: unknown): void {
-    // A server that refuses another connection still answers on those that it has.
+    // If the server has too many connections but some are ours, waiters can wait for those.
     const isFull = sqlStateOf(error) === TOO_MANY_CONNECTIONS && this.#remaining < this.#size.max;
     if (isFull) this.#fullUntil = this.#clock.monotonic() + FULL_MS;
     else this.#failWaiting(error);

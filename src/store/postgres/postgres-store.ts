@@ -1,3 +1,18 @@
+/**
+ * The `Store` on PostgreSQL: an ordered key-value store with revisions, guarded commits, leases and
+ * watches. `../store.ts` documents each method. This file checks arguments and delegates: reads go
+ * to `PastReader`, watches to `Watches`, and writes to SQL procedures through `Database`.
+ *
+ * Terms used here:
+ *
+ * - A *part* is one conditional transaction within a commit: guards and writes.
+ * - A *tick* is the periodic statement that ends expired leases, and moves *deposits*, the rows
+ *   that the application's transactions have left, into the store.
+ * - `database.server` names one run of the server. When it changes, as in a failover, the process
+ *   checks whether writes were lost. Such a loss ends the current *epoch*.
+ * - A *step's row* is the record that a transactional workflow step commits outside of the store,
+ *   in the table `etask_transactions.steps`.
+ */
 import type { Runtime } from "../../base/async/loop.ts";
 import { systemClock } from "../../base/time/clock.ts";
 import { requireInteger } from "../../base/values/options.ts";
@@ -43,7 +58,10 @@ import { type SqlRequest, Statements } from "./statements.ts";
 import type { PostgresLocation } from "./url.ts";
 import { Watches } from "./watches.ts";
 
-/** The pool of a lease thread: one connection that stays, and one for the probe. */
+/**
+ * The pool of the thread that only renews leases: one connection that stays open, and one to check
+ * on a silent statement (`probe.ts`).
+ */
 const LEASE_POOL = { min: 1, max: 2 };
 /** A store counts as in use for this long after a call, so that a tick follows every call. */
 const IN_USE_MS = 2_500;
@@ -56,7 +74,7 @@ export interface PostgresStoreOptions extends Partial<Runtime> {
   readonly url?: string;
   /** Whether to end expired leases and take in deposits. Default true. */
   readonly tend?: boolean;
-  /** It only keeps leases alive, and needs fewer connections. Default false. */
+  /** Whether the store only keeps leases alive, and needs fewer connections. Default false. */
   readonly isLeaseThread?: boolean;
   /** @internal Opening and reading write nothing, so the right to select suffices. */
   readonly isReader?: boolean;
@@ -81,7 +99,7 @@ export async function openPostgresStore(
 ): Promise<PostgresStore> {
   loadPg();
   const runtime = { clock, random };
-  // One connection of the bound is the listener's.
+  // One of the allowed connections is kept for LISTEN, outside of the pool.
   const size = isLeaseThread ? LEASE_POOL : { min: 0, max: location.connectionsMax - 1 };
   const statements = new Statements(location, size, runtime);
   try {
@@ -98,9 +116,9 @@ export class PostgresStore implements Store, StoreUpkeep {
   readonly url: string | undefined;
   readonly limits: AllLimits;
   readonly inbox: TickingInbox;
-  /** Only if it ticks (`inbox.ts`), which makes up for a lost notification. */
+  /** True only if the store ticks, because the tick makes up for a lost notification. */
   readonly hasLosslessWatches: boolean;
-  /** @internal See `reader.ts`. */
+  /** @internal `reader.ts` repeats a read that is older than what this process has seen. */
   readonly hasFreshReads: boolean = true;
   /** @internal */
   readonly leaseTimes: LeaseTimes = { read: (lease) => this.#leaseTime(lease) };
@@ -155,6 +173,14 @@ export class PostgresStore implements Store, StoreUpkeep {
     return this.#pages.read({ range, limit, revision, count, bytesMax, keysOnly });
   }
 
+  /**
+   * Sends the parts as one call of the SQL procedure `commit`, with an encrypted list of their keys
+   * for the notification (`sealed`). Normally it then notes the new revision, and passes the writes
+   * to this process's own watches.
+   *
+   * The call names the server that this process knows, and any other server refuses it. The commit
+   * is then sent again, but only after a check that the new server has lost nothing.
+   */
   async commit(parts: readonly Part[]): Promise<PartResult[]> {
     const database = this.#use();
     checkCommit(parts, this.limits);
@@ -175,20 +201,24 @@ export class PostgresStore implements Store, StoreUpkeep {
       return this.commit(parts);
     }
     if (showsRequests(row)) database.hasHadRequests = true;
+    // The guards were evaluated at `judged`. If nothing was written, `revision` is the same.
     const judged = Number(row[0]);
     const revision = Number(row[1]);
     const results = resultsIn(row, parts);
     if (revision === judged) await database.awaitReplicas(judged);
     if (database.server !== server) {
+      // The server has changed while the answer was on its way; the new one may lack this commit.
       if (!epoch.ended.aborted) await database.admitLate(server, revision).catch(throwAsUnknown);
     } else if (database.isJump(revision)) {
-      // Outdated SQL functions let a commit reach another server.
+      // The revision has jumped ahead, as on a new server. Only outdated SQL functions let a commit
+      // through there, so the check for lost writes comes afterwards.
       await database.admit(revision, 0)?.catch(throwAsUnknown);
     } else {
       if (revision !== judged && this.#watches.hasListener) {
         const applied = parts.filter((_, index) => results[index]?.applied);
         this.#watches.committed(applied, revision, ownHintIn(row, applied, sealed));
       }
+      // Any server that has this revision also has the steps' rows that were committed before it.
       if (revision !== judged && stepRows) continuity.covered(stepRows);
       database.note(revision);
     }
@@ -202,7 +232,8 @@ export class PostgresStore implements Store, StoreUpkeep {
 
   async grant(ttlMs: number): Promise<Lease> {
     requireInteger("ttlMs", ttlMs, LEASE_TTL_MS_MIN, LEASE_TTL_MS_MAX);
-    // Chosen here, so that repeating the statement is harmless, and no restore repeats an id.
+    // The client chooses a random id, so that repeating the statement is harmless, and a restored
+    // database does not issue an id twice.
     const id = String(1 + Number.parseInt(this.#runtime.random.hex(6), 16));
     await this.#extend(id, ttlMs);
     return { id, ttlMs };
@@ -210,6 +241,7 @@ export class PostgresStore implements Store, StoreUpkeep {
 
   async keepAlive(lease: LeaseId, keyCreatedAt?: Revision): Promise<void> {
     const hasKey = keyCreatedAt ? await renewWithKey(this.#use(), lease, keyCreatedAt) : undefined;
+    // Without a key to check, or if the checking statement failed, renew the plain way.
     if (!(hasKey ?? (await this.#extend(lease, null)))) throw new LeaseLostError(lease);
   }
 
@@ -240,6 +272,7 @@ export class PostgresStore implements Store, StoreUpkeep {
       purpose: "write",
       isSlow: true,
     };
+    // Each call deletes one batch of history, and returns true while there may be more.
     while ((await statements.row(request))[0] === "t");
     this.#watches.compacted(revision);
   }
@@ -262,6 +295,11 @@ export class PostgresStore implements Store, StoreUpkeep {
     return this.#database.requireOwnName();
   }
 
+  /**
+   * Runs `update` on the steps' rows, and returns the tasks of the changed rows. Does nothing if
+   * their schema is missing, or if another schema may be a copy of this store (it has the same
+   * value at `identityKey`), because the copy's tasks may need the rows.
+   */
   async updateSteps(update: string, identityKey: string): Promise<string[]> {
     const ask = async (text: string) => {
       const request = { text, columns: ["text"], purpose: "write", isOnce: true } as const;
@@ -271,13 +309,13 @@ export class PostgresStore implements Store, StoreUpkeep {
       where nspname = 'etask_transactions' and has_schema_privilege(oid, 'usage')))::text`;
     if (!(await ask(exists))) return [];
     if (await ask(mayHaveCopySql(this.#schema, identityKey))) return [];
-    // No index finds a task's rows, so the plans that our sessions pin would be slow.
+    // Our sessions turn scans off, but no index finds a task's rows, so this turns them on again.
     return ask(`set local enable_seqscan = on; set local enable_bitmapscan = on;
       with changed as (${update} returning task)
       select coalesce(json_agg(distinct task), '[]')::text from changed`);
   }
 
-  /** @internal */
+  /** @internal Notes a step's committed row, so that a check for lost writes looks for it. */
   sawStepRow(location: string, id: string, onDoubt: () => void = () => {}): boolean {
     return this.#database.continuity.sawStepRow(this.#database.server, location, id, onDoubt);
   }
@@ -298,6 +336,7 @@ export class PostgresStore implements Store, StoreUpkeep {
     await this.#database.statements.close();
   }
 
+  /** Grants a lease of `ms`, or renews it if `ms` is null. Returns whether the lease exists. */
   async #extend(lease: LeaseId, ms: number | null): Promise<boolean> {
     const { statements, s } = this.#use();
     const values = [leaseNumber(lease), ms];
@@ -306,6 +345,7 @@ export class PostgresStore implements Store, StoreUpkeep {
     return exists === "t";
   }
 
+  /** Begins every call: throws if the store is closed, and keeps the ticks going for a while. */
   #use(): Database {
     if (this.#closing !== undefined) throw new StoreClosedError();
     this.#inUseUntil = this.#runtime.clock.monotonic() + IN_USE_MS;
@@ -318,5 +358,5 @@ function throwAsUnknown(error: unknown): never {
   throw asUnknown(error);
 }
 
-// Loaded with the driver: an import of its own would split the driver into more files.
+// Exported here because a separate dynamic import would split the driver into more bundle files.
 export { CopyTarget } from "./copy-target.ts";

@@ -12,14 +12,18 @@ import { showsUseSql } from "./sql/waiting-requests.ts";
 import { asBase64, boundsOf, byteArrays, entriesIn, ints } from "./wire.ts";
 
 /** Most pages in one statement. */
-const TOGETHER_MAX = 64;
+const BATCH_PAGES_MAX = 64;
 /** After a page was too large for the server, each read asks for this many times fewer entries. */
 const LIMIT_DIVISOR = 8;
-/** How often a read takes deposits in, if they keep coming: first all, then those of its range. */
+/**
+ * Most statements with which a read moves deposits into the store, if they keep coming: first the
+ * deposits of `all` keys, then those of its `own` range.
+ */
 const INTAKES_MAX = { all: 40, own: 500 };
-const OF_TASK = /^(task|log)\//;
+/** Matches the keys of a task's records and of its log. */
+const TASK_KEY = /^(task|log)\//;
 
-/** A page to read. */
+/** A page to read: a key range, with the `RangeOptions` of `../store.ts`. */
 export interface Wanted {
   readonly range: KeyRange;
   readonly limit: number;
@@ -35,17 +39,24 @@ interface Waiting {
 }
 
 /**
- * Reads pages. A statement costs more than a key, so the reads of one turn of the event loop share
- * one. Counts and reads of the past may take long, and go alone.
+ * Runs the range reads of the PostgreSQL store, through the SQL function `pages`.
  *
- * The server builds a whole answer before it sends a byte. So the pages of a statement share
- * {@link PAGE_BYTES}, and it withholds those that exceed their share. These are read again in two
- * halves, one after the other. So are all pages of a statement that was too large for the server.
+ * A statement costs more than a key, so the reads of one turn of the event loop are batched into
+ * one statement. Counts and reads at past revisions may take long, so each gets its own.
+ *
+ * The server builds a whole answer in memory before it sends a byte. So the pages of a batch share
+ * {@link PAGE_BYTES}, and the server withholds any page that exceeds its share. The withheld pages
+ * are split into two batches, which are read one after the other. The same happens to all pages of
+ * a statement that fails because it was too large for the server.
+ *
+ * A *deposit* is a write that an application's transaction has left in the table `inbox`. If a
+ * range has committed deposits, the read first *takes them in*: it moves them to their keys.
  */
 export class PageSource {
   readonly #database: Database;
   readonly #clock: Clock;
   #waiting: Waiting[] = [];
+  /** The statements under way that take all deposits in. */
   #intake: Promise<void> | undefined;
 
   constructor(database: Database, clock: Clock) {
@@ -53,6 +64,7 @@ export class PageSource {
     this.#clock = clock;
   }
 
+  /** Reads a page. If that exceeds the server's resources, reads it in ever smaller steps. */
   async read(wanted: Wanted): Promise<RangePage> {
     for (let most = wanted.limit; ; most = Math.ceil(most / LIMIT_DIVISOR)) {
       try {
@@ -63,7 +75,11 @@ export class PageSource {
     }
   }
 
-  /** Reads a page, `most` entries at a time. The server also stops at 8 MiB, even within a task. */
+  /**
+   * Fills a page with several reads at one revision, each of up to `most` entries. The server ends
+   * each answer at 8 MiB, even amid the records of one task, but a page may end only at {@link
+   * PAGE_BYTES}.
+   */
   async #readInSteps(wanted: Wanted, most: number): Promise<RangePage> {
     const page = await this.#readOnce({ ...wanted, limit: most });
     if (!page.more || page.entries.length === 0) return page;
@@ -86,25 +102,27 @@ export class PageSource {
   }
 
   /**
-   * Deposits for the range are taken in first, so the page shows them. An answer that is older than
-   * what this process has seen is read again: a pooler may still have led to the former server.
+   * Reads one answer, after taking in the range's deposits. If the answer is older than a revision
+   * that this process has seen, it reads again, because a pooler may still have used the server
+   * from before a failover. `answers` counts these tries.
    */
   async #readOnce(wanted: Wanted, answers = 1): Promise<RangePage> {
     const minRevision = wanted.revision === undefined ? this.#database.seen : 0;
-    let row = await this.#ask(wanted);
+    let row = await this.#enqueueRead(wanted);
     if (isDeposited(row)) {
-      // Shared, because all handles of a transaction ask at once.
+      // Reads share this work, because the handles of all tasks of a transaction read at once.
       this.#intake ??= this.#takeIn(prefixRange(""), INTAKES_MAX.all).finally(() => {
         this.#intake = undefined;
       });
-      row = await this.#intake.then(() => this.#ask(wanted));
+      row = await this.#intake.then(() => this.#enqueueRead(wanted));
     }
     if (isDeposited(row)) {
       await this.#takeIn(wanted.range, INTAKES_MAX.own);
-      row = await this.#ask(wanted);
+      row = await this.#enqueueRead(wanted);
     }
     const [asOf, , more, count, entries] = row;
     const revision = Number(asOf);
+    // If the answer may come from a new server, wait for the check that no writes were lost.
     const proof = this.#database.admit(revision, minRevision);
     if (proof) await proof;
     if (revision < minRevision) {
@@ -121,11 +139,12 @@ export class PageSource {
     }
   }
 
-  #ask(wanted: Wanted): Promise<Row> {
+  /** Adds a read to the next batch, or sends it alone. Resolves to its row of the answer. */
+  #enqueueRead(wanted: Wanted): Promise<Row> {
     const waiting = { wanted, answer: createDeferred<Row>() };
     if (wanted.count || wanted.revision !== undefined) void this.#send([waiting]);
     else if (this.#waiting.push(waiting) === 1) this.#clock.nextTurn(this.#flush);
-    else if (this.#waiting.length === TOGETHER_MAX) this.#flush();
+    else if (this.#waiting.length === BATCH_PAGES_MAX) this.#flush();
     return waiting.answer.promise;
   }
 
@@ -148,7 +167,7 @@ export class PageSource {
         groups.unshift(...[left.slice(0, half), left.slice(half)].filter(({ length }) => length));
       }
     } catch (error) {
-      // Those that have their answer keep it.
+      // This has no effect on the reads that are already resolved.
       for (const { answer } of all) answer.reject(error);
     }
   }
@@ -170,6 +189,7 @@ export class PageSource {
     const left: Waiting[] = [];
     for (const [index, waiting] of group.entries()) {
       const row = rows[index] as Row;
+      // A withheld page is the result if a smaller batch would not raise its byte limit.
       const isFinal = group.length === 1 || waiting.wanted.bytesMax === bytesMax;
       if (isFinal || !isWithheld(row)) waiting.answer.resolve(row);
       else left.push(waiting);
@@ -182,8 +202,9 @@ export class PageSource {
     const limits = pages.map(({ limit }) => limit);
     const { revision, count, limit } = pages[0] as Wanted;
     const { s, hasRequests, hasHadRequests } = this.#database;
-    // A reader of a task must know whether to look for requests, and learns it here for free.
-    const asks = hasRequests && !hasHadRequests && ranges.some(({ start }) => OF_TASK.test(start));
+    // Whoever reads a task must know whether to look for requests: calls such as a cancel that a
+    // transaction has left. So the statement also selects whether the store has ever had one.
+    const asks = hasRequests && !hasHadRequests && ranges.some(({ start }) => TASK_KEY.test(start));
     const used = asks ? `(select (${showsUseSql(s)}) is true)` : "false";
     const text = `select as_of, deposited, more, total, ${asBase64("page")}, ${used}
       from ${s}.pages($1, $2, $3, $4, $5, $6)`;
@@ -208,7 +229,10 @@ export class PageSource {
   }
 }
 
-/** The parameter `starts` of the SQL function `pages`. Those with `keysOnly` must come first. */
+/**
+ * Encodes the parameter `starts` of the SQL function `pages`. That function omits the values of
+ * pages whose array subscript is below 1, so the pages with `keysOnly` must come first.
+ */
 export function startsOfPages(pages: readonly Wanted[]): Buffer {
   const starts = pages.map(({ range }) => range.start);
   return byteArrays(starts, 1 - pages.filter(({ keysOnly }) => keysOnly).length);

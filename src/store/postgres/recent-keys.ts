@@ -12,20 +12,27 @@ const NO_EVENTS: readonly WatchEvent[] = [];
 interface RecentRevision {
   readonly revision: Revision;
   readonly keys: readonly HintedKey[];
-  /** Verified only when a watch needs the entries; most revisions concern no watch here. */
+  /**
+   * The server's signed data that turns the values in `keys` into whole entries. It is verified
+   * only when a watch needs the entries, because most revisions concern no watch of this process.
+   */
   unchecked: HintedVersions | undefined;
 }
 
 /**
- * The keys that recent revisions may have changed, so that watches need not read the log. They come
- * from the hints in notifications (`hints.ts`), and from this process's own commits.
+ * Remembers which keys each of the last 1,000 revisions may have changed, so that watches can pass
+ * a revision without reading the log. `Watches` adds a *hint* for each notification that has one,
+ * and for this process's own commits: a list of keys, some marked as deleted or with their new
+ * value (`hints.ts`).
  */
 export class RecentKeys {
   readonly #trust: Pick<HintTrust, "holds">;
-  /** A ring, by revision. */
+  /** A ring buffer, indexed by the revision modulo its size. */
   #slots: (RecentRevision | undefined)[] = [];
 
-  /** Puts are known only while `trust` holds. */
+  /**
+   * The values in hints are used only while `trust.holds`, that is, while no role can forge them.
+   */
   constructor(trust: Pick<HintTrust, "holds">) {
     this.#trust = trust;
   }
@@ -46,7 +53,10 @@ export class RecentKeys {
     this.#slots = this.#slots.map((slot) => (slot && slot.revision > compacted ? slot : undefined));
   }
 
-  /** The events of `range` at a revision, if all are known. */
+  /**
+   * The events of `range` at a revision: empty if no hinted key is in the range. `undefined` if the
+   * log must be read, because the revision has no hint, or the hint only names a key of the range.
+   */
   eventsAt(range: KeyRange, revision: Revision): readonly WatchEvent[] | undefined {
     const slot = this.#slotOf(revision);
     if (!slot) return undefined;
@@ -60,7 +70,10 @@ export class RecentKeys {
     return events;
   }
 
-  /** Whether a known revision above `after`, up to `until`, has an unknown event in `range`. */
+  /**
+   * Whether a hint for a revision above `after`, up to `until`, names a key of `range` without
+   * giving its event. Revisions without a hint do not count.
+   */
   needsRead(range: KeyRange, after: Revision, until: Revision): boolean {
     for (let revision = after + 1; revision <= until; revision += 1) {
       if (this.has(revision) && !this.eventsAt(range, revision)) return true;

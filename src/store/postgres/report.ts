@@ -1,3 +1,8 @@
+/**
+ * Collects what a PostgreSQL server says about its settings, connections, locks and the store's
+ * schema, for diagnoses such as `etask doctor`. `reportPostgres` opens connections of its own for a
+ * full report. An open store can evaluate `STATE_SQL` for the part that takes no lock.
+ */
 import { systemClock } from "../../base/time/clock.ts";
 import { clientConfig } from "./client-config.ts";
 import { Connection } from "./connection.ts";
@@ -10,7 +15,7 @@ import { type PostgresLocation, quoted } from "./url.ts";
 /** What a server says about itself and the store's tables, for people. */
 export interface PostgresReport extends SchemaFacts {
   readonly version: string;
-  /** `undefined` if the server hides them. */
+  /** `undefined` if the server denies access to its list of roles. */
   readonly roles: StoreRoles | undefined;
   /** Whether the server flushes to disk at all. */
   readonly fsync: boolean;
@@ -42,7 +47,10 @@ export interface PostgresReport extends SchemaFacts {
 export interface StoreRoles {
   /** Those that may change tasks. */
   readonly writers: readonly string[];
-  /** Those because of which the values in hints are ignored; see `hint-trust.ts`. */
+  /**
+   * Those that can read the secret which signs notifications, but may not write. While there are
+   * any, watches ignore the values in notifications (`hint-trust.ts`).
+   */
   readonly secretReaders: readonly string[];
 }
 
@@ -66,12 +74,14 @@ export interface OldestTransaction {
   readonly behind: number;
 }
 
+/** The expression for the id of a process whose table lock blocks writes to the schema `$1`. */
 const LOCKED_BY = `(select min(l.pid) from pg_locks l join pg_class c on c.oid = l.relation
   join pg_database d on d.oid = l.database and d.datname = current_database()
   where c.relnamespace = to_regnamespace($1) and c.relname = any('{${ALL_TABLES}}')
     and l.locktype = 'relation'
     and l.mode in ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock'))`;
 
+/** The size of the tables. It is skipped while one is locked, because measuring would wait. */
 const SIZE = `json_build_object('bytes', (select sum(pg_total_relation_size(oid)) from pg_class
   where relkind = 'r' and relnamespace = to_regnamespace($1) and ${LOCKED_BY} is null))`;
 
@@ -120,6 +130,7 @@ export async function reportPostgres(location: PostgresLocation): Promise<Postgr
       || ${schemaFactsSql(schema)}::jsonb`;
     const [row] = await connection.runWithin({ text, values: [schema] }, connectTimeoutMs);
     const roles = await readRoles(connection, location);
+    // With a separate address for LISTEN, try it. Otherwise LISTEN works unless there is a pooler.
     const listens = await (listener
       ? open("listening").then(Boolean, () => false)
       : connection.isDirect);

@@ -12,13 +12,21 @@ const BEGINNING = "1:1:";
 const INTAKES_MAX = 2_000;
 
 /**
- * Moves committed requests (`../inbox.ts`) from their table to their keys, without waiting for the
- * next tick. It checks with a read first, so it writes nothing while there are none.
+ * Gives access to *requests*: calls such as a signal or cancel that an application's transaction
+ * has left for a process to carry out (`../inbox.ts`).
+ *
+ * A request begins as a row of the table `requests`. After its transaction has committed, it is
+ * *taken in*: moved to a key of the store, where it is an entry. The store's periodic poll does
+ * that by itself; this class does it on demand. It checks with a read first, so it writes nothing
+ * while there are no requests. `shared` lets concurrent callers share one run.
  */
 export class RequestIntake implements StoreRequests {
   readonly #database: Database;
   readonly #search: RequestSearch;
-  /** All requests that this snapshot shows on this server were taken in. */
+  /**
+   * A PostgreSQL snapshot, and the server run that it belongs to. All requests that are visible in
+   * it were taken in, so checks only look at transactions that have committed since.
+   */
   #takenIn = { server: "", snapshot: BEGINNING };
   /** Whether the last check found nothing, in a schema that has had requests. */
   #isQuiet = false;
@@ -28,10 +36,12 @@ export class RequestIntake implements StoreRequests {
     this.#search = new RequestSearch(database);
   }
 
+  /** Whether this process knows that the store has ever had a request. */
   get isUsed(): boolean {
     return this.#database.hasHadRequests;
   }
 
+  /** Resolves when the requests that were committed before the call are taken in. */
   readonly takeIn: () => Promise<void> = shared(async () => {
     const found = await (this.#isQuiet ? this.#checkRows() : this.#check());
     let more = found?.hasRows === true;
@@ -41,6 +51,7 @@ export class RequestIntake implements StoreRequests {
     if (found && !more) this.#takenIn = found.at;
   });
 
+  /** Whether a committed request has not been carried out yet, be it a row or an entry. */
   readonly isWaiting: () => Promise<boolean> = shared(async () => {
     const found = await this.#check();
     if (found && !found.hasRows) this.#takenIn = found.at;
@@ -51,13 +62,16 @@ export class RequestIntake implements StoreRequests {
     return this.#search.search(filter);
   }
 
+  /** The first requests of the transactions behind a large one, except for those `skipped`. */
   behindLarge(skipped: readonly string[]): Promise<WaitingRequest[]> {
     return this.#search.behindLarge(skipped);
   }
 
+  /** Takes in these requests before older ones, as many of them as fit into one revision. */
   async takeInAhead(requests: readonly WaitingRequest[]): Promise<void> {
     const { s, statements } = this.#database;
-    // One revision, so that a later request cannot overtake one that still waits for deposits.
+    // Only one batch is moved: a second batch could overtake a first one that was held back because
+    // ordinary writes of transactions (deposits) had to be taken in before it.
     let bytes = 0;
     const first = requests.filter(({ value }, index) => {
       bytes += value.byteLength;
@@ -67,7 +81,10 @@ export class RequestIntake implements StoreRequests {
     await statements.row({ text: takeAheadSql(s, numbers), columns: [], purpose: "write" });
   }
 
-  /** The poll of an idle store. It names no table, so it is safe to prepare. */
+  /**
+   * The cheap check of an idle store, for new rows only. Its SQL names no table, so it is safe to
+   * prepare.
+   */
   async #checkRows() {
     const { s, statements } = this.#database;
     const text = `select ${hasRowsSql(s)}, ${s}.server(), pg_current_snapshot()::text`;
@@ -81,6 +98,7 @@ export class RequestIntake implements StoreRequests {
     return { hasRows: hasRows === "t", at: { server: String(server), snapshot: String(snapshot) } };
   }
 
+  /** The full check, for rows and entries; `undefined` if the schema has no table for requests. */
   async #check() {
     const { s, statements, hasRequests } = this.#database;
     if (!hasRequests) return undefined;

@@ -1,7 +1,14 @@
 /**
- * Finds waiting requests (`../inbox.ts`) by their *subjects*: the id of their task, or its name
- * with the key of its claim. That takes a scan of all waiting requests. So it is skipped for
- * subjects that no request has, and concurrent searches share one scan.
+ * Finds waiting *requests*: calls such as a signal or cancel that an application's transaction has
+ * left, and that no process has carried out yet (`../inbox.ts`).
+ *
+ * Requests are selected by their *subjects*. A subject is the id of the request's task, or the
+ * task's name with its key for `unique`, `throttle` or `debounce`. A search can also ask for the
+ * requests that precede a given one in the same transaction.
+ *
+ * The database has no index for this, so a search scans all waiting requests. To save scans, a
+ * search is skipped if `RequestedSubjects` knows that no request has its subjects, and concurrent
+ * searches share one scan, whose rows are then divided among them.
  */
 import { shared } from "../../base/async/shared.ts";
 import type { FoundRequests, RequestFilter, WaitingRequest } from "../inbox.ts";
@@ -11,25 +18,32 @@ import { subjectsIn } from "./sql/request-subjects.ts";
 import { behindLargeSql, FOUND_MAX, searchSql } from "./sql/waiting-requests.ts";
 import { byteArrays } from "./wire.ts";
 
-/** A row of `answerSql`. The members after `hex` are only in the answer to `searchSql`. */
+/**
+ * A request as the SQL returns it. The members after `hex` are only in the answer to `searchSql`.
+ */
 interface Found {
+  /** Its sequence number. */
   readonly number: string;
+  /** The id of its transaction. */
   readonly xid: string;
+  /** Its key in the store; null while it is still a row of the table `requests`. */
   readonly key: string | null;
   readonly revision: number;
-  /** Null if the answer is too large. */
+  /** Its value; null if the answer had already reached its size limit. */
   readonly hex: string | null;
   readonly subjects: readonly string[];
-  /** The highest number in its transaction whose earlier requests were selected. */
+  /** The scan has selected the requests of this transaction whose numbers are below this one. */
   readonly reach: string | null;
+  /** The highest number of all waiting requests. */
   readonly newest: string;
 }
 
 /** What one caller looks for. */
 interface Search {
   readonly subjects: ReadonlySet<string>;
+  /** Whether any subject is a name with a key, which the server must parse requests for. */
   readonly hasKeys: boolean;
-  /** By transaction, the number whose earlier requests it wants. */
+  /** Maps a transaction to a request's number; the search wants the requests before that one. */
   readonly before: ReadonlyMap<string, string>;
 }
 
@@ -44,7 +58,7 @@ export class RequestSearch {
     this.#requested = new RequestedSubjects(database);
   }
 
-  /** See `StoreRequests.search`. */
+  /** The first waiting requests that match the filter, in order. */
   async search(filter: RequestFilter): Promise<FoundRequests> {
     if (!this.#database.hasRequests) return [];
     const { texts, before = [] } = filter;
@@ -59,18 +73,19 @@ export class RequestSearch {
     return (await this.#scanTogether()).get(search) as FoundRequests;
   }
 
-  /** See `StoreRequests.behindLarge`. */
+  /** The first requests of the transactions behind a large one, except for those `skipped`. */
   async behindLarge(skipped: readonly string[]): Promise<WaitingRequest[]> {
     if (!this.#database.hasRequests) return [];
     const found = await this.#find(behindLargeSql(this.#database.s), [byteArrays(skipped)]);
     return found.filter(({ hex }) => hex !== null).map(requestIn);
   }
 
-  /** Call this when no request waits. */
+  /** Frees the cached subjects. Call this when no request waits. */
   forget(): void {
     this.#requested.forget();
   }
 
+  /** One scan for all searches that were queued when it began. */
   readonly #scanTogether = shared(async () => new Map(await this.#scan(this.#searches.splice(0))));
 
   async #scan(searches: readonly Search[]): Promise<[Search, FoundRequests][]> {
@@ -78,7 +93,7 @@ export class RequestSearch {
     const rows = found.slice(0, FOUND_MAX).filter(({ hex }) => hex !== null);
     const isCut = rows.length < found.length;
     if (isCut && searches.length > 1) {
-      // The backlog of one search has crowded out the requests of the others.
+      // Too many rows matched, so one search may have crowded out the others. Scan in two halves.
       const half = searches.length >> 1;
       const first = await this.#scan(searches.slice(0, half));
       return [...first, ...(await this.#scan(searches.slice(half)))];
@@ -90,7 +105,10 @@ export class RequestSearch {
     });
   }
 
-  /** The query may see revisions that are not durable yet, so this waits until reads show them. */
+  /**
+   * Runs a query for requests. It may see revisions that are not durable yet (`isAhead`). Ordinary
+   * reads do not show those, so `tend` makes them durable before the result is returned.
+   */
   async #find(text: string, values: (string | boolean | Buffer)[]): Promise<Found[]> {
     const { statements } = this.#database;
     const [json, isAhead] = await statements.row({ text, values, columns: ["text?", "boolean"] });
@@ -114,6 +132,7 @@ function parametersOf(searches: readonly Search[]): (string | boolean)[] {
   ];
 }
 
+/** Whether a row of a shared scan belongs to this search. */
 function selects(search: Search, { subjects, xid, number, reach }: Found): boolean {
   if (subjects.some((subject) => search.subjects.has(subject))) return true;
   const later = search.before.get(xid);

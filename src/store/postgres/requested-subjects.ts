@@ -1,17 +1,23 @@
 /**
- * The subjects (task ids and keys of claims) that waiting requests may have, so that a search for
- * any other subject need not scan them.
+ * A cache that lets most searches for requests end without a scan (`request-search.ts`).
  *
- * An index in the database would slow down the application's transactions, and only the schema's
- * owner could create it. So each process keeps the subjects itself. Before every answer, it reads
- * those of the requests that have come since the last one. The set may keep a subject whose
- * requests are done, but it lacks none that was committed before the question.
+ * A *request* is a call, such as a cancel, that an application's transaction has left for a process
+ * to carry out. Its *subjects* are the id of its task, and the task's name with its key for
+ * `unique`, `throttle` or `debounce`.
+ *
+ * An index on subjects would slow down the application's transactions, and only the schema's owner
+ * could create it. So each process keeps the set of subjects in memory. Before every answer, it
+ * adds those of the requests that have arrived since the last one. The set may still have subjects
+ * whose requests are done, but it lacks none that was committed before the question.
  */
 import { shared } from "../../base/async/shared.ts";
 import type { Database } from "./database.ts";
 import { allSubjectsSql, NEW_REQUESTS_MAX, newSubjectsSql } from "./sql/waiting-requests.ts";
 
-/** A request has two subjects. Beyond this, those of finished requests are dropped. */
+/**
+ * A larger set is read anew, which drops the subjects of finished requests. A request has two
+ * subjects, so a fresh set is well below this.
+ */
 const SUBJECTS_MAX = 3 * NEW_REQUESTS_MAX;
 
 /** The subjects of all requests that waited at a snapshot and a revision of one server. */
@@ -31,7 +37,10 @@ export class RequestedSubjects {
     this.#database = database;
   }
 
-  /** If false, no request waits for these subjects, and reads show the effects of earlier ones. */
+  /**
+   * Whether a request may be waiting for one of `subjects`. If false, none is, and reads of the
+   * store show the effects of all earlier requests for them.
+   */
   async mayHave(subjects: readonly string[]): Promise<boolean> {
     const known = await this.#update();
     return !known || subjects.some((subject) => known.subjects.has(subject));
@@ -42,7 +51,7 @@ export class RequestedSubjects {
     this.#known = undefined;
   }
 
-  /** `undefined` if too many requests wait. */
+  /** Brings the set up to date; `undefined` if too many requests wait to keep their subjects. */
   readonly #update = shared(async () => {
     const before = this.#known;
     const updated = before && before.subjects.size <= SUBJECTS_MAX && (await this.#read(before));
@@ -50,7 +59,10 @@ export class RequestedSubjects {
     return this.#known;
   });
 
-  /** `undefined` if there are too many, or if `before` is from another history. */
+  /**
+   * Reads all subjects, or adds those that are new since `before`. Returns `undefined` if there are
+   * too many, or if the server has changed or lost revisions since `before`.
+   */
   async #read(before?: Known): Promise<Known | undefined> {
     const { s, statements } = this.#database;
     const [json, isAhead, server, snapshot, revision] = await statements.row({
@@ -61,6 +73,7 @@ export class RequestedSubjects {
     const at = { server: String(server), snapshot: String(snapshot), revision: Number(revision) };
     if (!json) return undefined;
     if (before && (at.server !== before.server || at.revision < before.revision)) return undefined;
+    // The query saw revisions that are not durable yet; `tend` makes them visible to reads.
     if (isAhead === "t") await this.#database.tend();
     const subjects = before?.subjects ?? new Set<string>();
     for (const subject of (JSON.parse(json) as string[][]).flat()) subjects.add(subject);

@@ -1,4 +1,8 @@
-/** Non-fatal problems with a schema, for the log and for `etask doctor`. */
+/**
+ * Finds problems with a store's schema that do not keep it from working, such as outdated SQL
+ * functions or missing indexes. `schemaFactsSql` reads PostgreSQL's catalog, and `schemaWarnings`
+ * turns the result into warnings, for the log when a store opens and for `etask doctor`.
+ */
 import { firstFew } from "../../base/text/first-few.ts";
 import { addedSql, missingAdditionsSql } from "./sql/additions.ts";
 import {
@@ -14,12 +18,13 @@ import { DEFAULT_SCHEMA, quoted } from "./url.ts";
 /** What the catalog says about the schema of a store. */
 export interface SchemaFacts {
   readonly functionsVersion: number;
+  /** Whether a function is missing that the store cannot work without. */
   readonly lacksFunctions: boolean;
   /** Functions that change tasks for any role, because PUBLIC may execute them unchecked. */
   readonly openFunctions: readonly string[];
-  /** Our tables that have lost their keys. */
+  /** Our tables that have no index at all, as after an unfinished restore. */
   readonly unindexed: readonly string[];
-  /** The additions that it lacks. */
+  /** The optional groups of objects that it lacks: "views", "requests" (`sql/additions.ts`). */
   readonly missing: readonly string[];
   /** Tables that are not ours. */
   readonly otherTables: readonly string[];
@@ -65,11 +70,13 @@ export function writersSql(schema: string): string {
     where r.oid is null or not r.rolsuper and r.rolname !~ '^pg_' group by r.rolname order by 1)`;
 }
 
+/** A FROM and WHERE clause for the store's tables; callers may append conditions. */
 function tablesSql(schema: string): string {
   return `pg_class where relnamespace = to_regnamespace('${quoted(schema)}')
     and relname = any('{${ALL_TABLES}}' || ${addedSql(schema, "table")})`;
 }
 
+/** A FROM and WHERE clause for our SECURITY DEFINER functions, such as `enqueue`. */
 function definersSql(schema: string): string {
   return `pg_proc where pronamespace = to_regnamespace('${quoted(schema)}')
     and prosecdef and proname = any('{${DEFINERS}}')`;
@@ -91,7 +98,10 @@ export function renamedText(schema: string, formerName: string): string {
   );
 }
 
-/** What to say of functions that are outdated without a risk; `undefined` for all others. */
+/**
+ * A notice that the SQL functions are outdated but harmless. `undefined` if they are current, or if
+ * {@link schemaWarnings} already has a warning about them.
+ */
 export function outdatedText(schema: string, facts: SchemaFacts): string | undefined {
   const { functionsVersion: version, missing } = facts;
   const hasWarning = version < UNTIMED_VERSION || missing.length > 0;

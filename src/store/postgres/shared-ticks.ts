@@ -1,16 +1,18 @@
 /**
- * # One tick serves all processes that listen
+ * # One process polls for all that receive notifications
  *
- * A tick is the statement that every process would run each two seconds (`inbox.ts`). A process
- * that listens for notifications sends a stamp with it. If nothing else is due before the next
- * tick, the server announces `{revision} {stamp}`. Whoever receives that has learned all that a
- * tick of its own would show, and postpones that tick. Whoever receives nothing, for any reason,
- * ticks.
+ * A *tick* is the statement that ends expired leases, empties the inbox and returns the newest
+ * revision (`inbox.ts`). Without this file, every process would run it every two seconds.
  *
- * A stamp is a signed number, because any role can send notifications. It counts only if it exceeds
- * all numbers that this process has made or received. So a repeated one is ignored, and of two
- * processes that tick at once, just one goes on. Numbers follow the clock, so that a new process
- * ignores old stamps; a wrong clock only changes who ticks.
+ * Instead, a process that listens for notifications sends a *stamp* with its tick. If nothing else
+ * is due before the next tick, the server notifies all listeners with `{revision} {stamp}`. A
+ * process that receives this has learned all that its own tick would show, and postpones that tick.
+ * A process that receives nothing, for any reason, ticks as usual.
+ *
+ * A stamp is `{number}:{signature}`; it is signed because any role can send notifications. A
+ * process accepts it only if the number exceeds all that it has made or received. So a replayed
+ * stamp is ignored, and of two processes that tick at once, only one keeps ticking. Numbers follow
+ * the clock, so that a new process ignores old stamps; a wrong clock only changes who ticks.
  */
 import type { Clock } from "../../base/time/clock.ts";
 import type { HintSecret } from "./hint-secret.ts";
@@ -28,7 +30,7 @@ export class TickStamps {
     this.advance();
   }
 
-  /** Outdates all stamps that were made until now. */
+  /** Raises this process's number, so that stamps from before now are no longer accepted. */
   advance(): void {
     this.#highest = Math.max(this.#highest + 1, Math.floor(this.#clock.now()));
   }
@@ -38,7 +40,7 @@ export class TickStamps {
     return this.#stampOf(this.#highest);
   }
 
-  /** Whether `stamp` is that of a new tick of another process. */
+  /** Whether `stamp` is validly signed and new. If so, its number becomes the highest. */
   accept(stamp: string): boolean {
     const number = Number.parseInt(stamp, 10);
     if (!(number > this.#highest)) return false;

@@ -32,14 +32,25 @@ import { CONNECTION_IDLE_MS, Pool, type PoolPurpose, type PoolSize } from "./poo
 import { probe } from "./probe.ts";
 import type { PostgresLocation } from "./url.ts";
 
-/** No try starts later than this after the first one; see `resolving-store.ts`. */
+/**
+ * For how long a statement is retried. It exceeds the 9 s for which `resolving-store.ts` retries a
+ * commit, so that layer does not start a second series of tries.
+ */
 const BUDGET_MS = 9_500;
+/** The time limit of a statement with `isSlow`. */
 const SLOW_MS = 30_000;
-/** The kernel hides the progress of an upload, so parameters get 1 ms for this many bytes. */
+/**
+ * Large parameters extend a statement's two time limits, by 1 ms for this many bytes, because the
+ * kernel hides the progress of an upload.
+ */
 const BYTES_PER_MS = { untilProbed: 200, untilGivenUp: 10 };
+/** The least time between two reports that the server is read-only. */
 const READ_ONLY_AGAIN_MS = 60_000;
 const PROBE_PAUSE_MS = 250;
-/** The probe also misses a statement that has just ended, so its answer gets this long. */
+/**
+ * How long a statement must be missing on the server before it counts as lost. One that has just
+ * ended is missing too, and its answer may be on its way.
+ */
 const ANSWER_MS = 700;
 /** The text of a request that only needs a connection. */
 const NO_STATEMENT = "";
@@ -48,15 +59,18 @@ const NO_STATEMENT = "";
 export interface SqlRequest extends Statement, Shape {
   /** Default `read`. */
   readonly purpose?: PoolPurpose;
-  /** Its answer confirms a write: it must be replicated, and is not repeated if it was sent. */
+  /**
+   * The statement is a write whose answer confirms it. So it fails if replication was skipped, and
+   * it is not repeated once it was sent.
+   */
   readonly isCommit?: boolean;
   /** It may take {@link SLOW_MS}. */
   readonly isSlow?: boolean;
-  /** It is tried once, because it is repeated anyway. */
+  /** No retries, because the caller repeats the statement anyway. */
   readonly isOnce?: boolean;
-  /** If its answer is too large for the server, it is not repeated: its caller asks for less. */
+  /** No retry if the answer is too large for the server, because the caller then asks for less. */
   readonly canShrink?: boolean;
-  /** If the server answers with an error, it is not repeated: its caller sends another. */
+  /** No retry after an SQL error, because the caller then sends a different statement. */
   readonly hasFallback?: boolean;
   /** For how long it is tried. Default {@link BUDGET_MS}. */
   readonly budgetMs?: number;
@@ -64,6 +78,7 @@ export interface SqlRequest extends Statement, Shape {
 
 /** A statement that the server may be running. */
 interface Sent {
+  /** A random id of its connection, by which the probe finds it in `pg_stat_activity`. */
   readonly tag: string;
   readonly purpose: PoolPurpose;
   readonly isCommit: boolean;
@@ -74,17 +89,22 @@ interface Sent {
 }
 
 /**
- * # Runs the statements of a store
+ * # Runs the SQL statements of a store, with retries and time limits
  *
- * A statement is repeated until its budget is used up, unless it is a commit that may have been
- * applied. It is never cancelled, because that would end a wait for replicas like a success.
+ * `rows` takes a connection from the pool, sends the statement, checks the shape of the answer, and
+ * releases the connection. After a temporary failure, the statement is repeated until its time
+ * budget is used up, unless it is a commit that may have been applied. A statement is never
+ * cancelled, because PostgreSQL would end a wait for replicas as if it had succeeded.
  *
- * - **awaited**: it was sent.
- * - **overdue**: its connection is silent. The probe (`probe.ts`) tells a slow statement, which is
- *   awaited further, from one that is lost, as after a failover.
- * - **abandoned**: it was given up or its connection broke. The server does not notice that while
- *   it waits for a lock or a replica, so the statement keeps its slot in the pool until the probe
- *   no longer finds it. The probe asks the current server, so a former one does not count.
+ * If no answer comes, the *probe* asks the server on another connection whether it is still running
+ * the statement (`probe.ts`). A sent statement is in one of three states:
+ *
+ * - **awaited**: the normal state.
+ * - **overdue**: its connection has been silent for a while. If the probe finds the statement, it
+ *   is just slow. If not, it is lost, as after a failover, and its connection is closed.
+ * - **abandoned**: it timed out or its connection broke. The server does not notice that while it
+ *   waits for a lock or a replica, so the statement keeps its slot in the pool until the probe no
+ *   longer finds it. The probe asks the current server, so statements on a former one do not count.
  */
 export class Statements {
   /** Called when a connection was lost without an error from the server. */
@@ -100,7 +120,10 @@ export class Statements {
   readonly #connectTimeoutMs: number;
   #hasConnected = false;
   #usedAt = 0;
-  /** After this process was idle, the server may be asleep, and has until then to wake up. */
+  /**
+   * A server may suspend itself while this process is idle. So the first statement after a pause
+   * may wait and retry until this time, beyond its budget.
+   */
   #wakesUntil = 0;
   #isProbing = false;
   #readOnlyAt = Number.NEGATIVE_INFINITY;
@@ -137,7 +160,7 @@ export class Statements {
     }
   }
 
-  /** Opens the first connection, which asks `greeting`. @throws StoreError */
+  /** Opens the first connection, which sends the SQL of `greeting` at once. @throws StoreError */
   async connect(greeting: Greeting): Promise<void> {
     this.#pool.greeting = greeting;
     try {
@@ -240,7 +263,7 @@ export class Statements {
     this.#tags.set(connection, tag);
     const sent: Sent = { tag, purpose, isCommit, connection, state: "awaited" };
     this.#sent.add(sent);
-    const cancel = this.#limit(sent, request, ms);
+    const cancel = this.#startTimeouts(sent, request, ms);
     let rows: Row[];
     try {
       rows = await connection.run(request, tag);
@@ -270,8 +293,11 @@ export class Statements {
     return mayBeTemporary ? new StoreUnavailableError(error.message, "no", error) : error;
   }
 
-  /** Marks the statement as overdue after a short silence, and gives it up after a long one. */
-  #limit(sent: Sent, { isSlow, values = [] }: SqlRequest, ms: number): CancelTimer {
+  /**
+   * Starts a statement's timers: it becomes overdue after a short silence, and its connection is
+   * closed after a long one. Returns the function that stops the timers.
+   */
+  #startTimeouts(sent: Sent, { isSlow, values = [] }: SqlRequest, ms: number): CancelTimer {
     const { clock } = this.#runtime;
     const { connection } = sent;
     let bytes = 0;
@@ -295,11 +321,13 @@ export class Statements {
   #failed(sent: Sent, error: unknown): void {
     if (sqlStateOf(error) === READ_ONLY && sent.purpose !== "read") this.#reportReadOnly();
     if (endsConnection(error)) void sent.connection.close();
-    // Only the server knows that a statement has ended. The errors of a pooler are of class 08.
+    // Only an error from the server itself proves that the statement has ended. An error without an
+    // SQLSTATE, or of class 08 (which a pooler sends), leaves that open.
     if (!(sqlStateOf(error) ?? "08").startsWith("08")) {
       this.#ended(sent);
       return;
     }
+    // The connection broke without warning, so the idle ones may be broken too.
     if (sent.state === "awaited") this.#pool.closeIdle(0);
     sent.state = "abandoned";
     this.onLost();
@@ -339,6 +367,10 @@ export class Statements {
     this.#isProbing = false;
   }
 
+  /**
+   * Probes once. Frees the slots of abandoned statements that no longer run, and closes the
+   * connections of overdue statements that the server does not have.
+   */
   async #probe(): Promise<void> {
     const connection = await this.#pool.take("probe", OVERDUE_MS);
     const snapshot = [...this.#sent].map((sent) => ({ sent, state: sent.state }));

@@ -1,9 +1,11 @@
 /**
- * Gives a lease thread the credentials that are not in the store's URL or the environment.
+ * Passes database credentials from the main thread to the *lease thread*, the worker thread that
+ * renews leases over connections of its own, even while a handler blocks the main thread.
  *
- * The user's functions run only on the main thread, which a handler may block. So the main thread
- * sends their results regularly, and whenever the lease thread asks. The lease thread asks for each
- * new connection, and uses what it last received if no answer comes at once.
+ * A user's password function and `ssl.checkServerIdentity` cannot be sent to another thread. So the
+ * main thread sends their results over a message port: every three seconds, and whenever the lease
+ * thread asks. The lease thread asks for each new connection. If no answer comes at once, because
+ * the main thread is blocked, it uses what it last received.
  */
 import type { ConnectionOptions } from "node:tls";
 import { MessageChannel, type MessagePort } from "node:worker_threads";
@@ -30,7 +32,10 @@ interface Credentials {
   readonly accepted?: readonly string[];
 }
 
-/** A location as data for a thread. `port` must be transferred; closing it ends the updates. */
+/**
+ * A store's connection settings, without functions, so that they can be posted to a thread. `port`
+ * must be transferred; closing it ends the updates.
+ */
 export interface SentLocation {
   readonly location: PostgresLocation;
   readonly hasPasswordFunction: boolean;
@@ -52,6 +57,10 @@ export function sendLocation(location: PostgresLocation, clock: Clock): SentLoca
   };
 }
 
+/**
+ * Posts fresh credentials until the port closes. The password function needs the host, user and
+ * database, so it is first called after the lease thread has sent those.
+ */
 async function keepSending(
   location: PostgresLocation,
   port: MessagePort,
@@ -104,12 +113,13 @@ export function receiveLocation(sent: SentLocation, clock: Clock): PostgresLocat
     const { host, port: serverPort, user, database } = login ?? location.settings;
     port.postMessage({ host, port: serverPort, user, database });
     const known = latest.password;
-    // The time limit for connecting ends this wait.
+    // There is no password yet, so wait for the first. The time limit for connecting bounds this.
     if (known === undefined) return nextPassword.promise;
     return (await within(nextPassword.promise, { ms: ANSWER_MS, clock })) ?? known;
   };
   const checkServerIdentity: ConnectionOptions["checkServerIdentity"] = (_host, certificate) => {
     if (latest.accepted?.includes(certificate.fingerprint256)) return undefined;
+    // Ask for an update, because the main thread may have accepted this certificate by now.
     port.postMessage(undefined);
     return new Error("ssl.checkServerIdentity has not accepted this certificate yet");
   };

@@ -1,3 +1,9 @@
+/**
+ * Computes the `ssl` option that `pg` gets for each new connection. It merges three sources, of
+ * which the later win: the user's own `ssl` setting, the URL parameters that `pg` understands, and
+ * those of libpq and Prisma that it does not. Certificate files are read each time, so that renewed
+ * ones take effect.
+ */
 import { readFileSync } from "node:fs";
 // Bundlers rewrite `createRequire` if it is imported by name.
 import nodeModule from "node:module";
@@ -9,7 +15,7 @@ import type { ClientSettings, PostgresLocation } from "./url.ts";
 
 type Ssl = ClientSettings["ssl"];
 
-/** The `sslmode` that a value of the parameter `ssl` stands for, unless it is `verify-full`. */
+/** Maps the URL parameter `ssl` to an `sslmode`. Any other value means `verify-full`. */
 const MODE_OF_SSL: UrlParameters = { false: "disable", 0: "disable", "no-verify": "no-verify" };
 
 /**
@@ -19,12 +25,18 @@ const MODE_OF_SSL: UrlParameters = { false: "disable", 0: "disable", "no-verify"
  * @throws what Node throws when a file cannot be read.
  */
 export function tlsOptions({ settings, tls }: PostgresLocation): Ssl {
-  const ofUrl = readByPg(tls);
-  if (ofUrl === false) return false;
-  const ofOthers = readForOthers(tls);
+  const fromPgParameters = readByPg(tls);
+  if (fromPgParameters === false) return false;
+  const fromOtherParameters = readForOthers(tls);
   const needsTls = tls.channel_binding === "require" || tls.sslnegotiation === "direct";
-  if (!ofUrl && !needsTls && Object.keys(ofOthers).length === 0) return copyOfSsl(settings.ssl);
-  const options: ConnectionOptions = Object.assign({}, copyOfSsl(settings.ssl), ofUrl, ofOthers);
+  if (!fromPgParameters && !needsTls && Object.keys(fromOtherParameters).length === 0)
+    return copyOfSsl(settings.ssl);
+  const options: ConnectionOptions = Object.assign(
+    {},
+    copyOfSsl(settings.ssl),
+    fromPgParameters,
+    fromOtherParameters,
+  );
   const mustVerify =
     tls.sslmode?.startsWith("verify-") ||
     tls.sslaccept === "strict" ||
@@ -39,11 +51,15 @@ export function copyOfSsl(ssl: Ssl): Ssl {
   return ssl && typeof ssl === "object" ? { ...ssl, ...(ssl.key && { key: ssl.key }) } : ssl;
 }
 
+/** For each TLS option of Node, the URL parameter that names its file. */
 const PEM_PARAMETERS = { ca: "sslrootcert", cert: "sslcert", key: "sslkey" };
 
 let urlParser: { parse(url: string): { ssl?: Ssl } } | undefined;
 
-/** What `sslmode` means depends on the version of `pg`, so the installed one is asked. */
+/**
+ * The TLS options for the parameters that `pg` understands. What `sslmode` means depends on the
+ * version of `pg`, so they are put into a dummy URL for the installed version's own parser.
+ */
 function readByPg(tls: UrlParameters): Ssl {
   const { ssl, sslcert, sslkey, sslrootcert, uselibpqcompat } = tls;
   const query = new URLSearchParams({

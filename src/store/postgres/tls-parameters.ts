@@ -1,9 +1,14 @@
-/** The TLS parameters of `pg`, libpq and Prisma. One that asks for protection is never ignored. */
+/**
+ * Validates the TLS parameters of a PostgreSQL URL, which may have been written for `pg`, libpq or
+ * Prisma. If a parameter asks for protection that etask cannot apply, the URL is refused, because
+ * ignoring the parameter would silently weaken the connection.
+ */
 import { shown } from "../../base/values/options.ts";
 
 /** The parameters of a URL, without empty ones. */
 export type UrlParameters = Readonly<Record<string, string>>;
 
+/** The allowed values of the parameters that have a fixed set. */
 const CHOICES: Readonly<Record<string, readonly string[]>> = {
   sslmode: ["disable", "allow", "prefer", "require", "verify-ca", "verify-full", "no-verify"],
   ssl: ["true", "1", "false", "0", "require", "verify-full", "no-verify"],
@@ -25,8 +30,11 @@ export const TLS_PARAMETERS: readonly string[] = [
   "uselibpqcompat",
 ];
 
+/** Matches the names of parameters that seem to concern security. */
 const ABOUT_SECURITY = /^(ssl|tls)|(ssl|tls)$|^(gssencmode|require_auth|requirepeer)$/i;
+/** Parameters with such names that are safe to ignore. */
 const HARMLESS = ["sslsni", "sslcompression", "ssl_max_protocol_version", "sslkeylogfile"];
+/** Values that require no protection, so their parameter is safe to ignore. */
 const DEMANDS_NOTHING = ["0", "false", "disable", "allow", "prefer"];
 
 /** Says why the parameters cannot be applied, if so. */
@@ -47,7 +55,10 @@ export function wrongTls(parameters: UrlParameters): string | undefined {
   return undefined;
 }
 
-/** A wrong value for a message, cut off where it runs on into what may be a password. */
+/**
+ * Formats an invalid value for an error message. It is cut after a `=`, or a `:` before an `@`,
+ * because a mistyped URL can make a password part of the value.
+ */
 export function shownValue(value = ""): string {
   return shown(value.replace(/(=|:(?=.*@)).*/s, "$1…"));
 }

@@ -1,7 +1,11 @@
 /**
- * Runs a statement in a transaction of the caller's library. None of them is imported: each is
- * recognized by its methods, and tested with its real code. Whether the statement really runs in a
- * transaction is for the server to say; see `deposit` in `sql/inbox.ts`.
+ * Adapts the option `tx`, a transaction of the user's SQL library, so that etask can run its own
+ * statements in it. `transactionOf` finds the library in `LIBRARIES`, and returns a uniform {@link
+ * CallerTransaction}.
+ *
+ * No library is imported: each is recognized by the methods of its objects, and tested with its
+ * real code. The methods do not show whether a transaction is really open. The server checks that
+ * when the statement runs; see `deposit` in `sql/inbox.ts`.
  */
 import { InvalidOptionsError } from "../../base/errors.ts";
 
@@ -15,16 +19,19 @@ export interface CallerTransaction {
   run(sql: string, values: readonly string[]): Promise<string>;
   /** Runs a statement without parameters or rows. */
   execute(sql: string): Promise<unknown>;
-  /** True if a statement that is run now is certainly in a transaction. That saves a statement. */
+  /**
+   * True if a statement that is run now is certainly in a transaction. The server then skips its
+   * own check, which takes a second statement.
+   */
   isSurelyOpen(): boolean;
-  /** The error if it turns out to be no open transaction. */
+  /** The error to throw if the server finds that no transaction is open. */
   notOpen(): InvalidOptionsError;
 }
 
 type Method = (...given: unknown[]) => Promise<unknown>;
 
 /** The fields that are used of any of the libraries. */
-interface Foreign {
+interface LibraryObject {
   readonly $queryRawUnsafe: Method;
   readonly executeQuery: Method;
   readonly raw: Method;
@@ -43,7 +50,7 @@ interface Library {
   /** How to get a transaction of it. */
   readonly advice: string;
   /** Missing if such an object is never a transaction. */
-  run?(tx: Foreign, sql: string, values: readonly string[]): Promise<unknown>;
+  run?(tx: LibraryObject, sql: string, values: readonly string[]): Promise<unknown>;
 }
 
 const ADAPTER =
@@ -54,10 +61,14 @@ const TYPEORM = "With TypeORM, pass the argument of dataSource.transaction(async
 
 const OTHER_DATABASES = /mysql|mariadb|sqlite|libsql|mssql|sqlserver|oracle|mongo|singlestore/i;
 
-const byQuery = (tx: Foreign, sql: string, values: readonly string[]) => tx.query(sql, values);
+const byQuery = (tx: LibraryObject, sql: string, values: readonly string[]) =>
+  tx.query(sql, values);
 const withQuestionMarks = (sql: string) => sql.replace(/\$\d+/g, "?");
 
-/** The first match counts, so the adapter comes after all libraries that have `query`. */
+/**
+ * The first match counts. The last item is the user's own adapter, which only has `query`, so it
+ * must follow all libraries that have `query` too.
+ */
 const LIBRARIES: readonly Library[] = [
   {
     has: ["$queryRawUnsafe"],
@@ -122,7 +133,7 @@ const LIBRARIES: readonly Library[] = [
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `given` is of a library or an adapter. */
 export function transactionOf(given: unknown): CallerTransaction {
-  const tx = Object(given) as Foreign;
+  const tx = Object(given) as LibraryObject;
   requirePostgres("tx", tx);
   const isMethod = (name: string) => typeof Reflect.get(tx, name) === "function";
   const library = LIBRARIES.find(({ has }) => has.every(isMethod));
@@ -137,7 +148,8 @@ export function transactionOf(given: unknown): CallerTransaction {
   return {
     run: async (sql, values) => answerIn(await run(tx, sql, values)),
     execute: async (sql) => run(tx, sql, []),
-    // Only a client of pg reports its status, which holds only while no ROLLBACK can be queued.
+    // Only a client of `pg` reports its status ("T": in a transaction). That is reliable only while
+    // the client is idle and not pipelining; otherwise a ROLLBACK may be queued.
     isSurelyOpen: () =>
       run === byQuery &&
       tx.readyForQuery === true &&
@@ -147,7 +159,11 @@ export function transactionOf(given: unknown): CallerTransaction {
   };
 }
 
-/** @throws InvalidOptionsError (`INVALID_OPTIONS`) if `given` is of another database. */
+/**
+ * Checks the dialect that each library reports. An unknown dialect passes.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) if `given` belongs to MySQL, SQLite or the like.
+ */
 export function requirePostgres(field: string, given: object): void {
   const db = Object(given);
   const names: unknown[] = [

@@ -1,4 +1,10 @@
-/** Reads a URL as `pg` does, without loading `pg` or reading the files that the URL names. */
+/**
+ * Parses, validates and redacts the URL of a PostgreSQL store. It reads the URL as `pg` does, but
+ * without loading `pg` or reading the files that the URL names.
+ *
+ * The functions named `wrong…` return the reason why a value is invalid, or `undefined` if it is
+ * valid. Messages must never show a password, even one that was not percent-encoded.
+ */
 import type { ConnectionOptions } from "node:tls";
 import { shown } from "../../base/values/options.ts";
 import { shownValue, TLS_PARAMETERS, type UrlParameters, wrongTls } from "./tls-parameters.ts";
@@ -63,7 +69,7 @@ const SCHEMA = /^[a-z_][a-z0-9_]{0,49}$/;
 const HOST = /^(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._%-]+)(:\d{1,5})?$/;
 /** Stands in for an empty host after a user, which `URL` does not allow. */
 const NO_HOST = "no-host.invalid";
-/** Any other parameter may hold a secret. */
+/** The parameters that a redacted URL keeps. Any other may hold a secret. */
 const SHOWN_PARAMETERS = [
   "schema",
   "listen",
@@ -117,7 +123,7 @@ export function redactPostgresUrl(text: string): string {
   return query.length === 0 ? location : `${location}?${query.join("&")}`;
 }
 
-/** The schema of the store. Prisma writes `public` into every URL, so that is no choice. */
+/** The schema of the store. `public` means the default, because Prisma writes it into every URL. */
 export function schemaOf(given: string | undefined): string {
   return given === undefined || given === "public" ? DEFAULT_SCHEMA : given;
 }
@@ -169,8 +175,10 @@ export function channelOf(schema: string): string {
   return `etask.${schema}`;
 }
 
+/** Parses the text as a `URL`; `undefined` if it is malformed, ambiguous or has several hosts. */
 function readUrl(text: string): URL | undefined {
-  // `pg` takes a space or a stray % as a sign that the URL was not encoded.
+  // Like `pg`, take a space or a stray % as a sign that the URL was not encoded, and escape its
+  // percent signs.
   const encode = (part: string) =>
     / |%(?![0-9a-f]{2})/i.test(part) ? part.replace(/%(?!\d\d)/g, "%25") : part;
   const encoded = text.trimEnd().replace(/^[^?]*/, encode);
@@ -181,7 +189,11 @@ function readUrl(text: string): URL | undefined {
   return [url.username, url.password, url.host, url.pathname].every(isEncoded) ? url : undefined;
 }
 
-/** Whether a /, ? or # in the password seems to have made the rest of it part of the address. */
+/**
+ * Whether the password seems to contain an unencoded /, ? or #. In `postgres://me:12/34@host/db`,
+ * `URL` takes `me:12` for the host and port, and the rest of the password for the path. The sign of
+ * this is an `@` in the path, the fragment or an unusual place of the query.
+ */
 function splitsPassword({ username, password, port, pathname, hash, searchParams }: URL): boolean {
   const hasColon = password !== "" || port !== "";
   const isComplete = username !== "" && port !== "";

@@ -30,48 +30,59 @@ const SILENT_REVISIONS_MAX = 1_000;
 const AGAIN_MS = 250;
 /** The listener stays for this long after the last watch, because the next one often follows. */
 const KEEP_IDLE_MS = 10_000;
-/** For how long, and how far behind, a watch waits for a notification that is missing. */
+/**
+ * How long a watch waits for a missing notification before it reads the log, and by how many
+ * revisions it may fall behind meanwhile.
+ */
 const LATE_MAX = { ms: 100, revisions: 32 };
 /** Stands for the server's newest revision, whichever that is. */
 const NEWEST = Number.POSITIVE_INFINITY;
 const NO_EVENTS: readonly WatchEvent[] = [];
 
 interface WatchState {
-  /** Everything up to here is in the watch's buffer. */
+  /** All changes of its range up to this revision were put into the watch's buffer. */
   position: Revision;
   /** It is catching up, and its consumer has not asked for the next batch yet. */
   awaitsConsumer: boolean;
+  /** Whether the watch keeps the Node process alive. */
   readonly holdsProcess: boolean;
 }
 
 /**
- * # All watches of a store
+ * # All watches of a PostgreSQL store
  *
- * A watch is a position in the log. Each commit sends a notification, usually with a *hint* that
- * lists its keys. That decides how a watch gets past the revision:
+ * A watch delivers the changes of a key range in order. The table `log` has a row for each
+ * revision, and each watch has a *position* in it. Each commit sends a notification, usually with a
+ * *hint*: a signed list of its keys (`hints.ts`). The hint decides how a watch gets past the
+ * revision:
  *
- * - **The hint has no key of the range** (`hints.ts`): the watch moves on without a read. So it
- *   keeps ahead of compaction. This process's own commits need no hint for that.
- * - **The hint has the deletion or the new entry of each such key**: they are delivered without a
- *   read.
- * - **The hint has only the name of such a key, or is invalid or absent**: the log is read at once.
+ * - **The hint has no key of the range**: the watch moves on without a read, and so keeps ahead of
+ *   compaction. This process's own commits need no hint for that.
+ * - **The hint has the deletion or the new entry of each key in the range**: they are delivered
+ *   without a read.
+ * - **The hint only names a key in the range, or is invalid or absent**: the log is read at once.
  * - **The notification has not come**, but an answer or a later hint shows that the revision
  *   exists: it is usually on its way, so the log is read only after {@link LATE_MAX}.
  *
- * No watch stays behind: every two seconds a tick publishes what a dead writer has left, and shows
- * the newest revision. A process that hears of no tick makes its own (`shared-ticks.ts`).
+ * All triggers call `#scheduleCatchUp`. That runs *passes* over the watches until none is behind:
+ * `#nextPass` follows the hints, and `#advance` reads the log for the rest.
+ *
+ * A lost notification only causes a delay. Every two seconds a *tick*, a periodic statement of this
+ * or another process (`shared-ticks.ts`), reveals the newest revision. It also makes visible a
+ * revision whose writer died before announcing it.
  *
  * Watches that keep up share one statement, in which the server selects their ranges
- * (`log-reads.ts`). A watch whose buffer is full stays behind until that has drained. One that is
- * catching up reads a batch only when asked, because a poll leaves after the first.
+ * (`log-reads.ts`). A watch whose buffer is full stays behind until that has drained. A watch that
+ * is far behind reads each batch only when its consumer asks, because a polling consumer leaves
+ * after the first.
  *
  * - **The server restarts**: watches go on without a gap.
  * - **Revisions were lost** in a failover or restore: if this process had seen one of them, in any
  *   answer, all of its watches end with `HistoryLostError` (`continuity.ts`).
- * - **The server is away**: watches wait without limit.
+ * - **The server is unreachable**: watches wait without limit.
  */
 export class Watches implements SubscriptionOwner {
-  /** Called with the unverified stamp of a tick that has found the newest known revision. */
+  /** Called when a notification may announce another process's tick, with its unverified stamp. */
   onTick: (stamp: string) => void = () => {};
   readonly #database: Database;
   readonly #location: PostgresLocation;
@@ -86,8 +97,8 @@ export class Watches implements SubscriptionOwner {
   #cancelLateTimer: CancelTimer | undefined;
   /**
    * Watches below this revision read the log without waiting for a hint. The revision need not
-   * exist. It is reset only by a pass in which a watch can read, because it may be the only trace
-   * of a commit without a hint.
+   * exist. A pass resets this to 0, but only if some watch is able to read in it, because the value
+   * may be the only trace of a commit without a hint.
    */
   #readUpTo: Revision = 0;
   #isCatchingUp = false;
@@ -147,22 +158,24 @@ export class Watches implements SubscriptionOwner {
     return watch;
   }
 
-  /** Saves reading a durable revision that this process has written, where possible. */
+  /** Called after a commit of this process, so that watches can get its events without a read. */
   committed(applied: readonly Part[], revision: Revision, hint: Hint | undefined): void {
     if (this.#states.size > 0) this.#ownCommit = { revision, parts: applied };
     this.#noteRevision(revision, hint);
   }
 
-  /** History that this process has compacted is gone from its hints too. */
+  /** Called after this process has compacted the log: drops the hints of the removed revisions. */
   compacted(revision: Revision): void {
     this.#recent.forgetUpTo(revision);
   }
 
+  /** Called when the consumer has made space in a buffer that was full. */
   drained(watch: Subscription): void {
     watch.paused = false;
     this.#scheduleCatchUp(this.#database.seen);
   }
 
+  /** Called when the consumer has taken everything, and asks for more. */
   waiting(watch: Subscription): void {
     const state = this.#states.get(watch);
     if (!state?.awaitsConsumer) return;
@@ -170,6 +183,7 @@ export class Watches implements SubscriptionOwner {
     this.#scheduleCatchUp(this.#database.seen);
   }
 
+  /** Called when a watch has ended. */
   left(watch: Subscription): void {
     if (this.#states.get(watch)?.holdsProcess) releaseProcess();
     if (!this.#states.delete(watch) || this.#states.size > 0) return;
@@ -194,14 +208,14 @@ export class Watches implements SubscriptionOwner {
     const announced = announcementIn(payload);
     const { revision, signature, hint } = announced;
     if (this.#database.statements.awaitsCommitFrom(backend)) {
-      // The answer may save the read, see `committed`.
+      // This is our own commit. Its answer is about to arrive, and may save the read (`committed`).
       if (hint === "") this.#readUpTo = Math.max(this.#readUpTo, revision);
       return;
     }
     if (hint === "" && revision >= this.#database.seen) this.onTick(signature);
     if (hint !== "" && this.#recent.has(revision)) return;
     const verified = this.#database.secret.cipher()?.read(announced);
-    // Only the proven server can sign a hint.
+    // A valid signature shows that the revision comes from the server that this process knows.
     if (verified) this.#database.note(revision);
     this.#noteRevision(revision, verified);
   }
@@ -212,7 +226,10 @@ export class Watches implements SubscriptionOwner {
     this.#scheduleCatchUp(hint ? 0 : revision);
   }
 
-  /** Moves the watches on, at least to `wanted`, in a microtask, so that calls combine. */
+  /**
+   * Schedules a pass in a microtask, so that several calls share it. Watches that hints cannot move
+   * up to `wanted` then read the log at once; pass 0 to force no read.
+   */
   #scheduleCatchUp(wanted: Revision): void {
     this.#readUpTo = Math.max(this.#readUpTo, wanted);
     if (this.#isCatchingUp || this.#states.size === 0) return;
@@ -256,7 +273,9 @@ export class Watches implements SubscriptionOwner {
     return [];
   }
 
-  /** A watch that needs no read does not wait for the read of another. */
+  /**
+   * While a read of the log is pending, moves watches on by hints, so that they do not wait for it.
+   */
   #followDuringRead(watches: Iterable<Subscription>): void {
     if (!this.#isQueryPending) return;
     for (const watch of watches) {
@@ -289,6 +308,10 @@ export class Watches implements SubscriptionOwner {
     });
   }
 
+  /**
+   * Reads the log once for a group of watches, and delivers the changes. From time to time, the
+   * statement also checks that no read-only role could forge hints (`hint-trust.ts`).
+   */
   async #advance({ after, watches }: LogRead): Promise<void> {
     const { s, seen } = this.#database;
     const checksRoles = this.#trust.isDue;
@@ -298,6 +321,8 @@ export class Watches implements SubscriptionOwner {
     const values = [after, boundsOf(watches.map(({ range }) => range))];
     const columns = ["integer", "integer", "text?", "boolean?"] as const;
     const read = this.#database.read({ text, prepared: text, values, columns, isOnce: true });
+    // The server checks only the position `after`, so an error ends only the watches that are
+    // there.
     const first = () => watches.filter((watch) => this.#states.get(watch)?.position === after);
     const failed = (error: StoreError) =>
       checksRoles && this.#trust.failed(error) ? undefined : this.#fail(first(), error);
@@ -308,6 +333,7 @@ export class Watches implements SubscriptionOwner {
     if (!row) return this.#scheduleCatchUp(NEWEST);
     const [reached, newest, changes, onlyWritersSign] = row;
     if (onlyWritersSign) this.#trust.checked(onlyWritersSign === "t");
+    // If the answer may come from a new server, wait for the check that no writes were lost.
     const proof = this.#database.admit(Number(newest), seen);
     if (proof) await proof;
     const events = eventsIn(changes, "base64");
@@ -330,7 +356,7 @@ export class Watches implements SubscriptionOwner {
     if (events.length > 0) state.awaitsConsumer = reached < newest;
   }
 
-  /** Ends the watches with a final error, and throws any other. */
+  /** Handles a failed read. Rethrows a temporary error, for a retry; any other ends the watches. */
   #fail(watches: readonly Subscription[], error: StoreError): undefined {
     const isAhead = sqlStateOf(error.cause) === RAISED.ahead;
     if (isUnavailable(error) && !isAhead) throw error;
@@ -339,7 +365,10 @@ export class Watches implements SubscriptionOwner {
   }
 }
 
-/** Moves a watch to `position`. `events` are all of its range on the way. */
+/**
+ * Moves a watch to `position`, and buffers `events`, the changes of its range up to there. Without
+ * events, the consumer is told of the progress only every {@link SILENT_REVISIONS_MAX} revisions.
+ */
 function moveTo(
   position: Revision,
   watch: Subscription,

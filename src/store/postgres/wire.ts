@@ -1,4 +1,15 @@
-/** Arrays in PostgreSQL's binary format, and entries as `packed` in `sql/common.ts` writes them. */
+/**
+ * The binary formats between this process and the store's SQL functions.
+ *
+ * Parameters are sent as arrays in PostgreSQL's binary format: a header of 20 bytes, then each item
+ * as a 32-bit length and its bytes. The argument `first` is the array's first subscript, normally
+ * 1; some of our SQL functions read an option from it.
+ *
+ * Entries come back concatenated in one column, as `packed` in `sql/common.ts` writes them. Each
+ * has a header of 40 bytes, then its key and its value. The header has the lengths of key and value
+ * (32 bits each; -1 for a deletion), then `createRevision`, `modRevision`, `version` and the lease
+ * (64 bits each; 0 for no lease).
+ */
 import { KEY_BYTES_MAX } from "../limits.ts";
 import type { KeyRange } from "../range.ts";
 import type { Entry, WatchEvent } from "../store.ts";
@@ -6,10 +17,11 @@ import type { Entry, WatchEvent } from "../store.ts";
 const OID = { bytea: 17, bigint: 20, int: 23 };
 const HEAD_BYTES = 20;
 const ENTRY_HEAD_BYTES = 40;
+/** The weight of the upper half of a 64-bit number. */
 const HIGH = 2 ** 32;
 /** The length of NULL. */
 const NULL = -1;
-/** Lengths as four characters of Latin-1. */
+/** The 32-bit length prefixes of NULL and of every key length, as four Latin-1 characters each. */
 const NULL_TEXT = "\xff".repeat(4);
 const LENGTH_TEXTS = Array.from({ length: KEY_BYTES_MAX + 1 }, (_, length) =>
   String.fromCharCode(0, 0, length >> 8, length & 0xff),
@@ -32,7 +44,10 @@ export function byteArrays(items: readonly (string | Uint8Array | undefined)[], 
   return array;
 }
 
-/** The same for valid keys. They are ASCII, so all can be copied at once, with their lengths. */
+/**
+ * Like {@link byteArrays}, but faster for valid keys. They are ASCII, so they can be joined with
+ * their length prefixes into one string, and copied at once.
+ */
 export function keyArray(keys: readonly (string | undefined)[], first = 1): Buffer {
   let text = "";
   for (const key of keys) text += key === undefined ? NULL_TEXT : LENGTH_TEXTS[key.length] + key;
@@ -64,7 +79,7 @@ export function bigints(items: readonly (number | undefined)[], first = 1): Buff
   return array;
 }
 
-/** An array with its head. Its items have `bytes` in all, and each is preceded by its length. */
+/** Allocates an array for `count` items of `bytes` in all, and writes its header. */
 function newArray(oid: number, count: number, first: number, bytes: number): Buffer {
   const array = Buffer.allocUnsafe(HEAD_BYTES + 4 * count + bytes);
   // Dimensions, and whether there may be nulls.
@@ -76,7 +91,7 @@ function newArray(oid: number, count: number, first: number, bytes: number): Buf
   return array;
 }
 
-/** Returns the position after it. */
+/** Writes a big-endian 32-bit integer at `at`, and returns the offset after it. */
 function writeInt(buffer: Buffer, at: number, value: number): number {
   buffer[at] = value >> 24;
   buffer[at + 1] = value >> 16;
@@ -98,8 +113,8 @@ export function boundsOf(ranges: readonly KeyRange[]): Buffer {
 }
 
 /**
- * The expression for a column of hex in base64, which is a third shorter. `pg` cannot receive
- * binary columns. compat(data): the functions return hex, as their older versions do.
+ * An SQL expression that converts a hex column to base64, which is a third shorter. `pg` cannot
+ * receive binary columns. compat(data): our SQL functions return hex, as their older versions do.
  */
 export function asBase64(hex: string): string {
   return `encode(decode(${hex}, 'hex'), 'base64')`;
@@ -107,7 +122,7 @@ export function asBase64(hex: string): string {
 
 type Encoding = "hex" | "base64";
 
-/** The changes in a column. */
+/** Decodes a column of packed entries into watch events. */
 export function eventsIn(text: string | null | undefined, encoding: Encoding): WatchEvent[] {
   const buffer = Buffer.from(text ?? "", encoding);
   const view = new DataView(buffer.buffer, buffer.byteOffset, buffer.length);

@@ -1,4 +1,7 @@
-/** Finds the task whose handler the running code belongs to. `worker/run/strays.ts` sets it. */
+/**
+ * Tells which task's handler the running code belongs to, from the async context that
+ * `worker/run/strays.ts` sets. A *hook* is a task that runs an `onFailed` function.
+ */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { processWide } from "../../base/process/process-wide.ts";
 import { hookAtOrAbove } from "../keys/hook-names.ts";

@@ -1,3 +1,11 @@
+/**
+ * What a worker knows about an attempt that it is running. A worker *takes* a task with a commit
+ * that sets the task's state record to "running". The revision of that commit is the attempt's
+ * *fence*. Every write of the attempt has a guard that the state record is unchanged since then, so
+ * a worker that has lost the task can write nothing. A task's *spec* is the record of what was
+ * enqueued, and its *ready entry* is the key that lists it in its queue.
+ */
+
 import { type Guard, keyUnchanged } from "../../store/part.ts";
 import type { Revision } from "../../store/store.ts";
 import { taskKey } from "../keys/keyspace.ts";
@@ -14,7 +22,10 @@ import type { RunningState, StateRecord } from "../records/state-record.ts";
 export interface Attempt {
   readonly id: string;
   readonly fence: Revision;
-  /** The revision of the task's state if the attempt has changed it, as its first step does. */
+  /**
+   * If the attempt has itself rewritten the state record, the revision that replaces `fence` in
+   * guards.
+   */
   readonly heldAt?: Revision;
   /** The state record by which it was taken, or the one that replaced it. */
   readonly state: RunningState;
@@ -22,9 +33,11 @@ export interface Attempt {
   readonly start?: { readonly by: number; readonly permits: readonly string[] };
   /** Present if it has budgets. */
   readonly costs?: AttemptCosts;
-  /** Permits that its worker lends it. */
+  /** Permits of limits that the worker holds itself, and lets this attempt use. */
   readonly lent?: readonly LentPermit[];
-  /** Set if an earlier call of the handler began this attempt: its calls at agents. */
+  /**
+   * Set if this continues an attempt that was begun earlier: the calls that agents have accepted.
+   */
   readonly accepted?: readonly Acceptance[];
   /** Its own trace, as `traceparent`. */
   readonly trace?: string;
@@ -87,7 +100,10 @@ export function attemptHolds(attempt: Pick<Attempt, "id" | "fence" | "heldAt">):
   return keyUnchanged(taskKey(id, "state"), heldAt ?? fence);
 }
 
-/** The fields of the task that its index entries need, even if its spec is damaged or another's. */
+/**
+ * The fields that the task's index entries need. They come from the spec, or from the ready entry
+ * if the spec is missing, damaged or has another id.
+ */
 export function indexedTask(
   { ready, position }: Attempt,
   spec: IndexedTask | undefined = ready.spec,

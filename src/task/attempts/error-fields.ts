@@ -1,4 +1,7 @@
-/** The own fields of an error, such as `status`, which a workflow gets with a step's failure. */
+/**
+ * Copies the custom fields of a thrown error, such as `status`, into the stored failure, so that a
+ * workflow sees them when it catches a step's error.
+ */
 import { maskedJson } from "../../base/security/credentials.ts";
 import { encodeJson } from "../../base/values/json.ts";
 import { payloadOf } from "../../base/values/payload.ts";

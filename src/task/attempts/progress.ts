@@ -1,3 +1,7 @@
+/**
+ * Validates the arguments of `ctx.progress`, and builds the write that stores a task's progress.
+ */
+
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { checkGetters } from "../../base/events/lost-getters.ts";
 import { shown } from "../../base/values/options.ts";
@@ -25,7 +29,10 @@ export function percentIn(percent: unknown): number | undefined {
   throw new InvalidOptionsError(`progress must be a number from 0 to 100; got ${shown(percent)}.`);
 }
 
-/** The arguments of `ctx.progress`, whose percentage may be left out. */
+/**
+ * Normalizes the arguments of `ctx.progress` to `[percent, detail]`. A lone object or non-numeric
+ * string is the detail.
+ */
 export function reportIn(first: unknown, second: unknown): [number | undefined, unknown] {
   // Text such as "50" is a percentage of the wrong type.
   const isText = typeof first === "string" && Number.isNaN(Number(first));
@@ -58,7 +65,10 @@ export function progressWrite(id: string, progress: ProgressRecord): Write {
   return put(taskKey(id, "progress"), encodeRecord(progress));
 }
 
-/** Records progress, as long as the attempt holds its task. */
+/**
+ * A conditional transaction that records progress only while the attempt still holds its task. If
+ * its answer is lost, the value at the `witness` key shows whether it was applied.
+ */
 export function progressPart(
   attempt: Pick<Attempt, "id" | "fence">,
   progress: ProgressRecord,

@@ -1,4 +1,8 @@
-/** Errors are recognized by identity, because a handler that has run can throw the same codes. */
+/**
+ * Marks errors that are the worker's fault and not the task's, as when it cannot load the handler's
+ * module. `worker/run/own-trouble.ts` checks the marker when an attempt fails. The error objects
+ * are remembered by identity, because a handler that did run can throw errors with the same codes.
+ */
 const troubles = new WeakSet<object>();
 
 /** Marks the error with which a worker, through no fault of the task, could not begin its work. */

@@ -1,4 +1,10 @@
-/** Changes a task from outside its attempts: read it, decide, and commit if it is still as read. */
+/**
+ * Changes a task from outside its attempts, as for a cancel or an edit, with optimistic locking:
+ * read the task, decide, commit if the task is still as it was read, and otherwise start again.
+ *
+ * A task has two records, its *spec* (what was enqueued) and its *state*. A *part* is one
+ * conditional transaction: guards (conditions on keys) and writes.
+ */
 
 import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
 import { commitWith, type Extras } from "../../store/extras.ts";
@@ -73,11 +79,13 @@ export async function changeTask<T>(
     if (!part) return { answer, revision: task.readRevision };
     const [result] = await commitWith(store, [part], record, extras);
     if (result?.applied) return { answer, revision: result.revision };
+    // The commit was repeated after a lost answer, so its own first try may have changed the task.
     if (result?.resent) {
       const span = { builtAt: task.readRevision, refusedAt: result.revision };
       const revision = await revisionOfEarlierCopy(store, part, span);
       if (revision !== undefined) return { answer, revision };
     }
+    // If the task loops with `again()` and keeps winning this race, this pauses the loop.
     await hold.lost(task.spec);
     return AGAIN;
   };

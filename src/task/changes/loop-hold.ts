@@ -38,7 +38,10 @@ export class LoopHold implements AsyncDisposable {
     this.#id = id;
   }
 
-  /** Notes that a commit was refused, for which the task had been read with this spec. */
+  /**
+   * Call this after a refused commit, with the spec that was read for it. Once commits were refused
+   * in {@link REFUSALS_MAX} different rounds, it writes the key that pauses the loop.
+   */
   async lost({ round }: Pick<SpecRecord, "round">): Promise<void> {
     if (round === this.#round) return;
     this.#round = round;

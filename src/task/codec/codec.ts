@@ -24,7 +24,10 @@ export class DecodeFailedError extends EtaskError {
   readonly code = "DECODE_FAILED";
 }
 
-/** Older releases would pass an envelope to a handler; compat(data). */
+/**
+ * The version of the store's layout that a codec requires. It locks out older releases, which would
+ * pass the encoded value to a handler; compat(data).
+ */
 export const CODEC_LAYOUT: LayoutNeed = { feature: "the option codec", layout: 2 };
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless it is a codec, or absent. */

@@ -1,4 +1,9 @@
-/** Calls a user's codec: checks its answers, bounds its time, and names its failures. */
+/**
+ * Applies a user's codec, such as encryption, to the fields of records that hold user data. An
+ * encoded value is stored as an *envelope*: an object with the bytes in base64, and the task's name
+ * and tags. Each call of the codec has a time limit, its result is checked, and its failures become
+ * errors of etask. A synchronous codec creates no promises.
+ */
 import { types } from "node:util";
 import { within } from "../../base/async/within.ts";
 import { messageOf } from "../../base/errors.ts";
@@ -99,6 +104,7 @@ export class Coder {
     });
   }
 
+  /** Calls the codec, and passes its bytes to `use`: at once if it is synchronous. Never throws. */
   #call(call: () => unknown, use: (bytes: Buffer) => void): Pending {
     try {
       const answer = call();

@@ -1,9 +1,9 @@
 /**
- * Decodes the user data in everything that is read through it. So comparisons, digests and replays
- * see the same values as without a codec.
+ * A store wrapper that decodes the user data in everything that is read through it, with the app's
+ * codec. So comparisons, digests and replays see the same values as without a codec.
  *
- * Only code that uses values reads through it. The Beat, takers and rescuers copy envelopes, so
- * they need no key and call no codec.
+ * Only code that uses the values reads through it. Code that only moves tasks, such as the Beat,
+ * copies the encoded values (*envelopes*) as they are, so it needs no key and calls no codec.
  */
 
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
@@ -112,7 +112,10 @@ class DecodingStore extends PassingStore {
   }
 }
 
-/** Indexes are read by the thousand, and never for the inputs in them. */
+/**
+ * Whether an entry may need decoding. Index entries that copy a task's spec are skipped: they are
+ * read by the thousand, and never for their inputs.
+ */
 function isEncoded(entry: NewValue | undefined): boolean {
   return entry !== undefined && !isSpecCopy(entry.key) && mayHaveEnvelope(entry.value);
 }

@@ -1,12 +1,16 @@
 /**
- * Encodes the user data in everything that is written through it, so no writer can forget to.
+ * A store wrapper that encodes the user data in everything that is written through it, with the
+ * app's codec, so that no writer can forget to. For each *part* of a commit (a conditional
+ * transaction: guards and writes), it parses the records into a *draft*, encodes their fields, and
+ * sends the result to the wrapped store, `this.below`. *Deposits*, the writes made in the user's
+ * own database transaction, are encoded too.
  *
- * The store below it finds out whether a commit with a lost answer was applied, by comparing the
- * stored bytes with the part's. So each part is encoded once, however often it is committed.
+ * After a lost answer, the wrapped store compares the stored bytes with the part's to see whether
+ * it was applied. So each part is encoded only once, however often it is committed.
  *
- * A codec may take its time. A commit that guards or writes a key of an earlier commit waits for
- * it. All others may overtake it, so one tenant's slow encryption key holds up no other tenant. If
- * the codec fails, nothing is written, and the error is that of an outage.
+ * A codec may be slow. A commit that guards or writes a key of an earlier commit waits for that
+ * commit. All others may overtake it, so one tenant's slow encryption key holds up no other tenant.
+ * If the codec fails, nothing is written, and the error is that of an outage.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -92,7 +96,11 @@ class EncodingStore extends PassingStore {
     return isIdle && !parts.some(mayNeedEncoding) ? this.below.commit(parts) : this.#commit(parts);
   }
 
-  /** Every commit passes all stages, also one without user data, so none overtakes another here. */
+  /**
+   * Parses, encodes and serializes in stages. `NEXT_STAGE` waits one microtask, so that concurrent
+   * commits run each stage together, which saves CPU time. A commit without user data passes the
+   * stages too, so that it overtakes no other.
+   */
   async #commit(parts: readonly Part[]): Promise<PartResult[]> {
     let drafts: DraftedPart[];
     let encoding: Pending;
@@ -112,6 +120,7 @@ class EncodingStore extends PassingStore {
     const earlier = this.#unsent.size === 0 ? [] : this.#unsentBefore(parts);
     if (encoded && earlier.length === 0) return this.below.commit(encoded);
 
+    // The codec is still working, or an earlier commit of these keys is unsent: wait for both.
     const keys = parts.flatMap(({ writes }) => writes.map(({ key }) => key));
     const settled = Promise.allSettled([encoding, ...earlier]);
     for (const key of keys) this.#unsent.set(key, settled);

@@ -1,6 +1,8 @@
 /**
- * The optional objects of a schema: the views, and the table and functions for requests. Unlike the
- * rest, they know about tasks.
+ * Builds the SQL that installs and checks the *additions*: the two optional groups of objects in a
+ * store's schema. "views" are the views that users query. "requests" are the table and functions by
+ * which SQL code enqueues, signals or cancels. Unlike the rest of the schema, they know about
+ * tasks.
  *
  * Each addition is created as a whole or not at all. It is left out if one of its names is taken,
  * so it never replaces or uses an object of an application that shares the schema.
@@ -11,9 +13,13 @@ import { requestRoutinesSql, requestsSql } from "./requests.ts";
 import { lookupsSql, viewsSql } from "./views.ts";
 
 /**
- * By the name that a warning uses: the SQL for the quoted schema `s`. Each object begins a line
- * with `create table|view|function|procedure ${s}.name`, without "or replace" or "if not exists".
- * `routines` are its functions that name the schema. The column `marker` shows that it is ours.
+ * The additions, by the name that warnings use.
+ *
+ * - `all` returns the SQL that creates it in the quoted schema `s`. The names of its objects are
+ *   parsed from that SQL, so each must begin a line with `create table|view|function|procedure
+ *   ${s}.name`, without "or replace" or "if not exists".
+ * - `routines` returns the SQL of those of its functions that name the schema.
+ * - `marker` is a column whose presence shows that the objects are ours, not an application's.
  */
 const ADDITIONS = {
   views: { all: viewsSql, routines: lookupsSql, marker: { table: "tasks", column: "store_key" } },
@@ -65,6 +71,10 @@ export function addedSql(schema: string, kind: "table" | "view"): string {
   return `('{}'::text[]${cases.join("")})`;
 }
 
+/**
+ * Each addition with its SQL, its objects' names, and the condition that it is installed
+ * (`isOurs`).
+ */
 function additionsOf(schema: string) {
   return Object.entries(ADDITIONS).map(([name, { all, routines, marker }]) => {
     const s = quoted(schema);
@@ -78,6 +88,7 @@ function additionsOf(schema: string) {
   });
 }
 
+/** The names of the objects that `sql` creates. `kinds` is a pattern such as "table|view". */
 function createdBy(sql: string, kinds: string): string[] {
   return sql.match(new RegExp(`(?<=^create (?:${kinds}) "\\w+"\\.)\\w+`, "gm")) ?? [];
 }
@@ -92,7 +103,10 @@ export function hasAllSql(schema: string, names: readonly string[]): string {
   return `${takenSql(schema, names)} @> '{${names}}'`;
 }
 
-/** The expression for those of `names` that objects in `schema` have. Indexes find them. */
+/**
+ * The expression for those of `names` that a relation, type or function in `schema` has. It is
+ * written so that the catalog's indexes find them.
+ */
 function takenSql(schema: string, names: readonly string[]): string {
   return `array(select name from (select relname, relnamespace from pg_class
   union all select typname, typnamespace from pg_type

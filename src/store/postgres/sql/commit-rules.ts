@@ -1,10 +1,20 @@
-/** The rules that both ways to write a commit follow: `small-commit.ts` and `writing.ts`. */
+/**
+ * SQL fragments for checking guards and applying writes. The server has two code paths for a
+ * commit, a fast one for small commits (`small-commit.ts`) and a general one (`writing.ts`). Both
+ * are built from these fragments, so that they behave alike.
+ *
+ * All parameters are SQL text: `s` is the quoted schema, `e` a row of the table `entries`, and
+ * `head` the newest revision before the commit. A *guard* is a condition on one key. A *reference*
+ * stands for an entry with a large value; it has no value, and a negated version
+ * (`large-values.ts`).
+ */
 import { RAISED } from "./common.ts";
 import { loggedAs } from "./large-values.ts";
 
 /**
- * The condition that a guard holds for the entry `e`, whose fields are null if it is absent. The
- * kinds of guards are: absent, present, unchanged, created.
+ * The condition that a guard holds for the entry `e`, whose fields are null if it is absent. `kind`
+ * is 0 (the key is absent), 1 (present), 2 (last modified at `revision`) or 3 (created at
+ * `revision`).
  */
 export function holds(kind: string, revision: string, e: string): string {
   return `(case ${kind} when 0 then ${e}.created is null when 1 then ${e}.created is not null
@@ -18,12 +28,12 @@ export interface WriteSql {
   readonly lease: string;
 }
 
-/** The condition that a write changes the entry `e`. */
+/** The condition that a write has an effect: all do, except the deletion of an absent key. */
 export function changes({ value }: WriteSql, e: string): string {
   return `(${value} is not null or ${e}.key is not null)`;
 }
 
-/** The expression for what a write makes of the entry or reference `e`, after `head`. */
+/** The expression for the new entry when `write` replaces `e`, at the revision `head + 1`. */
 export function entryAfter(s: string, write: WriteSql, e: string, head: string): string {
   return `row(${write.key}, ${write.value}, coalesce(${e}.created, ${head} + 1), ${head} + 1,
       coalesce(abs(${e}.version), 0) + 1, ${write.lease})::${s}.entries`;

@@ -1,4 +1,7 @@
-/** SQL fragments and constants that the other files of this folder share. */
+/**
+ * SQL fragments and constants that the other files of this folder share. A parameter `s` is the
+ * quoted name of the schema.
+ */
 /** The SQLSTATE codes that our functions raise, always before anything is committed. */
 export const RAISED = {
   isolation: "ET001",
@@ -6,6 +9,7 @@ export const RAISED = {
   leaseLost: "ET002",
   /** The detail is the next revision that the log has. */
   historyLost: "ET003",
+  /** The requested revision is higher than the server's newest. */
   ahead: "ET004",
   /** This is not the server that a commit expects, or nothing was written on it yet. */
   otherServer: "ET005",
@@ -14,9 +18,9 @@ export const RAISED = {
 } as const;
 
 /**
- * The settings of our statements. Plans must not depend on statistics, which are always out of date
- * for tables that grow and shrink within seconds. A wait for a locked table times out. Each value
- * is spelled as the server shows it.
+ * The settings that are fixed ("pinned") for our statements. They force index scans and cached
+ * plans, because statistics are always out of date for tables that grow and shrink within seconds.
+ * A wait for a locked table times out. Each value is spelled as `current_setting` returns it.
  */
 export const PINS = {
   enable_seqscan: "off",
@@ -32,20 +36,23 @@ function eachPin(sql: (name: string, value: string) => string, separator: string
     .join(separator);
 }
 
-/** For every function that a client or a procedure calls; the functions below inherit them. */
+/**
+ * The SET clauses that give a function the {@link PINS}. Every function that a client or a
+ * procedure calls needs them; the functions that it calls in turn inherit them.
+ */
 export const PINNED: string = eachPin((name, value) => `set ${name} = '${value}'`, " ");
 
 const LACKS_PIN = eachPin((name, value) => `current_setting('${name}') <> '${value}'`, " or ");
 const SET_PINS = eachPin((name, value) => `set_config('${name}', '${value}', true)`, " || ");
 
 /**
- * PL/pgSQL that sets the {@link PINS} until the transaction ends, for a procedure, which cannot be
- * `PINNED`. A direct connection has them already, and a transaction that changes no setting is
- * cheaper.
+ * PL/pgSQL that sets the {@link PINS} until the transaction ends. Procedures use it, because they
+ * cannot have `PINNED`. It checks first: a connection without a pooler has the settings already,
+ * and a transaction that changes no setting is cheaper.
  */
 export const PIN_TRANSACTION: string = `if ${LACKS_PIN} then unused := ${SET_PINS}; end if;`;
 
-/** The first half of our advisory locks: "etas" in ASCII. */
+/** The first of the two numbers that identify our advisory locks: "etas" in ASCII. */
 export const LOCK_CLASS = 0x65746173;
 
 /** The arguments of the advisory lock of writers. */
@@ -53,13 +60,14 @@ export function lockKey(s: string): string {
   return `${LOCK_CLASS}, '${s}.log'::regclass::oid::int`;
 }
 
-/** The expression for the start of the server and the database. It needs no privilege. */
+/** The expression for `{server's start time}/{database name}`. It needs no privilege. */
 export const LOCATION_SQL =
   "extract(epoch from pg_postmaster_start_time())::text || '/' || current_database()::text";
 
 /**
- * The server that a commit expects is passed as its last read, with this dummy part number.
- * compat(data): so `commit` keeps its parameters, and its older versions ignore the server.
+ * A client tells the procedure `commit` which server it expects by appending the server's name to
+ * `read_keys`, with this dummy number in `read_parts`. compat(data): this way `commit` keeps its
+ * parameters, and its older versions ignore the server.
  */
 export const SERVER_PART = -2;
 
@@ -68,7 +76,10 @@ export function newestIn(table: string): string {
   return `(select n.revision from ${table} n order by 1 desc limit 1)`;
 }
 
-/** The expression for the bytes of the entry `e`; `wire.ts` reads them. */
+/**
+ * The expression that serializes the entry `e` for `wire.ts`: the lengths of key and value (-1 for
+ * a deletion), four 64-bit numbers, the key, and the value.
+ */
 export function packed(e: string): string {
   return `int4send(length(${e}.key)) || int4send(coalesce(length(${e}.value), -1))
       || int8send(${e}.created) || int8send(${e}.modified) || int8send(${e}.version)

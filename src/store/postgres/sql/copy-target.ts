@@ -1,20 +1,26 @@
 /**
- * # How a schema receives a copy
+ * # The SQL by which a schema receives the data of `etask store copy`
  *
- * `etask store copy` must have its target to itself. So a second row in the marker table closes the
- * schema. Its version makes every release refuse to open the store. A process that has it open
- * already can neither read nor write, because `lock()` then finds two rows. The row is inserted by
- * the transaction that creates the tables, and deleting it opens the store.
+ * A *copy* is one transfer of a store, and a *run* is one execution of the command for it; an
+ * interrupted copy is continued by a new run. A run closes the target (`claimSql`), can delete
+ * entries (`clearSql`), inserts entries (`insertSql`), verifies them (`digestSql`), and opens the
+ * store (`openSql`).
  *
- * The row names the copy, the run and the server. Each statement of a run locks that row first, and
+ * The run must have the target to itself. The *marker table* normally has one row, with the version
+ * of the tables, and the run adds a second. Its version makes every release refuse to open the
+ * store. A process that has the store open already can neither read nor write, because the SQL
+ * function `lock()` then finds two rows. The row is inserted by the transaction that creates the
+ * tables, and deleting it opens the store.
+ *
+ * That row names the copy, the run and the server. Each statement of a run locks the row first, and
  * does nothing without it. So a late statement of a killed run cannot disturb the next run, and a
  * run does not continue after a failover, which may have lost entries that it has verified.
  *
- * A schema may be claimed if it has no entry but the one that every process writes when it opens a
+ * A schema counts as empty if its only entry is the one that every process writes when it opens a
  * store. So a command that has only looked at the target does not spoil it.
  *
- * Rows that transactions of the application leave meanwhile are never deleted. They are taken in
- * once the store is open.
+ * Rows that the application's transactions leave in the inbox meanwhile are never deleted. They
+ * enter the store once it is open.
  */
 import { quoted } from "../url.ts";
 import { lockKey, packed } from "./common.ts";
@@ -48,8 +54,8 @@ function hasDataSql(s: string, ignoredKey = ""): string {
 }
 
 /**
- * Closes a store that has no entry but `key` for a run, or takes it over from an earlier run of the
- * same copy.
+ * Reserves the schema for a run: closes a store that has no entry but `key`, or takes it over from
+ * an earlier run of the same copy. Otherwise raises {@link NOT_OURS}.
  */
 export function claimSql(schema: string, run: CopyRun, key: string): string {
   const s = quoted(schema);
@@ -71,6 +77,7 @@ end $$;`;
 
 const REFUSE = `raise 'not the target of this run' using errcode = '${NOT_OURS}';`;
 
+/** The expression for the text by which the second marker row names the copy, run and server. */
 function holderSql(s: string, { copyId, runId }: CopyRun): string {
   return `'${copyId} ${runId} ' || ${s}.server()`;
 }
@@ -81,7 +88,10 @@ function heldSql(s: string, run: CopyRun): string {
     where version = ${COPY_VERSION} and server = ${holderSql(s, run)} for share)`;
 }
 
-/** Deletes some entries from the key $1 on. Selects whether the run holds, and the last key. */
+/**
+ * Deletes a batch of entries from the key $1 on. Selects whether the run still holds the schema,
+ * and the last deleted key.
+ */
 export function clearSql(schema: string, run: CopyRun): string {
   const s = quoted(schema);
   return `with ${heldSql(s, run)}, deleted as (
@@ -92,7 +102,10 @@ export function clearSql(schema: string, run: CopyRun): string {
     (select encode(key, 'hex') from deleted order by key desc limit 1)`;
 }
 
-/** Inserts entries, given as five arrays. Selects whether the run holds. Safe to repeat. */
+/**
+ * Inserts entries, given as five arrays, and selects whether the run still holds the schema. It is
+ * safe to repeat.
+ */
 export function insertSql(schema: string, run: CopyRun): string {
   const s = quoted(schema);
   return `with ${heldSql(s, run)}, inserted as (
@@ -102,7 +115,10 @@ export function insertSql(schema: string, run: CopyRun): string {
   ) select exists (select from held)`;
 }
 
-/** Selects whether the run holds, and a digest of the entries from the key $1 to before $2. */
+/**
+ * Selects whether the run still holds the schema, and a digest of the entries with keys from $1 up
+ * to, but excluding, $2.
+ */
 export function digestSql(schema: string, run: CopyRun): string {
   const s = quoted(schema);
   return `with ${heldSql(s, run)} select exists (select from held),

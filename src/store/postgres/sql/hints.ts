@@ -1,24 +1,35 @@
-/** The server's part of the hints in notifications, which `../hints.ts` explains. */
+/**
+ * The server's SQL for *hints*. A hint is an encrypted list of the keys that a commit writes, which
+ * goes into the commit's notification so that most watches need not read the log (`../hints.ts`).
+ *
+ * Clients encrypt hints with a *secret*, which this file creates and reads. A client sends its hint
+ * with a *seal*, a keyed hash of the hint, and the server signs the new revision with that seal. If
+ * the hint also has values, the server appends their *versions*: the `created` and `version` of
+ * each overwritten entry, masked and signed (`../hinted-entries.ts`).
+ *
+ * Parameters are SQL text; `s` is the quoted schema.
+ */
 
 import { PINNED } from "./common.ts";
 import { KEYS_END } from "./large-values.ts";
 import { MARKER_TABLE } from "./tables.ts";
 
 /**
- * A hint and its seal are passed as the first two reads of a commit, with this dummy part number.
- * compat(data): so `commit` keeps its parameters, and its older versions ignore them.
+ * A client passes the hint and its seal as the first two `read_keys` of the procedure `commit`,
+ * with this dummy number in `read_parts`. compat(data): this way `commit` keeps its parameters, and
+ * its older versions ignore them.
  */
 export const HINT_PART = -1;
 
-/** The seal's part number instead, if the hint has values and so needs their versions. */
+/** Replaces {@link HINT_PART} for the seal if the hint has values, to request their versions. */
 export const VERSIONS_PART = -3;
 
 /** The condition, in the procedure `commit`, that its hint needs versions. */
 export const WANTS_VERSIONS: string = `read_parts[2] = ${VERSIONS_PART}`;
 
 /**
- * The secret is a row above all valid keys, because older releases warn of an unknown table;
- * compat(data).
+ * The secret is a row of `entries` whose key sorts above all valid keys. It has no table of its
+ * own, because older releases warn of an unknown table; compat(data).
  */
 const SECRET_KEY = `${KEYS_END} || 'secret'::bytea`;
 
@@ -44,7 +55,10 @@ export function replaceSecretSql(s: string): string {
   delete from ${s}.entries where key = ${SECRET_KEY};${createSecretSql(s)}`;
 }
 
-/** The expression for a notification with a hint. `hint` and `seal` are `bytea`. */
+/**
+ * The expression for the payload `{revision} {signature} {hint}`. `hint` and `seal` are `bytea`.
+ * `refused` is the array of the commit's refused parts; if there are any, a `?` is signed too.
+ */
 export function hintedPayloadSql(
   revision: string,
   refused: string,
@@ -65,7 +79,10 @@ interface VersionedSql {
   readonly seal: string;
 }
 
-/** PL/pgSQL that sets `into` to the versions of `../hinted-entries.ts`. It needs an entry `e`. */
+/**
+ * PL/pgSQL that sets the variable `into` to the versions: a masked 128-bit block for each put that
+ * has overwritten an entry, then a signature. It needs a loop variable `e` of type `entries`.
+ */
 export function versionsSql(into: string, { head, written, keys, seal }: VersionedSql): string {
   const digest = (text: string) =>
     `left(encode(sha256(${seal} || decode(${head}::text || ${text}, 'escape')), 'hex'), 32)`;
@@ -95,7 +112,8 @@ end $$;
 
 /** Selects the roles that can read the secret, but may not write entries. A server may deny it. */
 export function secretReadersSql(s: string): string {
-  // By its name, the table would cause an error if it is missing, or the schema is not usable.
+  // The table is looked up in the catalog. Naming it directly would raise an error if it is
+  // missing, or if the role may not use the schema.
   const entries = `(select oid from pg_class
     where relnamespace = to_regnamespace('${s}') and relname = 'entries')`;
   return `select r.rolname from pg_roles r where r.rolname !~ '^pg_'

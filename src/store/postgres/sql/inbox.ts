@@ -1,20 +1,26 @@
 /**
- * # How deposits are left and found
+ * # The SQL for deposits
  *
- * A deposit is a row that the user's transaction leaves for the store (`../../inbox.ts`). While any
- * transaction stays open, PostgreSQL keeps the deleted rows of the inbox, and a search of the whole
- * table steps over all of them. So a deposit records its transaction, and each connection remembers
- * a snapshot whose deposits are all taken in. A tick then looks only at the transactions that have
- * committed since.
+ * A *deposit* is a row of the table `inbox` with entries that the application's transaction wants
+ * to write, as for an enqueue with `tx`. The function `deposit` inserts it. After the commit,
+ * `take_in` moves it into the store's entries. If its key already exists, its value goes to its
+ * unique `refused_key` instead, and its other keys are dropped. A periodic poll, the *tick*, looks
+ * for deposits with `has_deposits`.
  *
- * An upgrade cannot add that column to `inbox`, so it is in a table that inherits from `inbox`.
- * Statements on `inbox` cover both. A role without rights on that table uses `inbox` itself.
+ * That search must stay cheap. While any transaction stays open, PostgreSQL keeps the deleted rows
+ * of the inbox, and a search of the whole table steps over all of them. So a deposit records its
+ * transaction's id (`xid`), and each connection remembers a snapshot whose deposits are all taken
+ * in. A tick then looks only at the transactions that have committed since.
+ *
+ * An upgrade cannot add the column `xid` to `inbox`, so deposits go to a table that inherits from
+ * `inbox`. Statements on `inbox` cover both. A role without rights on that table uses `inbox`
+ * itself.
  */
 import { BUSY, INDEXED_INBOX } from "./tables.ts";
 
 /** Most deposits or requests in one revision, and the bytes after which no more are added. */
 export const INTAKE = { rows: 256, bytes: 1_048_576 };
-/** One intake has up to this many times as much, because it has to sort the whole inbox. */
+/** One call of `take_in` writes up to this many revisions, because each call sorts the inbox. */
 const INTAKE_BATCHES = 8;
 
 /** The table and the functions for deposits in the schema `s`, a quoted name. */
@@ -22,7 +28,10 @@ export function inboxSql(s: string): string {
   return indexedInboxSql(s) + intakeSql(s);
 }
 
-/** A query for the rows of `table` whose transaction has committed since the snapshot `since`. */
+/**
+ * A query for the rows of `table` whose transaction has committed since a snapshot, which must be
+ * in scope as `since`: the transactions that began after it, and those that were running in it.
+ */
 export function committedSince(table: string, columns = ""): string {
   return `select ${columns} from ${table}
       where xid >= pg_snapshot_xmax(since) and xid < pg_snapshot_xmax(pg_current_snapshot())
@@ -31,6 +40,7 @@ export function committedSince(table: string, columns = ""): string {
       where pg_visible_in_snapshot(x, pg_current_snapshot())))`;
 }
 
+/** The inheriting table, and the functions that find the deposits which are not taken in yet. */
 function indexedInboxSql(s: string): string {
   const table = `${s}.${INDEXED_INBOX}`;
   const setting = `'etask.taken_in_' || '${s}.inbox'::regclass::oid::text`;
@@ -77,6 +87,7 @@ end $$;
 `;
 }
 
+/** The functions `deposit` and `take_in`. */
 function intakeSql(s: string): string {
   const rows = `select * from json_populate_recordset(null::${s}.inbox, deposits::json)`;
   return `

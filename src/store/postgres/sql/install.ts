@@ -12,6 +12,10 @@
  * - The marker row keeps its version, which the previous release requires.
  *
  * The same statement restores lost functions, and repairs those of a schema that was renamed.
+ *
+ * The *marker table* identifies a schema as ours; its one row has the version of the tables. The
+ * *additions* are the optional views and request functions (`additions.ts`). `schema` is a plain
+ * name, and `s` the same name quoted.
  */
 import { channelOf, quoted } from "../url.ts";
 import {
@@ -33,10 +37,12 @@ import { writingSql } from "./writing.ts";
 /** Version of the functions. Those of a later release serve this one too, and are left alone. */
 export const FUNCTIONS_VERSION = 8;
 
-/** From this version on, no setting of a role cuts the wait for a replica short. */
+/**
+ * From this version of the functions on, no timeout of a role cuts the wait for a replica short.
+ */
 export const UNTIMED_VERSION = 2;
 
-/** From this version on, the reads of a large commit have a bound. */
+/** From this version on, the functions limit what a commit may read, so commits may be larger. */
 export const LARGE_COMMITS_VERSION = 4;
 
 /** The condition that `schema` has our tables. It needs no right on the schema. */
@@ -45,14 +51,20 @@ export function hasTablesSql(schema: string): string {
     where n.nspname = '${schema}' and c.relname = '${MARKER_TABLE}')`;
 }
 
-/** The version of the installed functions. A function holds it, so a dump without data has it. */
+/**
+ * The expression for the version of the installed functions. The number is in the source of a
+ * function, not in a row, so that a dump without data keeps it.
+ */
 export function functionsVersionSql(schema: string): string {
   return `coalesce((select substring(p.prosrc from '[0-9]+')::int
     from pg_proc p join pg_namespace n on n.oid = p.pronamespace
     where n.nspname = '${schema}' and p.proname = 'functions_version'), 1)`;
 }
 
-/** The expression for the other schema that the functions of a renamed one name; else null. */
+/**
+ * The expression for the former name of a renamed schema; null if it was not renamed. The bodies of
+ * functions are text, so they still name the old schema.
+ */
 export function formerNameSql(schema: string): string {
   return `(select min(former) from pg_proc,
       substring(prosrc from '"([a-z0-9_]+)"[.]${MARKER_TABLE}') former
@@ -75,7 +87,8 @@ export function needsFunctionsSql(schema: string): string {
 /** The SQL that creates or upgrades a store in `schema`, and with `role` lets that role use it. */
 export function installSql(schema: string, role?: string): string {
   const s = quoted(schema);
-  // Not "if not exists", which needs the right to create schemas even if it does exist.
+  // The block avoids "create schema if not exists", which needs the right to create schemas even if
+  // the schema exists. `known` lists the objects that existed before, for `copyRightsSql`.
   return `do $install$ declare found_name text; known text[]; added record; begin
 perform pg_advisory_xact_lock(${LOCK_CLASS}, 0);
 known := array(select name from (${objectsSql(s)}) o);
@@ -104,7 +117,7 @@ function functionNames(schema: string): string[] {
   return functionsSql(schema).match(/(?<=^create or replace \w+ "\w+"\.)\w+/gm) ?? [];
 }
 
-/** A first installation must not replace a function of somebody else. */
+/** PL/pgSQL that fails a first installation which would replace somebody else's function. */
 function refuseTakenNamesSql(schema: string): string {
   return `select proname into found_name from pg_proc
 where pronamespace = to_regnamespace('${quoted(schema)}')
@@ -115,7 +128,10 @@ end if;
 `;
 }
 
-/** The tables, views and routines in a schema, with the rule by which each gets its grants. */
+/**
+ * A query for the tables, views and routines of a schema. Their `kind` selects the grants that
+ * `copyRightsSql` gives them: "definer" runs as its owner, and "open" may be called by all.
+ */
 function objectsSql(s: string): string {
   return `select 'table ' || oid::regclass as name,
     case relkind when 'v' then 'view' else 'table' end as kind, null::aclitem[] as acl
@@ -127,6 +143,7 @@ function objectsSql(s: string): string {
   from pg_proc where pronamespace = to_regnamespace('${s}')`;
 }
 
+/** PL/pgSQL that gives each newly created object the owner and grants of the existing ones. */
 function copyRightsSql(s: string): string {
   const entries = `c.oid = '${s}.entries'::regclass`;
   return `
@@ -157,10 +174,11 @@ end loop;
 `;
 }
 
+/** The GRANT statements that let the role `to`, a quoted name, use the store. */
 function grantsSql(schema: string, to: string): string {
   const s = quoted(schema);
   const tables = ALL_TABLES.map((table) => `${s}.${table}`).join(", ");
-  // A role's name may have dollar signs, so the block is an ordinary string.
+  // A role's name may have dollar signs, so this block is quoted with apostrophes, not with `$$`.
   const block = `declare added text; begin
 foreach added in array ${addedSql(schema, "table")} loop
   execute 'grant select, insert, update, delete on ${s}.' || added || ' to ${to}';

@@ -1,16 +1,25 @@
 /**
- * # A large value is written once
+ * # SQL that stores a large value only once
  *
- * The log holds a reference instead of a copy: the entry with an empty value and a negated version.
- * The value stays in its row of `entries`. When the entry is replaced, that row is not deleted but
- * archived: it gets a key above all valid ones. PostgreSQL stores a large value outside its row, so
- * this update does not write it again. Compaction deletes archived rows together with the log.
+ * Normally a commit writes each entry twice: to the table `entries`, which has the current state,
+ * and to the table `log`, which has the history. For a large value, the log gets a *reference*
+ * instead: the entry with an empty value and a negated version. The value stays in its row of
+ * `entries`.
+ *
+ * When that entry is overwritten or deleted, the log still needs the value. So the row is not
+ * deleted but *archived*: it gets a key above all valid keys. PostgreSQL stores a large value
+ * outside its row, so this update does not write the value again. Compaction deletes archived rows
+ * together with the log.
+ *
+ * All parameters are SQL text: `s` is the quoted schema, and `e` a row of the type `entries`.
  */
 
 /** From this size on, PostgreSQL moves a value out of its row unless it compresses well. */
 export const LARGE_BYTES = 2_048;
 
-/** The expression for the key after all valid ones, with which those of archived rows begin. */
+/**
+ * The expression for the byte 0x7f, which sorts after all valid keys. Archived keys begin with it.
+ */
 export const KEYS_END = "decode('7f', 'hex')";
 
 /** The expression for a reference to the entry `e`. */
@@ -38,7 +47,10 @@ export function columnsWith(value: string, e: string): string {
     abs(${e}.version) as version, ${e}.lease`;
 }
 
-/** Archives the rows at `keys`. The negated revision goes into `lease`, which has an index. */
+/**
+ * Archives the rows at `keys`, which `revision` replaces. The negated revision goes into the column
+ * `lease`, whose index then lets compaction find the rows.
+ */
 export function archiveSql(s: string, keys: string, revision: string): string {
   return `update ${s}.entries a set key = ${archivedKey("a")}, lease = -(${revision})
     where a.key = any(${keys});`;

@@ -1,13 +1,17 @@
 /**
- * # How entries and changes are read
+ * # The SQL functions that read entries (`pages`) and changes (`changes`)
  *
- * Every read is as of one revision, by default the durable one. The entries of that time are those
- * that have not been modified since, and those that later revisions of the log have replaced. So
- * the cost of reading an old revision grows with the amount written since.
+ * The table `entries` has the current entries. The table `log` has a row for each revision, with
+ * the entries that it has `written` and those that it has `replaced`.
  *
- * The functions are STABLE: all of their statements see one snapshot. Several ranges are given as
- * `bounds`, the sorted starts and ends of their union; a key is in range if an odd number of bounds
- * are less than or equal to it.
+ * Every read is as of one revision, by default the *durable* one: the newest that no crash can
+ * undo. The entries of that time are the rows of `entries` that have not been modified since, plus
+ * those that later rows of the log have replaced. So the cost of reading an old revision grows with
+ * the amount written since. Entries are returned in the binary format of `packed`, as hex.
+ *
+ * The functions are STABLE: all of their statements see one snapshot. Several key ranges are given
+ * as `bounds`, the sorted starts and ends of their union. A key is in range if an odd number of
+ * bounds are less than or equal to it, which `width_bucket(key, bounds) % 2 = 1` tests.
  */
 import { newestIn, PINNED, packed, RAISED } from "./common.ts";
 import { KEYS_END, resolvedColumns } from "./large-values.ts";
@@ -16,7 +20,10 @@ import { MARKER_TABLE } from "./tables.ts";
 /** A page takes no further entry after this many bytes, and says that there is more. */
 const PAGE_BYTES = 8_388_608;
 
-/** The most that one read of the log covers. */
+/**
+ * The most that one call of `changes` covers. If only `revisionsOfAnySize` revisions are left to
+ * read, it skips measuring their size.
+ */
 const CHANGES = { revisions: 1_000, bytes: 2_097_152, revisionsOfAnySize: 2 };
 
 /** The functions that read. `s` is the quoted schema. */
@@ -78,6 +85,11 @@ end $$;
 `;
 }
 
+/**
+ * The function `pages`, which returns one row for each range. `at` is the revision that is read,
+ * and `gone` has the entries of that time that were replaced since. An entry `fits` if it is within
+ * the page's limits, and `exceeds` if the page is larger than the caller accepts.
+ */
 function pagesSql(s: string): string {
   const columns = `key, case when r.has_values then value else '' end as value,
           created, modified, version, lease`;

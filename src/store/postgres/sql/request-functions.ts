@@ -1,9 +1,13 @@
 /**
- * The functions that applications call in SQL. They catch common mistakes at once; the process that
- * carries out a request checks everything again (`broker/requests/request-record.ts`).
+ * The functions that applications call in SQL: `enqueue`, `signal_or_start`, `signal` and `cancel`.
+ *
+ * None of them changes a task itself. Each calls the function `request`, which checks the caller's
+ * privileges and the arguments, and inserts the call as JSON into the table `requests`. After the
+ * commit, a process of etask carries that *request* out. The checks here only catch common mistakes
+ * at once; that process checks everything again (`broker/requests/request-record.ts`).
  */
 
-/** Version of these functions, in the comment of `request`. Their parameters never change. */
+/** Version of these functions, stored as the SQL comment on `request`. Parameters never change. */
 const VERSION = 2;
 const BYTES_MAX = 1_048_576;
 const DURATION = "^ *([0-9]+([.][0-9]+)? *[mshdw][a-z]*,? *(and +)?)+$";
@@ -21,12 +25,13 @@ const id = (max: number, end = ""): Rule => [
   `1 to ${max} characters (ASCII letters, digits and . _ : @ / -)`,
 ];
 const duration = (at: string) => `(${at} >= 0 || ${at} like_regex "${DURATION}" flag "i")`;
+/** The rule for an option that has a key and a duration in its member `time`. */
 const keyed = (time: string): Rule => [
   `@.key.type() == "string" && ${duration(`@.${time}`)}`,
   `an object such as {"key": "a", "${time}": "5s"}`,
 ];
 
-/** By the names of the arguments and options to which they apply. */
+/** The rules, by the comma-separated names of the arguments and options to which they apply. */
 const RULES: Readonly<Record<string, Rule>> = {
   name: name(100),
   queue: name(64),
@@ -47,10 +52,14 @@ const RULES: Readonly<Record<string, Rule>> = {
   "options,headers,retry": ['@.type() == "object"', "an object"],
 };
 
-/** A store knows no tasks, so this repeats `OPTION_TABLE`. `test/system/options/` compares them. */
+/**
+ * The options for starting a task. The store layer may not import code about tasks, so this repeats
+ * `OPTION_TABLE`. `test/system/options/` compares the two.
+ */
 const START =
   "queue,priority,headers,tags,totalTimeout,warnAfter,when,preempt,atMostOnce,whileDrained," +
   "timeout,retry,retention,expiresIn,unique,limit,id,in,at,expiresAt,allowPlain";
+/** Pairs of options that cannot be combined. */
 const EXCLUSIVE =
   "{{id,idPrefix},{in,at},{expiresIn,expiresAt},{unique,throttle},{unique,debounce}," +
   "{throttle,debounce},{debounce,id},{debounce,in},{debounce,at},{debounce,expiresAt}}";
@@ -62,11 +71,12 @@ const INVALID = "using errcode = 'invalid_parameter_value'";
 export const DEFINERS: readonly string[] = ["enqueue", "signal_or_start", "signal", "cancel"];
 
 /**
- * The functions in the schema `s`, a quoted name. A body that is no string follows a renamed
- * schema, so each of {@link DEFINERS} can tell `request` which schema was really called.
+ * The functions in the schema `s`, a quoted name. Those of {@link DEFINERS} have SQL-standard
+ * bodies (`return …`), which PostgreSQL parses at creation and keeps valid when the schema is
+ * renamed. So each can pass its schema's present name to `request`, which detects a rename.
  */
 export function requestFunctionsSql(s: string): string {
-  // Such a body is bound with the installer's search_path.
+  // Qualified, because such a body is resolved with the search_path of whoever installs it.
   const object = "pg_catalog.jsonb_build_object";
   const request = (op: string) => `${s}.request('${op} ' || '${s}'::regnamespace::text`;
   return `${idSql(s)}${checkedSql(s)}
@@ -102,8 +112,9 @@ export function hasOldRequestFunctionsSql(s: string): string {
 }
 
 /**
- * PL/pgSQL that refuses a call of a renamed schema, and one that only PUBLIC's right allows, as
- * after a restore without grants. `current_user` is the owner here, so the session's role counts.
+ * PL/pgSQL that refuses a call in two cases: the schema was renamed, or the caller may execute the
+ * function only through a grant to PUBLIC, as after a restore without grants. In a SECURITY DEFINER
+ * function `current_user` is the owner, so `caller` is taken from the session's role.
  */
 function admitSql(s: string): string {
   return `
@@ -128,8 +139,9 @@ function admitSql(s: string): string {
 }
 
 /**
- * PL/pgSQL that lets a call replace a task only if its role could call `cancel`. compat(data):
- * for `"always"`, a request has `true`, and says the rest outside its options.
+ * PL/pgSQL that checks the option `unique.replace`. Replacing cancels a task, so the caller must be
+ * allowed to call `cancel`. compat(data): `"always"` is stored as `true` in the options, plus
+ * `replacesAlways` beside them.
  */
 function admitReplaceSql(s: string): string {
   return `
@@ -175,6 +187,10 @@ end $$;
 `;
 }
 
+/**
+ * The function `request`. `op` is "{operation} {schema}", `target` has the arguments that name the
+ * task, and `known` lists the options that the operation allows.
+ */
 function checkedSql(s: string): string {
   const rules = Object.entries(RULES).map(
     ([names, [condition, expected]]) => `

@@ -1,24 +1,39 @@
 /**
- * Reads the subjects of a request from its value: the id of its task, and the name of the task
- * with the digest of its key. So they are known whichever release or SQL function has left it.
+ * Builds SQL that extracts the *subjects* by which waiting requests are searched.
  *
- * The value is read as text. A cast to JSON would fail the whole statement on one damaged row, or
- * on an input with a character that PostgreSQL refuses.
+ * A *request* is a call, such as an enqueue or cancel, that an application's transaction has left
+ * as JSON for a process to carry out. Its subjects are the id of its task and, if it has a key for
+ * `unique`, `throttle` or `debounce` (a *claim*), the text `{task name} {digest of the key}`. They
+ * are parsed from the value, so it does not matter which release or SQL function has left it.
+ *
+ * There are two layouts. A request from an SQL function is printed by PostgreSQL, with a space
+ * after each colon, and has the key in its options. A request from TypeScript has no such spaces,
+ * and has the key in a member `claim`.
+ *
+ * The value is searched as text. A cast to JSON would fail the whole statement on one damaged row,
+ * or on an input with a character that PostgreSQL refuses.
  */
 import { createHash } from "node:crypto";
 import type { RequestFilter } from "../../inbox.ts";
 
 /** The length of the digest in a long key's stored form. */
 const DIGEST_LENGTH = 22;
-/** The options of a call from SQL follow its input and its name. Only PostgreSQL prints spaces. */
+/**
+ * Begins the options of a request from SQL. Its last occurrence counts, because the options follow
+ * the input and the name.
+ */
 const OPTIONS = '"options": {';
-/** What precedes the key in those options. A header may be named "unique", so that comes last. */
+/**
+ * The texts that can precede the key in those options; the first that is found counts. `"unique":
+ * "` is tried last, because it would also match a header named "unique".
+ */
 const BEFORE_KEY = [
   '"debounce": {"key": "',
   '"throttle": {"key": "',
   '"unique": {"key": "',
   '"unique": "',
 ];
+/** The control characters, which JSON escapes. */
 const CONTROLS = Array.from({ length: 31 }, (_, index) => String.fromCharCode(index + 1));
 
 /** The expression for the id of the task that the request in the column `value` is for. */
@@ -29,14 +44,17 @@ export const REQUEST_ID: string = `split_part(split_part(
 export function subjectsIn({ ids, names, texts }: RequestFilter): string[] {
   const digests = texts.flatMap((text) => {
     const digest = createHash("sha256").update(text).digest("base64url").slice(0, DIGEST_LENGTH);
+    // A text of this length may already be the digest of a long key.
     return text.length === DIGEST_LENGTH ? [digest, text] : [digest];
   });
   return [...ids, ...names.flatMap((name) => digests.map((digest) => `${name} ${digest}`))];
 }
 
 /**
- * The rows of the query `requests` with a column `subjects`. It has only the id unless the
- * condition `wantsKeys` holds. A payload that looks like a claim adds a subject, and hides none.
+ * Adds the column `subjects` to the rows of the query `requests`. Keys are parsed only if the SQL
+ * condition `wantsKeys` holds; otherwise the id is the only subject. User data that looks like a
+ * claim can add a false subject, but cannot hide a real one. Each `offset 0` keeps a subquery from
+ * being inlined, so that its columns are computed once.
  */
 export function withSubjectsSql(requests: string, wantsKeys = "true"): string {
   const rests = BEFORE_KEY.map((before) => `nullif(split_part(options, '${before}', 2), '')`);
@@ -58,7 +76,7 @@ export function withSubjectsSql(requests: string, wantsKeys = "true"): string {
         from (${requests}) r offset 0) t offset 0) o offset 0`;
 }
 
-/** The JSON string with which `text` begins, after its opening quote. */
+/** The expression for the content of a JSON string. `text` begins just after its opening quote. */
 function stringSql(text: string): string {
   return `split_part(${withoutEscapesSql(text, ["\\", '"'])}, '"', 1)`;
 }
@@ -69,7 +87,10 @@ function unescapedSql(text: string): string {
     else ${withoutEscapesSql(text, CONTROLS)} end, 'escape')`;
 }
 
-/** Replaces JSON's escapes of these characters by those of `encode`, which doubles backslashes. */
+/**
+ * Replaces the JSON escapes of `characters` by the octal escapes that `decode(…, 'escape')` reads.
+ * `text` comes from `encode(…, 'escape')`, so its backslashes are doubled.
+ */
 function withoutEscapesSql(text: string, characters: readonly string[]): string {
   return characters.reduce((sql, character) => {
     const json = JSON.stringify(character).slice(1, -1).replaceAll("\\", "\\\\");
@@ -82,7 +103,7 @@ function digestSql(bytes: string): string {
   return `translate(left(encode(sha256(${bytes}), 'base64'), ${DIGEST_LENGTH}), '+/', '-_')`;
 }
 
-/** Means the same with every setting of `standard_conforming_strings`. */
+/** An SQL string literal that means the same with any `standard_conforming_strings`. */
 function literal(text: string): string {
   return `E'${text.replaceAll("\\", "\\\\")}'`;
 }

@@ -1,4 +1,14 @@
-/** The table of requests, and the functions that leave one; see `StoreRequests`. */
+/**
+ * The table `requests`, and the SQL functions that fill and empty it.
+ *
+ * A *request* is a call, such as a signal or cancel, that an application's transaction leaves for a
+ * process to carry out. `leave_request` inserts its row. After the commit, `take_in_requests` moves
+ * the row to a key of the store. Its `subject` is the id of the task to enqueue, or empty for a
+ * signal or cancel. A *deposit* is a plain write that a transaction leaves in the table `inbox`;
+ * deposits are moved first. `StoreRequests` in `../../inbox.ts` has the contract.
+ *
+ * `s` is the quoted schema, and `head` the newest revision.
+ */
 import { REQUEST_PREFIX, REQUESTED_PREFIX } from "../../inbox.ts";
 import { PINNED } from "./common.ts";
 import { committedSince, INTAKE } from "./inbox.ts";
@@ -10,7 +20,12 @@ export function hasRequestedSql(s: string): string {
   return `strpos(current_setting('etask.requested', true), '${s}') > 0`;
 }
 
-/** PL/pgSQL that moves the requests with these numbers into the revision after `head`. */
+/**
+ * PL/pgSQL that moves the requests with these numbers into the store, as one revision after `head`.
+ * Each becomes the entry `request/{position}#{subject}` and, if it has a subject, the index key
+ * `requested/{subject}#{position}`. The position (`place`) is `{head}.{number}.{transaction}`. It
+ * needs the variables `head`, `keys` and `vals`.
+ */
 export function moveSql(s: string, numbers: string): string {
   return `with taken as (delete from ${s}.requests where number = any(${numbers}) returning *,
     concat_ws('.', lpad(head::text, 16, '0'), lpad(number::text, 19, '0'), xid) as place)

@@ -1,17 +1,21 @@
 /**
- * # How a small commit is written
+ * # The fast path of the SQL procedure `commit`
  *
- * At an ordinary rate, a server process wakes up for one commit, with cold caches. Its cost then
- * follows the number of queries and functions that it runs, not the number of rows. So the
- * procedure `commit` begins with a block that has one query, and calls no function of ours.
+ * At an ordinary rate, a server process wakes up for one commit, with cold caches. The cost then
+ * depends on the number of queries and functions that it runs, not on the number of rows. So the
+ * procedure begins with the PL/pgSQL block of this file, which calls no function of ours. It takes
+ * the writers' lock, reads all affected entries with one query, checks the guards (the commit's
+ * conditions on keys) in memory, and writes the new entries and their row of the log.
  *
- * The block either sets `revision`, or leaves before it writes anything, and keeps the lock:
+ * The block reports through the procedure's variables. `judged` is the newest revision before the
+ * commit, at which the guards were checked, and `revision` is the one after it. In these cases the
+ * block exits without writing or setting `revision`, and `writing.ts` continues with the general
+ * path; a lock that was taken stays held:
  *
- * | it leaves if                                     | `judged` | `writing.ts` continues with |
- * |--------------------------------------------------|----------|-----------------------------|
- * | the commit has many writes or guards             | null     | `apply`                     |
- * | the server is new, or a guard's key has deposits | null     | `apply`                     |
- * | a guard does not hold                            | the head | `apply_refused`             |
+ * - The commit has many writes or guards: `judged` is null, and `apply` follows.
+ * - The server is not the one that the client expects, or a guarded key has a write waiting in the
+ *   table `inbox`: `judged` is null, and `apply` follows.
+ * - A guard does not hold: `judged` is set, and `apply_refused` follows.
  */
 import {
   changes,
@@ -32,8 +36,9 @@ export const SMALL_WRITES_MAX = 16;
 const SMALL_GUARDS_MAX = 32;
 
 /**
- * The block. If it writes, it also sets `reads` to the versions that the hint needs.
- * It trusts the client's name for the server, which `commit` checks after the writes.
+ * The block, for the quoted schema `s`. If the commit's notification carries values, the block also
+ * sets `reads` to their signed version numbers (`hints.ts`). It believes the client's
+ * `expected_server`, which `commit` verifies after the writes.
  */
 export function smallCommitSql(s: string): string {
   const write = { key: "write_keys[i]", value: "write_values[i]", lease: "write_leases[i]" };

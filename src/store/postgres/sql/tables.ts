@@ -1,3 +1,9 @@
+/**
+ * The tables of a PostgreSQL store. `entries` has the current key-value pairs, `log` the history by
+ * revision, `durable` the revisions that are safely on disk, `leases` the leases, and `inbox` the
+ * writes that the application's transactions have left. The marker table identifies the schema.
+ */
+
 /** Version of the tables. A release refuses any other, so raising it ends rolling deploys. */
 export const TABLES_VERSION = 1;
 
@@ -7,7 +13,7 @@ export const COPY_VERSION = 1_000;
 /** The table that marks a schema as ours. */
 export const MARKER_TABLE = "etask_store";
 
-/** The table that holds the rows of `inbox`; see `inbox.ts`. */
+/** A table that inherits from `inbox` and also records each row's transaction; see `inbox.ts`. */
 export const INDEXED_INBOX = "etask_inbox";
 
 /** The tables of every release; a role needs to read and write each of them. */
@@ -24,8 +30,9 @@ export const TABLES: readonly string[] = [
 export const ALL_TABLES: readonly string[] = [...TABLES, INDEXED_INBOX];
 
 /**
- * Storage options for tables whose rows come and go all the time: they are vacuumed by number, and
- * at full speed. By default, an idle store would be analyzed every few minutes, which writes WAL.
+ * Storage options for tables whose rows come and go all the time: vacuum starts after few dead
+ * rows, and runs at full speed. The threshold for analyzing is raised, because by default an idle
+ * store would be analyzed every few minutes, which writes WAL.
  */
 export const BUSY = `with (autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_threshold = 1000,
   autovacuum_vacuum_cost_delay = 0, vacuum_truncate = off, autovacuum_analyze_threshold = 1000)`;
@@ -90,8 +97,9 @@ end $$;
 }
 
 /**
- * PL/pgSQL that makes an empty store of empty tables: new ones, truncated ones, or those of a dump
- * without data. Tables without keys are left alone, because a dump is still being loaded into them.
+ * PL/pgSQL that inserts the first rows of a store, at revision 0, if its tables are empty: new,
+ * truncated, or from a dump without data. If the marker table has no index yet, a dump is still
+ * being loaded, and nothing is inserted.
  */
 export function firstRowsSql(s: string): string {
   return `

@@ -1,9 +1,15 @@
-/** Expressions that turn stored bytes into columns. None of them raises, whatever is stored. */
+/**
+ * SQL expressions with which the views (`views.ts`) turn stored JSON records into typed columns.
+ * None of them raises an error, whatever is stored, so a damaged record cannot fail a user's query.
+ * A parameter `json` is an SQL expression of type `jsonb`.
+ */
 import { ENVELOPE_FIELD } from "../../../base/values/envelope.ts";
 
+/** The exceptions that parsing a damaged or unsupported record can raise. */
 const UNREADABLE = "data_exception or program_limit_exceeded or feature_not_supported";
-const HIGH = String.raw`\\ud[89ab]..`;
-const LOW = String.raw`\\ud[c-f]..`;
+/** Patterns for the JSON escapes of a high and a low UTF-16 surrogate. */
+const HIGH_SURROGATE = String.raw`\\ud[89ab]..`;
+const LOW_SURROGATE = String.raw`\\ud[c-f]..`;
 
 /** The function that parses a record, or returns null. `s` is the quoted schema. */
 export function parseRecordSql(s: string): string {
@@ -21,14 +27,17 @@ exception when ${UNREADABLE} then begin
     $r$\\[23]..(?:\\2..)*$r$, '?', 'g'), 'escape'), 'UTF8'));
   -- jsonb has no NUL and no lone surrogates. An escaped backslash must not look like their start.
   return regexp_replace(replace(source, $r$\\$r$, $r$\u005c$r$),
-    $r$\\u0000|${HIGH}(?!${LOW})|(?<!${HIGH})${LOW}$r$,
+    $r$\\u0000|${HIGH_SURROGATE}(?!${LOW_SURROGATE})|(?<!${HIGH_SURROGATE})${LOW_SURROGATE}$r$,
     case getdatabaseencoding() when 'UTF8' then $r$\\ufffd$r$ else '?' end, 'gi')::jsonb;
   exception when ${UNREADABLE} then return null; end;
 end $$;
 `;
 }
 
-/** A `jsonb` number as `int`. No other kind of `jsonb` sorts between two numbers. */
+/**
+ * A `jsonb` number as `int`; null for anything else. The range test also checks the type, because
+ * no other kind of `jsonb` sorts between two numbers.
+ */
 export function intColumn(json: string): string {
   return `case when ${json} between '-2e9' and '2e9' then (${json})::int end`;
 }

@@ -1,13 +1,16 @@
 /**
- * # The views `tasks`, `steps` and `schedules`
+ * # The views `tasks`, `steps` and `schedules`, which users query with SQL
  *
- * They repeat in SQL how the layers above read their records, and a test compares the two. Like
- * every read, they are as of the durable revision.
+ * The store holds JSON records under keys: `task/{id}#spec` (what was enqueued), `task/{id}#state`
+ * (where the task is now; absent at first), `step/{id}#{step}` and `schedule/{name}`. The views
+ * parse these into columns. They repeat in SQL how the TypeScript code reads the records, and a
+ * test compares the two. Like every read, they show the *durable* revision, the newest that no
+ * crash can undo.
  *
- * - Tables are read by the views themselves: in a function, the reader would need rights on them.
+ * - The views read the tables themselves. Through a function, the user would need rights on them.
  * - `offset 0` keeps a subquery from being inlined, which would parse a record for each column.
  * - Ids come from keys, so that a filter on an id applies before anything is parsed. The planner
- *   cannot turn an id back into a key, so `task()` and `task_steps()` do that.
+ *   cannot turn an id back into a key, so the functions `task()` and `task_steps()` do that.
  */
 
 import { PINNED } from "./common.ts";
@@ -34,8 +37,9 @@ export function viewsSql(s: string): string {
 }
 
 /**
- * The functions that filter the views. Their bodies are no strings, so they follow a renamed schema
- * as the views do. Older PL/pgSQL takes such a body only through EXECUTE.
+ * The functions that look up one task, or its steps, by key. Their `begin atomic` bodies are parsed
+ * at creation, so they survive a rename of the schema, as the views do. Older versions of PL/pgSQL
+ * accept such a body only through EXECUTE.
  */
 export function lookupsSql(s: string): string {
   const key = (text: string) => `convert_to(${text}, 'UTF8')`;
@@ -64,8 +68,9 @@ export function hasOldViewSql(s: string): string {
 }
 
 /**
- * PL/pgSQL that replaces such a view in place, so that it keeps its grants, its options and the
- * views on top of it. If a transaction is reading it, that is left to the next start.
+ * PL/pgSQL that replaces an outdated view `tasks` in place, so that it keeps its grants, its
+ * options and the views on top of it. If a transaction is reading the view, the replacement is
+ * skipped until a store is next opened.
  */
 export function replaceViewSql(s: string): string {
   return `if ${hasOldViewSql(s)} then
@@ -84,9 +89,11 @@ end if;
 `;
 }
 
+/** The view `tasks`: a row for each spec, including those that still wait in the table `inbox`. */
 function tasksSql(s: string): string {
   const progress = `${s}.parse_record(${valueAt(s, `'task/' || ${ID} || '#progress'`)})`;
-  // As in `task/read/summary.ts`.
+  // When a waiting task is due, as in `task/read/summary.ts`. An `asleep` task waits for one of its
+  // steps, and a `deferred` one for other tasks.
   const due = `case when state#>'{asleep,until}' is not null
       then greatest(state#>'{asleep,until}', state->'dueAt')
     when state->'asleep' is not null then null
@@ -131,6 +138,11 @@ comment on view ${s}.tasks is 'etask ${TASKS_VERSION}';
 `;
 }
 
+/**
+ * The view `steps`: the records of steps, and the child tasks that are steps. The last condition
+ * hides discarded steps. A step's key has the prefix `_{round}_` once its task has started over,
+ * and `_{round}-{n}_` once the step itself was discarded; only the current prefix counts.
+ */
 function stepsSql(s: string): string {
   const recordAt = (key: string) => `${s}.parse_record(${valueAt(s, key)})`;
   return `
@@ -189,6 +201,9 @@ where ${under("schedule")} and d is not null;
 `;
 }
 
+/**
+ * The condition that the key of the entry `e` begins with `{folder}/`; "0" follows "/" in ASCII.
+ */
 function under(folder: string): string {
   return `e.key >= '${folder}/' and e.key < '${folder}0'`;
 }
@@ -197,12 +212,16 @@ function durableRevision(s: string): string {
   return `(select max(revision) from ${s}.durable)`;
 }
 
+/** A query for all keys and values as of the durable revision. */
 function durableEntries(s: string): string {
   return `select key, value from ${s}.entries where modified <= ${durableRevision(s)}
   union all ${replacedEntries(s)}`;
 }
 
-/** What has been replaced since the durable revision. The upper bound makes it use the index. */
+/**
+ * A query for the durable entries that a later revision, not yet durable, has replaced. The upper
+ * bound on `l.revision` only makes the planner use the index.
+ */
 function replacedEntries(s: string): string {
   return `select r.key, r.value
     from ${s}.log l, unnest(l.replaced) o, lateral (select ${resolvedColumns(s, "o")}) r

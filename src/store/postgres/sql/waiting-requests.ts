@@ -1,6 +1,16 @@
 /**
- * Queries for the requests that wait, as rows of `requests` or as entries. compat(data): they need
- * no object that the schema of 0.4.0 lacks, and no index; see `../requested-subjects.ts`.
+ * Queries for waiting *requests*: calls such as a signal or cancel that an application's
+ * transaction has left, and that no process has carried out yet.
+ *
+ * A request is first a row of the table `requests`, with a sequence `number` and its transaction's
+ * `xid`. Then it is *taken in*: moved to the entry `request/{revision}.{number}.{xid}#{subject}`.
+ * So most queries here read both tables. The column `subject` is the id of the task to enqueue, or
+ * empty for a signal or cancel. The *subjects* by which requests are searched are the task's id,
+ * and its name with a key such as that of `unique` (`request-subjects.ts`). `s` is the quoted
+ * schema.
+ *
+ * compat(data): these queries need no object that the schema of 0.4.0 lacks, and no index. Instead
+ * of an index, each process caches the subjects (`../requested-subjects.ts`).
  */
 import { REQUEST_PREFIX, REQUESTED_PREFIX } from "../../inbox.ts";
 import { prefixRange } from "../../range.ts";
@@ -15,13 +25,16 @@ export const FOUND_MAX = 2_000;
 const FOUND_BYTES_MAX = 16_777_216;
 /** Most requests whose subjects are read at once. */
 export const NEW_REQUESTS_MAX = 100_000;
-/** The requests of a transaction of up to this size are carried out in about half a second. */
+/** A transaction with more requests counts as large. This many take about half a second to do. */
 const LARGE = 500;
 
 const { start, end } = prefixRange(REQUEST_PREFIX);
 const IS_REQUEST = `key >= '${start}' and key < '${end}'`;
 
-/** Whether the table has ever had a row: the two indexes never shrink to their first pages. */
+/**
+ * The condition that the table `requests` has ever had a row. Its two indexes have one page each
+ * until the first insert, and never shrink.
+ */
 export function isUsedSql(s: string): string {
   return `pg_indexes_size(to_regclass('${s}.requests')) > 2 * current_setting('block_size')::int`;
 }
@@ -32,7 +45,10 @@ export function showsUseSql(s: string): string {
     or exists (select from ${s}.entries where key >= 'joined/' and key < 'joined0')`;
 }
 
-/** Whether requests are taken in, and reads do not show yet that they were carried out. */
+/**
+ * The condition that a request was taken in and, as of the durable revision, not carried out: its
+ * entry exists, or was deleted by a revision that is not durable yet.
+ */
 export function hasEntriesSql(s: string): string {
   return `(exists (select from ${s}.entries where ${IS_REQUEST})
     or exists (select from ${s}.log l, unnest(l.replaced) o where ${IS_REQUEST}
@@ -41,8 +57,9 @@ export function hasEntriesSql(s: string): string {
 }
 
 /**
- * Whether a request waits for one of the tasks whose specs are in a JSON list of keys. A
- * serializable transaction scans nothing: two that read and write the table would conflict.
+ * The condition that a request waits for one of certain tasks. `keys` is a JSON list, in which each
+ * `task/{id}#spec` names a task. A serializable transaction only checks the index keys under
+ * `requested/`, because two transactions that scan and write the table would conflict.
  */
 export function isRequestedSql(s: string, keys: string): string {
   const ids = `select substring(spec from '^task/(.*)#spec$') as id
@@ -60,7 +77,7 @@ export function isRequestedSql(s: string, keys: string): string {
       where coalesce(nullif(subject, ''), ${REQUEST_ID}) in (${ids})) end`;
 }
 
-/** The rows of `rows`, and the entries of requests for which `condition` holds. */
+/** A query for waiting requests: the table `rows`, and the entries for which `condition` holds. */
 function waitingSql(s: string, rows = `${s}.requests`, condition = "true"): string {
   const position = `split_part(substr(encode(key, 'escape'), ${start.length + 1}), '#', 1)`;
   return `select null::bytea as key, 0::bigint as modified, number, xid::text as xid, subject, value
@@ -80,7 +97,7 @@ export function allSubjectsSql(s: string): string {
   return subjectsSql(s, waitingSql(s));
 }
 
-/** The same for those that have come after the snapshot and the revision in the parameters. */
+/** Like {@link allSubjectsSql}, for the requests since the snapshot `$1` and the revision `$2`. */
 export function newSubjectsSql(s: string): string {
   const rows = `(select $1::text::pg_snapshot as since) p,
     lateral (${committedSince(`${s}.requests`, "*")}) recent`;
@@ -88,14 +105,20 @@ export function newSubjectsSql(s: string): string {
   return subjectsSql(s, waitingSql(s, rows, isNew));
 }
 
-/** A list of subjects for each request, or null if there are too many, and when they were read. */
+/**
+ * Selects the subjects of each of `requests` as JSON, or null if there are too many. The other
+ * columns say when that was read: {@link isAheadSql}, the server, the snapshot, the revision.
+ */
 function subjectsSql(s: string, requests: string): string {
   return `select case when not exists (select from (${requests}) w offset ${NEW_REQUESTS_MAX})
       then (select coalesce(json_agg(subjects), '[]') from (${withSubjectsSql(requests)}) w) end,
     ${isAheadSql(s)}, ${s}.server(), pg_current_snapshot()::text, ${newestIn(`${s}.log`)}::text`;
 }
 
-/** The rows of `found` as JSON, with the members in `more`, and {@link isAheadSql}. */
+/**
+ * Selects the requests of the query `found` as a JSON array, and {@link isAheadSql}. `more` adds
+ * members to each object. Values beyond a total of 16 MiB are null.
+ */
 function answerSql(s: string, found: string, more = ""): string {
   return `select (select json_agg(json_build_object('number', number::text, 'xid', xid,
       'key', encode(key, 'escape'), 'revision', modified,
@@ -107,9 +130,14 @@ function answerSql(s: string, found: string, more = ""): string {
 }
 
 /**
- * The first requests that a search selects. The parameters are an object whose members are the
- * subjects, whether keys are among them, and by transaction the numbers whose earlier requests are
- * wanted. A look-up in an object needs no plan, which outdated statistics could make a nested loop.
+ * Selects the first requests that match a search.
+ *
+ * - `$1`: a JSON object whose member names are the wanted subjects. It is an object because a
+ *   look-up in it needs no join, which outdated statistics could turn into a nested loop.
+ * - `$2`: whether any subject has a key, and not just an id.
+ * - `$3`: a JSON object that maps a transaction to request numbers. The requests before each of
+ *   these are selected too, unless there are more than {@link LARGE}. `reach` is the highest number
+ *   for which that was done.
  */
 export function searchSql(s: string): string {
   const reaches = `select jsonb_object_agg(xid, (
@@ -128,7 +156,10 @@ export function searchSql(s: string): string {
   );
 }
 
-/** See `StoreRequests.behindLarge`; the parameter lists the skipped transactions. */
+/**
+ * Selects the first requests of the transactions that are queued behind a large one, smallest
+ * transaction first. `$1` lists transactions to leave out.
+ */
 export function behindLargeSql(s: string): string {
   return answerSql(
     s,
@@ -143,7 +174,10 @@ export function behindLargeSql(s: string): string {
   );
 }
 
-/** Takes in the requests with these numbers, unless older deposits are left after one intake. */
+/**
+ * Takes in the requests with these numbers before older ones. Plain writes in the table `inbox`
+ * must go first, so if one call of `take_in` does not empty that table, no request is moved.
+ */
 export function takeAheadSql(s: string, numbers: readonly string[]): string {
   return `set transaction isolation level read committed;
 do $$ declare head bigint := ${s}.lock(); more boolean; keys bytea[]; vals bytea[]; begin

@@ -27,6 +27,20 @@
  *
  * A commit's rows are written by the block of `small-commit.ts`, or else by functions here.
  * Either way, the procedure `commit` then publishes them by these rules.
+ *
+ * Terms in the SQL below:
+ *
+ * - `head` is the newest revision. To *publish* it is to insert it into `durable`, and notify.
+ * - A *part* is one conditional transaction within a commit: guards (conditions on keys), writes,
+ *   and the keys to read if a guard fails. Parts arrive as parallel arrays, in which `guard_parts`,
+ *   `read_parts` and `write_parts` give each item's part. `judged` is the revision at which the
+ *   guards were checked, and `refused` lists the parts whose guards failed.
+ * - A *hint* is the encrypted list of a commit's keys in its notification (`../hints.ts`).
+ * - A *deposit* is a write that the application's transaction has left in the table `inbox`, and a
+ *   *request* is a call, such as a cancel, left in `requests`. To *take in* is to move them to
+ *   keys.
+ * - A *tick* is a client's periodic call of `tend`, which takes those in and ends expired leases.
+ * - Assigning to `unused` calls a function for its effect, more cheaply than PERFORM.
  */
 import { COMMIT_PARTS_MAX } from "../../limits.ts";
 import {
@@ -56,7 +70,7 @@ import {
 import { SMALL_WRITES_MAX, smallCommitSql } from "./small-commit.ts";
 import { firstRowsSql, MARKER_TABLE } from "./tables.ts";
 
-/** A jump is at least this far, in case the clock of the new server is behind. */
+/** The least number of revisions that a new server skips (rule 3), in case its clock is behind. */
 export const JUMP_MIN = 1_000_000;
 
 /** The longest time between two ticks, while any process uses the store. */
@@ -87,6 +101,7 @@ export function writingSql(s: string, channel: string): string {
   return revisions + commits + inboxSql(s) + leasesSql(s) + tickSql(s, channel);
 }
 
+/** The functions `server` and `lock`. On a new server, `lock` also makes the jump of rule 3. */
 function revisionSql(s: string): string {
   return `
 -- Differs after a start of the server, on any other server, and after a dump was loaded.
@@ -163,7 +178,9 @@ begin return ${s}.write_if(head, null, null, null, keys, vals, leases); end $$;
 `;
 }
 
-/** PL/pgSQL for `require_flush`, which a direct connection need not call. */
+/**
+ * PL/pgSQL that calls `require_flush`, unless the session already has the settings that it makes.
+ */
 function requireFlushSql(s: string): string {
   return `if not (${WAITS_FOR_FLUSH} and current_setting('client_min_messages') = 'warning') then
       unused := ${s}.require_flush();
@@ -171,8 +188,9 @@ function requireFlushSql(s: string): string {
 }
 
 /**
- * PL/pgSQL that publishes `head` with the current transaction and then runs `then`, unless this
- * connection has just met another writer. `isAlone`: the condition that it meets none now.
+ * PL/pgSQL for the single transaction of rule 6. `isAlone` is the condition that no other writer is
+ * active. If it holds, and this connection has met no other writer in the last {@link
+ * CONTENDED_MS}, `head` is marked as durable in the current transaction, and `then` runs.
  */
 function publishAloneSql(s: string, isAlone: string, head: string, then: string): string {
   const nowMs = "(date_part('epoch', clock_timestamp()) * 1000)::bigint";
@@ -301,6 +319,11 @@ end $$;
 `;
 }
 
+/**
+ * The procedure `commit`. It applies the parts by the fast path or the general one, checks that
+ * this is the server which the client expects, and builds the notification. Then it publishes the
+ * revision: in the same transaction if it is alone (rule 6), otherwise in two more (rules 2, 4).
+ */
 function commitSql(s: string, channel: string): string {
   // The previous revision may still wait for its flush, although its writer has released the lock.
   const isAlone = `is_free and coalesce(published, ${s}.durable_revision()) = judged`;
@@ -395,6 +418,7 @@ end $$;
 `;
 }
 
+/** The periodic work: `tend`, with its helper `catch_up`, and `compact`. */
 function tickSql(s: string, channel: string): string {
   return `
 -- Does what is due, and takes the lock only then; returns the newest revision.
