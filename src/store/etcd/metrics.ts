@@ -1,7 +1,7 @@
 /**
  * Reads the Prometheus metrics of an etcd server. The driver uses them for what the gRPC API does
- * not tell it: the quota of an older server, the status if the user may not ask for it, and which
- * members are connected.
+ * not tell it: the quota where the status lacks it, the status if the user may not ask for it, and
+ * which members are connected.
  */
 import { type IncomingMessage, request as requestHttp } from "node:http";
 import { request as requestHttps } from "node:https";

@@ -17,7 +17,7 @@ import { failureOf, type TaskFailure } from "../../task/failure.ts";
 import { attemptKey } from "../../task/keys/keyspace.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { encodeRecord } from "../../task/records/records.ts";
-import type { StateRecord } from "../../task/records/state-attemptRecord.ts";
+import type { StateRecord } from "../../task/records/state-record.ts";
 import { attemptWithExit, exitIn, withExit } from "../../task/stopped-program.ts";
 import { keepLateResult, requireAttemptOver } from "./at-most-once.ts";
 import type { AttemptRun } from "./attempt-run.ts";

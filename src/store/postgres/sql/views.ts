@@ -38,8 +38,8 @@ export function viewsSql(s: string): string {
 
 /**
  * The functions that look up one task, or its steps, by key. Their `begin atomic` bodies are parsed
- * at creation, so they survive a rename of the schema, as the views do. Older versions of PL/pgSQL
- * accept such a body only through EXECUTE.
+ * at creation, so they survive a rename of the schema, as the views do. Some servers' PL/pgSQL
+ * accepts such a body only through EXECUTE.
  */
 export function lookupsSql(s: string): string {
   const key = (text: string) => `convert_to(${text}, 'UTF8')`;

@@ -7,8 +7,8 @@
  * next write. Each write is one "part": a conditional transaction of guards and writes.
  *
  * Only one write is under way at a time, so earlier records have lower revisions. Records that are
- * added meanwhile go into the next write together. Each record is guarded by its own previous
- * version. So if a request is sent twice, the late copy cannot move an event to a later revision.
+ * added meanwhile go into the next write together. Each record is guarded by the value that it
+ * replaces. So if a request is sent twice, the late copy cannot move an event to a later revision.
  *
  * A step's "key" is its name in the store, and its "facts" are the fields of its record. The
  * "fence" is the revision at which the attempt took the task. The "generation" is 1 plus the number
