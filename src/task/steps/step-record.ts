@@ -94,6 +94,8 @@ const STEP = {
    * measured.
    */
   late: "number?",
+  /** In the record of an undo: the `late` of its step, which has no record if it is interrupted. */
+  stepLate: "number?",
   /** Set if I/O may have preceded its request: the revision of the last result before that. */
   after: "number?",
   /** 1: that I/O was only etask's reading of a map's results. */

@@ -12,6 +12,7 @@
  * `journal.passed`, so that no later replay waits again.
  */
 
+import { stepOfRecord } from "../../../task/steps/forgotten-steps.ts";
 import { compare, endOf } from "../../../task/steps/history-position.ts";
 import { type Position, racesIn } from "../../../task/steps/step-record.ts";
 import { undosIn } from "../../../task/steps/undo.ts";
@@ -50,10 +51,17 @@ export class LateBranches {
       ({ lost }) => !lost.some((key) => undos.has(key)),
     );
     const lost = new Set(races.flatMap((race) => race.lost));
-    for (const [key, { record, created }] of history.records) {
+    for (const [recordKey, { record, created }] of history.records) {
+      // An interrupted `ctx.step` has only the record of its undo, which stands in for its own.
+      const isInterrupted =
+        record.stepLate !== undefined &&
+        !record.done &&
+        !history.records.has(stepOfRecord(recordKey));
+      const key = isInterrupted ? stepOfRecord(recordKey) : recordKey;
       // A record with `fence` 0 was not written by an attempt of the workflow. Its step was started
       // by the worker that ended the step before it, so it is not late.
-      const late = record.late ?? (record.fence === 0 ? 0 : UNKNOWN_LATE_MS);
+      const recorded = isInterrupted ? record.stepLate : record.late;
+      const late = recorded ?? (record.fence === 0 ? 0 : UNKNOWN_LATE_MS);
       if (late === 0 || lost.has(key)) continue;
       const after = record.askedAfter ?? endOf(record.after ?? created - 1);
       this.#missing.push({ key, ms: timeoutForIo(late), after });
