@@ -77,11 +77,12 @@ export function describe(error: unknown): string {
   if (hasCode(error, "UNDO_FAILED")) return "UNDO_FAILED";
   // The rules do not say in which order the rejections of a closed scope reach its combinators.
   if (errors.some((each) => describe(each) === "SCOPE_CLOSED")) return "SCOPE_CLOSED";
+  // A stored message of this kind goes on to list the errors.
+  if (/promises were rejected/.test(message)) return "none succeeded";
   const own = /boom \w+/.exec(message)?.[0];
   if (own !== undefined) return own;
   if (cause !== undefined) return describe(cause);
   if (code === "TASK_CANCELLED") return code;
-  if (/promises were rejected/.test(message)) return "none succeeded";
   const stopped = code === "ATTEMPT_TIMEOUT" || /time(d )?out|took longer|stopped/i.test(message);
   return stopped ? "stopped" : `unexpected ${code}: ${message}`;
 }
