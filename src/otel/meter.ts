@@ -68,15 +68,6 @@ function startReporting(meter: Meter, app: App, lastValues: Gauges): () => void 
   const stops = [
     () => metrics[Symbol.dispose](),
     ...recordHistograms(meter),
-    /**
-     * Reports the counters and gauges from `read` whenever the SDK collects. Returns a stop
-     * function.
-     *
-     * An SDK keeps exporting a series' last value for ever, even if its queue is gone or another
-     * process now reports the store's gauges. So a gauge series that is no longer measured is set
-     * to NaN, which no comparison matches and a maximum ignores. 0 would be misleading: it could
-     * mean that the store accepts no tasks.
-     */
     observeGauges(meter, lastValues, () => metrics.read()),
   ];
   return () => {

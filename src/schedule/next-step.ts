@@ -6,7 +6,7 @@
  * An *instant*, or *tick*, is a time at which the schedule is due, and a *run* is the task created
  * for it. Normally the step creates the run of the due tick and advances `nextTick`. A tick that is
  * too late is skipped as missed, according to `catchUp`. If an earlier run has not ended, `overlap`
- * decides whether the tick is skipped or *buffered*, which means that it runs after that end.
+ * decides whether the tick runs anyway, is skipped, or is *buffered* to run after that end.
  */
 import { nextInstant, reckonedAtOf } from "./reckoning.ts";
 import { lastTickUpTo, ticksFrom } from "./rhythm.ts";

@@ -1,7 +1,7 @@
 /**
  * Looks up the current state of a schedule's recent *runs*, the tasks that it has created. The
- * schedule's record lists only their ids and, once seen, how they ended. The Beat needs the states
- * to apply the `overlap` policy, and `app.schedules` shows them.
+ * schedule's record lists them, but has a state only once it was seen to be final. The Beat needs
+ * the states to apply the `overlap` policy, and `app.schedules` shows them.
  *
  * An *orphan* is a run that may wait forever: the schedule was changed to another task type, and no
  * live worker has the old one. Orphans do not block new runs.

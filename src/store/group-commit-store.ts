@@ -178,7 +178,7 @@ class GroupCommitStore extends PassingStore {
     this.#clock.nextTurn(this.#flush);
   }
 
-  /** Sends as many commits as are allowed and worthwhile. Runs once per turn of the event loop. */
+  /** Sends as many commits as are allowed and worthwhile. */
   readonly #flush = (): void => {
     this.#flushDue = false;
     for (const queue of [this.#puts, this.#deletes]) {

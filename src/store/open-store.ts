@@ -2,9 +2,10 @@
  * Turns a store URL into an open `Store`. It loads the driver for the URL's scheme, and wraps it in
  * these layers, from the inside out:
  *
- * - `withFreshReads` repeats a read that is older than what this process has already seen.
+ * - `withFreshReads` repeats a read older than what this process has seen, if the driver needs it.
  * - `createResolvingStore` finds out whether a commit whose answer was lost has been applied.
  * - `MeasuredStore` publishes the duration of calls.
+ * - `ConfiguredStore` remembers the configuration, if one was given instead of a URL.
  * - `createGroupCommitStore` merges concurrent commits.
  */
 import type { Runtime } from "../base/async/loop.ts";

@@ -127,7 +127,7 @@ export async function putOff(error: unknown, call: CallOptions, called?: Called)
   }
   const stopped = cause instanceof AgentGoneError && cause.stopped ? cause : undefined;
   if (!isRefused && !isBusy && !stopped) throw cause;
-  // The task will run again: at once if another agent would accept it, or else after a wait.
+  // Unless `ifAbsent` fails it, the task runs again: at once if another agent would accept it.
   if (isBusy) called?.agent.refused(called.seen);
   const isUnreachable = isDenied || cause.code === "RPC_UNAVAILABLE";
   const hasAlternative = !called || others.some((other) => wouldAccept(other, call));
@@ -158,7 +158,7 @@ function untilBack(call: CallOptions, agent: string): Promise<Snooze> {
 
 /**
  * Builds the snooze that puts a task into the waitlist of its agent or labels. The task runs again
- * when the Beat releases it, or else after about `maxWaitMs`. `reason` is shown to users.
+ * when the Beat releases it, or after about `maxWaitMs` at the latest. `reason` is shown to users.
  */
 async function joinWaitlist(
   { directory, choice: wanted, context, ifAbsent, reviewMs = EARLIER_CALL_MS }: CallOptions,

@@ -77,8 +77,8 @@ export class Restarts {
   }
 
   /**
-   * Stores the promise that a call has succeeded if the agent is back in time. It is called when
-   * the method announces the agent's end, and again with `result` if the method still returns one.
+   * Stores the promise that a call has succeeded if the agent is back in time. `result` is given if
+   * the method still returns one after it has announced the agent's end.
    *
    * @throws AgentGoneError if the call is already recorded as lost. Its permits have been released
    *   then, so the method may no longer take the node down.

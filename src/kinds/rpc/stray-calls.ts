@@ -4,9 +4,9 @@
  * lost, and the tasks may be retried elsewhere. A call whose method is still running is a *stray*.
  *
  * After the agent has registered again, it polls the records of its running calls. A stray method
- * continues, because the next attempt may take it over and its result still counts. It is aborted
- * only once another node has accepted the task. The agent reads that from the task's state, because
- * its role in the store may not allow it to read the call records of other nodes.
+ * continues, because the next attempt may take it over and its result still counts. But it is
+ * aborted once another node has accepted the task. The agent reads that from the task's state,
+ * because its role in the store may not allow it to read the call records of other nodes.
  *
  * The store no longer shows strays as open calls, so the agent lists their tasks under `strays` in
  * its own record until they end or an attempt takes them over.

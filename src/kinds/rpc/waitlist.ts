@@ -34,7 +34,7 @@ import type { CallRequest } from "./protocol.ts";
 import { isTaskWanted } from "./task-wanted.ts";
 
 const KEPT_MS = 5_000;
-/** How many tasks are read from the front of each list. With this many free slots, none is kept. */
+/** Tasks read from the front of each list. With this many free slots, all of them can start. */
 const HEAD_SIZE = CONTESTED_SLOTS;
 /** The list of label waitlists is cached this long for each extra read that it took to find it. */
 const WAITLISTS_CACHED_MS = 100;

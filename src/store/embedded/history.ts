@@ -41,8 +41,8 @@ const OVERSIZED_KEPT_MS = 30_000;
 const TRIM_RECORDS_MAX = 1_000;
 
 /**
- * Trimming starts only when the oldest record is this many times as old as the retention time. It
- * therefore runs rarely, and removes many records at once.
+ * Trimming by age starts only when the oldest record is this many times as old as the retention
+ * time. It therefore runs rarely, and removes many records at once.
  */
 const TRIM_SLACK = 1.1;
 

@@ -1,6 +1,6 @@
 /**
- * Performs all writes of an embedded store: commits, lease operations and compaction. `writer.ts`
- * sends the requests and receives the answers.
+ * Performs the writes of an open embedded store: commits, lease operations and compaction.
+ * `writer.ts` sends the requests and receives the answers.
  *
  * A commit is a list of parts. A `Part` is one conditional transaction: writes that are applied
  * only if its guards (conditions on keys) hold. To *judge* a part is to evaluate its guards. To

@@ -3,8 +3,8 @@
  * conditional transaction: writes that are applied only if its guards (conditions on keys) hold.
  * Each part succeeds or fails independently of the others.
  *
- * A commit of several parts is first tried in a cheap *flat* form, which works if all guards hold.
- * Otherwise it is sent in the general *nested* form.
+ * A commit of several parts is usually tried first in a cheap *flat* form, which works if all
+ * guards hold. Otherwise it is sent in the general *nested* form.
  */
 import type { Epoch } from "../epochs.ts";
 import type { Part } from "../part.ts";
@@ -19,8 +19,8 @@ import {
 } from "./proto/generated/etcd.ts";
 
 /**
- * After a guard has failed in a flat commit, this many commits are sent nested at once, because
- * more conflicts are likely to follow.
+ * After a guard has failed in a flat commit, this many commits of several parts skip the flat form,
+ * because more conflicts are likely to follow.
  */
 const NESTED_AFTER_REFUSAL = 64;
 

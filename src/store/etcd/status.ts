@@ -77,7 +77,7 @@ const REFUSED_BEFORE_PROPOSAL =
 
 /** The first matching rule decides. */
 const RULES: readonly Rule[] = [
-  // Our calls carry the header `hasleader`, so a server without a leader refuses them at once.
+  // A server without a leader refuses a call with the header `hasleader` at once.
   [RPC_CODE.UNAVAILABLE, REFUSED_BEFORE_PROPOSAL, no("unavailable")],
   [RPC_CODE.UNAVAILABLE, undefined, unknown("unavailable")],
   [RPC_CODE.RESOURCE_EXHAUSTED, /database space exceeded/, unknown("full")],

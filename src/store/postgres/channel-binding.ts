@@ -1,5 +1,5 @@
 /**
- * Enforces `channel_binding=require` for the PostgreSQL driver. Channel binding
+ * Enforces `channel_binding=require` where `client-config.ts` asks for it. Channel binding
  * (SCRAM-SHA-256-PLUS) ties the login to the TLS connection, which exposes a man in the middle even
  * if the server's certificate is not verified.
  */

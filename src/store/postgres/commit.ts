@@ -50,8 +50,9 @@ const PLAIN: Procedure = {
   isCommit: true,
 };
 /**
- * Variants of the call. `asking` is for commits with a guard on `request/`, and `twice` for commits
- * whose first two values are the same. `computed` wraps the argument at an index in SQL.
+ * Variants of the call. `asking` is for commits with a guard on `request/`, and `twice` for a
+ * single part whose first two values are the same. `computed` wraps the argument at an index in
+ * SQL.
  */
 const PROCEDURES = {
   plain: { once: PLAIN, twice: { ...PLAIN, computed: { 8: withFirstTwice } } },

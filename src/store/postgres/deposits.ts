@@ -59,7 +59,7 @@ export interface Inserted {
  *   the statement is repeated there. If compaction has removed that revision, the same table `log`
  *   suffices, because a deposit depends on no history. A physical copy of the database passes this
  *   test too; the store's next poll reveals it, and a warning is published.
- * - It has the same name, but lacks that revision: it is another database, or the store's after a
+ * - It has the same name, but fails this test: it is another database, or the store's after a
  *   failover or restore that lost writes. Only the store's own connection can tell, so the call
  *   waits briefly for it. Without an answer, it fails with an error that callers retry.
  */

@@ -1,10 +1,10 @@
 /**
  * # Hints: telling watches which keys a commit has changed
  *
- * Each commit sends a PostgreSQL notification with its revision. With only that, every process with
- * a watch would have to read the log. So a small commit adds a *hint*, the list of keys that it may
- * have changed, and watches of other keys skip the read. The payload is then `{revision}
- * {signature} {hint}`.
+ * A commit that changes something sends a PostgreSQL notification with its revision. With only
+ * that, every process with a watch would have to read the log. So a small commit adds a *hint*, the
+ * list of keys that it may have changed, and watches of other keys skip the read. The payload is
+ * then `{revision} {signature} {hint}`.
  *
  * Any role can receive and send notifications. So hints are encrypted and signed with a secret that
  * only readers of the table `entries` know:

@@ -3,7 +3,7 @@
  * field types that need special care: 64-bit integers, enums and keys.
  *
  * A *namespace* is a prefix that all of a store's keys have in etcd. It is added when a key is
- * written and removed when one is read, so the rest of the driver never sees it.
+ * written and removed when one is read.
  */
 import protobuf from "protobufjs/minimal.js";
 import { remember } from "../../../base/collections/remember.ts";

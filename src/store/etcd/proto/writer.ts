@@ -116,7 +116,7 @@ export class Writer {
     }
     this.#reserve(VARINT_BYTES_MAX);
     // `fork` reserved one byte for the length. A varint holds 7 bits per byte, so the message must
-    // move back by this many bytes.
+    // move right by this many bytes.
     const more = Math.ceil((32 - Math.clz32(length)) / 7) - 1;
     this.#bytes.copyWithin(from + 1 + more, from + 1, this.#at);
     writeVarint(this.#bytes, from, length);
