@@ -82,7 +82,7 @@ export const CHECK_OF = {
 export type FindingCode = keyof typeof CHECK_OF | WhyReason["code"];
 
 /**
- * The one code that raises no alert, because workers may be scaled to zero on purpose. Tasks that
- * wait for a worker are reported under another code.
+ * This code raises no alert, because workers may be scaled to zero on purpose. Tasks that wait for
+ * a worker are reported under another code.
  */
 export const UNALERTED: FindingCode = "workers-missing";

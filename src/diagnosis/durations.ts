@@ -3,8 +3,7 @@
  *
  * It samples running, scheduled and waiting tasks, and computes each task's `Allowance`: the time
  * (`until`) after which it counts as late, and a `code` for the way in which it is late. Late tasks
- * are grouped by type and code, and each group becomes a warning (a `Finding`). The sample is also
- * passed to three related checks.
+ * are grouped by type and code, and each group becomes a warning (a `Finding`).
  *
  * A `Scene` holds the store, the time of the check, and `see`, which redacts a task for the reader.
  * Sizes come in pairs: `full` for a check on request, and `small` for the periodic background

@@ -1,7 +1,7 @@
 /**
- * Decides whether a group of waiting tasks has waited long enough for a health warning. Each reason
- * for waiting has a `Rule` with a threshold (`afterMs`). Tasks that wait for a limit, or for idle
- * capacity, are expected to wait, and get a longer time.
+ * Decides whether a group of waiting tasks has waited long enough for a health warning. The `Rule`
+ * of its reason has a threshold (`afterMs`). Tasks that wait for a limit, or for idle capacity, are
+ * expected to wait, and get a longer time.
  */
 import type { WhyReason } from "../broker/why/reason.ts";
 import { IDLE_MS, LIMITED_MS, type Rule } from "../broker/why/rules.ts";

@@ -1,7 +1,8 @@
 /**
  * A health check for nodes that have gone offline. Nodes that went offline at about the same time
- * (a "wave") and share a label, such as `rack=b`, are reported as one outage. Any other missing
- * node is reported alone, after a grace period.
+ * (a "wave") and share a label, such as `rack=b`, are reported as one outage. Other missing nodes
+ * are reported alone, after a grace period, unless a task took them down. Nodes that seem to be
+ * retired are left out.
  *
  * A finding is one result of the health checks behind `etask doctor`, the dashboard and alerts.
  * Under `[FACTS]`, a finding has `traits` (strings that describe its tasks, such as `node n1`) and

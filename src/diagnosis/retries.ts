@@ -5,7 +5,7 @@
  * The store has an index of retries, ordered by due time. If it is short, all of its tasks are
  * read. Otherwise a "survey" reads only index entries to learn which task types occur, and some
  * tasks of each type are read, so that one failing type does not hide another. "Followed" tasks,
- * the examples of earlier warnings, are always included.
+ * the examples of earlier warnings, are then read too.
  *
  * Sizes come in pairs: `full` for a check on request, and `small` for the periodic background
  * check.

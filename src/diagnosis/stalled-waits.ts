@@ -34,9 +34,9 @@ const DEFERRED_MAX = 20;
 export type TracedTasks = HeldTasks & { readonly traits?: readonly string[] };
 
 /**
- * Case 1. Examines the group's candidates: tasks that earlier checks reported, its first task, and
- * suspects from other subqueues. If one is stalled, returns the group with that task and its
- * reason; otherwise returns it unchanged.
+ * Case 1. Unless the group's own reason gets it reported, examines its candidates: tasks that
+ * earlier checks reported, its first task, and suspects from other subqueues. If one is stalled,
+ * returns the group with that task and its reason; otherwise returns it unchanged.
  */
 export async function withStalledSubqueue(
   { store, now, see }: Scene,

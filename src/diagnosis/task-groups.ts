@@ -2,8 +2,8 @@
  * The diagnosis (`etask doctor` and alerts) reports stuck tasks in groups, such as "120 tasks are
  * waiting for a worker". A {@link Group} is a candidate for such a report, which is called a
  * finding. It has a count, one example task (`first`), and a `reason`: the explanation that `etask
- * tasks why` gives for that task. Each reason has a *rule*, which supplies the finding's wording
- * and decides how long such a wait is normal.
+ * tasks why` gives for that task. The reason's *rule* supplies the finding's wording and decides
+ * how long such a wait is normal.
  */
 import type { HeldTasks, WhyReason } from "../broker/why/reason.ts";
 import { RULES } from "../broker/why/rules.ts";
@@ -13,7 +13,7 @@ import { readTask } from "../task/read/task-reader.ts";
 import type { TaskView } from "../task/read/view.ts";
 import type { Advice, Incident, Scene } from "./finding.ts";
 
-/** Most groups that are examined from one index of the store. */
+/** Most groups that are examined from one source, such as the tasks that have ended. */
 export const GROUPS_MAX = 200;
 
 /** Tasks with the same reason. */
@@ -61,7 +61,7 @@ export async function withReason(
 ): Promise<Group[]> {
   const task = await readTask(store, group.first);
   const unchecked = task ? await reasonsOf(store, now, task, see) : [];
-  // `usage: false` leaves out the command to retry this one task, which would not help the group.
+  // `usage: false` omits how to use this task's retry command, which is not the finding's command.
   const reasons = task && (await withRetryAdvice(store, now, task, unchecked, { usage: false }));
   const fits = ({ code, stalled }: WhyReason) => stalled || RULES[code]?.check === check;
   const reason = reasons ? reasons.find(fits) : ifRemoved;

@@ -3,8 +3,8 @@
  *
  * Each *source* below reads a bounded sample of one kind of task: queued, waiting for an agent,
  * overdue, orphaned, retrying or ended. It puts similar tasks into a `Group`, and explains one of
- * them as `etask tasks why` would, which gives the group's `reason`. Every reason has a *rule*,
- * which says how long such a wait is normal. A group that has waited longer becomes a *finding*,
+ * them as `etask tasks why` would, which gives the group's `reason`. The reason's *rule*, if it has
+ * one, says how long such a wait is normal. A group that has waited longer becomes a *finding*,
  * such as "12 tasks are waiting for a worker, the oldest for 5 min".
  *
  * A `Scene` holds the store, the current time, and `see`, which hides what the reader may not see.
@@ -104,7 +104,7 @@ async function findingOf(scene: Scene, group: Group): Promise<Finding[]> {
   const waitFor = group.waitFor ?? rule.waitFor?.("", reason);
   const { failing, shownWait = waitFor } = group;
   const task = await readTask(store, first);
-  // If the task is a step, the headline names the workflow that it delays.
+  // If the task is a waiting step, the headline names the workflow that it delays.
   const [top] = task && waitFor ? tasksAbove(task.spec) : [];
   const workflow = top === undefined ? undefined : (await readTask(store, top))?.spec.name;
   const late = workflow ? `, so ${workflow} is late` : "";
@@ -151,8 +151,8 @@ async function findingOf(scene: Scene, group: Group): Promise<Finding[]> {
 
 /**
  * Splits a finding's text into headline, cause and details. `prefix`, which ends in ": ", names the
- * error that most of the tasks have. The group's reason describes only its first task, so it serves
- * as the cause unless that task fails differently from the majority.
+ * error that most of the tasks have. The group's reason describes only its first task, so for
+ * several failing tasks it supplies the cause only if that task has the majority's error.
  */
 function statementOf(
   group: Group,
@@ -317,8 +317,9 @@ function pausedGroups({ store, now, see }: Scene, page: RetryingPage): Promise<G
 }
 
 /**
- * Groups retrying tasks by type and error. A type is skipped if its failures are rare compared with
- * its recent successes. If they look like an outage, the reason is marked as `stalled`.
+ * Groups retrying tasks by type and error. If the failures look like an outage, the reason is
+ * marked as `stalled`. Otherwise a type is skipped if its retries are rare compared with its recent
+ * successes, and no task has failed three times.
  */
 async function failingGroups({ store, now, see }: Scene, page: RetryingPage): Promise<Group[]> {
   const { tasks, more, shares } = page;

@@ -5,7 +5,8 @@
  *
  * A variable that is already set in the environment wins over the files, and an earlier file wins
  * over a later one. References such as `${NAME}` are expanded. Most faults only give warnings, but
- * a faulty `ETASK_STORE` is an error, because the process would use the wrong store.
+ * a malformed line that sets `ETASK_…` is an error. So is an `ETASK_STORE` that cannot be expanded,
+ * unless the caller names a store.
  */
 import { readFileSync, statSync } from "node:fs";
 import { join, resolve, sep } from "node:path";
@@ -71,7 +72,8 @@ export function recordIn(
 
 /**
  * The record for a running program. It is searched from the working directory. If that is in no
- * project, as under a process supervisor, it is searched from the main script instead.
+ * project, as under a process supervisor, it is searched from the main script instead, unless that
+ * is in `node_modules`.
  */
 export function findProgramEnvFiles(script: string | undefined): RecordedEnv | undefined {
   const isOwnScript = script !== undefined && !script.split(sep).includes("node_modules");

@@ -193,8 +193,8 @@ async function withoutWarned<T extends SeenTask>(
 }
 
 /**
- * Reports the tasks that a retry skipped: `warned` has all of them, and `cautioned` those that had
- * only cautions and no warning.
+ * Reports the tasks that a retry skipped: `warned` has all of them, and with `skipCautions`,
+ * `cautioned` has those that had only cautions and no warning.
  */
 function skippedOf(
   warned: NonNullable<RetryManyReport["warned"]>,

@@ -106,7 +106,8 @@ async function startTurn(scene: ChatScene, sent: Sent, options: TurnOptions, loc
 }
 
 /**
- * The message to pass to `start`: the stored one, unless the request brings new or edited content.
+ * The message to pass to `start`: the stored one if it has `parts` and was not edited, or else the
+ * one in the request.
  */
 async function messageOf({ chat, options }: ChatScene, sent: Sent, stored: Stored | undefined) {
   if (stored && "parts" in stored && !sent.isEdited) return stored as UserMessage;

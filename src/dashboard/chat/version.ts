@@ -1,8 +1,8 @@
 /**
  * Optimistic concurrency for chats. A chat's version is `<hash of the newest turn's id>.<hash of
  * the message ids>`; a turn is the task that answers a message. An edit or regeneration deletes
- * messages, so it sends the version that the browser last saw, and is refused if the chat has
- * changed since.
+ * messages, so it sends the version that the browser last saw, and one that arrives late deletes
+ * nothing.
  */
 
 import type { App } from "../../app/app.ts";

@@ -1,8 +1,8 @@
 /**
  * Builds the list of problems on the dashboard's overview. It runs the health checks, and converts
  * each warning or error (a `Finding`) into a `Concern`: the same content as whole sentences, with a
- * link to the relevant dashboard page. If the query asks for a past moment (`at`), checks that
- * apply only to the present are skipped.
+ * link to the relevant dashboard page. If the query asks for a past moment (`at`), the checks of
+ * servers and clocks are left out.
  */
 
 import type { HeldWork } from "../../broker/why/why-queue.ts";

@@ -1,6 +1,6 @@
 /**
  * The dashboard's history of one task. It replays the task's records as far back as the store's
- * history goes, and returns one row for each revision that changed a displayed field.
+ * history goes, and returns the latest changes of the displayed fields.
  *
  * A `View` is one read-only route of the dashboard: `right` is the permission that it needs,
  * `fresh` is how many milliseconds its response may be cached, and `momentOf` adds the revision and

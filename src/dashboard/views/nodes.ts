@@ -159,8 +159,8 @@ function labelOf({ labels }: NodeView, name: string): string {
 }
 
 /**
- * The label names, best for grouping first: the usual ones, then by fewest distinct values. A label
- * with only one value comes last.
+ * The label names, best for grouping first: the usual ones, then by fewest distinct values. Of
+ * those others, a label with only one value comes last.
  */
 function labelsOf(nodes: readonly NodeView[]): string[] {
   const values = new Map<string, Set<string>>();

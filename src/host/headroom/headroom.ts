@@ -4,9 +4,9 @@
  * back and forth.
  *
  * A host loses its headroom when two samples in a row exceed a configured limit; a single one may
- * be a coincidence. It regains headroom once every reading has stayed within a stricter limit, 80%
- * of the configured one, for the time `calmMs`. In the state, `idle: true` means that there is
- * headroom, and `overs` counts the consecutive samples over a limit.
+ * be a coincidence. It regains headroom once every reading has stayed within a stricter limit for
+ * the time `calmMs`. In the state, `idle: true` means that there is headroom, and `overs` counts
+ * the consecutive samples over a limit.
  */
 import type { HostSample } from "../meter/host-meter.ts";
 import type { ResolvedIdleOptions } from "./idle-options.ts";

@@ -5,9 +5,10 @@
  * answers 202 with a `Location`, the attempt polls that URL until the work is done. The final
  * response is the task's result.
  *
- * If the worker dies, the next attempt sends the same request again. Two headers make that safe.
- * `Idempotency-Key` is the same for all attempts, so the server can recognize work that it has
- * already done. `Etask-Fence` grows with each attempt, so the server can refuse an outdated one.
+ * If the worker dies, the next attempt sends the same request again. Two headers help the server
+ * with that. `Idempotency-Key` is the same for all attempts, so the server can recognize work that
+ * it has already done. `Etask-Fence` grows with each attempt, so the server can refuse an outdated
+ * one.
  */
 
 import { type Clock, systemClock } from "../../base/time/clock.ts";

@@ -2,8 +2,9 @@
  * Applies the app's codec, which for example encrypts payloads, inside an agent.
  *
  * The worker sends an agent its input already decoded. But if no worker confirms a result, the
- * agent writes that result to the store itself, and must encode it as the app would. So before a
- * method runs, the agent checks that its codec can decode the task, and otherwise refuses the call.
+ * agent writes that result to the store itself, and must encode it as the app would. So if the
+ * calling app has a codec, the agent first checks that its codec can decode the task, and refuses
+ * the call if it cannot.
  */
 import { remember } from "../../base/collections/remember.ts";
 import type { Clock } from "../../base/time/clock.ts";

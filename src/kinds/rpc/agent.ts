@@ -6,7 +6,8 @@
  * with its name and address. So whoever finds the key can call the agent. A *life* is one run of
  * the agent, identified by a random `incarnation`. If the lease is lost, the methods keep running
  * and the agent registers again as the same life. Only if another agent has taken the name
- * meanwhile does it abort its methods; it serves again, as a new life, once the name is free.
+ * meanwhile does it abort its methods; it serves again, as a new life, once the name is free. If
+ * the store loses writes in a restore, the methods keep running too.
  *
  * To stop, the agent refuses new calls, lets running calls continue for the time `drain`, aborts
  * the rest and waits {@link STOP_WAIT_MS} for them. It then stores the results that no worker has

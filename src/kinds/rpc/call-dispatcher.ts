@@ -13,7 +13,8 @@
  * seen for its task is stale, and is refused. A call that repeats the same request *takes over* the
  * earlier call: it attaches to the running method, or gets its remembered result. Any other call
  * aborts the task's running method and waits for it to end. If that takes longer than {@link
- * SUPERSEDE_MS}, the new call is refused and its task tries again later.
+ * SUPERSEDE_MS}, the new call is refused and its task tries again later, because two methods must
+ * never work on one disk at once.
  *
  * Fences alone are not always reliable: a copy of the store issues them too, and a restored store
  * may repeat them. So before a different caller may take over or abort a recorded call, the agent

@@ -9,7 +9,7 @@ export interface CallOptions {
   readonly directory: AgentDirectory;
   /** The name of its agent, or what selects one. */
   readonly choice: string | NodeSelector;
-  /** Set if `choice` avoids some nodes: how long the task waits before it reconsiders that. */
+  /** If `choice` avoids some nodes: how long the task waits before it reconsiders that. */
   readonly reviewMs?: number;
   readonly method: string;
   readonly input: Buffer;

@@ -10,7 +10,7 @@
  *
  * A record identifies its call by the agent's `incarnation` (one run of its process), the task's
  * `edition` (which changes when the task starts over), `outcomes` (how many attempts had an outcome
- * before) and `call`, a digest of the method and input.
+ * before) and `call`, a digest of the method, input and `repeat`.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";

@@ -2,9 +2,9 @@
  * Tells waiting tasks that an agent has capacity again, by updating the agent's key in the store.
  *
  * A task whose call was refused waits for that key to change. So after a refusal the key is written
- * at once, unless it already shows that the agent is full. It is written again when capacity
- * returns, and after each further call as long as tasks are waiting that could start. While the key
- * shows that the agent is full it must not change, or the waiting tasks would come back only to be
+ * soon, unless it already shows that the agent is full. It is written again when capacity returns,
+ * and after each further call as long as tasks are waiting that could start. While the key shows
+ * that the agent is full it must not change, or the waiting tasks would come back only to be
  * refused again.
  *
  * Capacity has two parts: free slots, and headroom (`room`), which is the spare host capacity that

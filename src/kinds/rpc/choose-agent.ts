@@ -91,7 +91,8 @@ async function avoidFailures(
 
 /**
  * How long until the task chooses again: a quarter of the time waited so far, within bounds, so
- * that a long wait costs little. It never goes past the end of the wait, `waitMs`.
+ * that a long wait costs little. While the wait (`waitMs`) lasts, the pause does not go past its
+ * end.
  */
 function reviewMsOf(waitedMs: number, waitMs: number): number {
   const pauseMs = Math.min(Math.max(REVIEW_MS_MIN, waitedMs / 4), REVIEW_MS_MAX);

@@ -9,8 +9,8 @@
  *
  * A record names its attempt by the task's `edition`, which changes when the task starts over, and
  * by `outcomes`, the number of attempts that had an outcome before. `context.calls` is what the
- * worker knows of the task's calls: `agents` may have a record, and `isRepeat` means that the task
- * has run before.
+ * worker knows of the task's calls: `agents` may have a record, and `isRepeat` means that an
+ * earlier attempt may have begun a method.
  */
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import {

@@ -8,9 +8,9 @@
  * the agent's *incarnation*, a random id that a restart changes. If the key already exists:
  *
  * - With our own incarnation, it is left over from a lease that this agent lost, and is deleted.
- * - Otherwise the other agent gets a health check. If it answers with the incarnation in the key,
+ * - Another agent that is not leaving gets a health check. If it answers with its incarnation,
  *   it is alive, and registration fails at once.
- * - If it does not, it is dead or about to end, and registration waits for its lease to expire. So
+ * - Otherwise it is dead or about to end, and registration waits for its lease to expire. So
  *   an agent that has crashed can be restarted right away.
  */
 import { hostname } from "node:os";
