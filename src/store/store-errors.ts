@@ -136,8 +136,8 @@ export function mayHaveLanded(error: unknown): boolean {
 }
 
 /**
- * Converts the error of a repeated commit to one with `applied: "unknown"`, because an earlier try
- * whose answer was lost may have been applied.
+ * Converts an error to one with `applied: "unknown"`, for a commit that may have been applied
+ * before it, as by an earlier try whose answer was lost.
  */
 export function asUnknown(error: unknown): unknown {
   const applied: Applied = "unknown";

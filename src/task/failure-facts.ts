@@ -13,8 +13,8 @@ import { shortened } from "../base/text/printable.ts";
 export interface FailureFacts {
   readonly node?: string;
   readonly step?: string;
-  /** The signal that ended a program, such as `SIGKILL`. */
   readonly exitCode?: number;
+  /** The signal that ended a program, such as `SIGKILL`. */
   readonly signal?: string;
   /** The id of the task that could not undo its steps. */
   readonly undoOf?: string;

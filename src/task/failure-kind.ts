@@ -2,7 +2,7 @@
  * Groups failures by their *kind*: a short label that findings and alerts show, and that users can
  * pass to the filter `error` to select those tasks. The kind is the first of these that exists:
  *
- * - the code of the error or of a cause, such as `EACCES`;
+ * - the code of the error or of a cause, such as `EACCES`, unless it is `HTTP_STATUS`;
  * - its status, such as `status:503`;
  * - its class, such as `only:TypeError`.
  *

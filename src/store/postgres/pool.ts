@@ -23,8 +23,8 @@ const PURPOSES = ["probe", "lease", "write", "read"] as const;
 
 /**
  * What a connection is taken for. The `probe` asks the server whether a silent statement is still
- * running. A `lease` statement grants or renews a lease. A `write` is any other statement that may
- * wait for a replica.
+ * running; `Statements.inspect` uses its connection too. A `lease` statement grants or renews a
+ * lease. A `write` is any other statement that may wait for a replica.
  */
 export type PoolPurpose = (typeof PURPOSES)[number];
 
@@ -155,7 +155,7 @@ export class Pool {
 
   /**
    * Whether `purpose` is below its share. The probe and leases get one connection each. Reads and
-   * writes together leave two for them, and writes leave a third for reads.
+   * writes together leave two for them, and writes leave a third for reads, as far as `max` allows.
    */
   #mayTake(purpose: PoolPurpose): boolean {
     const { probe, lease, write, read } = this.#taken;

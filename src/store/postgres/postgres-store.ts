@@ -179,7 +179,7 @@ export class PostgresStore implements Store, StoreUpkeep {
    * to this process's own watches.
    *
    * The call names the server that this process knows, and any other server refuses it. The commit
-   * is then sent again, but only after a check that the new server has lost nothing.
+   * is then sent again only if a check shows that the new server has lost nothing.
    */
   async commit(parts: readonly Part[]): Promise<PartResult[]> {
     const database = this.#use();
@@ -345,7 +345,7 @@ export class PostgresStore implements Store, StoreUpkeep {
     return exists === "t";
   }
 
-  /** Begins every call: throws if the store is closed, and keeps the ticks going for a while. */
+  /** Throws if the store is closed, and keeps the ticks going for a while. */
   #use(): Database {
     if (this.#closing !== undefined) throw new StoreClosedError();
     this.#inUseUntil = this.#runtime.clock.monotonic() + IN_USE_MS;

@@ -121,8 +121,8 @@ export class Statements {
   #hasConnected = false;
   #usedAt = 0;
   /**
-   * A server may suspend itself while this process is idle. So the first statement after a pause
-   * may wait and retry until this time, beyond its budget.
+   * A server may suspend itself while this process is idle. So after a pause, statements may wait
+   * and retry until this time, beyond their budget, until one of them gets a connection.
    */
   #wakesUntil = 0;
   #isProbing = false;

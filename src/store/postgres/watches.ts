@@ -82,7 +82,7 @@ interface WatchState {
  * - **The server is unreachable**: watches wait without limit.
  */
 export class Watches implements SubscriptionOwner {
-  /** Called when a notification may announce another process's tick, with its unverified stamp. */
+  /** Called with the unverified stamp of a tick that has found the newest known revision. */
   onTick: (stamp: string) => void = () => {};
   readonly #database: Database;
   readonly #location: PostgresLocation;
@@ -158,7 +158,7 @@ export class Watches implements SubscriptionOwner {
     return watch;
   }
 
-  /** Called after a commit of this process, so that watches can get its events without a read. */
+  /** Saves reading a durable revision that this process has written, where possible. */
   committed(applied: readonly Part[], revision: Revision, hint: Hint | undefined): void {
     if (this.#states.size > 0) this.#ownCommit = { revision, parts: applied };
     this.#noteRevision(revision, hint);

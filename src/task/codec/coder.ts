@@ -1,8 +1,8 @@
 /**
  * Applies a user's codec, such as encryption, to the fields of records that hold user data. An
  * encoded value is stored as an *envelope*: an object with the bytes in base64, and the task's name
- * and tags. Each call of the codec has a time limit, its result is checked, and its failures become
- * errors of etask. A synchronous codec creates no promises.
+ * and tags. The codec's results are checked, and its failures become errors of etask. An
+ * asynchronous call has a time limit; a synchronous one creates no promises.
  */
 import { types } from "node:util";
 import { within } from "../../base/async/within.ts";

@@ -56,7 +56,6 @@ export function warnOfTsconfigConflict({ message }: { message: string }): void {
 }
 
 async function registerFor(module: string): Promise<void> {
-  // The compiler would fail otherwise, also in threads and processes started from here.
   // tsx caches in the temporary folder, and fails if that is read-only. The variable also reaches
   // the threads and processes that are started from here.
   if (!isWritable(tmpdir())) process.env.TSX_DISABLE_CACHE = "1";

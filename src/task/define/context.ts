@@ -81,7 +81,7 @@ export interface AgentCalls {
   readonly hasCodec: boolean;
   /** Pauses the task because its agent lacks the encryption key to decode it. Always throws. */
   waitForKey(error: Error): never;
-  /** Decodes the result or error in a call's record. Pauses the task if the key is missing. */
+  /** Decodes the result or error in a call's record. Pauses the task if that fails. */
   decodeEnd<End extends object>(agent: string, end: End): Promise<End>;
   /** The time by which the task must begin, if it has one and has not begun. */
   readonly expiresAt: number | undefined;
@@ -93,7 +93,8 @@ export interface AgentCalls {
   note(agent: string, status: CallStatus): void;
   /**
    * Cancels the task if it was meant for a node of this name that an operator has since removed
-   * with `etask agents forget`. Returns whether it did.
+   * with `etask agents forget`. Returns whether it did. If the spec names the node, that command
+   * cancels the task itself.
    */
   cancelIfForgotten(agent: string): Promise<boolean>;
   /** The revision of the key `forgotten/{name}`, if the last `cancelIfForgotten` has read it. */

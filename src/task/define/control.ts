@@ -128,7 +128,7 @@ export interface RetryPlan {
 export interface ManualRetryReceipt {
   readonly id: string;
   readonly revision: Revision;
-  /** The task's generation: 1, plus the number of its manual retries. */
+  /** The task's generation: 2 after the first retry. */
   readonly generation: number;
   /** The warnings of its {@link RetryPlan}. */
   readonly warnings: string[];

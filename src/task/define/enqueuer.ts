@@ -49,7 +49,7 @@ export type Coming<T> = T | Promise<T>;
 
 /** A task's access to the broker. `app/app.ts` provides it, so tasks need not import the broker. */
 export interface Enqueuer {
-  /** The app's location, which identifies its store. Apps of one store have equal values. */
+  /** Identifies the app's store: its URL, or the store itself if it has none. */
   readonly place?: unknown;
   /** Largest input, in bytes of JSON. */
   readonly payloadBytesMax: BytesMax;

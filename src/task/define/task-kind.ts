@@ -1,7 +1,7 @@
 /**
  * The imports for etask's built-in kinds of tasks, such as `httpTask` and `rpcTask` in
- * `src/kinds/`. It re-exports the public API for defining tasks, and the internal helpers that
- * validate options, schemas and progress reports.
+ * `src/kinds/`. It re-exports part of the public API for defining tasks, and internal helpers, such
+ * as those that validate options, schemas and progress reports.
  */
 
 export { clampPercent, detailOf, percentIn } from "../attempts/progress.ts";

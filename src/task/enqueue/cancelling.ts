@@ -48,7 +48,7 @@ export function requireNotCancelling(task: StoredTask | undefined, advice: strin
 
 /**
  * Checks the task that a call with a different input would join by its id. Throws if the task is
- * being cancelled, and otherwise warns that the call's input will not be used.
+ * being cancelled, undone or removed, and otherwise warns that the call's input will not be used.
  */
 export function requireOtherJoinable(
   store: Store,

@@ -101,7 +101,7 @@ export function missingHookKey(hook: string): string {
 }
 
 /**
- * Writes the finding `hook-missing` for a hook that no worker has the code for. It also records
+ * Writes the finding `hook-missing` for a hook that no worker of its queue knows. It also records
  * that new runs of the failed task no longer wait for the hook (`broker/retry/missing-hooks.ts`).
  */
 export function missingHookWrite({ spec, state }: StoredTask, at: number): Write {

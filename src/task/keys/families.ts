@@ -3,8 +3,8 @@
  * `task/42#spec` belongs to the family `task`. A family's row says which fields of its records hold
  * user data, and what removes its keys.
  *
- * Three parts of etask read the table. Key builders take their prefixes from it, the codec finds
- * the fields to encrypt, and `removal/` finds the families that it must delete with a task.
+ * Key builders take their prefixes from the table, the codec finds the fields to encrypt, and
+ * `removal/` finds the families that it must delete with a task.
  *
  * `contributing/keyspace.md` explains what each family stores. After a change, describe the keys
  * there and run `npx vitest run docs/keyspace -u`.

@@ -88,7 +88,7 @@ export function budgetRange(name: string): KeyRange {
 }
 
 /**
- * `held/{id}#{permit}`: the permit stays taken after this task has ended, because its call to an
+ * `held/{id}#{permit}`: the permit stays taken after this task has ended, as while its call to an
  * agent may still run; see `broker/limits/held-permits.ts`.
  */
 export function heldKey({ id, permit }: { readonly id: string; readonly permit: string }): string {

@@ -177,9 +177,9 @@ export function removingKey(id: string): string {
 }
 
 /**
- * `over/{id}`: written when a workflow ends while some of its child tasks may still be active.
- * While the key exists, workers take no task below that workflow. The Beat cancels those tasks, and
- * then deletes the key.
+ * `over/{id}`: written when a workflow ends or begins to undo while child tasks may still be
+ * active, and when a run is deferred. While the key exists, workers take no task below that
+ * workflow. The Beat cancels those tasks, and then deletes the key.
  */
 export function overKey(id: string): string {
   return `${PREFIX.over}${id}`;
@@ -194,8 +194,8 @@ export function idOfOverKey(key: string): string {
 }
 
 /**
- * `bell/{id}`: written when a running workflow gets a new result or signal, which it must read
- * before it goes to sleep.
+ * `bell/{id}`: tells a running workflow of a signal, or of the urgent end of a child task, which it
+ * must read before it goes to sleep.
  */
 export function bellKey(id: string): string {
   return `${PREFIX.bell}${id}`;

@@ -1,5 +1,5 @@
 /**
- * Fills one page of a list of tasks. Every list and every change of many tasks goes through here.
+ * Fills one page of a list of tasks, for listings, searches and changes of many tasks.
  *
  * The query's `order` chooses an *index*: a generator that yields slices of task ids in that order.
  * This file reads each named task, unless the index already has, and applies the filter (`fits`).

@@ -103,7 +103,7 @@ async function searchByText(search: Search): Promise<Found & QueryPage> {
       [cursor, count, backTo] = [after, count + 1, task.createdAt.toISOString()];
     }
     cursor = page.cursor;
-    // A short page means that the query has used up its own budget of reads.
+    // A short page means that the query has used up its own budget of reads or bytes.
     if (cursor === undefined || page.items.length < PAGE_SIZE || count >= SCANNED_MAX) {
       return { ...page, items, encrypted, looked: { count, backTo } };
     }

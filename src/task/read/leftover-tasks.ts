@@ -13,7 +13,7 @@ export async function* leftoverTasks(
   id: string,
   readMax: number = Number.POSITIVE_INFINITY,
 ): AsyncGenerator<StoredTask, void> {
-  // `over/{id}` exists from the workflow's end until the Beat sees that all its steps have ended.
+  // The Beat deletes this key when all of them have ended.
   const over = await store.get(overKey(id));
   if (!over) return;
   let read = 0;
