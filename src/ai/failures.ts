@@ -108,9 +108,10 @@ export function isRejection(error: unknown): boolean {
 }
 
 /**
- * Converts the error of a model call into the error that its step throws. The result quotes nothing
- * of the prompt, and has etask's retry hints: `final` (do not retry), `retryAfterMs`, and
- * `pausesLimit` (the limit to pause when the provider sends `Retry-After`).
+ * Converts the error of a model call into the error that its step throws. An error of etask is
+ * returned as it is. Any other loses longer quotes from the prompt, and gets retry hints: `final`
+ * (do not retry), `retryAfterMs`, and `pausesLimit` (the limit to pause when the provider sends
+ * `Retry-After`).
  */
 export async function modelFailure(
   error: unknown,

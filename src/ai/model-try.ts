@@ -26,10 +26,7 @@ export interface ModelCall {
   readonly estimate: number;
 }
 
-/**
- * Resolves to the parts of a complete response. Rejects with an error that is safe to store,
- * because it has no credentials and nothing of the prompt.
- */
+/** Resolves to the parts of a complete response. Rejects with an error that may be stored. */
 export async function tryModel(
   turn: Turn,
   { model, params, estimate }: ModelCall,

@@ -6,7 +6,7 @@
  * The message is saved on three occasions:
  *
  * - Normally, in a step at the end of the turn (`finish`).
- * - Again whenever user code adds a chunk with `messageWriter` after the turn (`adder`).
+ * - Again when `messageWriter` adds a chunk that is not transient after the turn (`adder`).
  * - As far as it got, in an undo, if the workflow is cancelled or fails (`saveOnUndo`).
  */
 

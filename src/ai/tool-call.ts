@@ -4,8 +4,8 @@
  * A call is parsed once, inside the workflow step of the model call that made it
  * (`ToolCall.parse`). The record says whether the call is valid, what its input is, and whether it
  * runs as a step, as a child task or in the browser. Replays use the record (`ToolCall.recorded`),
- * even if a deploy has changed the tool. The current tool matters only for a call that has not run
- * yet: `runnable` checks that it can still run that call.
+ * even if a deploy has changed the tool. For a call that has not run yet, `runnable` checks that
+ * the current tool can still run it.
  *
  * A call's `part` is the event in the provider's stream, with the tool's name and the input as JSON
  * text. "Shown" means as users have seen it in the chat.

@@ -112,8 +112,6 @@ export function durableExecute(turn: Turn, name: string): Execute {
     const run = async () => {
       const output = await withToolErrorsOnly(turn, () => runTool(turn, name, input, execution));
       turn.outputs.set(execution.toolCallId, output);
-      // The output cannot be copied as JSON. Return it as it is, so that the step fails with an
-      // error that names the field.
       return output;
     };
     return turn.browserCalls.limited(execution.toolCallId, run);
@@ -223,7 +221,6 @@ async function runTool(
   // A call has no record if it was approved in the history that was passed to `runAgent`, or if
   // another tool makes it. It then uses the current tool, and the input from the SDK.
   const call = turn.toolCalls.get(toolCallId)?.call;
-  // A call that the history has approved, or that another tool makes, has no record.
   const current = toolNamed(turn.call.tools, toolName) as ai.Tool;
   const runnable = async () => call?.runnable() ?? { tool: current, input: sdkInput };
   const { task, runs } = (call ? call.record.tool : recordTool(current)) ?? {};

@@ -11,8 +11,8 @@
  * - reasoning without the item that followed it, and such an item without its reasoning.
  *
  * So each step is kept as it is up to its first flaw (see `firstFlaw`). The parts from there on
- * lose their references to the provider's items, or are dropped. A tool call without a result gets
- * an error as its result.
+ * lose their references to the provider's items, or are dropped. A call of one of the app's tools
+ * gets an error if it has no result.
  */
 
 import { ai } from "./sdk.ts";
@@ -122,7 +122,8 @@ function looksAborted(step: readonly Part[]): boolean {
 
 /**
  * Drops the reasoning that {@link withoutProviderRefs} has reduced to bare text, unless the step
- * has a tool call. That text is saved for people, and providers would warn of it in each request.
+ * calls one of the app's tools. That text is saved for people, and providers would warn of it in
+ * each request.
  */
 function withoutPlainReasoning(step: Part[]): Part[] {
   if (step.some(isAppToolCall)) return step;

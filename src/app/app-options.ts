@@ -2,8 +2,7 @@
  * The options of `createApp`. `appPlanOf` validates them and fills in the defaults, without opening
  * anything. Its result is an `AppPlan`, from which the app is opened later.
  *
- * Besides the public options there are a few under symbols, which etask's own commands and
- * `testApp` set when they load a user's app module.
+ * Besides the public options there are a few under symbols, which etask's own commands set.
  */
 
 import { InvalidOptionsError } from "../base/errors.ts";

@@ -1,7 +1,7 @@
 /**
- * The lazy promise that `createApp` returns. The app's store is opened only when the promise is
- * first awaited, or one of the app's tasks is used. So a module can export an app without needing a
- * store when it is loaded.
+ * The lazy promise that `createApp` returns. Unless the app has schedules, its store is opened only
+ * when the promise is first awaited, or one of the app's tasks is used. So a module can export an
+ * app without needing a store when it is loaded.
  */
 
 /** The promise of an app, which can be closed without awaiting it first. */

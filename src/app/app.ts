@@ -675,8 +675,8 @@ function withCodec(store: Store, { coder, clock, random }: AppPlan): PlainStore 
 }
 
 /**
- * Opens a store. Apps share one connection per URL, unless they have their own clock or source of
- * random numbers.
+ * Opens a store. Apps share one connection per URL, except for `memory:`, and unless they have
+ * their own clock or source of random numbers.
  */
 function openStoreAt(
   url: string | StoreConfig,

@@ -5,7 +5,8 @@
  * On PostgreSQL, a task may so far exist only as a "request": an enqueue that a user committed in
  * their own transaction, and that etask has yet to carry out. Matching requests are carried out
  * first, so that their tasks are included. A request that cannot be carried out is "stuck". An
- * operation that ends tasks deletes it, and any other counts it as skipped.
+ * operation that ends tasks deletes it if the request alone shows that it matches. Otherwise it
+ * counts as skipped.
  */
 
 import { mapConcurrent } from "../base/async/map-concurrent.ts";

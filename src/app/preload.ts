@@ -14,7 +14,7 @@ import { REPLAY } from "./replay/on-demand.ts";
 import * as replay from "./replay/replay.ts";
 
 /**
- * Fills in all modules that are normally loaded on first use. The test clock and the simulation
+ * Fills in modules that are normally loaded on first use. The test clock and the simulation
  * call this, because a dynamic import takes real time, for which their virtual time would not wait.
  */
 export function preloadModules(): void {

@@ -2,8 +2,9 @@
  * Keeps track of the workers and Beats that one app runs in this process, and stops them when the
  * app closes or the process gets a stop signal such as SIGTERM.
  *
- * The first worker starts a Beat, the "companion". When a worker's `run()` ends and no worker is
- * left, the companion stops too, or it would keep the process alive by itself.
+ * A worker starts a Beat, the "companion", unless the app has one or has `beat: false`. When a
+ * worker's `run()` ends and no worker is left, the companion stops too, or it would keep the
+ * process alive by itself.
  */
 
 import { within } from "../base/async/within.ts";

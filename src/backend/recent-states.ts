@@ -37,8 +37,8 @@ export class RecentStates {
   }
 
   /**
-   * Returns the task's latest state or its removal. Returns `undefined` if the cache has seen no
-   * change of the task, or if its latest change wrote the spec or deleted only the state.
+   * Returns the task's latest state or its removal. Returns `undefined` if the cache has no change
+   * of the task (any more), or if its latest change wrote the spec or deleted only the state.
    */
   of(id: string): RecentState | undefined {
     return this.#states.get(id);

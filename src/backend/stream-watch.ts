@@ -1,5 +1,5 @@
 /**
- * Delivers newly written stream entries to all stream readers of a process, over shared watches of
+ * Delivers newly written stream entries to all stream readers of an app, over shared watches of
  * the store.
  *
  * A reader creates a `StreamSubscription`, passes it to `StreamWatch.subscribe`, and takes the

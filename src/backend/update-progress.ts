@@ -1,5 +1,5 @@
 /**
- * Records progress for a task that the caller has taken by hand, with `app.broker.dequeue`.
+ * Records progress for a task that the caller has taken by hand, as with `app.broker.dequeue`.
  *
  * It reads the task, computes the new progress, and commits it on the condition that neither the
  * task's state nor its progress has changed; after a conflict it starts again. The attempt's

@@ -3,8 +3,8 @@
  * tasks why` can tell it.
  *
  * A live agent has a key in the store. When that key disappears, this loop writes `away/{name}`
- * with the time; when the agent is back, it deletes the record. At its start it also removes
- * records that are too old or too many.
+ * with the time; when the agent is back, it deletes the record. Whenever it lists the agents, it
+ * also removes records that are too old or too many.
  *
  * Only changes during a Beat's leadership are seen; the next leader corrects the records as far as
  * possible. compat(api): the records also keep a node (a machine with an agent) known if its agent

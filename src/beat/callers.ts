@@ -8,9 +8,9 @@
  * loop, which watches those keys, sees every later change of the agent.
  *
  * When an agent's key changes, the loop releases as many tasks as the agent has free slots, in one
- * order across all its waitlists. While more are waiting, another group follows every
- * {@link PACE_MS}. If the agent has few free slots, one is reserved for each task with labels, so
- * that a later task cannot take it meanwhile.
+ * order across all its waitlists. While more are waiting and it still has capacity, another group
+ * follows every {@link PACE_MS}. If the agent has few free slots, one is reserved for each task
+ * with labels, so that a later task cannot take it meanwhile.
  *
  * If the agent's key has not changed after {@link STUCK_ROUNDS} groups, the released tasks must be
  * waiting for something else, such as a limit. Then the waitlists are emptied, so that the tasks

@@ -4,8 +4,8 @@
  * rescue it; it is listed again. A sleeping workflow may have missed its wake-up; it is woken. The
  * scan reads keys and states, but never the input of a healthy task.
  *
- * Normally the scan is very slow: 20 keys a minute. But a process that finds that the store has
- * lost writes, or may have, requests a fast (*prompt*) pass by writing `beat/scan`. The leader
+ * Normally the scan is very slow: at most 20 keys a minute. But a process that finds that the store
+ * has lost writes, or may have, requests a fast (*prompt*) pass by writing `beat/scan`. The leader
  * makes that pass, and deletes the key unless it was written again meanwhile.
  *
  * Both passes save their progress in the *handover*, the record that a leader leaves for the next

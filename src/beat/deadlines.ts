@@ -4,8 +4,9 @@
  *
  * An entry under `deadline/` only says when to check which task. When it is due, the loop reads the
  * task, and ends it if it is overdue (`broker/moves/overdue.ts`). If the task is still running and
- * has a deadline ahead, the entry is moved to a later time. Otherwise the entry is outdated and is
- * dropped, so code that starts or ends a task need not know of these entries.
+ * its worker should end it now, the entry is postponed by the time that the worker has for that.
+ * Otherwise the entry is outdated and is dropped, so code that starts or ends a task need not know
+ * of these entries.
  *
  * The index also schedules checks of a task's signals (its *mail*), and of expired *claims*. A
  * claim is the key that a task holds for `unique`, `throttle` or `debounce`. An entry whose check
@@ -184,7 +185,8 @@ async function checkClaim(
 
 /**
  * Builds the conditional transaction (`Part`) that deletes an entry. It writes a later entry if the
- * task is running with a deadline ahead, or if its signals need another check at `mailAt`.
+ * task's worker still has time to end it (`forceAt`), or if its signals need another check at
+ * `mailAt`.
  */
 function dropOrPostponePart(
   entry: Entry,

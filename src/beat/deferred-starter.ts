@@ -1,8 +1,8 @@
 /**
- * Starts *deferred* runs for the Beat's loop in `leftovers.ts`. A retried workflow is deferred
- * while child tasks or `onFailed` hooks of its earlier run have not ended
- * (`broker/retry/deferral.ts`). That loop calls `tryStart` for the workflow's entry under `over/`,
- * the key which records that the earlier run has ended.
+ * Starts *deferred* runs for the Beat's loop in `leftovers.ts`. A new run, as after a retry, is
+ * deferred while the tasks or `onFailed` hooks of an earlier run, or tasks that it replaces, have
+ * not ended (`broker/retry/deferral.ts`). That loop calls `tryStart` for the workflow's entry under
+ * `over/`, the key which records that the earlier run has ended.
  *
  * A run does not wait for ever for a hook that no live worker can execute. So this class measures
  * how long each hook has been without a worker, in a way that survives a change of leader, and

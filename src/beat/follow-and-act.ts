@@ -14,7 +14,7 @@ export interface ActingSink extends FollowerSink {
   run(signal: AbortSignal): Promise<void>;
 }
 
-/** Feeds `range` to the sink and runs it. When either activity ends or fails, the other stops. */
+/** Feeds `range` to the sink and runs it, until `signal` aborts or either ends or fails. */
 export async function followAndAct(
   { store }: BeatDeps,
   range: KeyRange,

@@ -1,6 +1,6 @@
 import type { Clock } from "../base/time/clock.ts";
 
-/** The most waits that are passed on to the next leader. The oldest ones go first. */
+/** The most waits of one duty that are handed over. The others follow when these have ended. */
 const STORED_MAX = 100;
 
 /** One condition that is being timed. */

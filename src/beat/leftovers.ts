@@ -9,7 +9,7 @@
  *
  * Jobs are visited round-robin, so a small workflow does not wait for a large one. If the process
  * dies, the next leader starts with all existing keys. Every write applies only if the workflow's
- * state is unchanged, so any number of these loops is harmless.
+ * state, or else its key, is unchanged, so any number of these loops is harmless.
  */
 
 import { pause } from "../base/async/loop.ts";

@@ -7,8 +7,9 @@
  *
  * - A call without a recorded `end` is marked as lost when its agent has restarted, has been absent
  *   for {@link ABSENT_MS}, or is late from an announced reboot. Then its task can be requeued.
- * - A call with an `end` is deleted once its task has ended. If it has a result or a program's exit
- *   status that the task lacks, that is copied to the task first.
+ * - A call with an `end` is deleted once its task has ended, but a lost one first waits up to
+ *   {@link LATE_MS} for its result. If it has a result or a program's exit status that the task
+ *   lacks, that is copied to the task first.
  * - The record of a late reboot stays until its node is back, or an operator forgets the node.
  *
  * The loop also frees the permits of limits that were kept only for such calls (`releaseHolds`). An
@@ -96,7 +97,7 @@ export async function runLostCalls(beat: BeatDeps, signal: AbortSignal): Promise
     if (signal.aborted || (await releaseHolds(store)) === 0) {
       return delaysMs.reduce((least, each) => Math.min(least, each), UNTIL_CHANGED);
     }
-    // Some permits were kept for reasons that the watches do not show, so check again soon.
+    // Some permits had no call. They may be kept for reasons that the watches do not show.
     pauseMs = POLL_MS;
     return 0;
   };
@@ -119,8 +120,7 @@ async function markIfLost(
 ): Promise<void> {
   const { state, unreadable } = await readRecords(store, call.id);
   if (unreadable && !state) return;
-  // If the task runs in a live worker, that worker can ask the agent, so the decision is left to
-  // it.
+  // If the task runs in a live worker, that worker decides, because it can ask the agent.
   if (state?.state === "running" && (await store.get(workerKey(state.worker as string)))) return;
   await judgeCall(store, call, isGone ? "AGENT_GONE" : undefined, clock.now());
 }

@@ -292,8 +292,8 @@ function isUnposted({ status, told }: LedgerEntry): boolean {
 
 /**
  * The alerts to post now: all unposted ones, or none during the backoff after a failed post or
- * while the rate limit is used up. A code and status that no alert has been posted with bypass the
- * rate limit.
+ * while the rate limit is used up. A warning or error bypasses the rate limit if no alert with its
+ * code was last posted at that level.
  */
 export function unpostedIn({ alerts, spent, wait }: AlertLedger): LedgerEntry[] {
   const unposted = alerts.filter(isUnposted);

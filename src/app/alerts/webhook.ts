@@ -30,7 +30,7 @@ import type { LedgerEntry } from "./ledger.ts";
 export const ALERT_ANSWER = { ms: 10_000, bytesMax: 65_536 } as const;
 /** The values of `errcode` or `code` in an answer's JSON that mean success. */
 const SUCCESS_CODES: readonly unknown[] = [0, 200, "0", "200"];
-/** A post lists this many top-level alerts, and only counts the others. */
+/** A post lists at most this many top-level alerts, and only counts the others. */
 const LISTED_MAX = 10;
 /** The most consequences that are listed beneath one cause. */
 const NESTED_MAX = 5;

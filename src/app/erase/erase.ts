@@ -1,7 +1,7 @@
 /**
  * `app.erase`: removes everything that has a tag, such as all tasks of one customer.
  *
- * 1. Remove the tag's schedules, so that they create no more tasks.
+ * 1. Remove the tag's schedules, except those declared in code, so that they create no more tasks.
  * 2. Remove its requests: calls that users have committed in their own PostgreSQL transactions, and
  *    that etask has not carried out yet.
  * 3. Make a pass through the tag's index, page by page. It cancels the tasks that have not ended,

@@ -7,7 +7,8 @@ export interface CauseGroup<Item> {
 /**
  * Groups items, such as the findings of a diagnosis, under their root causes. An item's `causedBy`
  * holds the key (`keyOf`) of the item that caused it. An item without a cause, or whose cause is
- * not in the list, heads a group of its own. Groups are ordered by their first member in `items`.
+ * not in the list or has a cause itself, heads a group of its own. Groups are ordered by their
+ * first member in `items`.
  */
 export function byCause<Item extends { readonly causedBy?: string | undefined }>(
   items: readonly Item[],

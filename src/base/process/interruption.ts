@@ -1,6 +1,7 @@
 /**
  * Decides whether a handler's error may be due to a stop signal such as SIGTERM. A worker asks
- * `covers(error)` after a handler has thrown; if so, the task is requeued instead of failed.
+ * `covers(error)` when the last allowed attempt has failed; if so, the task is requeued instead of
+ * failed.
  *
  * A signal often ends what a handler depends on: Ctrl-C reaches child programs, and Playwright
  * closes its browser at SIGTERM. The handler then throws, through no fault of its task.

@@ -1,4 +1,4 @@
-/** The permissions that a user of the dashboard can be given. Each view and action requires one. */
+/** The permissions that a user of the dashboard or the HTTP API can be given. */
 
 /** All rights. */
 export const RIGHTS: readonly Right[] = [

@@ -1,8 +1,9 @@
 /**
  * A *canvas* is a composition of tasks, such as a chain or a group. It runs as a built-in task
- * named `etask.canvas`, which every worker can run. A canvas that starts a single task is named
- * `etask.canvas.{task}` instead, a *stand-in* for that task. This file builds these names, and
- * tells which *kind* (the name of a task definition) a worker must have to run them.
+ * named `etask.canvas`, which every worker can run. A worker that needs the definition of a part,
+ * but lacks it, wraps the part in a canvas named `etask.canvas.{task}`, a *stand-in* for that task.
+ * This file builds these names, and tells which *kind* (the name of a task definition) a worker
+ * must have to run them.
  */
 
 /** The name of all tasks that run the plan of a canvas, see `canvas/`. */

@@ -1,7 +1,7 @@
 /**
  * Validates the options that users pass to the public API. The `require…` functions throw an
- * `InvalidOptionsError` that names the option, what is allowed and what was given. For an unknown
- * option that another task queue has, the error also says what to write in etask.
+ * `InvalidOptionsError` that names the option, what is allowed and what was given. For common
+ * options of other task queues, the error also says what to write in etask.
  */
 
 import { InvalidOptionsError } from "../errors.ts";

@@ -102,7 +102,10 @@ export function outputOf(value: unknown, rules: PayloadRules, check?: InstanceCh
   return copyOf(value, rules, true, check);
 }
 
-/** Like {@link outputOf}, but an error from a getter or `toJSON` becomes a `NotJsonError`, too. */
+/**
+ * Like {@link outputOf}, for a result. The work is done, so an error from a getter or `toJSON`
+ * refuses the result too, as a `NotJsonError`.
+ */
 export function copyResult(value: unknown, rules: PayloadRules, check?: InstanceCheck): unknown {
   try {
     return outputOf(value, rules, check);
