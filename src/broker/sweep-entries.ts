@@ -1,6 +1,7 @@
 /**
- * Deletes ended tasks from the store. Every ended task has an index entry under `expire/`. The Beat
- * passes in the entries whose retention is over, or that exceed a queue's `keep` setting.
+ * Deletes ended tasks from the store. An ended top-level task is listed in an index entry under
+ * `expire/`. The Beat passes in the entries whose retention is over, or that exceed a queue's
+ * `keep` setting.
  *
  * A task without steps is deleted from its entry alone. A workflow also has "belongings": its step
  * records and all its descendant tasks. A small workflow is deleted with them in one transaction. A
@@ -94,8 +95,8 @@ export async function sweepEntries(
 }
 
 /**
- * Called by a worker after task `id` has ended. Removes the task's top-level workflow at once, if
- * that has ended with a retention of 0. The workflow stays while any descendant has not ended.
+ * Removes the top-level workflow of the ended task `id` at once, if that has ended with a retention
+ * of 0. The workflow stays while any descendant has not ended.
  */
 export async function sweepUnkept(
   store: Store,

@@ -3,8 +3,9 @@
  * that are paused by a "divergence": a replay in which the deployed code did not match the recorded
  * steps.
  *
- * A dry run first collects the divergences and prints them. After a confirmation, each workflow is
- * retried on the condition that its divergence is still the one that was shown.
+ * A dry run first collects the divergences and prints them. A user at a terminal must confirm,
+ * unless `--yes` is given. Then each workflow is retried on the condition that its divergence is
+ * still the one that was shown.
  */
 import { counted } from "../base/text/counted.ts";
 import { firstFew } from "../base/text/first-few.ts";

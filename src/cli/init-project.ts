@@ -173,7 +173,8 @@ function styleOf(
 
 /**
  * The paths of the task file and the producer. If exactly one of the usual names exists, it is the
- * user's own file, so both get the prefix `etask-`. If both exist, an earlier run wrote them.
+ * user's own file, so both get the prefix `etask-`. If both exist, they are assumed to be from an
+ * earlier run.
  */
 function freePaths(folder: string, code: string, extension: string): readonly [string, string] {
   const pathOf = (name: string) => `${code}${name}.${extension}`;

@@ -115,7 +115,7 @@ export async function runWithApp(
   const reads = onlyReads(operationOf(name));
   const chosen = reads ? await storeAlone(cli, given) : given;
   // An explicit `--app` stores the module's limits and schedules first, so that the operation can
-  // change them. Otherwise, opening the app writes nothing unless the operation may create a store.
+  // change them. Otherwise, only an operation with `createsStore` creates a missing store.
   const declares = chosen.app !== undefined && chosen.recordedIn === undefined;
   const addsNothing = !declares && !operationOf(name).createsStore;
   await withApp(cli, { ...chosen, addsNothing }, (app) => use({ cli, app, given: chosen, input }));

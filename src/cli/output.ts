@@ -98,7 +98,7 @@ export class Output {
     }
   }
 
-  /** Writes aligned columns under their titles. If there are no rows, writes the note `none`. */
+  /** Writes aligned columns under their titles. Without rows, writes the note `none`, if given. */
   table(titles: readonly string[], rows: readonly (readonly string[])[], none?: string): void {
     if (rows.length === 0 && none !== undefined) this.note(none);
     this.growingTable()(titles, rows);

@@ -60,7 +60,8 @@ export function isInstalled(folder: string, manifest: Manifest, name: string): b
 
 /**
  * Detects the package manager of the project or its workspace, from the field `packageManager` or
- * else from lock files. The default is npm.
+ * else from lock files. The default is npm. Using another manager would break the project's
+ * install.
  */
 export function packageManagerOf(folder: string): string {
   for (const each of projectFolders(folder) ?? [folder]) {

@@ -3,9 +3,9 @@
  *
  * The operation first runs as a dry run, which returns a *plan*: the steps that run again, those
  * that are kept, warnings, and cautions about work that may be done already. The plan is printed,
- * and if it has risks, a user at a terminal must confirm it. Then the operation runs for real. A
- * *divergence* in a plan means that the workflow's code requests another step than the recorded
- * one.
+ * and if it has risks, a user at a terminal must confirm it or pass `--yes`. Then, without
+ * `--dry-run`, the operation runs for real. A *divergence* in a plan means that the workflow's code
+ * requests another step than the recorded one.
  */
 import { createInterface } from "node:readline";
 import { Readable } from "node:stream";

@@ -3,8 +3,9 @@
  *
  * The retry of each task has a *plan*, which may contain *warnings*, and *cautions* that the task's
  * work may be done already. A script retries all matches, unless its flags say to skip such tasks.
- * At a terminal, both kinds are skipped at first. The user is then asked once whether to retry the
- * tasks that have only cautions; those with warnings must be retried by id.
+ * At a terminal, without `--yes` or `--dry-run`, both kinds are skipped at first. Unless
+ * `--skip-cautions` is given, the user is then asked once whether to retry the tasks that have only
+ * cautions; those with warnings must be retried by id.
  */
 import type { OperationInput } from "../app/operations/operation.ts";
 import { mapConcurrent } from "../base/async/map-concurrent.ts";

@@ -4,7 +4,7 @@
  * the ordinary log's messages about attempts and failures.
  *
  * To stay readable, the output is limited per second, and the number of omitted lines is reported.
- * An error is printed in full only once, and not again for each parent workflow that it fails.
+ * A parent that fails with `STEP_FAILED` for a recently printed error only names its step.
  */
 import { failureFacts, type LogFacts, type Logger } from "../base/events/event-log.ts";
 import type { Failure } from "../base/events/event-payloads.ts";
@@ -85,7 +85,7 @@ export class TaskStory implements Disposable {
   }
 
   /**
-   * Prints a failure in full. A workflow that fails because of an error which was already printed
+   * Prints a failure in full. A workflow that fails with `STEP_FAILED` for a recently printed error
    * only names the failed step.
    */
   #fail(level: "warn" | "error", task: Subject, text: string, failure: Failure): void {

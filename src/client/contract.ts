@@ -61,7 +61,10 @@ export interface TaskRow {
   readonly idle: boolean;
   /** In percent. */
   readonly progress: number | undefined;
-  /** Set for a workflow that waits between steps. `waitsFor` says what a task waits for. */
+  /**
+   * Set for a workflow that waits between steps. `waitsFor` then names the step; in the list of
+   * `workflows`, with the reason.
+   */
   readonly asleep?: true | undefined;
   readonly waitsFor?: string | undefined;
   /** A failure has stopped its `ctx.map`, and it waits only for the tasks that had started. */

@@ -19,7 +19,7 @@ export interface Follower {
    */
   readonly token: string;
   readonly onUpdate: (value: FollowedTask | FollowedTasks | StreamFrame) => void;
-  /** Called when the server refuses the token. The follower is then removed. */
+  /** Called when it cannot be followed, or not any more. The follower is then removed. */
   readonly refused: (refusal: NotFollowed) => void;
   /** Called when the connection is lost. A new one is opened automatically. */
   readonly lost: (why: Error) => void;
@@ -36,7 +36,7 @@ interface FeedEvent {
 
 /** The maximum length of the tokens in one header, because proxies accept up to 8 KiB. */
 const TOKENS_LENGTH_MAX = 6_000;
-/** The most connections that stay open. Any further groups of tokens are polled. */
+/** The most connections that a browser tab keeps open. It polls for further groups of tokens. */
 const OPEN_CONNECTIONS_MAX = 2;
 
 class Refused extends Error {

@@ -14,7 +14,7 @@ import type { PartResult, Revision, Store } from "../store/store.ts";
 import { mayHaveLanded } from "../store/store-errors.ts";
 import { untilAnswered } from "./until-answered.ts";
 
-/** Errors that pass with time or an operator's help, so that the commit is worth retrying. */
+/** Errors that time or an operator resolves. Until then the data to be written exist only here. */
 const TEMPORARY_CODES: readonly string[] = [
   "STORE_UNAVAILABLE",
   "STORE_FULL",

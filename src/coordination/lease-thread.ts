@@ -39,8 +39,8 @@ parent.on("message", (message: LeaseThreadMessage) => {
 
 /**
  * Serves one lease. It waits for the `keep` message that names the lease, renews the lease until it
- * is stopped or gone, and then closes the channel. Meanwhile it pings the main thread to detect a
- * blocked event loop, and performs the last writes of an exiting process in order. `board` is the
+ * is stopped or gone, and then closes the channel. Meanwhile it reports a blocked main thread if it
+ * has a `blockedKey`, and performs the last writes of an exiting process in order. `board` is the
  * shared memory in which the times of the renewals are recorded.
  */
 async function serve({ port, board, pgDefaults }: LeaseChannel): Promise<void> {

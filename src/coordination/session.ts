@@ -1,9 +1,9 @@
 /**
  * A *session* is a key in the store that exists exactly while its process is believed alive.
- * Workers and leaders each hold one. `openSession` grants a lease, starts renewing it, and creates
- * the key with that lease; `close()` revokes the lease, which deletes the key at once. If the
- * process dies, the lease expires. Each session has its own lease, because the cost of a lease
- * grows with its keys.
+ * Workers and leaders, for example, each hold one. `openSession` grants a lease, starts renewing
+ * it, and creates the key with that lease; `close()` revokes the lease, which deletes the key at
+ * once. If the process dies, the lease expires, without a key if that was not yet created. Each
+ * session has its own lease, because the cost of a lease grows with its keys.
  *
  * **Writes are fenced.** Every write that needs the session includes the guard `alive()`, a
  * condition that the key still has its original create revision. Once the key is gone, the store
@@ -23,8 +23,8 @@
  * lost. So the session writes the last value again {@link REPEAT_MS} after a failure, and whenever
  * its read finds another value.
  *
- * Renewals run on a separate thread unless the option `here` is set. So a blocked event loop does
- * not end a session; the process only learns late if the session has ended.
+ * Renewals run on a separate thread, so a blocked event loop does not end a session; the process
+ * only learns late of its end. With `here`, or a store without a URL, they run on this thread.
  */
 
 import { onAbort } from "../base/async/aborted.ts";

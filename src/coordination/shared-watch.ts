@@ -2,7 +2,7 @@
  * Shares one watch of a key range among many listeners. Listeners are grouped by *topic*, a string
  * such as a task's id. The *owner* is the code that creates this object: it adds listeners, calls
  * `start` or `open`, and gets each batch of events in its `apply` callback, which passes them on.
- * The watch stops when the last listener has left.
+ * The watch stops when the last listener has left, or `idleMs` later.
  *
  * The *position* is the last revision that was delivered. A watch that fails is reopened at its
  * position, so no change is missed. If that revision has been compacted, the watch continues from

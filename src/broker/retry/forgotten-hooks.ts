@@ -69,7 +69,7 @@ export async function forgottenWork(
   maxFailures: number,
 ): Promise<ForgottenWork> {
   const failures: ForgottenFailure[] = [];
-  // A spec gets its `round` when steps are first forgotten, so without one there are none.
+  // A spec without a `round` has forgotten no steps.
   if (run.round === undefined) return { failures };
   for await (const below of tasksBelow(store, run.id)) {
     const { task } = below;

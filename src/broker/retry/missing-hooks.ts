@@ -1,5 +1,5 @@
 /**
- * Stops a retried task from waiting forever for an `onFailed` hook that a deploy has removed.
+ * Stops a new run from waiting forever for an `onFailed` hook that a deploy has removed.
  *
  * The new run of a task waits until the hooks of its earlier failures have ended. A hook is a task
  * itself, so it never ends if no worker has its code. While a run waits, `deferral.ts` calls this

@@ -12,10 +12,10 @@
  * count afresh, while attempt numbers and the records of earlier attempts go on. If tasks of
  * earlier runs have not ended, the run is deferred (`deferral.ts`).
  *
- * A task has two records: its spec (what was enqueued) and its state (where it is now). To "forget"
- * a step is to discard its record, so that it runs as a new step. A "deferred" run stays scheduled
- * until other tasks have ended. A task's "generation" counts its manual retries, and its "round"
- * counts how often it has started over without its steps.
+ * A task has two main records: its spec (what was enqueued) and its state (where it is now). To
+ * "forget" a step is to discard its record, so that it runs as a new step. A "deferred" run stays
+ * scheduled until other tasks have ended. A task's "generation" counts its manual retries, and its
+ * "round" counts how often it has started over without its steps.
  */
 
 import { isDeepStrictEqual } from "node:util";
@@ -132,8 +132,8 @@ function awaitedBy({ hasOpenSteps, hooks = [], hookedStep }: NextRunFacts): stri
 /**
  * The writes that the commit of a new run needs besides its spec, its state and their index
  * entries: it deletes keys that the last run has left. It also maintains the key `over/{id}`, which
- * keeps workers from taking the old child tasks: a deferred run writes that key, and a workflow
- * that can start at once deletes it.
+ * keeps workers from taking the old child tasks: a deferred run writes that key, and an ended
+ * workflow that can start at once deletes it.
  */
 export function nextRunWrites(task: LastRun, way: Way, { spec, state }: NextRun): Write[] {
   const { id } = spec;

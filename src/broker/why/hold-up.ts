@@ -195,7 +195,7 @@ export class HoldUpSearch {
     return { task, reason: withError(reason, seen.error), blocks: true };
   }
 
-  /** A running task is a hold-up once it exceeds its `warnAfter` or its type's usual time. */
+  /** A running task is a hold-up once it has exceeded its allowance (`too-long.ts`). */
   async #holdUpOfRunning(task: StoredTask): Promise<HoldUp | undefined> {
     if (!this.#hasLasted(task.state?.takenAt ?? this.#now)) return undefined;
     const allowance = allowanceOf(task, await readTimesByType(this.#store, this.#now));

@@ -1,7 +1,8 @@
 /**
  * The table that says when a reason of `why` becomes a finding: a problem that `etask doctor`
  * reports. For example, tasks that wait for a paused queue are reported after 30 seconds, and tasks
- * that wait for a limit only after an hour. A row also has the words and the advice of its finding.
+ * that wait for a limit by default after an hour. A row also has the words and the advice of its
+ * finding.
  *
  * `diagnosis/` applies the table. The compiler demands a row for each new reason code.
  */
@@ -114,8 +115,8 @@ export const OWN_TIME: Readonly<Record<"running" | "steps" | "put-off" | "late",
 };
 
 /**
- * The rule for each reason code. `undefined` means that the reason is never reported: it is
- * intended, passes by itself, or is reported under another reason.
+ * The rule for each reason code. `undefined` means that the reason is not reported unless it is
+ * stalled: it is intended, passes by itself, or is reported under another reason.
  */
 export const RULES: Readonly<Record<WhyCode, Rule | undefined>> = {
   // A request that makes no progress has a finding of its own.
@@ -261,7 +262,7 @@ const STALLED: Rule = {
   waitFor: () => "work that makes no progress",
 };
 
-/** The rule for a reason. A stalled reason is always reported, even if its code has no rule. */
+/** The rule for a reason. A stalled reason has one even if its code has none. */
 export function ruleOf({ code, stalled }: WhyReason): Rule | undefined {
   return RULES[code] ?? (stalled && STALLED);
 }

@@ -1,5 +1,5 @@
 /**
- * Explains for `why` how a task has ended, and suggests a retry if it has not succeeded.
+ * Explains for `why` how a task has ended, and normally suggests a retry if it has not succeeded.
  * `why-retry.ts` later checks whether that retry is safe.
  */
 import { byWhom } from "../../base/text/by-whom.ts";

@@ -2,7 +2,7 @@
  * Explains for `why` a task that etask has paused instead of failing it. Either the worker lacks
  * the encryption key for the task's data, or a workflow's replay has failed: the deployed code
  * threw, or "diverged" by requesting other steps than the history has. The task is tried again
- * periodically, but only the key or other code helps.
+ * periodically, but a plain retry does not help.
  */
 import { ageText } from "../../base/time/duration.ts";
 import { shown } from "../../base/values/options.ts";

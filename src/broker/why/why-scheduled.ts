@@ -90,7 +90,7 @@ const STOPPING = "It is stopping after a failure: no further task starts. It ";
 
 /**
  * Says which step a workflow waits for, and what will wake it. If only the end of a child task can,
- * the text includes the child's own reason.
+ * and `whyStep` is given, the text includes the child's own reason.
  */
 export async function whySteps(
   store: Store,

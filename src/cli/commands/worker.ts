@@ -106,7 +106,7 @@ async function runWorker(cli: Cli, options: Options, read: FlagReader): Promise<
   shareStore(usualStore(options, cli.env));
   const workerOptions = { ...(await read({ ...options }, cli)), ...workerOptionsOf(options) };
   const address = options.http === undefined ? undefined : httpAddress(options.http);
-  // Under `--watch`, the log tells the "story" of each task: a line for each thing that it does.
+  // Under `--watch`, a terminal shows the "story" of each task: a line for each thing it does.
   const story = isWatched(cli) ? { clock: cli.clock } : undefined;
   using log = await startLog(cli.output, options.logLevel, story);
   const flags = { ...(!options.beat && { beat: false }), [WATCHED]: isWatched(cli) };
