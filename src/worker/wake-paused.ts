@@ -1,5 +1,5 @@
 /**
- * Retries paused workflows when a worker starts.
+ * When a worker starts, retries the paused workflows that it can run.
  *
  * A workflow is *paused* when its code cannot continue it, for example because the code no longer
  * matches the recorded steps. It is then tried again with a growing backoff, until a deploy fixes

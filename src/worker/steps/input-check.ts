@@ -3,7 +3,7 @@
  * current time. The stored input is validated anew for every replay, so such a schema gives each
  * replay another input.
  *
- * The check validates the stored input twice: when the workflow first uses a step, and when an
+ * The check validates the stored input when the workflow first uses a step, and again when an
  * attempt ends. Time passes in between, so a default of the current time differs too. If the
  * results differ, the first differing field is reported, once per type of task.
  *

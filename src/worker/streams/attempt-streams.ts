@@ -26,11 +26,11 @@
  * `#resetObsoleteParts` then resets the parts that are no longer valid. `stream-log.ts` stores the
  * result.
  *
- * Other terms: a task's *generation* counts its manual retries, and its *round* the times that it
- * has started over, as after `again()`. The *fence* is the revision that identifies an attempt. A
- * step is *forgotten* when its record is discarded, so that it runs again. A *scope* is a branch of
- * the handler, and `isLost` means that it has lost a race. The *head* is the one record that
- * describes all streams of the task.
+ * Other terms: a task's *generation* is 1 plus its manual retries, and its *round* 1 plus the times
+ * that it has started over, as after `again()`. The *fence* is the revision that identifies an
+ * attempt. A step is *forgotten* when its record is discarded, so that it runs again. A *scope* is
+ * a branch of the handler, and `isLost` means that it has lost a race. The *head* is the one record
+ * that describes all streams of the task.
  */
 
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -308,7 +308,7 @@ export class AttemptStreams implements HostStreams {
     for (const link of this.#linksTo(step)) this.#log.reset(link);
   }
 
-  /** Called when a step's function is tried again, now or later. Resets what its tries wrote. */
+  /** Resets what a step's tries wrote. Called before each try, and when another one is planned. */
   repeats(step: string): void {
     if (this.#call.hasEnded) return;
     for (const part of this.#parts) if (part.record.step === step) this.#log.reset(part);

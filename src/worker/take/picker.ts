@@ -175,7 +175,7 @@ export class Picker {
   /** Whether this worker takes the first task of a window now, rather than another worker. */
   #isEligible(window: NextTask, head: ReadyEntry, fit: Fit): boolean {
     const { arbiter, slots } = this.#deps;
-    // A window without `claimAbove` is that of a shard which this worker owns.
+    // A window without `claimAbove` is of a shard that this worker owns, or of a strict queue.
     if (!window.claimAbove) {
       return arbiter.isEligibleAsOwner(head) || isStrict(head.position.queue, this.#deps);
     }

@@ -1,7 +1,7 @@
 /**
  * A worker's live copy of the settings of its queues, such as pauses and concurrency. It lists the
- * keys under `queue/` once and then watches them. Before the first listing, the worker takes
- * nothing. While the store is unreachable, the copy stays as it is.
+ * keys under `queue/` and then watches them. Before the first listing, the worker takes nothing.
+ * While the store is unreachable, the copy stays as it is.
  *
  * The copy may be outdated, and that is safe. Each *take* (the commit that starts a task on this
  * worker) applies only if its queue's settings still have the revision in this copy. So a pause

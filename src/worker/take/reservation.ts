@@ -86,7 +86,7 @@ export class Reservation implements SlotWaiter {
 
   /**
    * `putBack` returns the task to its window and releases its permits. It is absent for a task that
-   * is taken in the commit that makes it ready, and so was never in a window.
+   * `next-taker.ts` takes, which was not picked from a window.
    */
   constructor(deps: ReservationDeps, entry: ReadyEntry, putBack?: () => void) {
     this.entry = entry;

@@ -1,5 +1,5 @@
 /**
- * Counts the slots of a worker, so that never more than `capacity` handlers run. A task normally
+ * Counts the slots of a worker, so that no more than `capacity` are given out. A task normally
  * passes through four calls: `occupy` when the worker begins to take it from the store, `assign`
  * when it is taken, `handlerEnded`, and `recorded` when its outcome is stored.
  *

@@ -19,7 +19,7 @@
  *
  * Each task has its own abort signal, with the same effects as for any other task:
  *
- * - A task that is cancelled before the call ends at once, and is not in the call.
+ * - If a task is cancelled before the call, it ends at once, and is not in the call.
  * - For a task that is cancelled during the call, the handler may return an error. If it returns a
  *   result, the task has succeeded all the same. If it returns nothing in time, the cancel is
  *   recorded, and a later answer is ignored. The other tasks continue.

@@ -3,13 +3,13 @@
  * paused. The reason is called an *obstacle*. It is stored in the worker's record, where people can
  * see it.
  *
- * The worker calls {@link UnusedSlots.look} whenever it has taken all it can. An obstacle is
- * reported once it has lasted for a second, and withdrawn after there was none for
- * {@link WITHDRAW_AFTER_MS}. The delays are needed because each change is written to the store, and
- * at a limit that is just reached, obstacles come and go constantly.
+ * The worker calls {@link UnusedSlots.look} whenever it has taken all it can and no take is under
+ * way. An obstacle is reported once it has lasted for a second, and withdrawn after there was none
+ * for {@link WITHDRAW_AFTER_MS}. The delays are needed because each change is written to the store,
+ * and at a limit that is just reached, obstacles come and go constantly.
  *
- * While a worker runs a *suspect*, a task that may have crashed other workers (`probation.ts`), it
- * takes nothing else and does not even look at the tasks of other workers. So that obstacle is
+ * During the probation of a *suspect*, a task that may have crashed other workers (`probation.ts`),
+ * a worker takes nothing else and does not even follow the shards of others. So that obstacle is
  * reported even if no waiting task is known.
  */
 import type { CancelTimer } from "../../base/time/clock.ts";

@@ -8,8 +8,8 @@
  * So every error that a handler gets from a step is remembered. When a rejection is unhandled,
  * etask looks up its error with `givenTo`, also through `cause`, and passes it to `forgotten`
  * instead of ending the process. The handler may still await the branch, and gets the failure then.
- * If it ends without doing so, `requireNone` fails its task with that error. The numbered rules are
- * in `worker/steps/engine/README.md`.
+ * If it returns without doing so, `requireNone` fails its task with that error. The numbered rules
+ * are in `worker/steps/engine/README.md`.
  */
 import { systemClock } from "../../../base/time/clock.ts";
 import { causesOf } from "../../../base/values/causes.ts";

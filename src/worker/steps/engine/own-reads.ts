@@ -3,10 +3,10 @@
  *
  * Those results are fetched from the store as the handler iterates over them. If other steps'
  * events were delivered during such a fetch, the order of things would depend on the store's speed.
- * So the engine's loop does nothing while a fetch is pending (rule 3). The code after the fetch
- * counts as part of the handler's "reaction" to the last event, which is what it does at once after
- * that event. So it requests its next step at the same point of the history in every replay. The
- * numbered rules are in `worker/steps/engine/README.md`.
+ * So the engine's loop waits for a pending fetch, unless there is a cancel (rule 3). The code after
+ * the fetch counts as part of the handler's "reaction" to the last event, which is what it does at
+ * once after that event. So it requests its next step at the same point of the history in every
+ * replay. The numbered rules are in `worker/steps/engine/README.md`.
  */
 import { currentMicrotasks, type MicrotaskRun } from "../../../base/async/microtasks.ts";
 import type { History } from "./history.ts";

@@ -2,8 +2,8 @@
  * Deals with steps that a workflow's handler has requested but is not done with when it returns.
  *
  * A step that nothing has ever awaited is usually a forgotten `await`. It fails the workflow,
- * unless the step has succeeded anyway. A step that some branch is still awaiting only causes a
- * warning, because the end of the workflow stops it.
+ * unless the step has succeeded anyway. A function, child task or map that some branch is still
+ * awaiting only causes a warning, because the end of the workflow stops it.
  */
 import { publish } from "../../../base/events/events.ts";
 import { hasSucceeded } from "../../../task/steps/manual-retry.ts";

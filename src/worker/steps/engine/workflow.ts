@@ -325,8 +325,8 @@ export class Workflow implements Engine {
 
   /**
    * Called first when the handler has returned a result or `again`. Normally returns `undefined`.
-   * If the handler has left out recorded steps, returns a promise instead, which resolves if
-   * another branch still requests them. Otherwise the loop ends the attempt.
+   * If the return looks like a divergence, returns a promise instead, which resolves if another
+   * branch still requests the missing steps. Otherwise the loop ends the attempt.
    */
   judgeReturn(): Promise<void> | undefined {
     if (this.isClosed || this.host.cancel) return undefined;

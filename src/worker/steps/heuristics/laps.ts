@@ -23,8 +23,8 @@ interface CountedWorkflow extends Engine {
 }
 
 /**
- * Updates the count of laps, and returns an error if it has reached {@link LAPS_MAX}. Called when
- * the handler has ended, or its task is about to sleep.
+ * Updates the count of laps, and returns an error if it has reached {@link LAPS_MAX}. Called before
+ * the task sleeps, and after the handler's return, where the error is ignored.
  */
 export function countLap(flow: CountedWorkflow): StepMisusedError | undefined {
   const { journal, history, steps } = flow;

@@ -7,9 +7,10 @@
  * step's record says how late it was requested, and after which event. Later events are held back
  * until the handler requests the step again.
  *
- * The wait is a heuristic: it lasts about twice as long as the I/O took the first time. If that
- * runs out, the code has changed, or something that failed now succeeds. This is noted in
- * `journal.passed`, so that no later replay waits again.
+ * The wait is a heuristic: the handler may be idle for about twice as long as it first took from
+ * its start to that request, but at most for a minute. If that runs out, the code has changed, or
+ * something that failed now succeeds. This is noted in `journal.passed`, so that no later replay
+ * waits again.
  */
 
 import { stepOfRecord } from "../../../task/steps/forgotten-steps.ts";

@@ -55,8 +55,8 @@ export class CallbackWork implements StepWork, Mailbox {
   }
 
   /**
-   * Whether a value does not wake the workflow. Unlike for other waits, it does even before the
-   * handler awaits the callback, because the sender is waiting for an answer.
+   * Unlike a signal, a value wakes the workflow even before the handler awaits the callback,
+   * because its sender may be waiting for an answer.
    */
   get isDeaf(): boolean {
     return this.step.interest === "no longer";

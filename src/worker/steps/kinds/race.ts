@@ -210,7 +210,10 @@ class RaceWork implements StepWork {
     this.step.engine.loop.onHandlerActivity();
   }
 
-  /** Applies the race's record: marks the losers' scopes as lost, and stops their bare steps. */
+  /**
+   * Applies the race's record: marks the losers' scopes as lost, and stops the bare steps that it
+   * lists in `lost`.
+   */
   #recorded(stored: StoredStep): void {
     const { lost } = raceIn(stored) as RaceRecord;
     this.#stored = stored;

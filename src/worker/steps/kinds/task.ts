@@ -109,7 +109,7 @@ export class TaskWork implements StepWork {
     if (!streams) host.streams?.hides(key);
     this.#source = source;
     for (const before of source?.steps ?? []) before.step.isInput = true;
-    // A step with a record has its child already. Only a manual retry may need the request again.
+    // A step with a record needs its request again only after a manual retry.
     if (!stored || journal.retry) {
       this.#draft = madeNow(() => childDraft(task, host, { ...options, largeResult }));
       this.#asyncContext = new AsyncResource("etask.step");

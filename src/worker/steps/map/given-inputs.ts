@@ -2,9 +2,10 @@
  * Turns the inputs that a handler passes to `ctx.map` into one checked input per child task.
  *
  * To "take" an input is to copy it as JSON and check its size; the task's schema, if any, validates
- * it afterwards. An array is taken at the call, so later changes to it have no effect. Any other
- * iterable (a "source"), such as a generator or a query, is read only when the inputs are to be
- * stored. With the option `chunk`, several inputs are grouped into one list per task.
+ * it afterwards. An array without promises is taken at the call, so later changes to it have no
+ * effect. Any other iterable (a "source"), such as a generator or a query, is read only when the
+ * inputs are to be stored. With the option `chunk`, several inputs are grouped into one list per
+ * task.
  */
 
 import { onAbort } from "../../../base/async/aborted.ts";

@@ -68,7 +68,7 @@ export class MapTasks {
   readonly again: StoredTask[] = [];
   readonly #engine: Engine;
   readonly #key: string;
-  /** The indexes below `#known` of the tasks that have not been seen to end. */
+  /** The indexes below `#createdCount` of the tasks that have not been seen to end. */
   readonly #open: Set<number>;
   /** The number of tasks, from index 0 on, that are known to have been created. */
   #createdCount: number;
@@ -88,7 +88,8 @@ export class MapTasks {
   }
 
   /**
-   * The failure that the map reports: the first, unless that has `noAlert` and a later one has not.
+   * The failure that the map reports: the first. If that has `noAlert`, it is `#firstAlerting`, if
+   * there is one.
    */
   get failure(): MapFailure | undefined {
     return (this.#first?.error.noAlert && this.#firstAlerting) || this.#first;

@@ -9,9 +9,9 @@
  * later. The tables are in `schema.ts`, and are created at the first use.
  *
  * Two checks guard against a missing row. Old rows are swept away, and the "horizon" is the store's
- * revision at the last sweep: an attempt that began before it must confirm that it still holds its
- * task. And a failover may lose rows, so a transaction at an unknown "location" (server and
- * database) is repeated after the store has checked for lost writes.
+ * revision at the last such removal: an attempt that began before it must confirm that it still
+ * holds its task. And a failover may lose rows, so a transaction at an unknown "location" (server
+ * and database) is repeated after the store has checked for lost writes.
  *
  * The SQL states used here are 42501 (no permission), 55P03 (lock timeout), 3F000 and 42883 (no
  * such schema or function), 25P02 (the transaction has failed) and ETS01 (raised by our own

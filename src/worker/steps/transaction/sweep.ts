@@ -7,10 +7,10 @@
  * minute.
  *
  * A sweep lists the rows that are due for a check, looks up their tasks in the store, deletes the
- * obsolete rows, and postpones the next check of the others. It also raises the "horizon" to the
- * revision at which it read the store. An attempt that began before the horizon must confirm that
- * it still holds its task before it trusts that a row is missing. A row's `fence` is the revision
- * at which the attempt that wrote it began.
+ * obsolete rows, and postpones the next check of the others. A deletion also raises the "horizon"
+ * to the revision at which the store was read. An attempt that began before the horizon must
+ * confirm that it still holds its task before it trusts that a row is missing. A row's `fence` is
+ * the revision at which the attempt that wrote it began.
  */
 import { mapConcurrent } from "../../../base/async/map-concurrent.ts";
 import { within } from "../../../base/async/within.ts";
@@ -51,8 +51,8 @@ const unlocked = (ids: string) => `select id from etask_transactions.steps
 
 /**
  * Deletes the rows in $1, and postpones the check of those in $2 by their age, between an hour and
- * a day. The horizon rises to $3, and at least by one, since a restored store may have lower
- * revisions. After a full batch, the next sweep is due at once.
+ * a day. If any row is deleted, the horizon rises to $3, and at least by one, since a restored
+ * store may have lower revisions. After a full batch, the next sweep is due at once.
  */
 const REMOVE = `with removed as (
   delete from etask_transactions.steps where id in (${unlocked("$1")}) returning id
@@ -124,8 +124,8 @@ async function sweep(host: StepsHost, open: OpenTransaction, store: string): Pro
 }
 
 /**
- * Whether a missing task is a child that an existing workflow still needs. Children are removed
- * only with their workflow, so a restore must have lost it. If the store uses seeds, the child is
+ * Whether a missing task is a child that an existing workflow still needs. Such a child is removed
+ * only with its workflow, so a restore must have lost it. If the store uses seeds, the child is
  * created again with the same row ids, and so still needs its rows.
  */
 async function mayBeCreatedAgain(store: Store, id: string): Promise<boolean> {

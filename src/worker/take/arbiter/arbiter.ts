@@ -5,9 +5,9 @@
  *
  * Each task has a list of *candidate* workers, which all workers compute alike. The first is the
  * task's *owner*. The first candidate with *capacity* (a free slot) takes the task at once. Each
- * later one becomes *eligible* after a wait of 150 ms for every candidate with capacity before it.
- * With the list A, B, C: if A is full, B takes the task at once; if A is frozen, B takes it after
- * 150 ms. README.md in this folder has the details.
+ * later one becomes *eligible* after a wait of normally 150 ms for every candidate with capacity
+ * before it. With the list A, B, C: if A is full, B takes the task at once; if A is frozen, B takes
+ * it after 150 ms. README.md in this folder has the details.
  *
  * Workers learn who is full from *busy flags*, which each worker writes to the store. Workers that
  * know the same task types form a *team*, and each team has its own lists. A *peer* is any other

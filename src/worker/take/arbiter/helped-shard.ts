@@ -1,8 +1,8 @@
 /**
  * A shard (a partition of a queue) that another worker owns, and that this worker *helps* with
  * because the owner is full or slow. A `ShardFollower` keeps the shard's first tasks in memory.
- * This class wraps that *window*, and offers as its `head` only a task for which this worker is
- * *eligible*: the workers that are before it in line have had their time (`arbiter.ts`).
+ * This class wraps that *window*, and normally offers as its `head` only a task for which this
+ * worker is *eligible*: the workers that are before it in line have had their time (`arbiter.ts`).
  *
  * The owner takes from the front of the shard. So while other workers are taking too, this one
  * avoids a race by choosing at random among the later tasks of the same priority that are not much

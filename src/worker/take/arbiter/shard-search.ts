@@ -1,7 +1,7 @@
 /**
  * Reads the first waiting tasks of shards that other workers own. A *shard* is a partition of a
- * queue, stored as one key range. `helping.ts` makes such a *search* every few seconds, to find
- * tasks that their owners leave waiting.
+ * queue, stored as one key range. `helping.ts` makes such a *search* regularly, to find tasks that
+ * their owners leave waiting.
  *
  * The result for each shard is its *head*: the first entries, and the *horizon*, the key up to
  * which the shard was read.

@@ -200,8 +200,8 @@ export class PermitView {
   }
 
   /**
-   * Notes that a task has left its queue, so it no longer waits for a budget. `entry` is given
-   * unless this worker took the task.
+   * Notes that a task has left its queue, so it no longer waits for a budget. `entry` is given if
+   * the task was in memory, and this worker did not take it.
    */
   deleted(key: string, entry: ReadyEntry | undefined): void {
     this.#ranks.forget(key);

@@ -116,7 +116,8 @@ export class RoundRobin {
 
   /**
    * Called when a listing has found a subqueue with this many `tasks`, the first of which has this
-   * `sequence`. Draws a lot for it if it is part of the backlog and has more than one task.
+   * `sequence`. Draws a lot if it is keyed and part of the backlog, and has several tasks or shares
+   * its rotation.
    */
   found({ rotation, isKeyed }: SubqueueName, sequence: string, tasks: number): void {
     const isSingle = tasks === 1 && rotation.subqueues === 1;
