@@ -5,8 +5,9 @@
  * workflow engine.
  *
  * For each step that the handler requests, the engine asks {@link GivenSteps.substitute} for the
- * object that carries the step out (its `StepWork`). Sleeps, and functions without a given result,
- * get the real one. The other steps get a `GivenWork`.
+ * object that carries the step out (its `StepWork`). Sleeps, functions without a given result, and
+ * waits with a timeout whose signal is given as `undefined` get the real one. The other steps get a
+ * `GivenWork`.
  */
 import { InvalidOptionsError } from "../base/errors.ts";
 import { checkGetters } from "../base/events/lost-getters.ts";

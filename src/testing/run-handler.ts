@@ -121,7 +121,6 @@ export async function runHandler(
         throw new InvalidOptionsError(`${name} uses ctx.app: pass the app option to runHandler.`);
       },
       ...stepMethods(workflow, given.substitute),
-      // too.
       get attempt() {
         return attempt + (workflow.call?.attempt ?? 1) - 1;
       },

@@ -4,8 +4,8 @@
  * errors that must fail the test, `StuckTest` explains a test that hangs, and `RepeatedEnqueues`
  * warns of enqueues outside of steps.
  *
- * The worker replays a workflow after every step, which production may do at any step. So a test
- * also shows whether the handler is deterministic.
+ * By default the worker replays a workflow between its steps, which production may do at any step.
+ * So a test also shows whether the handler is deterministic.
  */
 
 import { type App, type AppOptions, createApp } from "../app/app.ts";
@@ -310,7 +310,7 @@ function withAppDefaults(options: TestDeps["options"]): TestDeps["options"] {
 }
 
 /**
- * Starts the test's worker, unless there is nothing to run. It replays handlers after each step,
+ * Starts the test's worker, unless there is nothing to run. It replays handlers between steps,
  * unless the test's worker options set `awake`.
  */
 async function startWorker(
@@ -334,9 +334,9 @@ const TASKS_PREFIX = tasksRange("").start;
 const EXPIRE_START = expireRange(0).start;
 
 /**
- * A store that never removes ended tasks, so that a test can look at them after any time. Retention
- * finds tasks through the index `expire/`, which this store shows as empty. It also calls `changed`
- * for each commit that writes a task.
+ * A store whose ended tasks outlast their retention, so that a test can look at them after any
+ * time. Retention finds tasks through the index `expire/`, which this store shows as empty. It also
+ * calls `changed` for each commit that writes a task, except for heartbeats.
  */
 class RetainingStore extends PassingStore {
   readonly #changed: () => void;

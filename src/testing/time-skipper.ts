@@ -1,6 +1,7 @@
 /**
  * Moves the virtual clock of `testApp`, so that a test gets through days of retries and sleeps in a
- * moment. A *move* is one call of `skip`, `until` or `stopWorkers`. It repeats these steps:
+ * moment. A *move* is one call of `skip`, `until` or `stopWorkers`. The first two repeat these
+ * steps:
  *
  * - While a handler runs, virtual time stands still, because the handler may wait for real I/O.
  * - While the app is busy, time advances from one timer to the next, and every timer fires.

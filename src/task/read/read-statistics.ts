@@ -1,6 +1,6 @@
 /**
- * Reads and adds up the statistics that each worker stores once a minute under `stat/`. A record
- * has counts and times of attempts for each *kind*: a pair of queue and task type.
+ * Reads and adds up the statistics that workers store by the minute under `stat/`. A record has
+ * counts and times of attempts for each *kind*: a pair of queue and task type.
  */
 
 import { type KeyRange, pagesOf } from "../../store/range.ts";

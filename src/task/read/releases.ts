@@ -1,7 +1,8 @@
 /**
  * Records and reads deploys, so that statistics can show when the code changed. A *release* is the
- * version of the user's code that a worker reports. When a worker starts, it calls
- * {@link noteRelease}, which stores a record if the worker is the first with a new release.
+ * version of the user's code that a worker reports. A starting worker that has a release and keeps
+ * statistics calls {@link noteRelease}, which stores a record if the worker is the first with a new
+ * release.
  */
 import { put } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";

@@ -44,7 +44,8 @@ function startsTask({ value }: WaitingRequest): boolean {
 
 /**
  * The task that the request with the id `given` has joined, and the time of that enqueue. Returns
- * `undefined` if it has joined none, or if a task with the id `given` exists.
+ * `undefined` if it has joined none, if a task with the id `given` exists, or if a newer task has
+ * reused the joined id.
  */
 export async function joinOf(
   store: Store,

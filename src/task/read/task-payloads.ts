@@ -1,10 +1,10 @@
 /**
  * Validates and copies a task's input, result or answer to a signal (its *payloads*) before they
- * are stored. Each function throws if the value is not JSON or is too large.
+ * are stored. A value that is not JSON or is too large throws.
  *
- * In all of them, `bytesMax` is the size limit, `of` names the value's owner in error messages, and
- * `bounded` says that the value is one of those with a fixed limit. For values that a handler
- * returns, `checkGetters` also warns of getters that the copy loses.
+ * `bytesMax` is the size limit, `of` names the value's owner in error messages, and `bounded` says
+ * that the value is one of those with a fixed limit. For values that a handler returns,
+ * `checkGetters` also warns of getters that the copy loses.
  */
 
 import { checkGetters } from "../../base/events/lost-getters.ts";

@@ -1,9 +1,9 @@
 /**
  * Reads statistics of ended attempts as a time series, for {@link TaskStats}.
  *
- * Each worker stores a record per minute, which is kept for 3 hours. The Beat adds these up to one
- * record per hour, which is kept for 30 days. A series whose periods are whole hours reads the
- * hourly records, and any other reads those of the minutes.
+ * A worker's record of a minute is kept for 3 hours. The Beat adds these up to one record per hour,
+ * which is kept for 30 days. A series whose periods are whole hours reads the hourly records, and
+ * any other reads those of the minutes.
  */
 import { InvalidOptionsError } from "../../base/errors.ts";
 import type { Instant } from "../../base/time/date.ts";

@@ -183,8 +183,8 @@ export function hadAtMostOnce({ atMostOnce }: SpecRecord, end: StateRecord): boo
  */
 export function mayHaveWorked(end: StateRecord, began: boolean): boolean {
   if (end.state === "succeeded" || isInDoubt(end)) return true;
-  // A handler that ignored its cancel (`forced`) may still be running. And if another worker ended
-  // the task (`by`) after its own was lost, nobody knows how far the handler got.
+  // A handler that ignored its cancel (`forced`) may still be running. And if one with `atMostOnce`
+  // was lost with its worker (`by`), nobody knows how far it got.
   return Boolean(end.cancel?.forced || (began && end.by));
 }
 

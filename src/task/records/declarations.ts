@@ -38,7 +38,7 @@ export interface Declaration {
 /** The declarations of one worker or Beat, by the keys of their records. */
 export type Declarations = Readonly<Record<string, Declaration>>;
 
-/** `beat/declares/{id}`: the declarations of a Beat that runs outside of a worker. */
+/** `beat/declares/{id}`: the declarations of a Beat. */
 export interface DeclaringBeatRecord {
   readonly host: string;
   readonly pid: number;

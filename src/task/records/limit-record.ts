@@ -77,7 +77,7 @@ export interface LimitSettings extends LimitNumber, RecordOf<typeof LIMIT_SETTIN
   readonly budget?: true;
   /** The last stored definition from code, and those that it replaced. */
   readonly declared?: DeclaredHistory;
-  /** The number was set by hand, and was not reset when an earlier definition came back. */
+  /** The number was set by hand, and kept when a definition came back, which may have it too. */
   readonly kept?: true;
 }
 

@@ -2,10 +2,10 @@
  * How the counters in a task's state change after each kind of event. Each function returns only
  * the changed counters, which the caller merges into the next state.
  *
- * - `snoozed` counts snoozes and sleeps, and `slept` only the sleeps.
+ * - `snoozed` counts snoozes, sleeps and new rounds, and `slept` the last two.
  * - `lost` counts the attempts whose worker died, if the task is blamed for that.
  * - `spent` counts other attempts that do not count against the retry policy.
- * - `accused` counts how often in a row this was the last task that a dying worker had started.
+ * - `accused` counts how often in a row this was the last suspect that a dying worker had started.
  */
 import type { Counts } from "./records.ts";
 

@@ -384,9 +384,9 @@ export const COUNTED = {
   /** Set with `steps`: the trace of all its attempts, as `traceparent`. */
   trace: "text?",
   /**
-   * `told`: how many log lines and progress reports the handler had written when the workflow went
-   * to sleep. `toldAt`: the last result that the handler had received by then. A replay uses both
-   * to avoid writing these lines again.
+   * `told`: how many log lines and progress reports the handler had written when it was left at a
+   * step. `toldAt`: the last result that the handler had received by then. A replay uses both to
+   * avoid writing these lines again.
    */
   told: "number?",
   toldAt: "number?",

@@ -6,9 +6,9 @@
  *
  * A *part* is one conditional transaction: guards (conditions on keys) and writes.
  *
- * Two things can keep an ended workflow from being removed. A step whose undo has failed can still
- * be retried by itself. And a cancel without undos leaves a *no-undo marker*, which must stay until
- * the `onFailed` hooks below the workflow have been ended.
+ * Besides an active descendant, two things can hold up the removal. A step whose undo has failed
+ * can still be retried by itself. And a cancel without undos leaves a *no-undo marker*, which must
+ * stay until the `onFailed` hooks below the workflow have been ended.
  */
 import { PART_OPS_MAX } from "../../store/limits.ts";
 import { del, type Guard, keyAbsent, keyUnchanged, type Part } from "../../store/part.ts";

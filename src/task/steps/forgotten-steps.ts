@@ -6,7 +6,7 @@
  * A step's *own* key follows from its name. Its *current* key adds a prefix from two fields of the
  * task's spec, so one write of the spec can forget any number of steps:
  *
- * - `round` rises when the task starts over, which forgets all steps;
+ * - `round` rises when the task starts over or gets another input, which forgets all steps;
  * - `forgot` maps single steps to the generation (1 + manual retries) that forgot them.
  *
  * So the step `pay` has the key `pay` at first, `_2_pay` in round 2, and `_2-3_pay` once generation

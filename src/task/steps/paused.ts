@@ -1,8 +1,8 @@
 /**
  * A task is *paused* if it cannot go on until a person fixes something. Either it is a workflow
- * whose changed code fails in a replay (rule 13 in `worker/steps/engine/README.md`), or no process
- * has the encryption key for its data. A paused task is tried again and again, with growing delays,
- * which this file computes.
+ * whose changed code fails in a replay (rule 13 in `worker/steps/engine/README.md`), or a process
+ * could not decode its data, as without the encryption key. A paused task is tried again and again,
+ * with growing delays, which this file computes.
  *
  * A pause is stored like a snooze with an error, so every version of etask can replay the task,
  * cancel it and time it out.

@@ -2,7 +2,8 @@
  * Reads the signals that were sent to a workflow, but that its handler has not received yet.
  *
  * Those from `signalOrStart` must not get lost: if the handler returns while one is unread, the
- * workflow starts again to read it. The second half of this file provides the counts for that.
+ * workflow normally starts again to read it. The second half of this file provides the counts for
+ * that.
  */
 
 import { PageReader } from "../../store/page-reader.ts";

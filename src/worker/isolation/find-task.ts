@@ -3,8 +3,8 @@
  * handler. A function cannot be sent there, so the worker sends the task's name and the modules
  * that may export it. The runner imports them in order until it finds the task.
  *
- * Such a module often calls `createApp` when it is loaded. The options of that call are overridden
- * here, so that the app uses the worker's store and declares no schedules.
+ * Such a module often calls `createApp` when it is loaded. If that app lists the task, its options
+ * are overridden here, so that it uses the worker's store and declares no schedules.
  */
 
 import { existsSync } from "node:fs";

@@ -44,8 +44,8 @@ export interface RunnerMake {
 
 /**
  * Why the worker has killed a runner. `recycled`: the pool replaces it. `stopped`: the worker
- * stops, or a task failed to load. `late`: it was not ready in time. `over`: its attempt has ended,
- * and the handler has not stopped.
+ * stops, or a task failed to load. `late`: it was not ready in time. `over`: the handler has not
+ * stopped in time, as after its attempt or a lost lease.
  */
 export type KillReason = "recycled" | "idle" | "stopped" | "crashed" | "late" | "over";
 

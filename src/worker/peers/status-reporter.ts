@@ -6,9 +6,9 @@
  * - `room`: the host's *headroom*, which says whether it has spare capacity for *idle tasks* (those
  *   that run only on such a host).
  *
- * A change of the slots is reported at once. But the load of a host changes all the time, and every
- * worker reads every change of a record. Headroom matters only to idle tasks, so a worker that has
- * seen none reports it once a minute at most.
+ * A change of the slots is passed to `presence.ts` at once. But the load of a host changes all the
+ * time, and every worker reads every change of a record. Headroom matters only to idle tasks, so a
+ * worker that has seen none reports it once a minute at most.
  */
 import { publish } from "../../base/events/events.ts";
 import type { Clock } from "../../base/time/clock.ts";

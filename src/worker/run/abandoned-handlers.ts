@@ -67,7 +67,8 @@ export class AbandonedHandlers {
 
   /**
    * Wakes the task of this attempt, and asks that its handler then stay in memory for `awakeMs`.
-   * Does nothing if the task has ended or was retried manually. Never rejects.
+   * Does nothing if the task has ended, was retried manually, or has that much time already. Never
+   * rejects.
    */
   async wake({ id, state }: Attempt, awakeMs: number): Promise<void> {
     // The generation counts the task's manual retries.

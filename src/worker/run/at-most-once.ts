@@ -3,11 +3,12 @@
  * again.
  *
  * Before the handler is called, `markBegun` writes `began` into the task's state. For a task that
- * calls an agent, the agent's record of the accepted call serves instead. From then on, whatever
- * would requeue the task fails it with `OUTCOME_UNKNOWN`. `onlyOnce` does that when the worker
- * stops. If the worker is lost, the process that rescues its tasks does (`broker/moves/rescue.ts`),
- * unless the worker has come back for them (`worker/reclaim.ts`). If the handler still succeeds
- * afterwards, `keepLateResult` stores its result for the person who checks the task.
+ * calls an agent, the agent's record of the accepted call serves instead. From then on, an
+ * interruption fails the task with `OUTCOME_UNKNOWN`. `onlyOnce` does that when the worker stops or
+ * preempts the task, except for a workflow that only waits for steps. If the worker is lost, the
+ * process that rescues its tasks does (`broker/moves/rescue.ts`), unless the worker has come back
+ * for them (`worker/reclaim.ts`). If the handler still succeeds afterwards, `keepLateResult` stores
+ * its result for the person who checks the task.
  */
 
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";

@@ -70,7 +70,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   attempt: Attempt;
   /** The task's definition; `undefined` if this worker does not know its type. */
   readonly task: RegisteredTask | undefined;
-  /** `undefined` until it is read, if it was too large to come with the task's queue entry. */
+  /** `undefined` until it is read, if the task's queue entry had only a summary of it. */
   spec: SpecRecord | undefined;
   /** Size of the spec's record in bytes. */
   specBytes: number;
@@ -353,7 +353,8 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   }
 
   /**
-   * Called when a `ctx.step` has timed out. Aborts the attempt's signal, if the step may use that.
+   * Called when a `ctx.step` without a timeout of its own has exceeded the task's. Aborts the
+   * attempt's signal, if the step may use that.
    */
   timedOut(): void {
     if (this.sharesSignal) this.abort("timeout");

@@ -1,8 +1,8 @@
 /**
  * Gets the *spec* for a running attempt: the record of what was enqueued, with the input and
- * options. A small spec comes with the task's entry in its queue, and a large one has to be read.
- * If the app has a codec, as for encryption, the user's data in it is wrapped in *envelopes*, which
- * are decoded here.
+ * options. A small spec usually comes with the task's entry in its queue. Otherwise it has to be
+ * read. If the app has a codec, as for encryption, the user's data in it is wrapped in *envelopes*,
+ * which are decoded here.
  */
 
 import { NEXT_STAGE } from "../../base/async/next-stage.ts";

@@ -1,8 +1,8 @@
 /**
  * The stages of one attempt: from reading the task's *spec* (the record of what was enqueued),
  * through calling its handler, to an *outcome* such as `succeeded` or `retry`. The executor calls
- * {@link runStages} for each task that the worker has taken, and then stores the outcome. The
- * outcome `released` requeues the task without counting the attempt.
+ * {@link runStages} for a task that the worker has taken, and then stores the outcome. The outcome
+ * `released` requeues the task without counting the attempt.
  *
  * Most tasks need few of the stages, and every `await` costs time. So each stage is awaited only
  * after a test of whether it applies: a plain task awaits only its input and its handler.

@@ -4,8 +4,8 @@
  * `signalOrStart` sends a signal to a running workflow, or starts one if none runs. If it sends the
  * signal just as the handler returns, nobody would ever read it. So the commit that ends the
  * workflow applies only if no such signal has arrived. If one has, and the run has succeeded, the
- * task starts again to read it (`broker/enqueue/signal-or-start.ts`). Otherwise the task ends, and
- * is marked as having unread signals.
+ * task normally starts again to read it (`broker/enqueue/signal-or-start.ts`). Otherwise the task
+ * ends, and is marked as having unread signals.
  */
 
 import { hasListeners, publish } from "../../base/events/events.ts";

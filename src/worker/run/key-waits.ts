@@ -3,9 +3,9 @@
  * when an encryption key is missing. Nothing can be stored with such a task, so the worker's own
  * record lists it instead.
  *
- * The worker calls `failed` for each failure of the codec. A task is reported once it has been
- * failing for {@link REPORT_AFTER_MS}. It is dropped when its attempt ends, or when no failure has
- * come for {@link RECOVERED_MS}.
+ * The worker calls `failed` when the codec fails for a running task. A task is reported once it has
+ * been failing for {@link REPORT_AFTER_MS}. It is dropped when its attempt ends, or when no failure
+ * has come for {@link RECOVERED_MS}.
  */
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
 import type { KeyWaitsRecord } from "../../task/records/member-records.ts";

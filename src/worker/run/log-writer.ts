@@ -159,9 +159,9 @@ export class LogWriter {
     const { attempt } = this.#owner;
     const part = { guards: [attemptHolds(attempt)], writes };
     const [result] = await this.#deps.store.commit([part]);
+    // `lostBy` is false if the guard failed only because the attempt had rewritten its own state.
     if (result?.applied) {
       for (const [index, piece] of changed.entries()) piece.written = lengths[index] ?? 0;
-      // `lostBy` is false if the guard failed only because the attempt had rewritten its own state.
     } else if (!this.#closed && (await this.#owner.lostBy(attempt))) {
       this.#closed = true;
       this.#deps.stale();

@@ -75,7 +75,7 @@ export class MinuteStatistics {
   async #writeAllExcept(current: number): Promise<void> {
     const past = [...this.#minutes].filter(([minute]) => minute !== current);
     if (past.length === 0) return;
-    // `kinds` holds the figures for each task type.
+    // `kinds` holds the figures for each pair of queue and task type.
     await this.#store.commit(
       past.map(([minute, { kinds }]) => this.#writeOfMinute(minute, { kinds })),
     );

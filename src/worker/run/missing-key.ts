@@ -3,8 +3,8 @@
  * is paused for a growing delay, and the attempt does not count.
  *
  * The worker cannot tell a missing key from a key service that is down, or know what other workers
- * can decode. So the task never fails for this reason. It is tried again, by another worker if
- * there is one, for as long as it takes.
+ * can decode. So the task is tried again, by another worker if there is one, for as long as it
+ * takes.
  */
 
 import { pause } from "../../base/async/loop.ts";

@@ -287,7 +287,7 @@ export class OutcomeRecorder {
     this.#stepsEnded.note(id, parent, kind === "succeeded");
     if (isDeferred(parent.state)) this.#deps.deferredRuns.note(parent.id);
     this.#deps.notifier.wrote(taskKey(id, "state"));
-    // The commit has also written the parent's *bell* key, which tells it to read its steps again.
+    // If the parent runs, the commit has written its *bell* key, so that it reads its steps again.
     if (kind !== "succeeded" || ready.parent?.wakes) this.#deps.notifier.wrote(bellKey(parent.id));
   }
 
@@ -323,7 +323,7 @@ export class OutcomeRecorder {
   }
 
   /**
-   * Commits the end of an attempt with permits. An ordinary success passes one to the next task.
+   * Commits the end of an attempt with permits. An ordinary success may pass one to the next task.
    */
   #commitWithPermit(attempt: Attempt, ending: Ending) {
     if (!ending.expiry) return this.#commit(ending);

@@ -39,9 +39,7 @@ export function withProgramExit({ exit }: AttemptRun, outcome: Outcome): Outcome
   return "error" in outcome ? { ...outcome, error: withExit(outcome.error, exit) } : outcome;
 }
 
-/**
- * Called when a handler has ended after its attempt. Stores its program's exit or result, if any.
- */
+/** Stores the exit or the result of a program whose attempt was recorded without it. */
 export async function keepLateEnd(run: AttemptRun, deps: AttemptRunDeps): Promise<void> {
   const { exit, handlerOutcome: outcome, task } = run;
   // Only a local program's result is stored here. An agent stores the result of its method itself.

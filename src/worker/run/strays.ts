@@ -9,8 +9,9 @@
  * which ends the process. BullMQ does the same, and Temporal ends its thread unless it knows the
  * task. Our listener would turn Node's default off, so it raises the rejection again with the
  * listener removed. The output and the exit code are then the same as without etask. The one
- * exception is the error of a workflow's step. It is recognized by its identity, belongs to its
- * task, and ends no process (`loose-failures.ts`).
+ * exception is an error that etask has given to the handler: that of a step, or of a refused write
+ * to a stream. It is recognized by its identity, belongs to its task, and ends no process
+ * (`loose-failures.ts`).
  *
  * The `AsyncLocalStorage` named `handlers` identifies the task. If tasks share a promise, a timer
  * or a connection, that is the task that created it. Before Node 24 such a storage makes every
@@ -139,7 +140,7 @@ export function witnessStrays(witness: Witness): () => void {
   };
 }
 
-/** Whether this copy of etask has given the error to a handler, as the failure of a step. */
+/** Whether this copy of etask has given the error to a handler, such as a step's failure. */
 const isStepError = (error: unknown): boolean => givenTo(error) !== undefined;
 /** The listener for `unhandledRejection`, marked with {@link IS_OWN_ERROR}. */
 const onRejection = Object.defineProperty(

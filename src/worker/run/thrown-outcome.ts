@@ -2,15 +2,15 @@
  * Decides the *outcome* of an attempt whose handler has thrown, or was never called. The first case
  * that applies wins:
  *
- * - The handler was aborted because its worker stopped, lost its lease or needed the slot. The task
- *   is requeued without counting the attempt (`released`).
+ * - The handler was aborted because its worker stopped, lost its lease or preempted it. The task is
+ *   requeued without counting the attempt (`released`).
  * - The task was cancelled, or has exceeded its total timeout.
  * - Another worker may do better with it. The task is postponed (`snoozed`).
  * - Otherwise `verdict.ts` applies the retry policy to the error.
  *
  * Before that, the caller asks `pausedReplay` whether the error came from replaying a workflow's
- * recorded steps. If the workflow had got past that point before, its code must have changed, and
- * it is paused instead. The rules cited here are in `worker/steps/engine/README.md`.
+ * recorded steps. If the workflow had got past that point before, its code may have changed, and it
+ * is normally paused instead. The rules cited here are in `worker/steps/engine/README.md`.
  */
 
 import { isEtaskError } from "../../base/errors.ts";

@@ -3,10 +3,10 @@
  * steps, one of which may save the partial answer. Undos are closures, so the handler is first
  * replayed until it has passed them all to the engine again.
  *
- * Any other workflow pauses until its code is fixed if that replay fails. A turn must not, because
- * the chat's next turn waits for it (`steps/kinds/turn-undos.ts`). So a replay that misses an undo
- * is repeated for a short time. After that, saving the answer is given up with a warning. Any other
- * missed undo fails the turn with `UNDO_FAILED`.
+ * Other workflows normally pause until their code is fixed if that replay fails. A turn must not,
+ * because the chat's next turn waits for it (`steps/kinds/turn-undos.ts`). So a replay that misses
+ * an undo is repeated for a short time. After that, saving the answer is given up with a warning.
+ * Any other missed undo fails the turn with `UNDO_FAILED`.
  */
 
 import { within } from "../../base/async/within.ts";

@@ -220,8 +220,8 @@ export class AttemptSteps implements StepsHost {
     this.rehearsed?.call.end();
     const { journal } = this;
     // The journal may have queued records, such as the deadlines of sleeps, which the next attempt
-    // must keep (rule 2 in `worker/steps/engine/README.md`). Drop them if the task ends here, or is
-    // lost.
+    // must keep (rule 2 in `worker/steps/engine/README.md`). Drop them if the task has succeeded,
+    // is cancelled or is lost.
     if (kind === "succeeded" || kind === "cancelled" || this.aborted === "lease-lost") {
       journal.takeNotes();
     }

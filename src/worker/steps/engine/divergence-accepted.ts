@@ -1,7 +1,7 @@
 /**
  * A replay *diverges* if the code requests a new step while it leaves out a recorded one, and that
- * pauses the workflow. An operator can accept the change with `retry({ acceptCode: true })`. This
- * file decides which recorded steps later replays may then leave out (rule 17 in
+ * may pause the workflow. An operator can accept the change with `retry({ acceptCode: true })`.
+ * This file decides which recorded steps later replays may then leave out (rule 17 in
  * `worker/steps/engine/README.md`: an acceptance covers one divergence).
  *
  * For example, a deploy renames the step `load` to `load order`. The acceptance stores two things

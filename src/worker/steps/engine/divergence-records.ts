@@ -1,6 +1,6 @@
 /**
  * Lists the recorded steps of a workflow that its replay has not requested so far. If the code
- * moves on without such a step, it has *diverged*, and `divergence.ts` pauses the workflow. But
+ * moves on without such a step, it has *diverged*, and `divergence.ts` may pause the workflow. But
  * even unchanged code may leave out some steps, so this file also decides which are not required:
  *
  * - steps that have lost a race;

@@ -196,9 +196,7 @@ export interface StepsHost extends StepsDeps {
   readonly commits: HostCommits;
   readonly slot: HostSlot;
   readonly policy: HostPolicy;
-  /**
-   * The workflow has `replay: "strict"`, so every divergence from its history pauses it (rule 16).
-   */
+  /** Every divergence pauses the workflow (rule 16), as with `replay: "strict"`. */
   readonly isStrict: boolean;
   /**
    * Skipped sleeps and waits are no divergence. Set when a strict replay merely checks a workflow
@@ -246,8 +244,8 @@ export interface StepsHost extends StepsDeps {
   /** Called before the handler receives an event. */
   delivers(): void;
   /**
-   * For `testApp`, which forces extra replays. Called before an event is delivered, and returns
-   * true if the handler is replayed instead.
+   * Called before a step's event is delivered. Returns true if it must not be: `testApp` replays
+   * the handler instead, and a dry run ends.
    */
   replays?(revision: Revision, isSafe: () => boolean): boolean;
   /**
