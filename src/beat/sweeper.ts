@@ -1,12 +1,12 @@
 /**
  * Two loops of the leading Beat that remove ended tasks whose retention is over.
  *
- * Each ended task is listed in an entry under `expire/`, ordered by the minute in which it may be
- * removed. Every few seconds, a sweep reads the minutes that have passed since the previous sweep,
- * and removes their tasks in chunks. Each removal is one transaction, which applies only if the
- * task's entry is unchanged, or, if several tasks share the entry, only if the task's state is. So
- * any number of sweepers may run, and a task that was retried is left alone. The transactions only
- * delete, so they also work when etcd is out of space.
+ * Each ended top-level task is listed in an entry under `expire/`, ordered by the minute in which
+ * it may be removed. Every few seconds, a sweep reads the minutes that have passed since the
+ * previous sweep, and removes their tasks in chunks. Each removal is one transaction, which applies
+ * only if the task's entry is unchanged, or, if several tasks share the entry, only if the task's
+ * state is. So any number of sweepers may run, and a task that was retried is left alone. The
+ * transactions only delete, so they also work when etcd is out of space.
  *
  * Workflows (tasks with steps) have a loop of their own, because everything that belongs to them
  * has to be read first, and other tasks should not wait for that. A small workflow is removed in

@@ -113,8 +113,9 @@ export class Consumer {
   /** Numbers the takes; each has its own in-flight list. */
   #batches = 0;
   /**
-   * The revision of `hand/{worker}/refused`, by session. Takes are conditional on that key, so
-   * rewriting it invalidates a request that is still on its way (`moves/refused-takes.ts`).
+   * The revision of `hand/{worker}/refused`, by session. It guards the takes of steps and of tasks
+   * with permits, so rewriting it invalidates such a take that is still on its way
+   * (`moves/refused-takes.ts`).
    */
   readonly #refusedAt = new Map<string, Revision>();
 

@@ -8,9 +8,8 @@
  * its own code. The rules are:
  *
  * 1. A higher `version` replaces the stored definition, and a lower one never does.
- * 2. A definition that is new to the record's history replaces the stored one at once, as soon as
- *    any process opens its app. So does every definition under `--watch`, whose code is known to be
- *    the newest.
+ * 2. A definition that is new to the record's history replaces the stored one at once, through any
+ *    process. So does every definition under `--watch`, whose code is known to be the newest.
  * 3. A superseded definition is stored again (it "returns") only by a worker or Beat, and only if
  *    all live declarers of the record agree on it. So old and new code do not keep overwriting each
  *    other.

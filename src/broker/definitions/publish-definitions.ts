@@ -5,9 +5,9 @@
  *
  * Workers with different code may run at once. Each record therefore has the digest of its
  * definition (`hash`) and of those that it has replaced (`superseded`). A new definition is stored
- * at once. A superseded one is not; the worker's periodic check restores it later if all workers
- * agree on it (`declarations/rule.ts`). A lasting difference is not reported, because workers of
- * two apps may serve one type for good.
+ * at once. A superseded one is not, except under `--watch`; the worker's periodic check restores it
+ * later if all workers agree on it (`declarations/rule.ts`). A lasting difference is not reported,
+ * because workers of two apps may serve one type for good.
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import type { Clock } from "../../base/time/clock.ts";

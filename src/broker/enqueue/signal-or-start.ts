@@ -1,8 +1,8 @@
 /**
  * Implements `signalOrStart`, which sends a signal to the task with a given id, and first creates
- * that task if it does not exist, or restarts it if it has ended. One `Part` (a conditional
- * transaction) does both. If the task changes between the read and the commit, the call starts
- * over.
+ * that task if it does not exist, or restarts it if it has ended but not failed. One `Part` (a
+ * conditional transaction) does both. If the task changes between the read and the commit, the call
+ * starts over.
  *
  * A task may end before it reads the signal, and must then start again. For that, the part also
  * writes two keys:

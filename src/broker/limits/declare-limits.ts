@@ -8,9 +8,9 @@
  * digests of the definitions that it has replaced (`superseded`).
  *
  * Several versions of the code may run at once. A definition that is new to the history is stored
- * at once. A superseded one is not; the periodic check of workers and Beats restores it if they all
- * agree on it (`declarations/rule.ts`). A number that an operator has set by hand holds until the
- * code declares a new definition, or changes the kind.
+ * at once. A superseded one is not, except under `--watch`; the periodic check of workers and Beats
+ * restores it if they all agree on it (`declarations/rule.ts`). A number that an operator has set
+ * by hand holds until the code declares a new definition, or changes the kind.
  *
  * Tasks that were enqueued with an earlier kind follow the stored one as far as possible
  * (`PermitCache.inForce`). Old and new tasks share the same permits, so together they never exceed

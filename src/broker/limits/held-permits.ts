@@ -171,7 +171,7 @@ async function stopsSiblings(
   const workflow = entry && readOr(entry, decodeState);
   if (entry && !workflow) return true;
   if (!workflow || hasClosed(workflow)) return false;
-  // The workflow has been retried manually since it created this task.
+  // The workflow has been retried or restarted since it created this task.
   if (generationOf(workflow) !== parent.generation) return false;
   // The tasks of a map have the ids `{workflow}/{step}.{index}`.
   const mapOf = (task: string) => task.slice(0, task.lastIndexOf("."));

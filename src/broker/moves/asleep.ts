@@ -6,8 +6,8 @@
  * One conditional transaction (a "part") stores the sleep, and creates the child tasks that the
  * handler has just requested. Its conditions ("guards") make sure that no wake-up is missed: the
  * steps' states must be as they were read, and so must the task's `bell/` key, which is written
- * when a result or a signal arrives for a running task. If the part is refused, something has
- * happened meanwhile, and the task resumes at once.
+ * while it runs if a signal arrives, or a step fails or frees a slot in a map. If the part is
+ * refused, something has happened meanwhile, and the task resumes at once.
  *
  * The part is also refused if it would create tasks while the store is nearly full (`ADMISSION_KEY`
  * exists). The task then sleeps for {@link NO_SPACE_MS} before it tries again.

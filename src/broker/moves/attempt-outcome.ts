@@ -128,8 +128,8 @@ export interface StartOver {
 }
 
 /**
- * The part that ends an attempt. If the task ends and has a retention of 0, `sweep` is a second
- * part that removes it afterwards.
+ * The part that ends an attempt. If the task ends, has a retention of 0, and neither has steps nor
+ * is one, `sweep` is a second part that removes it afterwards.
  */
 export interface FinishPart extends Ending {
   readonly sweep: Part | undefined;

@@ -7,11 +7,11 @@
  * with steps to undo first returns to its queue to undo them; with `undo: false`, `terminate.ts`
  * ends it by force instead.
  *
- * A running task is only asked to stop. The commit writes a request beside its state, a message to
- * its worker, and a deadline for the Beat, in case the handler does not stop within the grace
- * period. The state itself stays unchanged, so the attempt can still write, and if the handler
- * finishes first, its outcome counts. Once the request exists, the task never waits again, because
- * every commit that would make it wait requires that there is no request.
+ * Without that option, a running task is only asked to stop. The commit writes a request beside its
+ * state, a message to its worker, and a deadline for the Beat, in case the handler does not stop
+ * within the grace period. The state itself stays unchanged, so the attempt can still write, and if
+ * the handler finishes first, its outcome counts. Once the request exists, the task never waits
+ * again, because every commit that would make it wait requires that there is no request.
  *
  * If the caller dies before the commit, nothing was requested; after it, the request stands. If the
  * worker dies, the process that cleans up after it finds the request, and ends the task as

@@ -1,7 +1,7 @@
 /**
  * Helpers for "deferring" a task: it stays `scheduled` until certain other tasks have ended, and
- * then the Beat starts it (`retry/deferral.ts`). Its state's `waitsFor` tells people what it is
- * waiting for.
+ * then the Beat or a worker starts it (`retry/deferral.ts`). Its state's `waitsFor` tells people
+ * what it is waiting for.
  */
 import { DEFERRED_CHECK_MS, deferredUntil } from "../../task/records/next-state.ts";
 import type { Outcome } from "./attempt-outcome.ts";

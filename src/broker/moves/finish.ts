@@ -64,8 +64,8 @@ export interface Ended {
   /** For a step: its parent's state just before the commit. */
   readonly parent: ParentSeen | undefined;
   /**
-   * If the task has a retention of 0: the part that removes it. Commit that once those who wait for
-   * the task have seen its end.
+   * If the task has a retention of 0, and neither has steps nor is one: the part that removes it.
+   * Commit that once those who wait for the task have seen its end.
    */
   readonly sweep: Part | undefined;
   /** For a step: the state that was stored. */

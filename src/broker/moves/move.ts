@@ -5,7 +5,7 @@
  * - the task's index entries, which follow from its state (`task/records/index-entries.ts`);
  * - at the end of a step, the update of its parent workflow, such as waking it;
  * - at the end of a workflow, the key `over/{id}`, which keeps its remaining steps from starting;
- * - at a failure, the *hook*: a new task that runs the definition's `onFailed`.
+ * - at a failure or expiry, the *hook*: a new task that runs the definition's `onFailed`.
  *
  * The result is a `Part`: guards, and writes that apply only if all guards hold.
  *
@@ -51,11 +51,10 @@ export interface MoveFacts {
 }
 
 /**
- * Builds the part that moves a task from the state `from` to `wanted`. The stored state differs
- * from `wanted` in two cases:
+ * Builds the part that moves a task from the state `from` to `wanted`. There are two exceptions:
  *
- * - A workflow that fails or is cancelled with steps to undo does not end yet. It becomes pending,
- *   so that a worker runs its undos (`begin-undo.ts`).
+ * - A workflow that fails or is cancelled with steps to undo does not end yet. It waits again, so
+ *   that a worker runs its undos (`begin-undo.ts`).
  * - A workflow that ends before its undos are complete ends as a failed undo.
  *
  * The state's key is the part's `witness`: after a lost response, its value shows whether the part

@@ -112,7 +112,7 @@ export async function endOverdue(
   const { queue } = positionOf(task.spec, task.state);
   const { failedMs } = await readRetention(store, task.spec, queue);
   const parent = await readParent(store, task.spec);
-  // Only a failure starts the `onFailed` hook. A workflow that is cut off during its undos fails.
+  // A cancel starts no `onFailed` hook, unless it cuts off the undos, which fails the workflow.
   const fails = overdue.to !== "cancelled" || isUndoing(task.state);
   const ending = fails ? await withPublishedHook(store, task, find) : task;
   const facts = { parent, also, seeds: usesSeeds(store) };

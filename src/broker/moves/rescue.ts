@@ -76,7 +76,7 @@ export interface RescueFacts {
  *
  * 1. A cancel was requested: the task is cancelled.
  * 2. It has begun under `atMostOnce` (`state.began`), or is found guilty of killing its workers
- *    ({@link blameFor}): it fails.
+ *    ({@link blameFor}) and no outage explains the loss: it fails.
  * 3. Otherwise it returns to its old position in the queue.
  *
  * The part applies if the worker is gone, the task still runs under it, and no cancellation was

@@ -4,7 +4,7 @@
  * each task. Workers use the other functions to start suspicious tasks in isolation.
  *
  * **Counting losses.** Usually nothing shows what killed a process, so the *loss* counts against
- * all tasks that the worker held. There are three exceptions:
+ * all tasks that the worker held. There are three special cases:
  *
  * - The worker had been told to stop, and so was killed from outside. No task is blamed.
  * - The process has recorded the task whose unhandled error ended it, the *stray*
@@ -25,10 +25,10 @@
  * on a restarted worker. It fails after {@link ACCUSED_MAX} accusations in a row. In any case, a
  * task fails after {@link LOST_WORKERS_MAX} losses.
  *
- * **Acquittal.** A task whose attempt ends without the loss of its worker is no longer a suspect. A
- * workflow's losses also count from zero once its attempt has recorded a step: one that kills its
- * workers would reach the same step each time, and record nothing new. Steps that run as tasks
- * elsewhere prove nothing about the workflow, so their ends do not count.
+ * **Acquittal.** A task that ends an attempt itself, by a failure, a snooze or a sleep, is no
+ * longer a suspect. A workflow's losses also count from zero once its attempt has recorded a step:
+ * one that kills its workers would reach the same step each time, and record nothing new. Steps
+ * that run as tasks elsewhere prove nothing about the workflow, so their ends do not count.
  */
 
 import { hasSteps, lossesOf } from "../../task/records/current.ts";
@@ -134,7 +134,7 @@ function suspicionLevel(counts?: Partial<Counts>): number {
   return lost < SUSPECT_FROM ? 0 : Math.min(lost, SUSPECT_FROM + 1);
 }
 
-/** The new counters of a task whose attempt has ended without the loss of its worker. */
+/** The new counters of a task that has ended an attempt itself. */
 export function acquitted(counts: Partial<Counts>): Partial<Counts> {
   return afterAcquittal(counts, hasSteps(counts) ? 0 : SUSPECT_FROM - 1);
 }

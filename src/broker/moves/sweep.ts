@@ -1,8 +1,8 @@
 /**
  * Builds the transactions that remove ended tasks whose retention is over.
  *
- * The commit that ends a task also writes an *expire entry*, a key that is sorted by the time at
- * which the task is to be removed. It has one of two forms:
+ * The commit that ends a top-level task also writes an *expire entry*, a key that is sorted by the
+ * time at which the task is to be removed. It has one of two forms:
  *
  * - `expire/{minute}/{id}` is for one task.
  * - `expire/{minute}/#{ULID}` is shared by tasks that ended in one commit, and lists their ids.

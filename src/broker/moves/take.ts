@@ -72,7 +72,7 @@ export interface ReadyEntry {
   readonly bytes: number;
   /** The task's queue, priority and age, parsed from the key. */
   readonly position: ReadyPosition;
-  /** The permits that the worker has chosen for the take. Required for a task with limits. */
+  /** The permits chosen for the take. Required for every task that waits in a subqueue. */
   readonly permits?: Permits;
 }
 
@@ -122,9 +122,9 @@ export interface TakerFacts {
   /** The revision of a queue's settings as the worker knows them; 0 without a record. */
   settingsRevision(queue: string): Revision;
   /**
-   * The revision of the worker's `refused` key. Takes are guarded by it, so the worker can
-   * invalidate delayed copies of them by rewriting the key (`refused-takes.ts`). Absent if
-   * something else invalidates such copies.
+   * The revision of the worker's `refused` key. The takes of steps and of tasks with permits are
+   * guarded by it, so the worker can invalidate delayed copies of them by rewriting the key
+   * (`refused-takes.ts`). Absent if something else invalidates such copies.
    */
   readonly refusedAt?: Revision;
 }
@@ -179,7 +179,7 @@ export interface TakeBatch {
  * ({@link takenTogether}), because a rescuer that can read some of them may not be allowed to touch
  * others.
  *
- * A task's part has these guards:
+ * Besides those for permits and the `refused` key, a task's part has these guards:
  *
  * - Its ready entry is as it was read. The state needs no guard of its own, because every change of
  *   a waiting task also deletes or rewrites that entry.

@@ -28,7 +28,7 @@ export type Woken = "woken" | "later" | "over";
 
 /**
  * Wakes a sleeping task, and records that its handler is to stay awake for `awakeMs`. Does nothing
- * if the task has ended or has another `generation`, which means that it was retried manually.
+ * if the task has ended or has another `generation`, as after a manual retry.
  *
  * @throws TaskNotFoundError (`TASK_NOT_FOUND`) and what the store throws.
  */

@@ -3,8 +3,8 @@
  * is one run of an agent's method for a task. The list is merged from three sources:
  *
  * - *Recorded* calls. Normally an agent stores an `Acceptance` record before it begins a method.
- * - *Unrecorded* calls, of agents that store no such records. They are found by reading the running
- *   tasks, whose progress records name their agents.
+ * - *Unrecorded* calls, which have no such record. They are found by reading the running tasks,
+ *   whose progress records name their agents.
  * - *Stray* calls, which were declared lost although their methods still run. The agent lists them
  *   in its own record.
  */

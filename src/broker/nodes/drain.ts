@@ -2,9 +2,9 @@
  * Implements draining and resuming a node. A drained node finishes its running calls and gets no
  * new ones, for example before maintenance.
  *
- * A drain is the key `drain/{name}`. An agent records each call before it begins it, in a commit
- * that requires this key to be absent. The agent also follows the key, and reports in its own
- * record that it has no `free` slots, and later that it is `drained`: its last call has ended.
+ * A drain is the key `drain/{name}`. An agent normally records a call before it begins it, in a
+ * commit that requires this key to be absent. The agent also follows the key, and reports in its
+ * own record that it has no `free` slots, and later that it is `drained`: its last call has ended.
  */
 
 import { InvalidOptionsError, WaitTimeoutError } from "../../base/errors.ts";

@@ -1,9 +1,10 @@
 /**
- * Lists failed tasks, for `app.tasks.failed` and the dashboard.
+ * Lists failed tasks, for `app.tasks.failed`.
  *
- * Each failed task has a *dead letter*: a small index entry with its name, reason and error, sorted
- * by queue and time of failure. Most filters need only these entries. A filter by node or by
- * `roots` also reads each task, and a filter by tag goes through the tag's index instead.
+ * A failed task has a *dead letter*: a small index entry with its name, reason and error, sorted by
+ * queue and time of failure. A step has one only if its undo has failed. Most filters need only
+ * these entries. A filter by node or by `roots` also reads each task, and a filter by tag goes
+ * through the tag's index instead.
  */
 
 import { type Clock, systemClock } from "../../base/time/clock.ts";

@@ -4,10 +4,10 @@
  *
  * It pages through the index of pending tasks and, on request, that of scheduled tasks. Each task
  * is removed by a `Part` of its own: a conditional transaction that applies only if the task is
- * unchanged. Most tasks are *fresh*, which means unchanged since their enqueue. Their index entries
- * have a copy of the spec, so many are removed per commit without being read. All others, and those
- * that change meanwhile, are read one by one. If the process dies half way, another purge removes
- * the rest.
+ * unchanged. Most tasks are *fresh*, which means unchanged since their enqueue. If the spec is
+ * small, their index entries have a copy of it, so many are removed per commit without being read.
+ * All others, and those that change meanwhile, are read one by one. If the process dies half way,
+ * another purge removes the rest.
  *
  * These tasks stay:
  *

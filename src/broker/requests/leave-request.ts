@@ -2,10 +2,10 @@
  * Stores a call that a user makes inside a database transaction (`tx`) as a *request*: a row in the
  * store's inbox table, which a process carries out after the transaction has committed. This is for
  * calls whose effect depends on the store's state at that time: a signal, a cancel, or an enqueue
- * with a *claim* (the key of `unique`, `throttle` or `debounce`).
+ * with a *claim* (the key of `unique`, `throttle` or `debounce`). Plain enqueues that must not
+ * overtake a request come here too.
  *
- * Whatever can be checked already is checked here, so that the caller gets the error. All reads and
- * writes use the transaction's own connection. A *deposit* is a row for the inbox.
+ * All reads and writes use the transaction's own connection. A *deposit* is a row for the inbox.
  */
 
 import { fieldsIn } from "../../base/values/json.ts";

@@ -163,7 +163,7 @@ export async function requireNoCodec(store: Store): Promise<void> {
     store.get(META_KEY),
     readNamed(store, DEFINITIONS_RANGE, decodePublished),
   ]);
-  // `unused` is set until an app with a codec or a budget opens the store.
+  // `unused` is set only while no app has needed more than layout 1, as one with a codec does.
   const { schema = 1, unused } = meta ? readMeta(meta) : {};
   const allowsCodec = schema >= CODEC_LAYOUT.layout;
   const isPlain = definitions.size > 0 && ![...definitions.values()].some(({ codec }) => codec);

@@ -12,8 +12,8 @@
  * For example, `card` fails and is caught, `wallet` succeeds, and `ship` fails and ends the
  * workflow. The retry keeps `card` and `wallet`, and reruns `ship`.
  *
- * A task's *generation* is 1 plus its manual retries. A failure is *fatal* if it ended the
- * workflow. A *wait* is a step that waits for a signal or a callback. A *chunk* is a task that
+ * A task's *generation* is 1 plus its manual retries and restarts. A failure is *fatal* if it ended
+ * the workflow. A *wait* is a step that waits for a signal or a callback. A *chunk* is a task that
  * handles several inputs of a map, each with its own history. A *position* orders the events of a
  * history.
  *

@@ -64,7 +64,7 @@ function mayHaveBegun(spec: SpecRecord, end: StateRecord): boolean {
   if (end.began || end.state === "succeeded" || hasSteps(end)) return true;
   // No worker has ever worked on the task.
   if (!hasBegun(end)) return false;
-  // It was retried manually, so an earlier run may have begun; or an agent has accepted its call.
+  // It has had an earlier run, which may have begun; or an agent has accepted its call.
   if (generationOf(end) > 1 || end.accepted) return true;
   // The input is checked before the handler is called.
   if (end.error?.code === "INVALID_INPUT" && end.attempt === 1) return false;

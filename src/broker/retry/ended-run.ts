@@ -6,10 +6,10 @@
  * `function` (`ctx.step`), `task` (`ctx.run`), `tasks` (`ctx.map`), `time` or `signal`. Races and
  * undos have records too. A step of the kind `task` normally has its outcome in its child task.
  *
- * A *position* orders the events of a history. A task's *generation* is 1 plus its manual retries.
- * A step is *forgotten* if a retry has discarded it. A *chunk* is a task that handles several
- * inputs of a map. A child that is still *open* (unfinished) will be cancelled, and is shown as it
- * will end.
+ * A *position* orders the events of a history. A task's *generation* is 1 plus its manual retries
+ * and restarts. A step is *forgotten* if a retry has discarded it. A *chunk* is a task that handles
+ * several inputs of a map. A child that is still *open* (unfinished) will be cancelled, and is
+ * shown as it will end.
  */
 
 import { readBounded } from "../../store/bounded-reads.ts";
