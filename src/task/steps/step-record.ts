@@ -94,7 +94,7 @@ const STEP = {
    * measured.
    */
   late: "number?",
-  /** In the record of an undo: the `late` of its step, which has no record if it is interrupted. */
+  /** For an `unsure` undo: the `late` of its step, which has no record if it is interrupted. */
   stepLate: "number?",
   /** Set if I/O may have preceded its request: the revision of the last result before that. */
   after: "number?",

@@ -4,9 +4,13 @@ import { createWorld } from "../../support/world.ts";
 
 const go = defineSignal("go");
 
-test.each([300, 8_000])(
-  "undo: a race undoes an interrupted step that its loser began after %i ms of its own I/O",
-  async (ms) => {
+test.each([
+  { ms: 300, undoIfUnsure: true, effects: ["charge", "charge", "refund"] },
+  { ms: 8_000, undoIfUnsure: true, effects: ["charge", "charge", "refund"] },
+  { ms: 300, undoIfUnsure: false, effects: ["charge"] },
+])(
+  "undo: a loser's step is interrupted after $ms ms of its own I/O; undoIfUnsure: $undoIfUnsure",
+  async ({ ms, undoIfUnsure, effects }) => {
     await using world = createWorld();
     const did: string[] = [];
     const charge = () => {
@@ -21,7 +25,7 @@ test.each([300, 8_000])(
           async pay() {
             await world.clock.sleep(ms);
             const undo = () => void did.push("refund");
-            await ctx.step("charge", charge, { undoIfUnsure: true, undo });
+            await ctx.step("charge", charge, { undoIfUnsure, undo });
           },
         }),
     });
@@ -34,6 +38,6 @@ test.each([300, 8_000])(
     await task.signal(go);
     await app.createWorker({ awake: "1h" }).start();
     expect(await world.drive(task.settle())).toMatchObject({ state: "succeeded" });
-    expect(did.at(-1)).toBe("refund");
+    expect(did).toEqual(effects);
   },
 );

@@ -141,7 +141,8 @@ export class Undos implements StepUndos {
     if (!hasUndo || (stored && !stored.record.done && stored.record.unsure === unsure))
       return undefined;
     host.commits.declaresUndo();
-    const late = facts.late ? { stepLate: facts.late } : undefined;
+    // Only an `unsure` undo runs without a result, so only then must a replay wait for the step.
+    const late = unsure && facts.late ? { stepLate: facts.late } : undefined;
     const record = { ...attachedFacts(facts), name, ...(unsure && { unsure }), ...late };
     return journal.write(attachedKey(key, "undo"), record);
   }
