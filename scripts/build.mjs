@@ -309,6 +309,8 @@ async function buildPage(folder) {
   const shared = main?.imports.find(({ kind }) => kind === "import-statement");
   if (!shared) throw new Error("The page's script has no shared chunk.");
   const named = page
+    // The comments of the inline script are for us, not for every browser.
+    .replace(/^ *\/\/.*\n/gm, "")
     .replace("shared.js", basename(shared.path))
     .replace(
       /assets\/(main\.js|style\.css)/g,

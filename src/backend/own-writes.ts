@@ -26,7 +26,8 @@ let writesInProcess = 0;
 
 /** Remembers the app's last write, and its last change of each of 4,096 tasks. */
 export class OwnWrites {
-  #lastRevision: Revision = 0;
+  /** The revision of the latest write. */
+  last: Revision = 0;
   readonly #changedAtById = new Map<string, Revision>();
   readonly #clock: Clock;
   /** The newest revision that was evicted from `#changedAtById`. */
@@ -83,7 +84,7 @@ export class OwnWrites {
 
   /** Records a transaction that was applied at `revision`. */
   note({ guards }: Part, revision: Revision): void {
-    this.#lastRevision = Math.max(this.#lastRevision, revision);
+    this.last = Math.max(this.last, revision);
     if (!this.#hasJustWrittenLast) {
       this.#firstOfTurn = revision;
       this.#clock.nextTurn(() => {
@@ -110,17 +111,14 @@ export class OwnWrites {
 
   /** Whether a write of the app at this revision may belong to an epoch that has ended. */
   mayBeLost(revision: Revision): boolean {
-    return (
-      this.#epochSince !== undefined &&
-      (revision <= this.#epochSince || revision > this.#lastRevision)
-    );
+    return this.#epochSince !== undefined && (revision <= this.#epochSince || revision > this.last);
   }
 
   /** Discards all remembered revisions. Call this when a new epoch of the store has begun. */
   forget({ since }: Epoch): void {
     this.#epochSince = since;
     this.#firstOfTurn = undefined;
-    this.#lastRevision = 0;
+    this.last = 0;
     this.#newestEvicted = 0;
     this.#changedAtById.clear();
   }
