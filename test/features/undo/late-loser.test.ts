@@ -25,7 +25,8 @@ test.each([
           async pay() {
             await world.clock.sleep(ms);
             const undo = () => void did.push("refund");
-            await ctx.step("charge", charge, { undoIfUnsure, undo });
+            if (undoIfUnsure) await ctx.step("charge", charge, { undoIfUnsure, undo });
+            else await ctx.step("charge", charge, { undo });
           },
         }),
     });
