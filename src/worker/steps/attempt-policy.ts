@@ -1,7 +1,6 @@
 /**
- * The workflow engine runs each `ctx.step` as a series of *tries*. It asks this class what follows
- * a failed try and whether the next may start, and tells it when the handler's timeout should
- * count. The answers come from the running attempt and its worker.
+ * Tells the workflow engine what follows a failed try of a `ctx.step`, and whether the next try may
+ * start. The answers come from the running attempt and its worker.
  */
 
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
@@ -28,34 +27,26 @@ export class AttemptPolicy implements HostPolicy {
     return this.#run.timeout;
   }
 
-  /**
-   * Decides what follows a try without a result, such as a retry or a failure. `end` is what the
-   * try has thrown, or the `snooze()` or `retryAt()` that it has returned.
-   */
+  /** `end` is what a try has thrown, or the `retryAt()` that it has returned. */
   async judge(
     end: unknown,
     tries: number,
     retry: RetryRecord | undefined,
     isUndo: boolean,
   ): Promise<Outcome> {
-    await this.pausesLimit(end);
+    await this.pauseLimitFor(end);
     const outcome = this.#options.verdict(end, tries, retry, isUndo);
-    // `isExhausted`: the step has failed only because no try is left.
     return isExhausted(outcome) ? this.unlessInterrupted(outcome) : outcome;
   }
 
-  /**
-   * Requeues the task instead of failing it, if a signal such as SIGTERM may have caused the error.
-   */
+  /** Requeues the task instead of failing it, if SIGTERM or the like may have caused the error. */
   async unlessInterrupted(outcome: Outcome): Promise<Outcome> {
     if (this.#run.aborted === "timeout") return outcome;
     return unlessInterrupted(this.#deps.interruption, outcome);
   }
 
-  /**
-   * Pauses the task's limit if the error says that a service wants a pause. Returns true if it did.
-   */
-  async pausesLimit(end: unknown): Promise<boolean> {
+  /** Pauses the task's limit if the error asks for that. Returns whether it did. */
+  async pauseLimitFor(end: unknown): Promise<boolean> {
     const { spec } = this.#run;
     return spec?.limits ? pauseLimit(this.#deps.store, this.#deps.runtime, spec, end) : false;
   }
@@ -74,12 +65,10 @@ export class AttemptPolicy implements HostPolicy {
     return mayTry;
   }
 
-  /** Called when a step has exceeded the task's timeout. */
   timedOut(): void {
     this.#run.timedOut();
   }
 
-  /** Called with `true` when the handler runs its own code, so that its timeout counts. */
   runs(ownCode: boolean): void {
     this.#run.runs(ownCode);
   }

@@ -1,10 +1,9 @@
 /**
- * Limits how many workflow handlers stay *awake*: in a worker's memory while they wait for steps.
- * An awake handler continues without a replay, but uses memory. To *evict* it is to put its task to
- * sleep now, so that a later attempt replays it.
+ * Limits how many workflow handlers stay awake: in a worker's memory while they wait for steps.
+ * Such a handler continues without a replay, but uses memory.
  *
- * If too many are awake, the one that has waited longest is evicted. If memory is short, the newest
- * is evicted too, because it may hold much more than the oldest has freed.
+ * If too many are awake, the one that has waited longest is evicted: its task goes to sleep. If
+ * memory is short, so is the newest, because it may hold much more than the oldest has freed.
  */
 import { getHeapStatistics } from "node:v8";
 
@@ -23,23 +22,17 @@ export interface AwakeHandler {
 
 /** Keeps count of the handlers that are awake. */
 export class AwakeHandlers {
-  /**
-   * Set by the worker. Called with the number of handlers per queue; `undefined` if there are none.
-   */
+  /** Set by the worker. Gets the number of handlers per queue; `undefined` if there are none. */
   report: (awake: Readonly<Record<string, number>> | undefined) => void = () => {};
+  /** Whether the worker is stopping. Workflows are then requeued between two steps. */
+  isEnding = false;
   readonly #slots: { readonly capacity: number };
   /** In the order in which they began to wait. */
   readonly #waiting = new Set<AwakeHandler>();
   readonly #byQueue = new Map<string, number>();
-  #isEnding = false;
 
   constructor(slots: { readonly capacity: number }) {
     this.#slots = slots;
-  }
-
-  /** Whether the worker is stopping. Workflows are then requeued between two steps. */
-  get isEnding(): boolean {
-    return this.#isEnding;
   }
 
   /** Notes that a handler waits. Returns a function to call once, when it goes on. */
@@ -60,7 +53,7 @@ export class AwakeHandlers {
 
   /** Evicts all handlers, because the worker stops. */
   end(): void {
-    this.#isEnding = true;
+    this.isEnding = true;
     for (const each of this.#waiting) each.evict();
   }
 

@@ -10,7 +10,7 @@
  * The object that the handler got is not compared, because the handler may change it. Only digests
  * are kept, and no attempt waits for the check.
  */
-import { createHash } from "node:crypto";
+import { hash } from "node:crypto";
 import { remember } from "../../base/collections/remember.ts";
 import { publish } from "../../base/events/events.ts";
 import { outside } from "../../base/events/outside.ts";
@@ -72,7 +72,8 @@ export class InputCheck {
     sample.comparisons += 1;
     if (sample.stored !== storedDigest(spec)) return;
     void Promise.all([sample.fields, validatedFields(task, spec)]).then(([before, now]) => {
-      const field = before && now && firstDifference(before, now);
+      if (!before || !now) return;
+      const field = [...before.keys(), ...now.keys()].find((at) => before.get(at) !== now.get(at));
       if (field === undefined || this.#warnedTypes.has(name)) return;
       this.#warnedTypes.add(name);
       publish("etask:task:input-changed", { id, name, field: shortened(field, FIELD_LENGTH_MAX) });
@@ -81,16 +82,11 @@ export class InputCheck {
 }
 
 /**
- * Validates the stored input, outside of the task's async context, and digests the result. Resolves
- * to `undefined` if the schema refuses the input, which the next replay reports anyway.
+ * Validates outside of the task's async context. A refused input is reported by the next replay.
  */
 function validatedFields(task: RegisteredTask, spec: SpecRecord): Promise<Fields | undefined> {
   const validate = async () => fieldsOf(await parseWith(task.input, "input", copyJson(spec.input)));
   return outside(validate).catch(() => undefined);
-}
-
-function firstDifference(one: Fields, other: Fields): string | undefined {
-  return [...one.keys(), ...other.keys()].find((path) => one.get(path) !== other.get(path));
 }
 
 /**
@@ -100,8 +96,8 @@ function firstDifference(one: Fields, other: Fields): string | undefined {
 function fieldsOf(input: unknown): Fields {
   const fields = new Map<string, string>();
   const queue: [path: string, value: unknown][] = [["input", input]];
-  for (const [path, given] of queue) {
-    const value = comparable(given);
+  for (const [path, raw] of queue) {
+    const value = comparable(raw);
     const isLeaf = typeof value !== "object" || value === null;
     fields.set(path, isLeaf ? digest(String(value)) : "object");
     if (isLeaf) continue;
@@ -124,5 +120,5 @@ function storedDigest({ name, input }: SpecRecord): string {
 }
 
 function digest(data: string | Uint8Array): string {
-  return createHash("sha256").update(data).digest("base64");
+  return hash("sha256", data, "base64");
 }

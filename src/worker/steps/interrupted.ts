@@ -1,9 +1,7 @@
 /**
- * Keeps a stop signal such as SIGTERM from failing a task for good.
- *
- * The signal may itself make a handler throw, for example by ending a child program that the
- * handler uses. If that happens in the task's last allowed attempt, the task is requeued instead of
- * failed. A crash of the worker would not have used up the attempt either.
+ * Keeps a stop signal such as SIGTERM from failing a task for good. The signal may itself make a
+ * handler throw, for example by ending a child program. In the task's last allowed attempt, the
+ * task is then requeued instead of failed. A crash would not have used up the attempt either.
  */
 
 import type { Interruption } from "../../base/process/interruption.ts";

@@ -1,9 +1,7 @@
 /**
  * Keeps an undo or an `onFailed` hook from starting below a task that was cancelled without undos.
- *
- * An ordinary cancel stops neither undos nor hooks. A cancel without undos therefore leaves a
- * "marker" key at the cancelled task. Before a worker starts an undo or a hook, it looks for that
- * marker at each ancestor.
+ * An ordinary cancel stops neither, so such a cancel leaves a marker key at the cancelled task.
+ * Before a worker starts an undo or a hook, it looks for that marker at each ancestor.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";

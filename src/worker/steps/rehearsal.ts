@@ -1,8 +1,6 @@
 /**
  * The hooks through which `testApp` makes a worker replay workflow handlers more often than it
- * would in production. A replay calls the handler again from its start, with the recorded results
- * of its steps. Forcing replays, and comparing them, reveals handlers that are not deterministic. A
- * worker in production has no `Rehearsal`.
+ * would in production, to reveal those that are not deterministic (`forced-replays.ts`).
  */
 import type { SpecRecord } from "../../task/records/records.ts";
 import type { CallTrace } from "./replay-check.ts";
@@ -14,17 +12,11 @@ export const REHEARSAL: unique symbol = Symbol("etask.rehearsal");
 export interface Rehearsal {
   /** Load isolated tasks only at their first attempt, since a test runs few of an app's tasks. */
   readonly loadsLazily?: boolean;
-  /**
-   * What the last call of each unfinished workflow requested, by id. If absent, nothing is
-   * compared.
-   */
+  /** What each unfinished workflow's last call requested, by id. If absent, nothing is compared. */
   readonly traces?: Map<string, CallTrace>;
   /** Fails the test. */
   fail(error: unknown): void;
-  /**
-   * Whether to replay the handler before its next step ends. `before` is `steps` at the last
-   * replay.
-   */
+  /** Whether to replay the handler before its next event. `before`: `steps` at the last replay. */
   replays(steps: number, before: number): boolean;
   /** The least time for which an idle handler stays in memory before its task goes to sleep. */
   awakeMs(steps: number): number;

@@ -19,9 +19,7 @@ interface Request {
   readonly step: Step;
   /** How many events the handler had received when it requested the step. */
   readonly delivered: number;
-  /**
-   * A copy of the step's input; `undefined` if it is not JSON, such as a promise or an iterator.
-   */
+  /** A copy of the step's input; `undefined` if it is not JSON, such as a promise. */
   readonly input: { readonly value: unknown } | undefined;
 }
 
@@ -34,15 +32,13 @@ export class CallTrace {
     this.#flow = flow;
   }
 
-  /** Notes a request. */
   add(step: Step, input: unknown): void {
     const { call, history } = this.#flow;
-    // Skip steps that a map's iterable requests, because a replay need not read that iterable
-    // again.
+    // A map's iterable has requested this step, and a replay need not read that iterable again.
     if (call) return;
     // For a map (kind `tasks`), compare only its inputs, not its options.
-    const given = step.facts.kind === "tasks" ? Object(input).inputs : input;
-    this.#requests.set(step.key, { step, delivered: history.delivered, input: copyOf(given) });
+    const value = step.facts.kind === "tasks" ? Object(input).inputs : input;
+    this.#requests.set(step.key, { step, delivered: history.delivered, input: copyOf(value) });
   }
 
   /** The error for the first difference. Both calls must have ended, or wait only for steps. */
@@ -77,10 +73,7 @@ export class CallTrace {
   }
 }
 
-/**
- * A key that is the same for a call and its replays. It changes with a new attempt, with `again()`
- * and with a manual retry, after which the handler may rightly take another path.
- */
+/** Equal for a call and its replays. After a retry or `again()`, the path may rightly differ. */
 export function runOf({ spec, attempt }: Pick<Workflow["host"], "spec" | "attempt">): string {
   return [spec.createdAt, spec.round, attempt.state.generation, attempt.state.attempt].join();
 }

@@ -1,7 +1,6 @@
 /**
  * Tells a workflow's handler that waits in memory when one of its child tasks may have ended, or a
- * signal may have come. The handler `listen`s to store keys, such as those of its children's
- * states.
+ * signal may have come. It listens to store keys, such as those of its children's states.
  *
  * If a child runs in this worker, its end is reported at once through `wrote`. For children
  * elsewhere, and for signals and failures, the keys are watched in the store once the handler has
@@ -19,13 +18,9 @@ import { firstChange, untilKeys } from "../../coordination/until-keys.ts";
 import { keyRange } from "../../store/range.ts";
 import type { Revision, Store } from "../../store/store.ts";
 
-/**
- * The delay before keys are watched. Most children in this worker end sooner, and need no watch.
- */
+/** The delay before keys are watched. Most children in this worker end sooner. */
 const WATCH_AFTER_MS = 10;
-/**
- * Above this many keys, the delay grows in proportion: watches cost most when the worker is busy.
- */
+/** Above this many keys, the delay grows in proportion: watches cost most in a busy worker. */
 const KEYS_FEW = 10;
 
 /** How often a watch checks for a lost event. That is soon, as the handler occupies memory. */
@@ -36,14 +31,14 @@ const SUCCESSES_MAX = { count: 1_000, bytesEach: 4_096 };
 
 /** The notifications for the handlers of one worker. */
 export class StepNotifier {
+  /** By key, the states of the last steps that have succeeded here. Each may be outdated. */
+  readonly successes: Map<string, StateSeen> = new Map();
   readonly #store: Store;
   readonly #runtime: Runtime;
   /** The callback for each key that a handler listens to. */
   readonly #listening = new Map<string, () => void>();
   /** The last keys written here while nobody listened: a step may end before its handler waits. */
   readonly #missed = new Map<string, true>();
-  /** By key, the states of the last steps that have succeeded here. */
-  readonly #successes = new Map<string, StateSeen>();
   /** The keys whose watch must not cause a read, because their success is being recorded here. */
   readonly #recording = new Map<string, Promise<unknown>>();
 
@@ -61,15 +56,10 @@ export class StepNotifier {
       this.#recording.delete(key);
       const state = ended?.kind === "succeeded" && ended.stored;
       if (!state || state.value.byteLength > SUCCESSES_MAX.bytesEach) return;
-      remember(this.#successes, key, state, SUCCESSES_MAX.count);
+      remember(this.successes, key, state, SUCCESSES_MAX.count);
     };
     const kept = recorded.then(keep, () => keep());
     this.#recording.set(key, kept);
-  }
-
-  /** The last success that this worker has stored under a key. The key may have changed since. */
-  successAt(key: string): StateSeen | undefined {
-    return this.#successes.get(key);
   }
 
   /** Notes that this worker has written a key. */
@@ -81,8 +71,7 @@ export class StepNotifier {
 
   /**
    * Calls `onChange` when one of the keys has changed, until the returned function is called.
-   * Watches the store from revision `after`. Without `after`, only this worker's writes are
-   * reported.
+   * Watches the store from revision `after`. Without it, reports only this worker's writes.
    */
   listen(keys: readonly string[], after: Revision | undefined, onChange: () => void): () => void {
     if (keys.length === 0) return () => {};
@@ -105,12 +94,7 @@ export class StepNotifier {
     };
   }
 
-  async #watch(
-    key: string,
-    after: Revision,
-    onChange: () => void,
-    signal: AbortSignal,
-  ): Promise<void> {
+  async #watch(key: string, after: Revision, onChange: () => void, signal: AbortSignal) {
     // If the watch fails, as after lost history, report a change too, so that the key is read.
     const wait = { after, signal, check: CHECK };
     await untilKeys(this.#store, [keyRange(key)], wait, firstChange).catch(() => {});

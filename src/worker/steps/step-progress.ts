@@ -1,6 +1,5 @@
 /**
- * Derives a workflow's progress from its steps, for handlers that do not report progress
- * themselves.
+ * Derives a workflow's progress from its steps, for handlers that report none themselves.
  *
  * The percentage is the share of steps that have ended, where each child of a `ctx.map` counts as
  * one. Unless a map collects its failures, only its successful children count. The steps that a
@@ -30,92 +29,88 @@ export class StepProgress {
   readonly #deps: StepsWorker;
   readonly #run: StepsRun;
   #measuredAt: number;
-  /** An earlier attempt may have stored a figure that has not been read yet. */
-  #mayHaveStored: boolean;
-  /** Nothing is reported, because the handler reports progress itself, or the task is a chunk. */
-  #isSilent: boolean;
+  /** An earlier attempt may have stored a percentage that has not been read yet. */
+  #mustReadStored: boolean;
+  /** Set for a chunk, and once it turns out that the handler reports progress itself. */
+  #isDisabled: boolean;
   #percent = 0;
-  /** The percentage that was last stored. */
-  #reported = 0;
+  #reportedPercent = 0;
 
   constructor(deps: StepsWorker, run: StepsRun) {
     this.#deps = deps;
     this.#run = run;
     this.#measuredAt = deps.runtime.clock.monotonic();
-    this.#mayHaveStored = run.attempt.ready.attempt !== undefined;
+    this.#mustReadStored = run.attempt.ready.attempt !== undefined;
     // A chunk calls its handler for several inputs, so the steps of one call say nothing.
-    this.#isSilent = run.spec?.chunk === true;
+    this.#isDisabled = run.spec?.chunk === true;
   }
 
   /**
    * Called whenever the handler waits in memory. Reports a higher percentage if the period is over.
    * Returns the milliseconds after which to call this again if nothing else happens.
    */
-  async awake(steps: Iterable<Step>): Promise<number> {
-    if (this.#isSilent) return Number.POSITIVE_INFINITY;
-    const leftMs = this.#measuredAt + PERIOD_MS - this.#deps.runtime.clock.monotonic();
+  async reportIfDue(steps: Iterable<Step>): Promise<number> {
+    if (this.#isDisabled) return Number.POSITIVE_INFINITY;
+    const now = this.#deps.runtime.clock.monotonic();
+    const leftMs = this.#measuredAt + PERIOD_MS - now;
     if (leftMs > 0) return leftMs;
-    this.#measuredAt += PERIOD_MS - leftMs;
-    await this.#update(steps);
-    if (!this.#isSilent && this.#percent > this.#reported) this.#report(true);
+    this.#measuredAt = now;
+    await this.#measure(steps);
+    if (this.#percent > this.#reportedPercent) this.#report("now");
     return Number.POSITIVE_INFINITY;
   }
 
-  /** Called when the task falls asleep. Returns the percentage that each child task is worth. */
-  async asleep(steps: Iterable<Step>): Promise<{ readonly share?: number }> {
-    if (this.#isSilent) return {};
-    const left = await this.#update(steps);
-    if (this.#isSilent || !this.#report(false)) return {};
-    return left > 0 && Number.isFinite(left) ? { share: (100 - this.#percent) / left } : {};
+  /** Returns as `share` the percentage that each remaining child task is worth, if known. */
+  async reportBeforeSleep(steps: Iterable<Step>): Promise<{ readonly share?: number }> {
+    if (this.#isDisabled) return {};
+    const remaining = await this.#measure(steps);
+    this.#report("with the outcome");
+    const hasShare = !this.#isDisabled && remaining > 0 && Number.isFinite(remaining);
+    return hasShare ? { share: (100 - this.#percent) / remaining } : {};
   }
 
-  /**
-   * Reports the percentage: now if `goesOn`, else with the outcome. Returns false if the handler
-   * reports its own.
-   */
-  #report(goesOn: boolean): boolean {
-    this.#reported = this.#percent;
-    this.#isSilent = !this.#run.stepsAt(this.#percent, goesOn);
-    return !this.#isSilent;
+  #report(when: "now" | "with the outcome"): void {
+    if (this.#isDisabled) return;
+    this.#reportedPercent = this.#percent;
+    const isAccepted = this.#run.stepsAt(this.#percent, when === "now");
+    this.#isDisabled = !isAccepted;
   }
 
-  /** Updates the figure. Returns the number of steps left; `Infinity` while unknown. */
-  async #update(steps: Iterable<Step>): Promise<number> {
-    if (this.#mayHaveStored) await this.#readStored();
-    const { known, ended } = tallyOf(steps, this.#run.spec);
-    // The size of a step with many tasks may be unknown until the first ones have started.
-    const percent = known > 0 ? Math.min((100 * ended) / known, STEPS_PERCENT_MAX) : 0;
+  /** Updates the percentage. Returns the number of steps left; `Infinity` while unknown. */
+  async #measure(steps: Iterable<Step>): Promise<number> {
+    if (this.#mustReadStored) await this.#readStored();
+    const { total, ended } = countSteps(steps, this.#run.spec);
+    const percent = total > 0 ? Math.min((100 * ended) / total, STEPS_PERCENT_MAX) : 0;
     this.#percent = Math.max(this.#percent, percent);
-    return known - ended;
+    return total - ended;
   }
 
-  /** Reads the progress from before this attempt, and whether the handler reported it. */
   async #readStored(): Promise<void> {
-    const { id } = this.#run.attempt;
-    const entry = await this.#deps.store.get(taskKey(id, "progress"));
-    const before = entry && readOr(entry, decodeProgress);
-    this.#mayHaveStored = false;
-    if (!before) return;
-    this.#isSilent = before.bySteps === undefined;
-    this.#percent = before.percent;
-    this.#reported = before.percent;
+    const entry = await this.#deps.store.get(taskKey(this.#run.attempt.id, "progress"));
+    const stored = entry && readOr(entry, decodeProgress);
+    this.#mustReadStored = false;
+    if (!stored) return;
+    // Without `bySteps`, the handler itself has reported it.
+    this.#isDisabled = stored.bySteps === undefined;
+    this.#percent = stored.percent;
+    this.#reportedPercent = stored.percent;
   }
 }
 
 /** Counts all steps and the ended ones. For a canvas, adds the steps that it will still request. */
-function tallyOf(steps: Iterable<Step>, spec: SpecRecord | undefined) {
-  // `lists` counts the maps, `tasks` the other steps, and `longest` is the size of the largest map.
-  const sum = { known: 0, ended: 0, tasks: 0, lists: 0, longest: 1 };
+function countSteps(steps: Iterable<Step>, spec: SpecRecord | undefined) {
+  const sum = { total: 0, ended: 0, maps: 0, otherSteps: 0, largestMap: 1 };
   for (const { work, kind, hasEnded } of steps) {
-    const tally = work.tally?.() ?? { known: 1, ended: hasEnded ? 1 : 0 };
-    sum.known += tally.known;
-    sum.ended += tally.ended;
-    sum[kind === "tasks" ? "lists" : "tasks"] += 1;
-    if (kind === "tasks") sum.longest = Math.max(sum.longest, tally.known);
+    const { known: size, ended } = work.tally?.() ?? { known: 1, ended: hasEnded ? 1 : 0 };
+    const isMap = kind === "tasks";
+    sum.total += size;
+    sum.ended += ended;
+    sum[isMap ? "maps" : "otherSteps"] += 1;
+    if (isMap) sum.largestMap = Math.max(sum.largestMap, size);
   }
   if (spec?.name !== CANVAS) return sum;
-  const { tasks, lists } = partsOf((spec.input as CanvasInput).plan);
-  // A later map usually runs over the results of an earlier one, so it is assumed to be as long.
-  const ahead = tasks - sum.tasks + (lists - sum.lists) * sum.longest;
-  return { known: sum.known + ahead, ended: sum.ended };
+  const { tasks: plannedTasks, lists: plannedMaps } = partsOf((spec.input as CanvasInput).plan);
+  // A later map usually runs over the results of an earlier one, so it is assumed to be as large.
+  const ahead = plannedTasks - sum.otherSteps + (plannedMaps - sum.maps) * sum.largestMap;
+  return { total: sum.total + ahead, ended: sum.ended };
 }

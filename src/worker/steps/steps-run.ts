@@ -1,7 +1,6 @@
 /**
- * The interfaces through which the code for workflow steps (`attempt-steps.ts`) uses a worker: the
- * running attempt, the worker's shared services, and the settings for that attempt. They keep the
- * steps from depending on the worker's classes.
+ * The interfaces through which `attempt-steps.ts` uses a worker, without depending on its classes:
+ * the running attempt, the worker's shared services, and the settings for that attempt.
  */
 
 import type { MicrotaskRun } from "../../base/async/microtasks.ts";
@@ -35,7 +34,6 @@ import type { StepNotifier } from "./step-notifier.ts";
 /** The attempt whose handler requests steps. `run/attempt-run.ts` implements it. */
 export interface StepsRun {
   readonly attempt: Attempt;
-  /** What was enqueued: the task's name, input and options. */
   readonly spec: SpecRecord | undefined;
   readonly task: RegisteredTask | undefined;
   readonly output: {
@@ -58,20 +56,14 @@ export interface StepsRun {
   readonly streams: HostStreams | undefined;
   /** Returns the attempt's streams, and creates them at the first use. */
   usesStreams(prefix: string): HostStreams;
-  /** Takes back the output that the children of the selected steps gave the workflow's readers. */
-  forgetShown(isMeant: (step: string) => boolean): Promise<void>;
+  /** Retracts the stream output that was copied from the child tasks of the selected steps. */
+  forgetShown(isSelected: (step: string) => boolean): Promise<void>;
   /** Notes that the task's state is being rewritten. Resolves when `attempt` is up to date. */
   tracksWrite(done: Promise<Attempt | undefined>): Promise<void>;
-  /**
-   * After a write under `attempt` was refused: true if the task is lost, false if this attempt has
-   * only rewritten its state meanwhile.
-   */
+  /** Whether a refused write as `attempt` means a lost task, not a state rewritten meanwhile. */
   lostBy(attempt: Attempt): Promise<boolean>;
-  /**
-   * Reports progress that is derived from the steps: now if `goesOn`, else with the outcome.
-   * Returns false if the handler reports its progress itself.
-   */
-  stepsAt(percent: number, goesOn: boolean): boolean;
+  /** Sets progress, now or with the outcome. Returns false if the handler reports its own. */
+  stepsAt(percent: number, writesNow: boolean): boolean;
   /** Shows users what the handler waits for in memory; `undefined` when it continues. */
   waits(wait: AwakeWait | undefined): void;
   /** Ends the attempt with this outcome, and abandons the handler. */
@@ -111,7 +103,7 @@ export interface StepsWorker extends Omit<StepsDeps, "store"> {
   readonly permits: Pick<PermitView, "budgetsOf" | "chargeTry" | "unchargedTry" | "note">;
   /** Set only under `testApp`, which forces extra replays. */
   readonly rehearsal: Rehearsal | undefined;
-  /** Returns the means to create a child and take it for this worker in the same commit. */
+  /** Lets a new child task be taken by this worker in the commit that creates it. */
   next(): Pick<NextTaker, "commit">;
 }
 
@@ -125,11 +117,8 @@ export interface StepsOptions {
   readonly isStrict: boolean;
   /** Returns the position in its queue for the next child task. */
   nextSequence(): string;
-  /**
-   * Decides the outcome for the error `end` after `tries` failures, by `retry` or the task's
-   * policy.
-   */
-  verdict(end: unknown, tries: number, retry: RetryRecord | undefined, isUndo?: boolean): Outcome;
+  /** Decides the outcome for an error after `tries` failures, by `retry` or the task's policy. */
+  verdict(error: unknown, tries: number, retry: RetryRecord | undefined, isUndo?: boolean): Outcome;
   /** Wakes the task, whose next call of the handler is to stay awake for `awakeMs`. */
   wake(awakeMs: number): void;
 }

@@ -1,14 +1,12 @@
 /**
  * Implements `ctx.answer`, with which a workflow replies to a signal that was sent with `task.ask`.
- * A signal gets at most one answer (rule 14).
  *
  * Each `ctx.waitFor` that receives a signal is noted here. `ctx.answer` finds that wait, and writes
  * the answer under the key that the sender watches. The same commit adds a record to the workflow's
- * history, which keeps a replay from writing the answer again. The numbered rules are in
- * `worker/steps/engine/README.md`.
+ * history, which keeps a replay from answering again (rule 14).
  */
 
-import { put } from "../../../store/part.ts";
+import { put, type Write } from "../../../store/part.ts";
 import { StepMisusedError } from "../../../task/define/steps.ts";
 import { failureOf } from "../../../task/failure.ts";
 import { sentKey } from "../../../task/keys/step-keys.ts";
@@ -18,7 +16,17 @@ import type { SentRecord } from "../../../task/records/mail.ts";
 import { WITH_STEPS } from "../../../task/records/task-format.ts";
 import { attachedKey } from "../../../task/steps/forgotten-steps.ts";
 import { compare, START } from "../../../task/steps/history-position.ts";
+import type { StepsHost } from "../engine/host.ts";
 import type { Engine, Step } from "../engine/step.ts";
+
+/** What the sender of a signal gets back: a value or an error. */
+export type SignalAnswer = NonNullable<SentRecord["answer"]>;
+
+/** The write that answers the sender who waits under the id `ask`. */
+export function answerWrite(host: StepsHost, ask: string, answer: SignalAnswer): Write {
+  const sent: SentRecord = { at: host.runtime.clock.now(), answer };
+  return put(sentKey(host.attempt.id, ask), WITH_STEPS.encode(sent));
+}
 
 /** The signals that one call of a handler has received. */
 export class SignalAnswers {
@@ -31,62 +39,64 @@ export class SignalAnswers {
     this.#engine = engine;
   }
 
-  /** Called when the wait `step` hands a signal to the handler. */
   received(step: Step, signal: string): void {
     this.#received.push({ step, signal });
   }
 
   /**
    * Answers the most recent signal with the name `signal`, or with `as`, the signal that the wait
-   * of that name received. `given` is the answer; an `Error` is sent as a failure.
+   * of that name received. A `value` that is an `Error` is sent as a failure.
    *
    * @throws StepMisusedError, NotJsonError or PayloadTooLargeError.
    */
-  give(signal: string, given: unknown, as: string | undefined): void {
-    const { step } =
-      this.#received.findLast(
-        (each) => each.signal === signal && (as === undefined || each.step.name === as),
-      ) ?? {};
+  give(signal: string, value: unknown, as: string | undefined): void {
+    const step = this.#received.findLast(
+      (each) => each.signal === signal && (as === undefined || each.step.name === as),
+    )?.step;
     if (!step || this.#answered.has(step)) {
       const why = step ? "has been answered already" : "has not been received";
+      const wait = as === undefined ? "" : ` of the wait ${as}`;
       throw new StepMisusedError(
-        `The signal ${signal}${as === undefined ? "" : ` of the wait ${as}`} ${why}. Call ctx.answer once for each signal that ` +
+        `The signal ${signal}${wait} ${why}. Call ctx.answer once for each signal that ` +
           "ctx.waitFor has returned, and not after a timeout.",
       );
     }
     const { spec, resultBytesMax } = this.#engine.host;
-    if (given instanceof Error) this.#write(step, { error: failureOf(given) });
-    else this.#write(step, { value: answerOf(spec.name, signal, given, resultBytesMax) });
+    if (value instanceof Error) this.#write(step, { error: failureOf(value) });
+    else this.#write(step, { value: answerOf(spec.name, signal, value, resultBytesMax) });
   }
 
   /**
-   * Whether an earlier call of the handler gave an answer, here or later, that this call has yet to
-   * give. `ctx.since` takes that as proof that older code got past this point (rule 13). Answers
-   * from before a manual retry (of a lower generation) do not count, since the path may differ now.
+   * Whether an earlier call of the handler got past this point, to an answer that this call has yet
+   * to give. If a deploy adds `ctx.since` between a `ctx.waitFor` and its `ctx.answer`, that answer
+   * may be the only record which shows that the old code was here already.
    */
-  get isReplaying(): boolean {
+  get hasAnswerAhead(): boolean {
     const { host, journal, history } = this.#engine;
-    const current = (host.spec.ending ?? journal).generation;
+    // A workflow that is being undone replays the generation that failed, `spec.ending`.
+    const { generation: replayedGeneration } = host.spec.ending ?? journal;
     return this.#received.some(({ step }) => {
-      const stored = history.records.get(attachedKey(step.key, "answer"));
-      const { answeredAfter } = stored?.record ?? {};
-      const generation = generationOf(stored?.record);
-      if (!answeredAfter || generation < current || this.#answered.has(step)) return false;
-      return compare(answeredAfter, history.last) >= 0;
+      const record = history.records.get(attachedKey(step.key, "answer"))?.record;
+      if (!record?.answeredAfter || this.#answered.has(step)) return false;
+      // After a manual retry, the handler may take another path.
+      if (generationOf(record) < replayedGeneration) return false;
+      return compare(record.answeredAfter, history.last) >= 0;
     });
   }
 
-  #write(step: Step, answer: NonNullable<SentRecord["answer"]>): void {
+  #write(step: Step, answer: SignalAnswer): void {
     const { host, journal, history, isClosed, undos } = this.#engine;
     const key = attachedKey(step.key, "answer");
     // `ask` identifies the waiting sender. A signal that was not sent with `task.ask` has none.
     const { ask } = journal.get(step.key)?.record ?? {};
     this.#answered.add(step);
-    // A replay that only collects undos writes no answer. It may get further than the handler did,
-    // and would report work that is about to be undone.
-    if (ask === undefined || journal.get(key) || isClosed || undos.phase) return;
-    const sent: SentRecord = { at: host.runtime.clock.now(), answer };
-    const reply = put(sentKey(host.attempt.id, ask), WITH_STEPS.encode(sent));
+    if (ask === undefined || journal.get(key) || isClosed) return;
+    // The replay for the undos may get further than the handler did, and would report work that is
+    // about to be undone.
+    if (undos.phase !== undefined) return;
+    const reply = answerWrite(host, ask, answer);
+    // All records have the fields of a step. With `late: 0` and `askedAfter: START`, a replay
+    // neither waits for this one, nor counts it as a point that the history has reached.
     const position = { late: 0, askedAfter: START, answeredAfter: history.last };
     // The sender may read the progress as soon as it has the answer.
     host.commits.flushProgress?.();

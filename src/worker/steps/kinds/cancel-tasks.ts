@@ -14,7 +14,7 @@ import type { StoredTask } from "../../../task/read/task-reader.ts";
 import { currentState, isUnstarted } from "../../../task/records/current.ts";
 import { isFinal } from "../../../task/records/state.ts";
 import type { Engine } from "../engine/step.ts";
-import { readMany } from "../map/map-results.ts";
+import { readMapChildren } from "../map/map-results.ts";
 
 /** Most tasks that are cancelled in one commit. */
 const BATCH_MAX = 50;
@@ -27,7 +27,7 @@ export async function cancelTasks(engine: Engine, keys: readonly string[]): Prom
   const cancel = (id: string) =>
     journal.withRetry(() => cancelTask(store, runtime, id, { reason }));
   await mapConcurrent(keys, async (key) => {
-    if (!journal.mayRun(key)) return;
+    if (!journal.mayRun(key)) return; // All its children are known to have ended.
     // `journal.tasks` has the steps of `ctx.run`. Any other step with children is a map.
     if (journal.tasks.has(key)) await cancel(`${attempt.id}/${key}`);
     else await mapConcurrent(await cancelUnstarted(engine, key, reason), cancel);
@@ -36,42 +36,43 @@ export async function cancelTasks(engine: Engine, keys: readonly string[]): Prom
 
 /** Cancels the tasks of a map that have not started. Returns the ids of the other open ones. */
 export async function cancelUnstarted(
-  { host, journal }: Engine,
+  engine: Engine,
   key: string,
   reason: string,
 ): Promise<string[]> {
-  const { store, runtime, giveUp } = host;
-  const started: string[] = [];
-  const cancelBatch = async (tasks: readonly StoredTask[]) => {
-    const [first] = tasks;
-    if (!first) return;
-    const read = () => readRetention(store, first.spec, first.spec.queue);
-    const { failedMs } = await journal.withRetry(read);
-    const { id, heldAt, fence } = host.attempt;
-    // Each part is the conditional transaction that cancels one child. Given no parent's state, it
-    // is guarded by this attempt's hold on the parent, and does not notify the parent.
-    const facts = { failedMs, parent: { id, state: undefined, revision: heldAt ?? fence } };
-    const at = runtime.clock.now();
-    const parts = tasks.map((task) =>
-      cancelledPart(task, currentState(task.spec, task.state), { reason, at }, facts),
-    );
-    const results = await commitUntilKnown(store, parts, runtime, giveUp);
-    for (const [index, { applied }] of results.entries()) {
-      // The child has changed since it was read, so the caller must cancel it on its own.
-      if (!applied) started.push(tasks[index]?.id as string);
-    }
-  };
-  const waiting: StoredTask[] = [];
-  let mayHoldPermits = false;
-  for await (const task of readMany(host, key)) {
-    // With `stops`, a failed child keeps its permits until the map has stopped. Free them below.
-    mayHoldPermits ||= task.spec.parent?.stops === 1;
-    if (isUnstarted(task.state)) waiting.push(task);
-    else if (!isFinal(currentState(task.spec, task.state).state)) started.push(task.id);
-    if (waiting.length === BATCH_MAX) await cancelBatch(waiting.splice(0));
+  const { host, journal } = engine;
+  const stillOpen: string[] = [];
+  const batch: StoredTask[] = [];
+  let mayKeepPermits = false;
+  for await (const task of readMapChildren(host, key)) {
+    // `stops` marks a child that keeps its permits after a failure, until the map has stopped.
+    mayKeepPermits ||= task.spec.parent?.stops === 1;
+    if (isUnstarted(task.state)) batch.push(task);
+    else if (!isFinal(currentState(task.spec, task.state).state)) stillOpen.push(task.id);
+    const isFull = batch.length === BATCH_MAX;
+    if (isFull) stillOpen.push(...(await cancelBatch(engine, batch.splice(0), reason)));
   }
-  await cancelBatch(waiting);
-  const release = () => releaseHolds(store, `${host.attempt.id}/${key}.`);
-  if (mayHoldPermits) await journal.withRetry(release);
-  return started;
+  stillOpen.push(...(await cancelBatch(engine, batch, reason)));
+  const releasePermits = () => releaseHolds(host.store, `${host.attempt.id}/${key}.`);
+  if (mayKeepPermits) await journal.withRetry(releasePermits);
+  return stillOpen;
+}
+
+/** Cancels unstarted tasks in one commit. Returns the ids of those that have changed meanwhile. */
+async function cancelBatch({ host, journal }: Engine, tasks: StoredTask[], reason: string) {
+  const { store, runtime, giveUp } = host;
+  const [first] = tasks;
+  if (!first) return [];
+  const read = () => readRetention(store, first.spec, first.spec.queue);
+  const { failedMs } = await journal.withRetry(read);
+  // A child's end is guarded by its parent's revision. It would also notify the parent, which is
+  // this very attempt, so leave out the parent's state.
+  const { id, fence, heldAt = fence } = host.attempt;
+  const parent = { id, state: undefined, revision: heldAt };
+  const cancel = { reason, at: runtime.clock.now() };
+  const parts = tasks.map((task) =>
+    cancelledPart(task, currentState(task.spec, task.state), cancel, { failedMs, parent }),
+  );
+  const results = await commitUntilKnown(store, parts, runtime, giveUp);
+  return tasks.filter((_, index) => !results[index]?.applied).map((task) => task.id);
 }

@@ -1,6 +1,6 @@
 /**
  * After a manual retry of a workflow, its failed children run again under their old ids. This file
- * retries ("redrives") one such child, when the replayed handler requests its step.
+ * reruns one such child, when the replayed handler requests its step.
  */
 
 import { kindOf } from "../../../base/values/canvas-names.ts";
@@ -18,66 +18,68 @@ import { readRecords, type StoredTask } from "../../../task/read/task-reader.ts"
 import { isUndoing } from "../../../task/records/current.ts";
 import type { Position } from "../../../task/steps/step-record.ts";
 import type { StepsHost } from "../engine/host.ts";
-import { parentRecord } from "./held-above.ts";
+import { parentRecord } from "./child.ts";
 
 /**
- * Runs the failed child `task` again. It gets the input and `expiresAt` that the handler passes
- * now, because the old input may be why it failed. `askedAfter` is the position in the workflow's
- * history at which the handler has requested the step.
+ * Runs a failed child again, with the input and `expiresAt` that the handler passes now, because
+ * the old input may be why it failed. `askedAfter` is the position of the step's request.
  *
  * @throws AttemptStaleError (`ATTEMPT_STALE`) if the workflow's attempt has lost its task.
  */
-export function redriveChild(
+export function rerunChild(
   host: StepsHost,
   stepKey: string,
-  task: StoredTask,
-  { input, limits, tagged, agent, absent }: TakenInput,
-  { options: { expiresAt }, parent: drafted }: EnqueueRequest,
+  child: StoredTask,
+  newInput: TakenInput,
+  template: EnqueueRequest,
   askedAfter?: Position,
 ): Promise<void> {
   const { store, runtime, giveUp } = host;
-  // The limits, tags and agent that follow from the input apply only to an ordinary task. A canvas
-  // (a chain or group of tasks) leaves them to the task that it starts.
-  const derivedFromInput =
-    kindOf(task.spec.name) === task.spec.name ? { limits, tagged, agent } : undefined;
-  // A child keeps its stored input in two cases: it has moved on with `again()` from the very input
-  // that the handler passes now (`origin`), or it only has its undos left to run.
-  const keepsInput = task.spec.origin === digestOf([input]) || isUndoing(task.state);
-  const { retried } = host.spec;
+  const { retried: retryPlan } = host.spec;
+  const inputDigest = digestOf([newInput.input]);
+  const hasOnlyUndosLeft = isUndoing(child.state);
+  // `origin`: the child got this very input at first, and has moved on from it with `again()`.
+  const keepsInput = child.spec.origin === inputDigest || hasOnlyUndosLeft;
   // What the operator chose for this retry (`rerun`) also applies to the child's own steps.
-  const followsRetryPlan =
-    retried?.generation === host.attempt.state.generation && !isUndoing(task.state);
+  const followsPlan = retryPlan?.generation === host.attempt.state.generation && !hasOnlyUndosLeft;
   const edit = {
-    ...(followsRetryPlan && choiceBelow(retried, stepKey)),
-    ...(!keepsInput && { input: { value: input, absent, ...derivedFromInput } }),
+    ...(followsPlan && choiceBelow(retryPlan, stepKey)),
+    ...(!keepsInput && { input: inputEdit(child, newInput) }),
   };
-  const oldParent = task.spec.parent;
-  const isSameWork = keepsInput || digestOf([task.spec.input]) === digestOf([input]);
+  const oldParent = child.spec.parent;
+  const isSameWork = keepsInput || digestOf([child.spec.input]) === inputDigest;
   const parent = {
     ...parentRecord(host, isSameWork ? oldParent : undefined),
+    // Whether a failure keeps its permits stays as it was. `largeResult` is as it is passed now.
     ...(oldParent?.stops && { stops: 1 }),
-    ...(drafted?.large && { large: 1 }),
+    ...(template.parent?.large && { large: 1 }),
   };
+  const { expiresAt } = template.options;
   const asStep = { parent, ...(expiresAt && { expiresAt }), ...(askedAfter && { askedAfter }) };
-  const redrive = async (): Promise<void> => {
+  const commitRetry = async (): Promise<void> => {
     const { attempt } = host;
-    const facts = { clock: runtime.clock, sequence: host.nextSequence(), asStep };
-    const part = await retryPart(store, task, edit, facts);
+    const context = { clock: runtime.clock, sequence: host.nextSequence(), asStep };
+    const part = await retryPart(store, child, edit, context);
     const guards = [...part.guards, attemptHolds(attempt)];
-    // `otherwise` lists the keys to read if a guard fails; they come back in `reads`.
-    const otherwise = [taskKey(attempt.id, "state")];
-    const fenced = { ...part, guards, otherwise };
+    const fenced = { ...part, guards, otherwise: [taskKey(attempt.id, "state")] };
     const [result] = await commitUntilKnown(store, [fenced], runtime, giveUp);
     if (result?.applied) return;
-    // The attempt has rewritten its own state meanwhile, which failed the guard. Try again.
-    if (!(await host.commits.lostBy(attempt))) return redrive();
-    const current = await readRecords(store, task.id);
-    // The child has changed, so it must not be retried from this stale read.
-    if (current.stateRevision !== task.stateRevision) return;
-    // The workflow still holds its task, so an agent's call or a permit that the child inherits has
-    // changed.
-    if (result?.reads[0]?.modRevision === (attempt.heldAt ?? attempt.fence)) return redrive();
+    const hasRewrittenOwnState = !(await host.commits.lostBy(attempt));
+    if (hasRewrittenOwnState) return commitRetry();
+    // A child that has changed must not be retried from a stale read.
+    const { stateRevision } = await readRecords(store, child.id);
+    if (stateRevision !== child.stateRevision) return;
+    const [workflowState] = result?.reads ?? [];
+    const holdsTask = workflowState?.modRevision === (attempt.heldAt ?? attempt.fence);
+    // Then another guard has failed: that of an agent's call, or of a permit the child inherits.
+    if (holdsTask) return commitRetry();
     throw new AttemptStaleError(`This attempt no longer holds task ${host.attempt.id}.`);
   };
-  return untilAnswered(redrive, runtime, giveUp);
+  return untilAnswered(commitRetry, runtime, giveUp);
+}
+
+/** A canvas (a chain or group of tasks) leaves limits, tags and agent to the tasks it starts. */
+function inputEdit({ spec }: StoredTask, { input, absent, limits, tagged, agent }: TakenInput) {
+  const isCanvas = kindOf(spec.name) !== spec.name;
+  return isCanvas ? { value: input, absent } : { value: input, absent, limits, tagged, agent };
 }

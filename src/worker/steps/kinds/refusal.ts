@@ -32,10 +32,7 @@ export function reportRefusal(step: Step, refusal: unknown, tries: number): Fail
   return { tries, at, error, blocked: 1 };
 }
 
-/**
- * Returns the first error in the chain of causes whose message gives a reason. That skips Drizzle's
- * wrapper, "Failed query…", which has only the statement and its values.
- */
+/** The first error among the causes that gives a reason. Skips Drizzle's "Failed query…". */
 export function reasonIn(error: unknown): unknown {
   const hasReason = (cause: object) => /^(?!Failed query)./s.test(Object(cause).message ?? "");
   return [...causesOf(error)].find(hasReason) ?? error;

@@ -3,15 +3,16 @@
  * name, so no attempt creates a second one. The step's own record only says that the child was
  * requested; the result comes from the child's state.
  *
- * Normally the step is `new` until `check` has validated its input, and `ready` until the child is
- * created (`prepare`, then `started`). It is `open` until `read` finds that the child has ended.
+ * | state     | the step waits until                                                           |
+ * |-----------|--------------------------------------------------------------------------------|
+ * | `blocked` | its source has ended, if it has one                                            |
+ * | `new`     | `check` has validated its input                                                |
+ * | `ready`   | the part from `prepare` has created the child, or a failed child has run again |
+ * | `open`    | `read` finds that the child has ended                                          |
  *
- * The input may be the promise of other `ctx.run` steps, its "source", as in
- * `ctx.run(ship, ctx.run(pack, order))`. The step is then `blocked` until these have ended. If the
- * task takes its input unchanged, the step can be "chained": the worker that ends the source
- * creates the child, while the workflow sleeps on.
- *
- * `madeNow(fn)` calls `fn` at once, and returns a getter that gives its result or throws its error.
+ * A source is one or more `ctx.run` steps whose promise is the input, as `pack` is in
+ * `ctx.run(ship, ctx.run(pack, order))`. If `ship` takes that input unchanged, it can be chained:
+ * the worker that ends `pack` creates `ship`, while the workflow sleeps on.
  */
 
 import { AsyncResource } from "node:async_hooks";
@@ -38,20 +39,11 @@ import type { Draft, TaskRead } from "../engine/journal.ts";
 import type { Engine, Step, StepWork } from "../engine/step.ts";
 import type { Waits } from "../engine/waits.ts";
 import { unobserved } from "../heuristics/awaited.ts";
-import {
-  childDraft,
-  childId,
-  childRequest,
-  childSpec,
-  failureOfChild,
-  idTaken,
-  lostItsRace,
-  newTask,
-  noSpace,
-  surrounded,
-} from "./child.ts";
-import { PermitsAbove } from "./held-above.ts";
-import { redriveChild } from "./redrive-child.ts";
+import { applyEnqueueMiddleware, childId, childRequest, childTemplate } from "./child.ts";
+import { childSpec, newTask } from "./child-creation.ts";
+import { failureOfChild, idConflict, lostItsRace, pauseForSpace } from "./child-failures.ts";
+import { ChildLimitCheck } from "./held-above.ts";
+import { rerunChild } from "./redrive-child.ts";
 
 /** The most steps in the source of a chained step. With more, the handler starts the child. */
 const JOIN_MAX = 4;
@@ -75,18 +67,18 @@ export class TaskWork implements StepWork {
   readonly #hasShownStreams: boolean;
   readonly #inputBytesMax: BytesMax;
   readonly #source: StepSource | undefined;
-  /** The enqueue request without its input, as it was when the handler called `ctx.run`. */
-  readonly #draft: (() => EnqueueRequest) | undefined;
   /** The async context in which the handler requested it, so that traces work. */
   readonly #asyncContext: AsyncResource | undefined;
-  /** The input as it was given, or a function that validates it against the task's schema. */
-  #givenInput: (() => ReturnType<typeof takeInput>) | undefined;
-  /** The validated input. */
-  #input: TakenInput | undefined;
-  /** The request with the headers from middleware. */
-  #request: EnqueueRequest | undefined;
-  /** The transaction that creates the child. `marker` is the step's record, which it writes too. */
-  #start: (StepStart & { readonly marker: Draft }) | undefined;
+  // These two were computed when the handler called `ctx.run` or the source ended. They return that
+  // value or throw its error, so that the error rejects the step instead of being thrown at once.
+  readonly #getTemplate: (() => EnqueueRequest) | undefined;
+  #getCopiedInput: (() => ReturnType<typeof takeInput>) | undefined;
+  /** Set by `check`. */
+  #validInput: TakenInput | undefined;
+  /** The template after the enqueue middleware, which is called only once. */
+  #enrichedTemplate: EnqueueRequest | undefined;
+  /** Set by `prepare`: the part that creates the child, and the step's record in that part. */
+  #creation: (StepStart & { readonly record: Draft }) | undefined;
   /** The child, if it has failed and is to run again after a manual retry. */
   #childToRerun: StoredTask | undefined;
   /** Caches whether the step is chained, for the wait that is being planned. */
@@ -106,19 +98,20 @@ export class TaskWork implements StepWork {
     this.#task = task;
     this.#hasShownStreams = streams;
     this.#inputBytesMax = largeResult ? enlarged(host.resultBytesMax) : host.resultBytesMax;
+    // An earlier call of the handler may have passed `streams: true`.
     if (!streams) host.streams?.hides(key);
     this.#source = source;
     for (const before of source?.steps ?? []) before.step.isInput = true;
     // A step with a record needs its request again only after a manual retry.
     if (!stored || journal.retry) {
-      this.#draft = madeNow(() => childDraft(task, host, { ...options, largeResult }));
+      this.#getTemplate = madeNow(() => childTemplate(task, host, { ...options, largeResult }));
       this.#asyncContext = new AsyncResource("etask.step");
-      if (!source) this.#givenInput = madeNow(() => takeInput(task, input, this.#inputBytesMax));
+      if (!source) this.#copyInput(input);
     }
     // The record itself has an error only if the child could not be created.
     const { error } = stored?.record ?? {};
-    const generation = generationOf(stored?.record);
-    if (!stored || (error && journal.retry?.forgets(key, generation))) this.#awaitInput();
+    const runsAgain = error && journal.retry?.forgets(key, generationOf(stored?.record));
+    if (!stored || runsAgain) this.#awaitInput();
     else if (error) step.end(stored);
     else this.#applyRead(journal.tasks.get(key) as TaskRead);
   }
@@ -130,9 +123,10 @@ export class TaskWork implements StepWork {
 
   async check(): Promise<void> {
     try {
-      this.#draft?.();
-      const given = this.#givenInput?.();
-      this.#input = typeof given === "function" ? await given() : given;
+      this.#getTemplate?.(); // Throws if the options are invalid.
+      // For a task with a schema, the copy is a function that validates it.
+      const copy = this.#getCopiedInput?.();
+      this.#validInput = typeof copy === "function" ? await copy() : copy;
       if (this.step.state.is === "new") this.step.state = { is: "ready" };
     } catch (error) {
       this.step.refuse(error);
@@ -154,16 +148,16 @@ export class TaskWork implements StepWork {
       this.step.refuse(new StepFailedError(this.step.name, lostItsRace(this.#id)));
   }
 
-  /**
-   * Prepares the transaction that creates the child, and returns it if the input is known. A failed
-   * child that is to run again is retried right here instead. Calls the enqueue middleware once.
-   */
+  /** Returns the part that creates the child; `undefined` if there is none to commit now. */
   async prepare(): Promise<StepStart | undefined> {
-    const { journal } = this.step.engine;
-    const prepare = () =>
-      this.#asyncContext?.runInAsyncScope(() => this.#prepare()) as Promise<void>;
+    const prepareByCase = () => {
+      const input = this.step.state.is === "ready" ? this.#validInput : undefined;
+      if (this.#childToRerun) return this.#rerun(this.#childToRerun, input);
+      return input ? this.#buildCreation(input) : this.#prepareForChain();
+    };
+    const inContext = () => this.#asyncContext?.runInAsyncScope(prepareByCase) as Promise<void>;
     try {
-      if (!this.#start) await journal.withRetry(prepare);
+      if (!this.#creation) await this.step.engine.journal.withRetry(inContext);
     } catch (error) {
       // These errors end the attempt. A step may only fail with an error that a replay gets too.
       if (error instanceof StoreError || this.#childToRerun) throw error;
@@ -173,25 +167,23 @@ export class TaskWork implements StepWork {
       if (error instanceof StepMisusedError) await this.#fail(failureOf(error));
       else this.step.refuse(error);
     }
-    return this.step.state.is === "ready" ? this.#start : undefined;
+    return this.step.state.is === "ready" ? this.#creation : undefined;
   }
 
-  /** Handles the result of the commit that creates its task. */
-  async started({ is, revision }: Started): Promise<void> {
+  async onStartResult({ is, revision }: Started): Promise<void> {
     const { journal, host } = this.step.engine;
-    if (is === "taken" || is === "no room") journal.tasks.delete(this.step.key);
-    if (is === "taken") return this.#fail(idTaken(this.#id));
-    if (is === "no room") this.step.state = noSpace(host);
-    else {
-      journal.stored(this.#start?.marker as Draft, revision);
-      this.#applyRead({ ...NOT_READ, seenAt: is === "created" ? revision : 0 });
+    if (is === "created" || is === "existed") {
+      journal.stored(this.#creation?.record as Draft, revision);
+      return this.#applyRead({ ...NOT_READ, seenAt: is === "created" ? revision : 0 });
     }
+    journal.tasks.delete(this.step.key);
+    if (is === "taken") return this.#fail(idConflict(this.#id));
+    this.step.state = pauseForSpace(host);
   }
 
-  /** Adds to `waits` what this step waits for. With `wakes`, the child's end wakes the handler. */
   waitsOn(waits: Waits, wakes: boolean): void {
     const { state } = this.step;
-    if (state.is === "ready" && this.#start) waits.starts.add(this.#start);
+    if (state.is === "ready" && this.#creation) waits.starts.add(this.#creation);
     if (state.is === "blocked" && !this.#isChained(waits)) {
       // The handler must start it, so it wakes when these steps have ended.
       const open = this.#source?.steps.filter(({ step }) => step.state.is !== "closed") ?? [];
@@ -206,33 +198,36 @@ export class TaskWork implements StepWork {
     return this.step.engine.journal.tasks.get(this.step.key)?.revision ?? 0;
   }
 
-  /** Sets the step's state from a read of the child. */
   #applyRead(read: TaskRead): void {
-    const { journal } = this.step.engine;
-    const { seenAt, seenTime, failed, first } = read;
-    journal.tasks.set(this.step.key, read);
-    // A manual retry may have discarded ("forgotten") the child's failure, so that it runs again.
-    const isForgotten = ({ spec }: StoredTask) =>
-      journal.retry?.forgets(this.step.key, spec.parent?.generation ?? 0);
-    const reruns = failed && isForgotten(failed);
-    // If the child's undos were retried later, the history keeps the child's first end.
-    const { state, revision } =
-      first && !isForgotten(first) ? { state: first.state, revision: first.stateRevision } : read;
-    this.#childToRerun = reruns ? failed : undefined;
-    this.hasStarted = !reruns;
-    if (!reruns) this.#showStreams();
-    if (reruns) this.#awaitInput();
-    else if (!state || !isFinal(state.state)) this.step.state = { is: "open", seenAt, seenTime };
-    else {
-      const result =
-        state.state === "succeeded"
-          ? { value: copyJson(state.result) }
-          : {
-              error: new StepFailedError(this.step.name, failureOfChild(this.#id, state), this.#id),
-            };
-      const position = [revision, this.step.key, 0] as const;
-      this.step.state = { is: "ended", position, revision, time: state.at, result };
+    const { engine, key, name } = this.step;
+    const { seenAt, seenTime, failed, first: firstEnd } = read;
+    engine.journal.tasks.set(key, read);
+    const isDiscardedByRetry = ({ spec }: StoredTask) =>
+      engine.journal.retry?.forgets(key, spec.parent?.generation ?? 0);
+    this.#childToRerun = failed && isDiscardedByRetry(failed) ? failed : undefined;
+    this.hasStarted = !this.#childToRerun;
+    if (this.#childToRerun) {
+      this.#awaitInput();
+      return;
     }
+    this.#showStreams();
+    // If the child's undos were retried later, the history keeps the child's first end.
+    const keepsFirstEnd = firstEnd && !isDiscardedByRetry(firstEnd);
+    const { state } = keepsFirstEnd ? firstEnd : read;
+    const revision = keepsFirstEnd ? firstEnd.stateRevision : read.revision;
+    if (!state || !isFinal(state.state)) {
+      this.step.state = { is: "open", seenAt, seenTime };
+      return;
+    }
+    const failure = () => new StepFailedError(name, failureOfChild(this.#id, state), this.#id);
+    const hasSucceeded = state.state === "succeeded";
+    const result = hasSucceeded ? { value: copyJson(state.result) } : { error: failure() };
+    const position = [revision, key, 0] as const;
+    this.step.state = { is: "ended", position, revision, time: state.at, result };
+  }
+
+  #copyInput(input: unknown): void {
+    this.#getCopiedInput = madeNow(() => takeInput(this.#task, input, this.#inputBytesMax));
   }
 
   #showStreams(): void {
@@ -244,56 +239,63 @@ export class TaskWork implements StepWork {
   #awaitInput(): void {
     const source = this.#source;
     this.step.state = { is: source ? "blocked" : "new" };
-    const take = (results: readonly unknown[]) => {
-      if (!source || this.step.state.is !== "blocked") return;
-      this.#givenInput = madeNow(() =>
-        takeInput(this.#task, inputFrom(results, source), this.#inputBytesMax),
-      );
+    if (!source) return;
+    const onResults = (results: readonly unknown[]) => {
+      if (this.step.state.is !== "blocked") return;
+      this.#copyInput(inputFrom(results, source));
       this.step.state = { is: "new" };
       this.step.engine.loop.wake();
     };
-    const refuse = (error: unknown) => {
+    const onFailure = (error: unknown) => {
       this.step.refuse(error);
       this.step.engine.loop.wake();
     };
-    if (source)
-      Promise.all(source.steps.map(({ step }) => unobserved(step.promise))).then(take, refuse);
+    // A plain `then` would tell the engine that the handler awaits these steps.
+    const results = source.steps.map(({ step }) => unobserved(step.promise));
+    Promise.all(results).then(onResults, onFailure);
   }
 
-  async #prepare(): Promise<void> {
+  async #buildCreation(input: TakenInput): Promise<void> {
+    const { key, facts } = this.step;
     const { host, journal, undos } = this.step.engine;
-    const input = this.step.state.is === "ready" ? this.#input : undefined;
-    const declared = input && undos.begins(this.step);
-    if (declared) await declared;
-    if (this.#childToRerun) {
-      // An earlier run may have passed the child's streams on to readers. Store that this has
-      // stopped before the child writes again.
-      if (!this.#hasShownStreams) await host.streams?.flush();
-      const draft = this.#draft?.() as EnqueueRequest;
-      const { askedAfter } = this.step.facts;
-      if (!input) return;
-      await redriveChild(host, this.step.key, this.#childToRerun, input, draft, askedAfter);
-      return this.#applyRead(NOT_READ);
-    }
-    // Without its input, the step is prepared only for chaining. That is impossible if the tags, a
-    // schema, `wrap` or a limit need the input first.
-    const { input: schema, wrap, limit } = this.#task;
-    if (!input && tagsFollowInput(this.#task.tags)) return;
-    if (!input && (schema || wrap || limitsFollowInput(limit) || this.#request)) return;
-    const draft = this.#draft?.() as EnqueueRequest;
-    await new PermitsAbove(host).requirePermits(childRequest(draft, this.#id, input ?? {}));
-    this.#request ??= await surrounded(host, draft, 1);
-    if (!input) return;
-    const marker = journal.draft(this.step.key, {
-      ...this.step.facts,
-      ...(!this.#source && { direct: 1 }),
-    });
-    const { generation } = journal;
-    // `taken` is the record to write instead if an unrelated task has the child's id.
-    const taken = { ...this.step.facts, done: 1, error: idTaken(this.#id), generation };
-    const task = newTask(host, childRequest(this.#request, this.#id, input), [marker.write]);
-    this.#start = { ...task, marker, taken: journal.draft(this.step.key, taken).write };
+    const undoRecorded = undos.begins(this.step);
+    if (undoRecorded) await undoRecorded;
+    const template = this.#getTemplate?.() as EnqueueRequest;
+    await new ChildLimitCheck(host).requireStartable(childRequest(template, this.#id, input));
+    this.#enrichedTemplate ??= await applyEnqueueMiddleware(host, template, 1);
+    const record = journal.draft(key, { ...facts, ...(!this.#source && { direct: 1 }) });
+    const request = childRequest(this.#enrichedTemplate, this.#id, input);
+    const task = newTask(host, request, [record.write]);
+    // This record is written instead if an unrelated task has the child's id.
+    const conflict = { done: 1, error: idConflict(this.#id), generation: journal.generation };
+    const { write: taken } = journal.draft(key, { ...facts, ...conflict });
+    this.#creation = { ...task, record, taken };
     this.#showStreams();
+  }
+
+  /** Does what needs no input. A task that computes anything from its input cannot be chained. */
+  async #prepareForChain(): Promise<void> {
+    const { host } = this.step.engine;
+    const { input: schema, wrap, limit, tags } = this.#task;
+    const needsInput = tagsFollowInput(tags) || schema || wrap || limitsFollowInput(limit);
+    if (needsInput || this.#enrichedTemplate) return;
+    const template = this.#getTemplate?.() as EnqueueRequest;
+    await new ChildLimitCheck(host).requireStartable(childRequest(template, this.#id, {}));
+    this.#enrichedTemplate ??= await applyEnqueueMiddleware(host, template, 1);
+  }
+
+  /** Runs the failed child again, unless its new input is not known yet. */
+  async #rerun(child: StoredTask, input: TakenInput | undefined): Promise<void> {
+    const { engine, key, facts } = this.step;
+    const undoRecorded = input && engine.undos.begins(this.step);
+    if (undoRecorded) await undoRecorded;
+    // An earlier run may have passed the child's streams on to readers. Store that this has stopped
+    // before the child writes again.
+    if (!this.#hasShownStreams) await engine.host.streams?.flush();
+    const template = this.#getTemplate?.() as EnqueueRequest;
+    if (!input) return;
+    await rerunChild(engine.host, key, child, input, template, facts.askedAfter);
+    this.#applyRead(NOT_READ);
   }
 
   async #fail(error: TaskFailure): Promise<void> {
@@ -307,28 +309,23 @@ export class TaskWork implements StepWork {
     return this.#chained.is;
   }
 
-  /**
-   * Adds the step to the chained ones of this sleep, if it can be. Returns whether it was added.
-   */
+  /** Adds the step to the chained ones of this sleep, if it can be. Returns whether it was. */
   #chain(waits: Waits): boolean {
     const { host } = this.step.engine;
     const { steps, ...joined } = this.#source as StepSource;
-    if (!waits.isSleep || !this.#request || steps.length > JOIN_MAX) return false;
+    if (!waits.isSleep || !this.#enrichedTemplate || steps.length > JOIN_MAX) return false;
     // Only the handler can show its streams.
     if (this.#hasShownStreams) return false;
     const isUnderWay = (task: TaskWork) =>
       task.step.state.is === "blocked" ? task.#isChained(waits) : task.step.state.is !== "paused";
     if (!steps.every((task) => !task.step.isLost && isUnderWay(task))) return false;
-    // The worker that ends the source will create the child from this spec.
-    const spec = childSpec(host, childRequest(this.#request, this.#id, {}));
+    const spec = childSpec(host, childRequest(this.#enrichedTemplate, this.#id, {}));
     // These times count from the child's creation, whose time is not known yet.
     if (spec.deadlineAt !== undefined || spec.expiresAt !== undefined) return false;
-    // That worker may be too old to store an `atMostOnce` task in its format.
-    if (spec.atMostOnce) return false;
-    // It may also be too old to index the child's tags.
-    if (ownTags(spec).length > 0) return false;
-    // Or it may be too old to read a workflow that has used `again()` or undos. Besides, the
-    // handler must record an undo before its step starts.
+    // The worker that ends the source may be too old for the format of `atMostOnce`, or for tags.
+    if (spec.atMostOnce || ownTags(spec).length > 0) return false;
+    // It may also be too old to read a workflow that has used `again()` or undos. Besides,
+    // the handler must record an undo before its step starts.
     if (host.spec.round || host.attempt.state.undo || this.step.hasUndo) return false;
     const { kind: _kind, of: _of, ...asked } = this.step.facts;
     const running = steps.filter(({ step }) => step.state.is === "open");
@@ -337,9 +334,7 @@ export class TaskWork implements StepWork {
   }
 }
 
-/**
- * Creates the children of these steps now, rather than in the commit that puts the task to sleep.
- */
+/** Creates the children of these steps now, rather than in the commit of the task's sleep. */
 export async function startTasks(engine: Engine, steps: readonly TaskWork[]): Promise<void> {
   const { host, journal } = engine;
   await journal.flush();
@@ -352,6 +347,6 @@ export async function startTasks(engine: Engine, steps: readonly TaskWork[]): Pr
   const isRunningChild = ({ work }: Step) => work instanceof TaskWork && work.hasStarted;
   const noneRuns = ![...engine.open].some(isRunningChild);
   const tasks = starts.filter((start) => start !== undefined);
-  const answers = await host.commits.start(tasks, noneRuns);
-  await Promise.all(ready.map((step, index) => step.started(answers[index] as Started)));
+  const results = await host.commits.start(tasks, noneRuns);
+  await Promise.all(ready.map((step, index) => step.onStartResult(results[index] as Started)));
 }

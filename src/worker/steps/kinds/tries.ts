@@ -1,12 +1,10 @@
 /**
- * Runs a step's user code with retries and time limits (rule 5). That code is the function of a
- * `ctx.step`, or the iterable from which a `ctx.map` reads its inputs (its "source").
+ * Runs a step's user code with its own retries and time limits. That code is the function of a
+ * `ctx.step`, or the iterable from which a `ctx.map` reads its inputs. A try is one call of it.
  *
- * A "try" is one call of the code. The step calls `once` for each try. If the try fails and the
- * retry policy allows another, `once` records the failure and makes the step `paused`. The engine
- * starts the step again when the pause is over. A step becomes `deferred` if only another attempt
- * of the workflow may continue it, as when the worker is stopping. The numbered rules are in
- * `worker/steps/engine/README.md`.
+ * If a try fails and the retry policy allows another, the failure is recorded and the step becomes
+ * `paused`. The engine starts it again when the pause is over. A step becomes `deferred` if only
+ * another attempt of the workflow may continue it, as when the worker is stopping.
  */
 
 import { AsyncResource } from "node:async_hooks";
@@ -15,12 +13,8 @@ import { publish } from "../../../base/events/events.ts";
 import type { CancelTimer } from "../../../base/time/clock.ts";
 import { AttemptAbort } from "../../../task/attempts/attempt-abort.ts";
 import { isSnooze, thrownDirectiveText } from "../../../task/define/outcome.ts";
-import {
-  type AbortReason,
-  failureSummary,
-  type TaskFailure,
-  TimeoutError,
-} from "../../../task/failure.ts";
+import type { AbortReason, TaskFailure } from "../../../task/failure.ts";
+import { failureSummary, TimeoutError } from "../../../task/failure.ts";
 import { generationOf } from "../../../task/records/current.ts";
 import type { RetryRecord, TimeoutRecord } from "../../../task/records/records.ts";
 import { isUndoKey } from "../../../task/steps/forgotten-steps.ts";
@@ -42,13 +36,14 @@ class Try implements RunningTry {
   readonly retries: number;
   readonly isSource: boolean;
   readonly isUndo: boolean;
-  /** The code has returned. `hasEnded` is also true if the workflow has stopped waiting for it. */
+  /** The code has returned or thrown. */
   isOver = false;
+  /** The workflow no longer waits for the code: that is over, or was abandoned. */
   hasEnded = false;
-  /** Rejects, with this object, when the workflow stops waiting for the call. */
-  readonly cutOff = createDeferred<never>();
+  /** Rejects, without a reason, to stop waiting for code that ignores its abort signal. */
+  readonly abandoned = createDeferred<never>();
   readonly timers: CancelTimer[] = [];
-  readonly #abort = new AttemptAbort();
+  readonly abortState = new AttemptAbort();
   #context: AsyncResource | undefined;
 
   constructor({ name, key, kind, facts }: Step, attempt: number) {
@@ -61,11 +56,7 @@ class Try implements RunningTry {
   }
 
   get signal(): AbortSignal {
-    return this.#abort.signal;
-  }
-
-  get aborted(): AbortReason | undefined {
-    return this.#abort.reason;
+    return this.abortState.signal;
   }
 
   run<Out>(scope: Scope, work: (call: RunningTry) => Out): Out {
@@ -80,168 +71,161 @@ class Try implements RunningTry {
     else action();
   }
 
-  /**
-   * Aborts within the try's async context. Abort listeners run in the context of whoever aborts,
-   * and `ctx.signal` must be this try's signal there too.
-   */
+  /** Abort listeners run in the context of whoever aborts, and must see this try's `ctx.signal`. */
   abort(reason: AbortReason): void {
-    this.within(() => this.#abort.abort(reason));
+    this.within(() => this.abortState.abort(reason));
   }
 }
 
-/** The tries of a step that runs user code in this process (rule 5). */
+/** The tries of one step. */
 export class Tries {
-  /** How many tries have failed. */
-  count = 0;
+  failedCount = 0;
   /** The step's own options, which replace those of the task. */
   retry: RetryRecord | undefined;
   timeout: TimeoutRecord | undefined;
-  /** Set if the last try has failed: in this call of the handler, or in an earlier one. */
-  failed: "in this call" | "earlier" | undefined;
+  /** If the last try has failed: in which call of the handler. */
+  lastFailedIn: "this call" | "an earlier call" | undefined;
   /** The fields about earlier tries that every new record of the step must carry on. */
-  past: Pick<StepRecord, "firstAt" | "failedTries" | "cutOffs"> = {};
+  pastFields: Pick<StepRecord, "firstAt" | "failedTries" | "cutOffs"> = {};
   readonly #step: Step;
-  #try: Try | undefined;
+  #running: Try | undefined;
 
   constructor(step: Step) {
     this.#step = step;
   }
 
-  /**
-   * Tells the running try to stop. A cancel does not stop an undo (rule 11), unless the attempt has
-   * ended or the cancel skips undos.
-   */
+  /** Aborts the running try. A cancel spares an undo, unless it skips undos or the attempt ends. */
   abort(reason: AbortReason): void {
     const { host, isClosed } = this.#step.engine;
-    if (this.#try?.isUndo && reason === "cancelled" && !isClosed && !host.skipsUndos) return;
-    this.#try?.abort(reason);
+    if (this.#running?.isUndo && reason === "cancelled" && !isClosed && !host.skipsUndos) return;
+    this.#running?.abort(reason);
   }
 
   /** Aborts the running try, and stops waiting for it after a grace period. */
   stop(): void {
-    const call = this.#try;
-    const cutOff = () => {
+    const call = this.#running;
+    const abandon = () => {
       call?.abort("cancelled");
-      call?.cutOff.reject(call);
+      call?.abandoned.reject(undefined);
     };
     this.abort("cancelled");
-    call?.timers.push(this.#step.engine.host.runtime.clock.after(GRACE_MS, cutOff));
+    call?.timers.push(this.#step.engine.host.runtime.clock.after(GRACE_MS, abandon));
   }
 
-  /** Restores the count of tries from the step's record, if any, and returns the step's state. */
-  resumed(record: StepRecord | undefined): StepState {
-    // The generation grows with each manual retry of the workflow.
-    const isCurrent = generationOf(record) === this.#step.engine.journal.generation;
-    const failedTries = record?.kind === "function" ? failedTriesIn(record) : [];
-    const firstAt = record?.firstAt ?? failedTries[0]?.since;
-    if (firstAt !== undefined) this.past = { firstAt, failedTries };
-    // A manual retry begins with the first try.
-    if (!record || record.done || (record.tries && !isCurrent)) return { is: "ready" };
-    this.count = record.tries ?? 0;
-    if (record.cutOffs && isCurrent) this.past = { ...this.past, cutOffs: record.cutOffs };
-    if (record.failure || (this.count > 0 && record.until === undefined)) this.failed = "earlier";
-    const isPaused = this.failed || record.until !== undefined;
-    const failing = record.failure && { tries: this.count, at: record.at, error: record.failure };
-    if (!isPaused) return { is: "ready" };
-    return { is: "paused", until: record.until ?? 0, failing, isResumed: true };
+  /** Continues from the step's record, if any. Returns the state that the step should get. */
+  restore(record: StepRecord | undefined): StepState {
+    if (!record) return { is: "ready" };
+    const { done, tries = 0, until, failure, cutOffs, at } = record;
+    const isAfterRetry = generationOf(record) !== this.#step.engine.journal.generation;
+    const failedTries = record.kind === "function" ? failedTriesIn(record) : [];
+    const firstAt = record.firstAt ?? failedTries[0]?.since;
+    if (firstAt !== undefined) this.pastFields = { firstAt, failedTries };
+    // A manual retry begins with the first try again.
+    if (done || (tries > 0 && isAfterRetry)) return { is: "ready" };
+    this.failedCount = tries;
+    if (cutOffs && !isAfterRetry) this.pastFields = { ...this.pastFields, cutOffs };
+    // A pause after a failure has `failure` and `until`, and a snooze has only `until`. A record
+    // with neither was written during a try, which followed a failure if `tries` counts any.
+    const hasFailed = failure || (tries > 0 && until === undefined);
+    if (hasFailed) this.lastFailedIn = "an earlier call";
+    if (!hasFailed && until === undefined) return { is: "ready" };
+    const failing = failure && { tries, at, error: failure };
+    return { is: "paused", until: until ?? 0, failing, isResumed: true };
   }
 
-  /** Whether the task's limits allow the next try in this attempt. */
-  claim(): boolean {
-    return !this.failed || this.#step.engine.host.policy.claimTry(this.failed === "in this call");
+  /** Asks the task's limits for the next try in this attempt. Returns whether they allow it. */
+  claimNext(): boolean {
+    const { policy } = this.#step.engine.host;
+    return !this.lastFailedIn || policy.claimTry(this.lastFailedIn === "this call");
   }
 
   /**
    * Makes one try. Returns its value, or its error if the failure is final. Returns `undefined` if
-   * the step will be tried again, or no longer matters. `facts` returns further fields for the
-   * record that is written before a pause.
+   * it has made the step `paused` or `deferred`. `pauseFields` adds to the record of a pause.
    */
-  async once<Out>(
+  async runNext<Out>(
     work: (call: RunningTry) => Promise<Out>,
-    facts: () => Partial<StepFacts>,
+    pauseFields?: () => Partial<StepFacts>,
   ): Promise<{ readonly value: Out } | { readonly error: TaskFailure } | undefined> {
-    const { host } = this.#step.engine;
-    const call = new Try(this.#step, this.count + 1);
-    this.failed = undefined;
+    const { engine, name } = this.#step;
+    const { host } = engine;
+    const call = new Try(this.#step, this.failedCount + 1);
+    this.lastFailedIn = undefined;
+    // Retracts what an earlier try has written to the task's streams.
     host.streams?.repeats(call.key);
     const since = host.runtime.clock.now();
     let thrown: unknown;
     try {
-      return { value: await this.#call(call, work) };
+      return { value: await this.#callWithTimeLimits(call, work) };
     } catch (error) {
       thrown = isSnooze(error) ? new Error(thrownDirectiveText(error)) : error;
     }
-    const abortReason = call.aborted;
-    const isCutOff = !call.isUndo && (abortReason === "preempted" || abortReason === "shutdown");
-    if (isCutOff) this.#step.engine.loop.hasCutOffFunction = true;
+    const aborted = call.abortState.reason;
+    const isStoppedByWorker = aborted === "preempted" || aborted === "shutdown";
+    if (isStoppedByWorker && !call.isUndo) engine.loop.hasCutOffFunction = true;
     // A try that was aborted from outside, not by its time limit, does not count as failed.
-    if (this.#step.engine.isClosed || (abortReason !== undefined && abortReason !== "timeout")) {
-      this.#step.state = { is: "deferred" };
-      return undefined;
-    }
-    const end =
-      abortReason === "timeout" ? this.#timeoutError(thrown === call ? undefined : thrown) : thrown;
-    const outcome = await host.policy.judge(end, call.attempt, this.retry, call.isUndo);
-    this.count = call.attempt;
+    if (engine.isClosed || (aborted !== undefined && aborted !== "timeout")) return this.#defer();
+    if (aborted === "timeout") thrown = this.#timeoutError(thrown);
+    const outcome = await host.policy.judge(thrown, call.attempt, this.retry, call.isUndo);
+    const tries = call.attempt;
+    this.failedCount = tries;
     const at = host.runtime.clock.now();
     if (outcome.kind === "failed") {
-      this.#rememberFailure({ since, at, error: outcome.error });
+      this.#addFailedTry({ since, at, error: outcome.error });
       return { error: outcome.error };
     }
-    if (outcome.kind !== "retry" || this.#step.engine.isClosed) {
-      this.#step.state = { is: "deferred" };
-      return undefined;
-    }
+    if (outcome.kind !== "retry" || engine.isClosed) return this.#defer();
+    // Retract this try's output now, rather than after the pause.
     host.streams?.repeats(call.key);
     const { delayMs, error } = outcome;
-    const failing = { tries: this.count, at, error: failureSummary(error) };
-    const until = failing.at + delayMs;
-    this.#rememberFailure({ since, at, until, error });
-    const pause = { tries: this.count, until, failure: failing.error };
-    await this.#step.save({ ...facts(), ...this.past, ...pause });
-    const about = { id: host.attempt.id, name: host.spec.name, step: this.#step.name };
-    publish("etask:task:step-retry", { ...about, attempt: this.count, delayMs, failure: error });
-    this.failed = "in this call";
-    this.#step.state = { is: "paused", until, failing };
+    const failure = failureSummary(error);
+    const until = at + delayMs;
+    this.#addFailedTry({ since, at, until, error });
+    await this.#step.save({ ...pauseFields?.(), ...this.pastFields, tries, until, failure });
+    const about = { id: host.attempt.id, name: host.spec.name, step: name };
+    publish("etask:task:step-retry", { ...about, attempt: tries, delayMs, failure: error });
+    this.lastFailedIn = "this call";
+    this.#step.state = { is: "paused", until, failing: { tries, at, error: failure } };
     return undefined;
   }
 
-  /** Adds a failed try to those that the step's record lists. */
-  #rememberFailure(failed: Omit<FailedTry, "attempt">): void {
-    if (this.#step.kind !== "function") return;
-    const { firstAt = failed.since, failedTries = [] } = this.past;
-    this.past = { ...this.past, firstAt, failedTries: withFailedTry(failedTries, failed) };
+  #defer(): undefined {
+    this.#step.state = { is: "deferred" };
   }
 
-  /**
-   * Calls `work` under its time limits. The soft one aborts it; the hard one also stops waiting.
-   */
-  async #call<Out>(call: Try, work: (call: RunningTry) => Promise<Out>): Promise<Out> {
-    const { host } = this.#step.engine;
+  #addFailedTry(failed: Omit<FailedTry, "attempt">): void {
+    if (this.#step.kind !== "function") return;
+    const { firstAt = failed.since, failedTries: earlier = [] } = this.pastFields;
+    this.pastFields = { ...this.pastFields, firstAt, failedTries: withFailedTry(earlier, failed) };
+  }
+
+  /** The soft limit aborts the try. The hard one also abandons it. */
+  async #callWithTimeLimits<Out>(call: Try, work: (call: RunningTry) => Promise<Out>) {
+    const { host, loop } = this.#step.engine;
     const { softMs, hardMs } = this.timeout ?? host.policy.timeout ?? {};
-    const startTimer = (ms: number | undefined, isHard: boolean) => {
-      const exceed = () => {
-        call.abort("timeout");
-        if (!this.timeout) host.policy.timedOut();
-        if (isHard) call.cutOff.reject(call);
-      };
-      if (ms !== undefined) call.timers.push(host.runtime.clock.after(ms, exceed));
+    const onSoftLimit = () => {
+      call.abort("timeout");
+      if (!this.timeout) host.policy.timedOut();
     };
-    startTimer(softMs, false);
-    startTimer(hardMs, true);
-    this.#try = call;
+    const onHardLimit = () => {
+      onSoftLimit();
+      call.abandoned.reject(undefined);
+    };
+    if (softMs !== undefined) call.timers.push(host.runtime.clock.after(softMs, onSoftLimit));
+    if (hardMs !== undefined) call.timers.push(host.runtime.clock.after(hardMs, onHardLimit));
+    this.#running = call;
     const release = useContexts();
     const running = call.run(this.#step.scope, work).finally(() => {
       call.isOver = true;
       release();
     });
     try {
-      return await Promise.race([running, call.cutOff.promise]);
+      return await Promise.race([running, call.abandoned.promise]);
     } finally {
       for (const cancel of call.timers) cancel();
-      this.#try = undefined;
+      this.#running = undefined;
       call.hasEnded = true;
-      if (!call.isOver) this.#step.engine.loop.trackTimedOut(running);
+      if (!call.isOver) loop.trackTimedOut(running);
     }
   }
 
@@ -250,4 +234,9 @@ export class Tries {
     const message = `The step ${this.#step.name} took longer than ${softMs ?? hardMs} ms.`;
     return new TimeoutError(message, cause === undefined ? {} : { cause });
   }
+}
+
+/** The pause before checking again on something that a step has awaited for `waitedMs`. */
+export function checkAgainMs(waitedMs: number): number {
+  return Math.min(Math.max(50, Math.ceil(waitedMs / 2)), 10_000);
 }

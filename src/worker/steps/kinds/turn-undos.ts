@@ -10,9 +10,9 @@
 import { currentKey } from "../../../task/steps/forgotten-steps.ts";
 import { keyOfStep, turnStartOf } from "../../../task/steps/step-names.ts";
 import type { StepRecord } from "../../../task/steps/step-record.ts";
-import { undosIn } from "../../../task/steps/undo.ts";
 import { isChatTag } from "../../../task/tags.ts";
 import type { Engine } from "../engine/step.ts";
+import { unfinishedUndos } from "./undo-need.ts";
 
 /** The first step of `runAgent` returns its idempotency key, a UUID of version 8. */
 const MESSAGE_ID = /^[\da-f]{8}-[\da-f]{4}-8[\da-f]{3}-8[\da-f]{3}-[\da-f]{12}$/;
@@ -28,9 +28,8 @@ export interface OpenUndo {
 
 /** The undos of a workflow that have not succeeded. */
 export function openUndos(flow: Engine): OpenUndo[] {
-  return [...undosIn(flow.journal.recordsOf(""))]
-    .filter(([, { record }]) => !record.done || record.error)
-    .map(([key, { record }]) => ({ key, record, savesAnswer: savesAnswer(flow, record) }));
+  const undos = unfinishedUndos(flow.journal);
+  return undos.map(([key, { record }]) => ({ key, record, savesAnswer: isSave(flow, record) }));
 }
 
 /**
@@ -48,7 +47,7 @@ export function endsWithoutPause(flow: Engine): boolean {
  * Recognizes `runAgent`'s undo: its step is named `…:partial` and has `undoIfUnsure`, and the
  * matching step `…:start` has returned a message id.
  */
-function savesAnswer({ host, journal }: Engine, { name = "", unsure }: StepRecord): boolean {
+function isSave({ host, journal }: Engine, { name = "", unsure }: StepRecord): boolean {
   const start = turnStartOf(name, "partial");
   if (start === undefined || !unsure) return false;
   const result = journal.get(currentKey(host.spec, keyOfStep(start, "function")))?.record.result;

@@ -1,13 +1,15 @@
 /**
- * Implements `ctx.sleep` and `ctx.waitFor`: a step that ends when its timer is due, or when a
- * signal comes before that.
+ * Implements `ctx.sleep` and `ctx.waitFor`: a step that ends when its deadline has come, or when a
+ * signal comes before that. The engine calls `read` to look for a signal, decides whether the
+ * deadline or the signal came first, and calls `record`.
  *
- * The deadline is computed at the first request and stored in the step's record, so replays keep it
- * (rule 2). For a `ctx.waitFor`, the engine calls `read` to look for an unread signal ("mail"). It
- * then decides whether the timer or the signal came first, and calls `record`.
- *
- * The "generation" is 1 plus the number of manual retries. `tell` adds to the "story" that
- * `etask worker --watch` prints. The numbered rules are in `worker/steps/engine/README.md`.
+ * | the step is requested                    | its deadline is        |
+ * |------------------------------------------|------------------------|
+ * | for the first time                       | computed and stored    |
+ * | in a replay                              | taken from its record  |
+ * | after a manual retry, as a sleep         | taken from its record  |
+ * | after a manual retry, as a wait          | computed and stored    |
+ * | the same, in a reopened or a lost race   | taken and stored again |
  */
 import { isStoryFollowed, tell } from "../../../base/events/story.ts";
 import { PART_OPS_MAX } from "../../../store/limits.ts";
@@ -25,17 +27,16 @@ import { type Timer, UNREAD } from "../engine/step-state.ts";
 import type { Waits } from "../engine/waits.ts";
 
 /** Most unread signals read at once. Their keys are only roughly in the order of acceptance. */
-const MAIL_MAX = 100;
+const SIGNALS_MAX = 100;
 
 /** Where a wait gets its signals. */
-export interface Mailbox {
+interface SignalSource {
   /** Reads the unread signals of one name. The wait takes the oldest. */
-  unread(host: StepsHost, signal: string): Promise<RangePage>;
-  /** The writes that consume a signal. */
-  consume(mail: Entry): Write[];
+  read(host: StepsHost, signal: string): Promise<RangePage>;
+  consume(signal: Entry): Write[];
 }
 
-const ALL_SIGNALS: Mailbox = { unread: unreadSignals, consume: ({ key }) => [del(key)] };
+const ALL_SIGNALS: SignalSource = { read: readUnreadSignals, consume: ({ key }) => [del(key)] };
 
 /** A sleep, or a wait for a signal. */
 export class WaitWork implements StepWork {
@@ -43,59 +44,57 @@ export class WaitWork implements StepWork {
   readonly kind: "time" | "signal";
   /** The name of the signal; `undefined` for a sleep. */
   readonly #signal: string | undefined;
-  readonly #mailbox: Mailbox;
+  readonly #source: SignalSource;
   readonly #warnMs: number | undefined;
   /** When the wait began, which may be in an earlier attempt. */
-  readonly #since: number;
+  readonly #beganAt: number;
+  /** When this call of the handler requested it. */
   readonly #requestedAt: number = 0;
-  readonly #due: number | undefined;
+  readonly #deadline: number | undefined;
   /**
    * The revision at which the deadline was first stored, if a manual retry has kept it. That
    * revision orders the timer among the other events.
    */
-  #storedAt: Revision | undefined;
+  #keptRevision: Revision | undefined;
   /** The oldest unread signal, in state `arrived`. */
-  #mail: Entry | undefined;
+  #oldestSignal: Entry | undefined;
 
-  /** `dueOf` computes the deadline; it is called only if none is recorded (rule 2). */
   constructor(
     step: Step,
     signal: string | undefined,
-    dueOf: () => number | undefined,
+    getDeadline: () => number | undefined,
     warnMs?: number,
-    mailbox: Mailbox = ALL_SIGNALS,
+    source = ALL_SIGNALS,
   ) {
-    this.step = step;
-    this.#warnMs = warnMs;
-    this.#mailbox = mailbox;
     const { stored, engine, key } = step;
     const { journal, host } = engine;
-    this.kind = signal === undefined ? "time" : "signal";
+    const isSleep = signal === undefined;
+    this.step = step;
+    this.kind = isSleep ? "time" : "signal";
     this.#signal = signal;
+    this.#warnMs = warnMs;
+    this.#source = source;
     const record = stored?.record;
-    const isCurrent = generationOf(record) === journal.generation;
-    // After a manual retry, a wait gets its whole timeout again, except in a race that is repeated
-    // or that it has lost. A sleep always keeps its deadline.
-    const keepsDeadline =
-      record && (isCurrent || signal === undefined || journal.retry?.keepsDeadline(key));
-    this.#since = keepsDeadline ? (record.since ?? record.at) : host.runtime.clock.now();
+    const isAfterRetry = generationOf(record) !== journal.generation;
+    const keepsDeadline = record && (!isAfterRetry || isSleep || journal.retry?.keepsDeadline(key));
+    this.#beganAt = keepsDeadline ? (record.since ?? record.at) : host.runtime.clock.now();
     if (stored?.record.done) {
       step.end(stored);
       return;
     }
-    this.#due = keepsDeadline ? record.until : dueOf();
+    this.#deadline = keepsDeadline ? record.until : getDeadline();
     this.#requestedAt = host.runtime.clock.now();
     if (keepsDeadline)
-      this.#storedAt = record.storedAt ?? (isCurrent ? undefined : stored?.revision);
-    if (!record || (!isCurrent && signal !== undefined)) this.#store();
-    if (signal !== undefined) this.step.state = UNREAD;
-    if (isStoryFollowed() && !keepsDeadline) this.#tellStart();
+      this.#keptRevision = record.storedAt ?? (isAfterRetry ? stored?.revision : undefined);
+    if (!record || (isAfterRetry && !isSleep)) this.#storeDeadline();
+    if (!isSleep) step.state = UNREAD;
+    if (isStoryFollowed() && !keepsDeadline && this.#mayStart) this.#publishStart();
   }
 
-  #tellStart(): void {
-    if (!this.#mayStart) return;
+  /** Adds to the timeline that `etask worker --watch` prints. */
+  #publishStart(): void {
     const signal = this.#signal;
-    const ms = this.#due === undefined ? undefined : this.#due - this.#requestedAt;
+    const ms = this.#deadline === undefined ? undefined : this.#deadline - this.#requestedAt;
     const { attempt } = this.step.engine.host;
     tell(attempt, signal === undefined ? { is: "sleep", ms: ms ?? 0 } : { is: "wait", signal, ms });
   }
@@ -103,72 +102,71 @@ export class WaitWork implements StepWork {
   /** No timer is stored once the workflow is ending, or a manual retry would find it expired. */
   get #mayStart(): boolean {
     const { host, undos, isClosed } = this.step.engine;
-    return !isClosed && !host.cancel && !undos.phase;
+    return !isClosed && !host.cancel && undos.phase === undefined;
   }
 
   get timer(): Timer | undefined {
-    if (this.#due === undefined || this.step.state.is === "ended") return undefined;
-    const storedAt = this.#storedAt ?? this.step.engine.journal.storedAt(this.step.key);
-    return { due: this.#due, storedAt };
+    if (this.#deadline === undefined || this.step.state.is === "ended") return undefined;
+    const storedAt = this.#keptRevision ?? this.step.engine.journal.storedAt(this.step.key);
+    return { due: this.#deadline, storedAt };
   }
 
   get isDueAtOnce(): boolean {
-    return this.#due !== undefined && this.#due <= this.#requestedAt;
+    return this.#deadline !== undefined && this.#deadline <= this.#requestedAt;
   }
 
-  /** Whether a signal does not wake the workflow, because no code awaits this wait now. */
+  /** A signal does not wake the workflow while no code awaits this wait. */
   get isDeaf(): boolean {
     return this.step.interest !== "awaited";
   }
 
-  /** Stores the timer again, so that every event that is stored by now comes before it. */
   postpone(): void {
-    this.#storedAt = undefined;
-    this.#store();
+    this.#keptRevision = undefined;
+    this.#storeDeadline();
   }
 
-  #store(): void {
+  #storeDeadline(): void {
     if (!this.#mayStart) return;
     const { journal } = this.step.engine;
-    const until = this.#due !== undefined && { until: this.#due };
-    const kept = this.#storedAt !== undefined && { storedAt: this.#storedAt };
-    journal.note(this.step.key, { ...this.step.facts, since: this.#since, ...until, ...kept });
+    const until = this.#deadline !== undefined && { until: this.#deadline };
+    const kept = this.#keptRevision !== undefined && { storedAt: this.#keptRevision };
+    journal.note(this.step.key, { ...this.step.facts, since: this.#beganAt, ...until, ...kept });
   }
 
-  async read({ time, once }: Reading): Promise<void> {
+  async read(reading: Reading): Promise<void> {
     const { host, journal } = this.step.engine;
-    const signal = this.#signal as string;
-    const read = () => journal.withRetry(() => this.#mailbox.unread(host, signal));
-    const { entries, revision } = await once(signal, read);
+    const name = this.#signal as string;
+    const read = () => journal.withRetry(() => this.#source.read(host, name));
+    // Waits for the same signal share one read.
+    const { entries, revision } = await reading.once(name, read);
     journal.sawSignals(revision);
-    const [mail] = inOrder(entries);
-    this.#mail = mail;
-    this.step.state = mail
-      ? { is: "arrived", revision: mail.createRevision, time: readOr(mail, decodeMail)?.at ?? time }
+    const [oldest] = inOrder(entries);
+    const time = (oldest && readOr(oldest, decodeMail)?.at) ?? reading.time;
+    this.#oldestSignal = oldest;
+    this.step.state = oldest
+      ? { is: "arrived", revision: oldest.createRevision, time }
       : { is: "open", seenAt: revision, seenTime: time };
   }
 
-  /**
-   * Records the wait's end. The same commit deletes its signal, so it is delivered once (rule 4).
-   */
+  /** Records the wait's end. The same commit deletes its signal, so that is delivered once. */
   async record(cause: "timer" | "arrival", position: Position): Promise<void> {
-    const mail = cause === "arrival" ? this.#mail : undefined;
+    const { engine } = this.step;
+    const signal = cause === "arrival" ? this.#oldestSignal : undefined;
+    const deadline = this.#deadline as number;
     // A signal without a value becomes `true`, because `undefined` means a timeout.
-    const { value = true, at = this.#since, ask } = (mail && readOr(mail, decodeMail)) ?? {};
-    const end = mail
+    const { value = true, at = this.#beganAt, ask } = (signal && readOr(signal, decodeMail)) ?? {};
+    const end = signal
       ? { result: value, time: at, ...(ask !== undefined && { ask }) }
-      : { until: this.#due as number, time: Math.max(this.#due as number, this.#since) };
-    const facts = { since: this.#since, done: 1, ...end, position };
-    const stored = await this.step.save(facts, mail ? this.#mailbox.consume(mail) : []);
-    this.step.end(stored);
-    if (isStoryFollowed() && this.#signal !== undefined) {
-      const { attempt } = this.step.engine.host;
-      tell(attempt, { is: "wait-ended", signal: this.#signal, timedOut: !mail });
-    }
+      : { until: deadline, time: Math.max(deadline, this.#beganAt) };
+    const fields = { since: this.#beganAt, done: 1, ...end, position };
+    this.step.end(await this.step.save(fields, signal ? this.#source.consume(signal) : []));
+    if (isStoryFollowed() && this.#signal !== undefined)
+      tell(engine.host.attempt, { is: "wait-ended", signal: this.#signal, timedOut: !signal });
+    if (!signal) return;
     // Other waits that have found the same signal must read again.
-    for (const other of mail ? this.step.engine.open : []) {
-      const hasSame = other.work instanceof WaitWork && other.work.#mail?.key === mail?.key;
-      if (hasSame && other.state.is === "arrived") other.state = UNREAD;
+    for (const other of engine.open) {
+      const found = other.work instanceof WaitWork ? other.work.#oldestSignal : undefined;
+      if (found?.key === signal.key && other.state.is === "arrived") other.state = UNREAD;
     }
   }
 
@@ -181,25 +179,25 @@ export class WaitWork implements StepWork {
 
   waitsOn(waits: Waits): void {
     if (this.step.work.isDeaf) return;
-    waits.time(this.step.name, this.#due ?? Number.POSITIVE_INFINITY);
+    waits.time(this.step.name, this.#deadline ?? Number.POSITIVE_INFINITY);
     if (this.#signal !== undefined) waits.signals.add(this.#signal);
-    if (this.#warnMs !== undefined) waits.warnAfter(this.#since, this.#warnMs);
+    if (this.#warnMs !== undefined) waits.warnAfter(this.#beganAt, this.#warnMs);
   }
 }
 
 /** Reads the signals of one name. Deletes those that an earlier task with this id has left. */
-export async function unreadSignals(host: StepsHost, signal: string): Promise<RangePage> {
+export async function readUnreadSignals(host: StepsHost, signal: string): Promise<RangePage> {
   const { store } = host;
   const { id, fence } = host.attempt;
   for (;;) {
-    const page = await store.range(mailRange(id, signal), { limit: MAIL_MAX });
-    // `fence` is the revision at which this attempt began. Newer signals cannot be leftovers.
+    const page = await store.range(mailRange(id, signal), { limit: SIGNALS_MAX });
+    // Signals that came after this attempt's take cannot be leftovers.
     if (page.entries.every(({ createRevision }) => createRevision > fence)) return page;
     const spec = await store.get(taskKey(id, "spec"));
     const taskCreated = spec?.createRevision ?? 0;
-    const strays = page.entries.filter(({ createRevision }) => createRevision < taskCreated);
-    if (!spec || strays.length === 0) return page;
-    const writes = strays.slice(0, PART_OPS_MAX).map(({ key }) => del(key));
+    const leftovers = page.entries.filter(({ createRevision }) => createRevision < taskCreated);
+    if (!spec || leftovers.length === 0) return page;
+    const writes = leftovers.slice(0, PART_OPS_MAX).map(({ key }) => del(key));
     await store.commit([{ guards: [keyUnchanged(spec.key, spec.modRevision)], writes }]);
   }
 }

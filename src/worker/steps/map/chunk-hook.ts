@@ -1,9 +1,9 @@
 /**
- * Refuses the option `chunk` of `ctx.map` for a task that has an `onFailed` hook. A chunk is one
- * task that runs several inputs, and it runs no hook when an input fails.
+ * Refuses the option `chunk` of `ctx.map` for a task that has an `onFailed` hook, because a chunk
+ * runs no hook when an input fails.
  *
- * Usually the workflow has the task's definition, and `childDraft` checks that. This file covers a
- * workflow that has only a declaration, which lacks the handler and the hook.
+ * Usually the workflow has the task's definition, and `childTemplate` checks that. This file covers
+ * a workflow that has only a declaration, which lacks the handler and the hook.
  */
 import { untilAnswered } from "../../../coordination/until-answered.ts";
 import { StepMisusedError } from "../../../task/define/steps.ts";

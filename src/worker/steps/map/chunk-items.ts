@@ -1,10 +1,8 @@
 /**
- * Stores and reads the results of a chunk: a task that runs several inputs of a `ctx.map`. The
- * outcome of one input is called an "item".
+ * Stores and reads the results of a chunk: a task that runs several inputs of a `ctx.map`.
  *
- * Usually the list of items is the result of the chunk's task. If the items together exceed the
- * payload limit, each is stored under a key of its own, and the task's result is the placeholder
- * `STORED_SEPARATELY`.
+ * Usually the list of its items is the result of the chunk's task. If they together exceed the
+ * payload limit, each is stored under a key of its own, and the result is `STORED_SEPARATELY`.
  */
 import { RecordMalformedError } from "../../../base/errors.ts";
 import { decodeJson } from "../../../base/values/json.ts";
@@ -28,19 +26,16 @@ export function failureIn(item: ChunkItem): TaskFailure | undefined {
   return "error" in item ? item.error : undefined;
 }
 
+const READER_TOO_OLD = {
+  name: "Error",
+  message: "The results of this chunk require a newer version of etask.",
+} as const;
+
 /**
  * The result of a chunk whose items are stored separately. compat(data): older versions read it as
  * a failure, so they never take it for the items.
  */
-export const STORED_SEPARATELY = [
-  {
-    stored: 1,
-    error: {
-      name: "Error",
-      message: "The results of this chunk require a newer version of etask.",
-    },
-  },
-] as const;
+export const STORED_SEPARATELY = [{ stored: 1, error: READER_TOO_OLD }] as const;
 
 /** The write that stores the item of one input separately. */
 export function itemWrite(id: string, index: number, item: ChunkItem): Write {

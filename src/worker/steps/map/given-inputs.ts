@@ -1,11 +1,11 @@
 /**
- * Turns the inputs that a handler passes to `ctx.map` into one checked input per child task.
+ * Turns the inputs that a handler passes to `ctx.map` into one checked input per child task. With
+ * the option `chunk`, that is a list of several inputs.
  *
- * To "take" an input is to copy it as JSON and check its size; the task's schema, if any, validates
- * it afterwards. An array without promises is taken at the call, so later changes to it have no
- * effect. Any other iterable (a "source"), such as a generator or a query, is read only when the
- * inputs are to be stored. With the option `chunk`, several inputs are grouped into one list per
- * task.
+ * `takeInput` copies an input as JSON and checks its size; the task's schema, if any, validates it
+ * afterwards. An array without promises is copied at the call, so later changes to it have no
+ * effect. Any other iterable (a source), such as a generator or a query, is read only when the
+ * inputs are to be stored.
  */
 
 import { onAbort } from "../../../base/async/aborted.ts";
@@ -13,19 +13,14 @@ import type { BytesMax } from "../../../base/values/payload.ts";
 import { type TakenInput, takeChunk, takeInput } from "../../../task/define/taken-input.ts";
 import type { RegisteredTask } from "../../../task/define/task.ts";
 
-/** The settings for taking a map's inputs. */
-export interface Taking {
-  readonly task: RegisteredTask;
-  /** The number of inputs that each task gets as a list; `undefined` if each gets a single one. */
-  readonly chunk: number | undefined;
-  readonly bytesMax: BytesMax;
-}
-
 /** Iterates over the inputs from an index on. `signal` stops the reading of a source. */
 export type GivenInputs = (first: number, signal?: AbortSignal) => AsyncGenerator<TakenInput, void>;
 
-/** Takes the input or chunk at an index. */
-type Take = (given: never, index: number) => ReturnType<typeof takeInput>;
+/** A copied input. If the task has a schema, it is a function that validates the copy. */
+type Copy = ReturnType<typeof takeInput>;
+
+/** Copies the input or chunk at an index. */
+type Take = (input: never, index: number) => Copy;
 
 /** Number of tasks for a list; `undefined` for other iterables. */
 export function countOf(inputs: unknown, chunk = 1): number | undefined {
@@ -35,20 +30,20 @@ export function countOf(inputs: unknown, chunk = 1): number | undefined {
 /** Takes an array's inputs now, or prepares to read a source. Returns an iterator factory. */
 export function takeInputs(
   inputs: Iterable<unknown> | AsyncIterable<unknown>,
-  { task, chunk, bytesMax }: Taking,
+  task: RegisteredTask,
+  chunk: number | undefined,
+  bytesMax: BytesMax,
 ): GivenInputs {
-  const take: Take =
-    chunk === undefined
-      ? (given, index) => takeInput(task, given, bytesMax, `[${index}]`)
-      : (given, index) => takeChunk(task, given, bytesMax, `[${index}]`);
+  const takeOne = chunk === undefined ? takeInput : takeChunk;
+  const take: Take = (input, index) => takeOne(task, input, bytesMax, `[${index}]`);
   if (isList(inputs)) {
     const all = chunk === undefined ? inputs : listsOf(inputs, chunk);
-    const taken = Array.from(all, (given, index) => take(given as never, index));
-    return (first) => checked(taken.slice(first));
+    const taken = Array.from(all, (input, index) => take(input as never, index));
+    return (first) => validated(taken.slice(first));
   }
   return (first, signal) => {
     const read = untilAborted(inputs, signal as AbortSignal);
-    return checked(takenLater(chunk === undefined ? read : chunksOf(read, chunk), take, first));
+    return validated(takenLater(chunk === undefined ? read : chunksOf(read, chunk), take, first));
   };
 }
 
@@ -57,18 +52,15 @@ function isList(inputs: unknown): inputs is readonly unknown[] {
   return Array.isArray(inputs) && !inputs.some((input) => input instanceof Promise);
 }
 
-/** Yields the taken inputs. One that has a schema comes as a function, which validates it. */
-async function* checked(
-  all: Iterable<ReturnType<typeof takeInput>> | AsyncIterable<ReturnType<typeof takeInput>>,
-): AsyncGenerator<TakenInput, void> {
+async function* validated(all: Iterable<Copy> | AsyncIterable<Copy>) {
   for await (const taken of all) yield typeof taken === "function" ? await taken() : taken;
 }
 
 /** Takes the values of a source as they come, skipping those before the index `first`. */
 async function* takenLater(source: AsyncIterable<unknown>, take: Take, first: number) {
   let index = 0;
-  for await (const given of source) {
-    if (index >= first) yield take(given as never, index);
+  for await (const input of source) {
+    if (index >= first) yield take(input as never, index);
     index += 1;
   }
 }
@@ -88,9 +80,8 @@ async function* chunksOf(inputs: AsyncIterable<unknown>, size: number) {
 }
 
 /**
- * Yields the values of a source until `signal` aborts. Then it throws the reason immediately,
- * however long the next value takes. The source is closed on an abort, and when the caller stops
- * iterating.
+ * Yields the values of a source. When `signal` aborts, it throws at once, however long the next
+ * value takes. The source is closed then, and when the caller stops iterating.
  */
 async function* untilAborted<T>(
   source: Iterable<T> | AsyncIterable<T>,

@@ -23,13 +23,13 @@ import { indexInKey, inputsKey, inputsRange } from "../../../task/keys/step-keys
 import { readOr } from "../../../task/read/task-reader.ts";
 import { WITH_STEPS } from "../../../task/records/task-format.ts";
 import type { StepFacts } from "../engine/journal.ts";
-import type { Engine, Step } from "../engine/step.ts";
+import type { Step } from "../engine/step.ts";
 
 /** The text of an empty page without its closing `]}`, so that inputs can be appended as text. */
 const PAGE_PREFIX = WITH_STEPS.encode({ inputs: [] }).toString().slice(0, -2);
 
 /** Most tasks of one step. */
-export const MANY_MAX = 10_000;
+export const MAP_TASKS_MAX = 10_000;
 
 /** Most bytes of all inputs of one step, as JSON. */
 const INPUTS_BYTES_MAX = 64 * 1_048_576;
@@ -38,9 +38,7 @@ const INPUTS_BYTES_MAX = 64 * 1_048_576;
 const PAGE_BYTES = 150_000;
 /** The most bytes of inputs in one commit, beside the record. A larger input goes alone. */
 const COMMIT_BYTES_MAX = 600_000;
-/**
- * The most pages that are read at once. One commit must be able to delete them and write a record.
- */
+/** The most pages that are read at once. One commit must be able to delete them. */
 const PAGES_MAX = 20;
 
 interface Page {
@@ -49,15 +47,15 @@ interface Page {
   readonly inputs: TakenInput[];
 }
 
+const endOf = ({ first, inputs }: Page) => first + inputs.length;
+
 /** Stores and reads the inputs of one step. */
 export class MapInputs {
-  readonly #engine: Engine;
   readonly #step: Step;
   /** Pages in memory with inputs that have no task yet, in order. */
   #pages: Page[] = [];
 
-  constructor(engine: Engine, step: Step) {
-    this.#engine = engine;
+  constructor(step: Step) {
     this.#step = step;
   }
 
@@ -73,57 +71,51 @@ export class MapInputs {
     first: number,
     recordFields: (total?: number) => Partial<StepFacts>,
   ): Promise<number> {
-    const { host, journal } = this.#engine;
     const step = this.#step;
-    if (journal.get(step.key)) await this.#clear();
-    const pages: Page[] = [];
-    const texts: string[][] = [];
-    const pageWrites = () =>
-      pages.map((page, at) =>
-        put(inputsKey(host.attempt.id, step.key, page.first), encodeInputs(texts[at] ?? [])),
-      );
+    if (step.engine.journal.get(step.key)) await this.#clear();
+    // The pages of the next commit, with each input as JSON.
+    let pages: (Page & { readonly texts: string[] })[] = [];
+    const pageWrite = ({ first, texts }: (typeof pages)[number]) =>
+      put(this.#keyOfPage(first), Buffer.from(`${PAGE_PREFIX}${texts.join(",")}]}`, "utf8"));
     // The bytes so far: overall, in this commit, and in this page. The page starts out as full, so
     // that the first input opens a new one.
     const size = { all: 0, together: 0, page: PAGE_BYTES };
     let total = first;
     let fitsOneCommit = true;
     for await (const input of inputs) {
-      if (total === MANY_MAX) throw tooManyTasks(step.name);
+      if (total === MAP_TASKS_MAX) throw tooManyTasks(step.name);
       const text = JSON.stringify(input);
       const bytes = Buffer.byteLength(text) + 1;
       size.all += bytes;
       if (size.all > INPUTS_BYTES_MAX) throw tooLarge(step.name, total - first);
       if (size.together + bytes > COMMIT_BYTES_MAX) {
-        await step.save(recordFields(), pageWrites());
-        pages.length = 0;
-        texts.length = 0;
+        await step.save(recordFields(), pages.map(pageWrite));
+        pages = [];
         Object.assign(size, { together: 0, page: PAGE_BYTES });
         fitsOneCommit = false;
       }
       if (size.page + bytes > PAGE_BYTES) {
-        pages.push({ first: total, inputs: [] });
-        texts.push([]);
+        pages.push({ first: total, inputs: [], texts: [] });
         size.page = 0;
       }
       pages.at(-1)?.inputs.push(input);
-      texts.at(-1)?.push(text);
+      pages.at(-1)?.texts.push(text);
       size.page += bytes;
       size.together += bytes;
       total += 1;
     }
-    await step.save(recordFields(total), pageWrites());
-    this.#pages = fitsOneCommit ? pages : [];
+    await step.save(recordFields(total), pages.map(pageWrite));
+    this.#pages = fitsOneCommit ? pages.map(({ texts: _texts, ...page }) => page) : [];
     return total;
   }
 
   /** Deletes the pages of an attempt that ended before all inputs were stored. */
   async #clear(): Promise<void> {
-    const { host, journal } = this.#engine;
+    const { host, journal } = this.#step.engine;
     const source = new PageReader(host.store);
     const range = inputsRange(host.attempt.id, this.#step.key);
-    await journal.withRetry(() =>
-      deleteRange(host.store, range, [attemptHolds(host.attempt)], source),
-    );
+    const deletePages = () => deleteRange(host.store, range, [attemptHolds(host.attempt)], source);
+    await journal.withRetry(deletePages);
   }
 
   /**
@@ -146,26 +138,28 @@ export class MapInputs {
     );
   }
 
-  /** Whether the pages in memory have no input left once the first `begun` tasks have started. */
-  isUsedUp(begun: number): boolean {
-    return this.#pages.every((page) => endOf(page) <= begun);
+  /** Whether the pages in memory have no input left once this many tasks have started. */
+  isUsedUp(startedCount: number): boolean {
+    return this.#pages.every((page) => endOf(page) <= startedCount);
   }
 
-  /** Records that the first `begun` tasks have started, and deletes pages that are used up. */
-  async begun(begun: number, facts: Partial<StepFacts>): Promise<void> {
-    const { id } = this.#engine.host.attempt;
-    const usedUp = this.#pages.filter((page) => endOf(page) <= begun);
-    const deletes = usedUp.map(({ first }) => del(inputsKey(id, this.#step.key, first)));
-    await this.#step.save(facts, deletes);
+  /** Records that this many tasks have started, and deletes the pages that are used up. */
+  async recordStarted(startedCount: number, fields: Partial<StepFacts>): Promise<void> {
+    const usedUp = this.#pages.filter((page) => endOf(page) <= startedCount);
+    const deletes = usedUp.map(({ first }) => del(this.#keyOfPage(first)));
+    await this.#step.save(fields, deletes);
     this.#pages = this.#pages.slice(usedUp.length);
   }
 
+  #keyOfPage(first: number): string {
+    return inputsKey(this.#step.engine.host.attempt.id, this.#step.key, first);
+  }
+
   async #read(): Promise<void> {
-    const { host, journal } = this.#engine;
+    const { host, journal } = this.#step.engine;
     const range = inputsRange(host.attempt.id, this.#step.key);
-    const { entries } = await journal.withRetry(() =>
-      host.store.range(range, { limit: PAGES_MAX }),
-    );
+    const readPages = () => host.store.range(range, { limit: PAGES_MAX });
+    const { entries } = await journal.withRetry(readPages);
     this.#pages = entries.map((entry) => ({
       first: indexInKey(entry.key),
       inputs: [...(readOr(entry, decodeInputs) ?? [])],
@@ -173,15 +167,11 @@ export class MapInputs {
   }
 }
 
-function endOf({ first, inputs }: Page): number {
-  return first + inputs.length;
-}
-
-/** The error for a step with more than {@link MANY_MAX} tasks. */
+/** The error for a step with more than {@link MAP_TASKS_MAX} tasks. */
 export function tooManyTasks(name: string): StepMisusedError {
   return new StepMisusedError(
-    `The step ${name} has more than ${MANY_MAX} tasks. None were started. Use the chunk option ` +
-      "to batch the inputs.",
+    `The step ${name} has more than ${MAP_TASKS_MAX} tasks. None were started. Use the chunk ` +
+      "option to batch the inputs.",
   );
 }
 
@@ -193,12 +183,6 @@ function tooLarge(name: string, count: number): StepMisusedError {
   );
 }
 
-/** Encodes a page of inputs, each of which is already JSON text. */
-function encodeInputs(texts: readonly string[]): Buffer {
-  return Buffer.from(`${PAGE_PREFIX}${texts.join(",")}]}`, "utf8");
-}
-
-/** @throws RecordMalformedError (`RECORD_MALFORMED`) when the bytes are not such a record. */
 function decodeInputs(bytes: Uint8Array): readonly TakenInput[] {
   const { inputs } = Object(decodeJson(bytes));
   if (Array.isArray(inputs)) return inputs;

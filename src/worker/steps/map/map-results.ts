@@ -3,8 +3,7 @@
  * gets a `MapResults`, which reads them from the map's child tasks as it iterates.
  *
  * The children of the map "row" have the ids `{workflow id}/row.00000`, `…/row.00001` and so on, so
- * a range read returns them in order. With the option `chunk`, a child has several inputs. The
- * outcome of one input is an "item": `[value]`, `[]` for no value, or `{ error }`.
+ * a range read returns them in order. With the option `chunk`, a child has several inputs.
  */
 
 import { copyJson } from "../../../base/values/json.ts";
@@ -20,11 +19,11 @@ import { atFirstEnd } from "../../../task/steps/first-end.ts";
 import type { StoredStep } from "../../../task/steps/step-record.ts";
 import type { StepsDeps, StepsHost } from "../engine/host.ts";
 import type { Engine } from "../engine/step.ts";
-import { failureOfChild } from "../kinds/child.ts";
+import { failureOfChild } from "../kinds/child-failures.ts";
 import { type ChunkItem, failureIn, readItems } from "./chunk-items.ts";
 
 /** The name of the task at `index` in a map. Names sort by index. */
-export function nameOfOne(name: string, index: number): string {
+export function mapChildName(name: string, index: number): string {
   return `${name}.${String(index).padStart(5, "0")}`;
 }
 
@@ -34,13 +33,13 @@ export function nameOfInput({ id, spec: { chunk, input } }: StoredTask, index: n
   return chunk && Array.isArray(input) && input.length > 1 ? `${name}[${index}]` : name;
 }
 
-/** The index of a task in its step. */
-export function indexInStep({ id }: Pick<StoredTask, "id">): number {
+/** The index of a task in its map. */
+export function indexInMap({ id }: Pick<StoredTask, "id">): number {
   return Number(id.slice(id.lastIndexOf(".") + 1));
 }
 
 /** Reads a map's tasks with indexes in [`from`, `to`), in order, with retries. */
-export async function* readMany(
+export async function* readMapChildren(
   { store, runtime, giveUp, attempt }: StepsHost,
   name: string,
   from = 0,
@@ -49,15 +48,13 @@ export async function* readMany(
   const parent = attempt.id;
   const prefix = `${parent}/${name}.`;
   const reader = new PageReader(store);
-  const startOf = (index: number) => tasksRange(`${parent}/${nameOfOne(name, index)}`).start;
+  const startOf = (index: number) => tasksRange(`${parent}/${mapChildName(name, index)}`).start;
   const [start, end] = [startOf(from), to === undefined ? tasksRange(prefix).end : startOf(to)];
-  for (let range: KeyRange | undefined = { start, end }; range; ) {
-    const next: KeyRange = range;
-    const { groups, revision, rest } = await untilAnswered(
-      () => readTasks(reader, next),
-      runtime,
-      giveUp,
-    );
+  let range: KeyRange | undefined = { start, end };
+  while (range) {
+    const unread: KeyRange = range;
+    const read = () => readTasks(reader, unread);
+    const { groups, revision, rest } = await untilAnswered(read, runtime, giveUp);
     for (const { id, entries } of groups) {
       // The range also has the children's own descendants, and steps with similar names.
       const isMapChild = /^\d{5}$/.test(id.slice(prefix.length));
@@ -68,7 +65,7 @@ export async function* readMany(
   }
 }
 
-/** The results of a finished task: one, or one per input if the task is a chunk. */
+/** The outcome of each input of a finished task: one, or several if the task is a chunk. */
 export function itemsOf(
   deps: StepsDeps,
   task: StoredTask,
@@ -90,33 +87,23 @@ export async function readOut(returned: unknown): Promise<unknown> {
 export class MapResults implements StepResults<unknown> {
   readonly count: number;
   readonly failed: number;
-  readonly #deps: StepsDeps;
-  /** Makes the engine wait during each read, which keeps replays deterministic. */
-  readonly #reads: Engine["reads"];
-  readonly #read: () => AsyncGenerator<StoredTask, void>;
+  readonly #engine: Engine;
+  readonly #key: string;
 
-  constructor({ host, reads }: Engine, key: string, { record }: StoredStep) {
+  constructor(engine: Engine, key: string, { record }: StoredStep) {
     this.count = record.inputs ?? 0;
     this.failed = record.failed ?? 0;
-    this.#deps = host;
-    this.#reads = reads;
-    this.#read = () => readMany(host, key);
+    this.#engine = engine;
+    this.#key = key;
   }
 
+  // `reads.follow` makes the engine wait during each read, which keeps replays deterministic.
   [Symbol.asyncIterator](): AsyncGenerator<unknown, void> {
-    return this.#reads.follow(this.#results());
+    return this.#engine.reads.follow(readResults(this.#engine.host, this.#key));
   }
 
   failures(): AsyncGenerator<StepFailedError, void> {
-    return this.#reads.follow(this.#failures());
-  }
-
-  async *#results(): AsyncGenerator<unknown, void> {
-    for await (const task of this.#read()) {
-      for await (const item of itemsOf(this.#deps, task)) {
-        if (!("error" in item)) yield copyJson(item[0]);
-      }
-    }
+    return this.#engine.reads.follow(readFailures(this.#engine.host, this.#key));
   }
 
   async toArray(): Promise<unknown[]> {
@@ -124,17 +111,23 @@ export class MapResults implements StepResults<unknown> {
     for await (const result of this) results.push(result);
     return results;
   }
+}
 
-  async *#failures(): AsyncGenerator<StepFailedError, void> {
-    for await (const current of this.#read()) {
-      // If a child's undos were retried later, its first end still counts.
-      const task = atFirstEnd(current) ?? current;
-      let index = 0;
-      for await (const item of itemsOf(this.#deps, task)) {
-        const error = failureIn(item);
-        if (error) yield new StepFailedError(nameOfInput(task, index), error, task.id);
-        index += 1;
-      }
+async function* readResults(host: StepsHost, key: string): AsyncGenerator<unknown, void> {
+  for await (const task of readMapChildren(host, key)) {
+    for await (const item of itemsOf(host, task)) if (!("error" in item)) yield copyJson(item[0]);
+  }
+}
+
+async function* readFailures(host: StepsHost, key: string): AsyncGenerator<StepFailedError, void> {
+  for await (const current of readMapChildren(host, key)) {
+    // A failed child whose undos were retried has ended twice. Every replay must see the first end.
+    const task = atFirstEnd(current) ?? current;
+    let index = 0;
+    for await (const item of itemsOf(host, task)) {
+      const error = failureIn(item);
+      if (error) yield new StepFailedError(nameOfInput(task, index), error, task.id);
+      index += 1;
     }
   }
 }

@@ -2,12 +2,11 @@
  * Tracks the child tasks of one `ctx.map`: which are still open, and how the others have ended.
  *
  * The store has no counter for a map. Instead, each `read` fetches the children that were open at
- * the last one, and counts those that have ended. The counts can be saved in the map's record as a
- * "tally", so that a replay need not read the ended children again.
+ * the last one, and counts those that have ended. The map's record may keep the counts as `tally`,
+ * so that a replay need not read the ended children again.
  *
- * With the option `chunk`, a child has several inputs, and may succeed although some of them fail.
- * After a manual retry of the workflow, failed children are not counted but listed in `again`. The
- * handler may then pass corrected inputs for them, provided that the other inputs are unchanged.
+ * After a manual retry of the workflow, failed children are not counted but listed in `toRerun`.
+ * The handler may then pass corrected inputs for them, provided that the others are unchanged.
  */
 import { isDeepStrictEqual } from "node:util";
 import type { Revision } from "../../../store/store.ts";
@@ -17,15 +16,11 @@ import type { StoredTask } from "../../../task/read/task-reader.ts";
 import { currentState, isUnstarted } from "../../../task/records/current.ts";
 import { isFinal } from "../../../task/records/state.ts";
 import { atFirstEnd } from "../../../task/steps/first-end.ts";
-import {
-  chunkKey,
-  isSuccessItem,
-  type MapTally,
-  readAllSteps,
-} from "../../../task/steps/step-record.ts";
+import type { MapTally } from "../../../task/steps/step-record.ts";
+import { chunkKey, isSuccessItem, readAllSteps } from "../../../task/steps/step-record.ts";
 import type { Engine } from "../engine/step.ts";
 import { failureIn } from "./chunk-items.ts";
-import { indexInStep, itemsOf, nameOfInput, readMany } from "./map-results.ts";
+import { indexInMap, itemsOf, nameOfInput, readMapChildren } from "./map-results.ts";
 
 /** Open tasks with at most this many ended ones between them are read together. */
 const GAP_MAX = 50;
@@ -63,20 +58,18 @@ export class MapTasks {
   /** The revision and time at which the latest task ended. */
   last: { readonly revision: Revision; readonly time: number } = { revision: 1, time: 0 };
   /** Whether the handler still passes the same inputs for all work that does not run again. */
-  isSame = true;
+  hasSameInputs = true;
   /** Tasks that failed before a manual retry and have not been started again, in order. */
-  readonly again: StoredTask[] = [];
+  readonly toRerun: StoredTask[] = [];
   readonly #engine: Engine;
   readonly #key: string;
   /** The indexes below `#createdCount` of the tasks that have not been seen to end. */
   readonly #open: Set<number>;
   /** The number of tasks, from index 0 on, that are known to have been created. */
   #createdCount: number;
-  /**
-   * The earliest failure by revision, and the earliest one that is neither `noAlert` nor a cancel.
-   */
-  #first: MapFailure | undefined;
-  #firstAlerting: MapFailure | undefined;
+  #firstFailure: MapFailure | undefined;
+  /** The earliest failure that is neither a cancel nor marked `noAlert`. */
+  #firstAlertingFailure: MapFailure | undefined;
 
   constructor(engine: Engine, key: string, tally: MapTally | undefined) {
     this.#engine = engine;
@@ -87,46 +80,37 @@ export class MapTasks {
     this.failed = tally?.failed ?? 0;
   }
 
-  /**
-   * The failure that the map reports: the first. If that has `noAlert`, it is `#firstAlerting`, if
-   * there is one.
-   */
+  /** The failure that the map reports: the first, unless its `noAlert` would hide another's. */
   get failure(): MapFailure | undefined {
-    return (this.#first?.error.noAlert && this.#firstAlerting) || this.#first;
+    const first = this.#firstFailure;
+    return first?.error.noAlert ? (this.#firstAlertingFailure ?? first) : first;
   }
 
   get ended(): number {
-    return this.#createdCount - this.#open.size - this.again.length;
+    return this.#createdCount - this.#open.size - this.toRerun.length;
   }
 
   /** The counts to record, so that a replay need not read the ended tasks again. */
   get tally(): MapTally | undefined {
-    if (this.ended === 0 || this.again.length > 0) return undefined;
+    if (this.ended === 0 || this.toRerun.length > 0) return undefined;
     if (this.#open.size > LISTED_MAX) return undefined;
-    return {
-      known: this.#createdCount,
-      open: [...this.#open],
-      inputs: this.inputs,
-      failed: this.failed,
-    };
+    const { inputs, failed } = this;
+    return { known: this.#createdCount, open: [...this.#open], inputs, failed };
   }
 
-  /**
-   * Reads those of the first `begun` tasks that were still open. `given` has the inputs that the
-   * handler passes now, or is empty if they are not known.
-   */
-  async read(begun: number, given: readonly TakenInput[]): Promise<MapRead> {
-    for (; this.#createdCount < begun; this.#createdCount += 1) this.#open.add(this.#createdCount);
+  /** Reads the children that were still open. `newInputs` is empty if those are not known. */
+  async read(createdCount: number, newInputs: readonly TakenInput[]): Promise<MapRead> {
+    while (this.#createdCount < createdCount) this.#open.add(this.#createdCount++);
     const open: OpenTask[] = [];
     let [seenAt, hasUnstarted] = [Number.POSITIVE_INFINITY, false];
     for (const [from, to] of rangesOf([...this.#open].sort((one, other) => one - other))) {
-      for await (const current of readMany(this.#engine.host, this.#key, from, to)) {
-        // If a child's undos were retried later, its first end still counts.
-        const task = (!this.#runsAgain(current) && atFirstEnd(current)) || current;
-        if (!this.#open.has(indexInStep(task))) continue;
+      for await (const current of readMapChildren(this.#engine.host, this.#key, from, to)) {
+        // A child whose undos were retried has ended twice. Its first end counts, unless it reruns.
+        const task = this.#runsAgain(current) ? current : (atFirstEnd(current) ?? current);
+        if (!this.#open.has(indexInMap(task))) continue;
         if (isFinal(currentState(task.spec, task.state).state)) {
-          if (!(await this.#count(task, given))) this.again.push(task);
-          this.#open.delete(indexInStep(task));
+          if (!(await this.#count(task, newInputs))) this.toRerun.push(task);
+          this.#open.delete(indexInMap(task));
           continue;
         }
         open.push({ id: task.id, revision: task.stateRevision });
@@ -138,9 +122,9 @@ export class MapTasks {
   }
 
   /** Returns the next tasks that are to run again. From now on they are read like the others. */
-  takeAgain(count: number): StoredTask[] {
-    const tasks = this.again.splice(0, count);
-    for (const task of tasks) this.#open.add(indexInStep(task));
+  takeToRerun(count: number): StoredTask[] {
+    const tasks = this.toRerun.splice(0, count);
+    for (const task of tasks) this.#open.add(indexInMap(task));
     return tasks;
   }
 
@@ -150,56 +134,54 @@ export class MapTasks {
   }
 
   /** Counts an ended task. Returns false if it has to run again instead. */
-  async #count(task: StoredTask, given: readonly TakenInput[]): Promise<boolean> {
-    const { host } = this.#engine;
-    const { spec, stateRevision: revision } = task;
-    const failures: { readonly error: TaskFailure; readonly index: number }[] = [];
-    let inputs = 0;
-    for await (const item of itemsOf(host, task)) {
-      const failure = failureIn(item);
-      if (failure) failures.push({ error: failure, index: inputs });
-      else if (spec.chunk) {
-        const now = Object(given[indexInStep(task)]?.input)[inputs];
-        this.isSame &&= isDeepStrictEqual(now, Object(spec.input)[inputs]);
-      }
-      inputs += 1;
-    }
-    if (spec.chunk && task.state?.state !== "succeeded" && given.length > 0) {
-      this.isSame &&= await this.#keepsSuccesses(task, given[indexInStep(task)]?.input);
-    }
-    const [first] = failures;
-    if (first && this.#runsAgain(task)) return false;
-    this.inputs += inputs;
-    this.failed += failures.length;
-    this.isSame &&= isDeepStrictEqual(given[indexInStep(task)]?.input, spec.input);
-    // Returns whichever came first: the failure known so far, or this task's.
-    const earlier = (known: MapFailure | undefined, own: typeof first) => {
-      if (!own || (known && known.revision <= revision)) return known;
-      const input = task.state?.state === "succeeded" && { input: nameOfInput(task, own.index) };
-      return { error: own.error, revision, ...input };
-    };
-    this.#first = earlier(this.#first, first);
-    // Cancels need no alert: when one task fails, the map itself cancels those not yet started.
-    const alerting = failures.find(
-      ({ error }) => !error.noAlert && error.code !== "TASK_CANCELLED",
-    );
-    this.#firstAlerting = earlier(this.#firstAlerting, alerting);
-    if (revision > this.last.revision) this.last = { revision, time: task.state?.at ?? 0 };
+  async #count(task: StoredTask, newInputs: readonly TakenInput[]): Promise<boolean> {
+    const { spec, state, stateRevision: revision } = task;
+    const errors: (TaskFailure | undefined)[] = [];
+    for await (const item of itemsOf(this.#engine.host, task)) errors.push(failureIn(item));
+    const failedCount = errors.filter(Boolean).length;
+    const newInput = newInputs[indexInMap(task)]?.input;
+    // What does not run again must keep its input. In a chunk, that includes each single success.
+    const isKept = (error: unknown, at: number) => error || isSameAt(at, newInput, spec.input);
+    if (spec.chunk) this.hasSameInputs &&= errors.every(isKept);
+    if (spec.chunk && state?.state !== "succeeded" && newInputs.length > 0)
+      this.hasSameInputs &&= await this.#keepsRecordedSuccesses(task, newInput);
+    if (failedCount > 0 && this.#runsAgain(task)) return false;
+    this.hasSameInputs &&= isDeepStrictEqual(newInput, spec.input);
+    this.inputs += errors.length;
+    this.failed += failedCount;
+    for (const [index, error] of errors.entries()) if (error) this.#noteFailure(task, index, error);
+    if (revision > this.last.revision) this.last = { revision, time: state?.at ?? 0 };
     return true;
   }
 
-  /**
-   * For a chunk that was cancelled or has failed: whether the new `list` of inputs still has, at
-   * the same indexes, every input that had succeeded.
-   */
-  async #keepsSuccesses({ id, spec }: StoredTask, list: unknown): Promise<boolean> {
-    const { host, journal } = this.#engine;
-    if (isDeepStrictEqual(list, spec.input)) return true;
-    const { records } = await journal.withRetry(() => readAllSteps(host.store, id));
-    const { items = [] } = Object(records.get(chunkKey(spec))?.record.result);
-    const isKept = (at: number) => isDeepStrictEqual(Object(list)[at], Object(spec.input)[at]);
-    return (items as readonly unknown[]).every((item, at) => !isSuccessItem(item) || isKept(at));
+  #noteFailure(task: StoredTask, index: number, error: TaskFailure): void {
+    const { state, stateRevision: revision } = task;
+    const input = state?.state === "succeeded" && { input: nameOfInput(task, index) };
+    const earlierOf = (other: MapFailure | undefined) =>
+      other && other.revision <= revision ? other : { error, revision, ...input };
+    this.#firstFailure = earlierOf(this.#firstFailure);
+    // Cancels need no alert: when one task fails, the map itself cancels those not yet started.
+    const isAlerting = !error.noAlert && error.code !== "TASK_CANCELLED";
+    if (isAlerting) this.#firstAlertingFailure = earlierOf(this.#firstAlertingFailure);
   }
+
+  /**
+   * A chunk that was cancelled or has failed as a whole has no result, but its record lists the
+   * inputs that had succeeded. Whether the new list has all these at the same indexes.
+   */
+  async #keepsRecordedSuccesses({ id, spec }: StoredTask, newList: unknown): Promise<boolean> {
+    const { host, journal } = this.#engine;
+    if (isDeepStrictEqual(newList, spec.input)) return true;
+    const { records } = await journal.withRetry(() => readAllSteps(host.store, id));
+    const progress = records.get(chunkKey(spec))?.record.result;
+    const items: readonly unknown[] = Object(progress).items ?? [];
+    return items.every((item, at) => !isSuccessItem(item) || isSameAt(at, newList, spec.input));
+  }
+}
+
+/** Whether two lists of a chunk's inputs have the same one at `index`. A list may be missing. */
+function isSameAt(index: number, one: unknown, other: unknown): boolean {
+  return isDeepStrictEqual(Object(one)[index], Object(other)[index]);
 }
 
 /** Groups ascending indexes into ranges; the end of each is exclusive. */

@@ -1,26 +1,27 @@
 /**
  * Implements `ctx.map`: one step that runs a child task for each input, or for each chunk of
- * inputs.
+ * inputs. The children's ids follow from their indexes, so no attempt creates one twice.
  *
- * The engine drives it through these methods:
- * 1. `check` validates the inputs if they are an array. Any other iterable (a "source") is read
- *    later, with retries like a `ctx.step`.
- * 2. `start` stores all inputs, and creates children in the order of their inputs, until `open` of
- *    them are unfinished. Ids follow from the index, so no attempt creates a child twice.
- * 3. `read` counts the children that have ended, and schedules another `start` if more may begin.
- * 4. `record` stores the map's end when the last child has ended.
+ * | state     | the engine calls | which                                               |
+ * |-----------|------------------|-----------------------------------------------------|
+ * | `new`     | `check`          | validates the inputs, if they are an array          |
+ * | `ready`   | `start`          | stores all inputs, and creates the first children   |
+ * | `open`    | `read`           | counts the children that have ended                 |
+ * | `paused`  | `start`          | creates more children, or cancels the waiting ones  |
+ * | `arrived` | `record`         | stores the map's end, after that of its last child  |
+ *
+ * A map alternates between `open` and `paused`, so that at most as many children are unfinished as
+ * its option `open` allows. Inputs that are no array (a source) are read in `start`, with retries
+ * like a `ctx.step`.
  *
  * By default, the first failure stops the map: children that have not started are cancelled. With
- * `failures: "collect"`, all run. After a manual retry, which raises the workflow's "generation",
- * the failed children run again.
- *
- * `madeNow(fn)` calls `fn` at once, and returns a getter that gives its result or throws its error.
- * The numbered rules are in `worker/steps/engine/README.md`.
+ * `failures: "collect"`, all run. After a manual retry, the failed children run again.
  */
 
 import { AsyncResource } from "node:async_hooks";
 import { mapConcurrent } from "../../../base/async/map-concurrent.ts";
 import { InvalidOptionsError, RecordMalformedError } from "../../../base/errors.ts";
+import { counted } from "../../../base/text/counted.ts";
 import { madeNow } from "../../../base/values/made-now.ts";
 import { requireInteger, requireOneOf } from "../../../base/values/options.ts";
 import { isBudget } from "../../../broker/limits/budget-cache.ts";
@@ -30,32 +31,25 @@ import { type MapOptions, StepFailedError, StepMisusedError } from "../../../tas
 import type { TakenInput } from "../../../task/define/taken-input.ts";
 import type { RegisteredTask } from "../../../task/define/task.ts";
 import { type AbortReason, failureOf, type TaskFailure } from "../../../task/failure.ts";
-import type { StoredTask } from "../../../task/read/task-reader.ts";
 import { generationOf } from "../../../task/records/current.ts";
 import { hasHolders } from "../../../task/records/limit-record.ts";
 import type { Position, StepRecord, StoredStep } from "../../../task/steps/step-record.ts";
+import type { StepsHost } from "../engine/host.ts";
 import type { StepFacts } from "../engine/journal.ts";
 import type { Reading, Step, StepWork } from "../engine/step.ts";
 import { UNREAD } from "../engine/step-state.ts";
 import { TASKS_MAX, type Waits } from "../engine/waits.ts";
 import { cancelTasks, cancelUnstarted } from "../kinds/cancel-tasks.ts";
-import {
-  childDraft,
-  childId,
-  childRequest,
-  idTaken,
-  lostItsRace,
-  newTask,
-  noSpace,
-  surrounded,
-} from "../kinds/child.ts";
-import { PermitsAbove } from "../kinds/held-above.ts";
-import { redriveChild } from "../kinds/redrive-child.ts";
+import { applyEnqueueMiddleware, childId, childRequest, childTemplate } from "../kinds/child.ts";
+import { newTask } from "../kinds/child-creation.ts";
+import { idConflict, lostItsRace, pauseForSpace } from "../kinds/child-failures.ts";
+import { ChildLimitCheck } from "../kinds/held-above.ts";
+import { rerunChild } from "../kinds/redrive-child.ts";
 import { Tries } from "../kinds/tries.ts";
 import { requireNoPublishedHook } from "./chunk-hook.ts";
 import { countOf, type GivenInputs, takeInputs } from "./given-inputs.ts";
-import { MANY_MAX, MapInputs, tooManyTasks } from "./map-inputs.ts";
-import { indexInStep, MapResults, nameOfOne } from "./map-results.ts";
+import { MAP_TASKS_MAX, MapInputs, tooManyTasks } from "./map-inputs.ts";
+import { indexInMap, MapResults, mapChildName } from "./map-results.ts";
 import { MapTasks, type OpenTask } from "./map-tasks.ts";
 
 /** Most tasks that are prepared at once. */
@@ -65,34 +59,34 @@ const BLOCK_SIZE = 1_000;
 export class MapWork implements StepWork {
   readonly step: Step;
   readonly kind = "tasks";
-  readonly #inputs: MapInputs;
+  readonly #storedInputs: MapInputs;
   readonly #task: RegisteredTask;
-  readonly #tasks: MapTasks;
+  readonly #children: MapTasks;
+  /** The tries to read a source. */
   readonly #tries: Tries;
   readonly #openMax: number;
-  readonly #collects: boolean;
+  readonly #collectsFailures: boolean;
   /** Number of inputs per task, if several. */
   readonly #chunk: number | undefined;
   /** Number of tasks, if the inputs are a list. */
   readonly #listTaskCount: number | undefined;
   /** The generation of its stored inputs, if a manual retry has come since. Its record keeps it. */
   readonly #retriedFrom: number | undefined;
-  /** The request for each task, without its input. */
-  #draft: (() => EnqueueRequest) | undefined;
-  /** The inputs that the handler has passed. Unset if the stored ones suffice. */
-  #given: (() => GivenInputs) | undefined;
+  // These two were computed when the handler called `ctx.map`. They return that value or throw its
+  // error, so that the error rejects the step instead of being thrown at once.
+  readonly #getTemplate: (() => EnqueueRequest) | undefined;
+  /** Unset if the stored inputs suffice. */
+  readonly #getInputs: (() => GivenInputs) | undefined;
   /** The checked inputs, if they are a list. Once stored, they only serve a manual retry. */
-  #list: readonly TakenInput[] = [];
+  #inputList: readonly TakenInput[] = [];
   /** Number of tasks, once the inputs are stored. */
   #total: number | undefined;
-  /** The number of children that have been created. */
   #createdCount: number;
   /** The children that were unfinished at the last read. */
-  #open: readonly OpenTask[] = [];
+  #openChildren: readonly OpenTask[] = [];
   /** What the next call of `start` does: create children, or cancel them after a failure. */
-  #next: () => Promise<unknown> = () => this.#startTasks();
-  /** It has lost a race. */
-  #isStopped = false;
+  #nextJob: () => Promise<unknown> = () => this.#startTasks();
+  #hasLostRace = false;
   /** Its record, if it has ended with an error. */
   #failedRecord: StepRecord | undefined;
   /** The async context in which the handler requested it, so that traces work. */
@@ -102,69 +96,73 @@ export class MapWork implements StepWork {
     step: Step,
     task: RegisteredTask,
     inputs: Iterable<unknown> | AsyncIterable<unknown>,
-    { open = MANY_MAX, failures = "stop", chunk, ...options }: Omit<MapOptions, "as">,
+    { open = MAP_TASKS_MAX, failures = "stop", chunk, ...options }: Omit<MapOptions, "as">,
   ) {
-    this.step = step;
-    this.#task = task;
     const { engine, stored, key } = step;
     const { host, journal } = engine;
     const record = stored?.record;
-    const { done, error, failed, tally } = record ?? {};
     const generation = generationOf(record);
-    // Called only to throw now if the children's ids would be invalid.
-    childId(host.attempt.id, nameOfOne(key, 0));
-    this.#inputs = new MapInputs(engine, step);
-    this.#tries = new Tries(step);
-    this.#tasks = new MapTasks(engine, key, generation === journal.generation ? tally : undefined);
+    // Throws now if the children's ids would be too long.
+    childId(host.attempt.id, mapChildName(key, 0));
+    this.step = step;
+    this.#task = task;
     this.#openMax = open;
-    this.#collects = failures === "collect";
+    this.#collectsFailures = failures === "collect";
+    this.#storedInputs = new MapInputs(step);
+    this.#tries = new Tries(step);
+    const tally = generation === journal.generation ? record?.tally : undefined;
+    this.#children = new MapTasks(engine, key, tally);
     this.#createdCount = record?.begun ?? 0;
     this.#total = record?.total ?? (record?.all === 1 ? this.#createdCount : undefined);
-    this.#chunk = this.#total === undefined ? chunk : record?.chunk;
-    // Whether a manual retry repeats the failures. A map that has thrown (`error`) is judged like
-    // any failed step, and one that has collected its failures by `redoes`.
-    const reruns = failed && journal.retry?.[error ? "forgets" : "redoes"](key, generation);
-    if (stored && done && !reruns) {
+    const hasStoredInputs = this.#total !== undefined;
+    this.#chunk = hasStoredInputs ? record?.chunk : chunk;
+    const isRetried = journal.retry?.redoes(key, generation);
+    // If the map has thrown, it also matters whether the handler has dealt with that error.
+    const repeatsFailures = record?.error ? journal.retry?.forgets(key, generation) : isRetried;
+    if (stored?.record.done && !(record?.failed && repeatsFailures)) {
       this.#end(stored);
       return;
     }
     requireOptions(task, { open, failures, ...(chunk !== undefined && { chunk }) });
-    this.#draft = madeNow(() => childDraft(task, host, options, this.#chunk !== undefined));
+    const isChunked = this.#chunk !== undefined;
+    this.#getTemplate = madeNow(() => childTemplate(task, host, options, isChunked));
     this.#listTaskCount = countOf(inputs, this.#chunk);
+    if (isRetried && hasStoredInputs) this.#retriedFrom = generation;
     // After a manual retry, a list of the same length may replace what has not succeeded.
-    const isRetried = journal.retry?.redoes(key, generation);
-    this.#retriedFrom = isRetried && this.#total !== undefined ? generation : undefined;
-    const needsInputs =
-      this.#total === undefined || (isRetried && this.#listTaskCount === this.#total);
-    if (needsInputs) {
-      this.#given = madeNow(() => {
-        if ((this.#listTaskCount ?? 0) > MANY_MAX) throw tooManyTasks(this.step.name);
-        return takeInputs(inputs, { task, chunk: this.#chunk, bytesMax: host.resultBytesMax });
-      });
+    const mayReplaceInputs = isRetried && this.#listTaskCount === this.#total;
+    if (hasStoredInputs && !mayReplaceInputs) {
+      step.state = UNREAD;
+      return;
     }
-    const isSource = needsInputs && this.#listTaskCount === undefined;
-    this.step.state = isSource ? this.#tries.resumed(record) : needsInputs ? { is: "new" } : UNREAD;
+    const isSource = this.#listTaskCount === undefined;
+    step.state = isSource ? this.#tries.restore(record) : { is: "new" };
+    this.#getInputs = madeNow(() => {
+      if ((this.#listTaskCount ?? 0) > MAP_TASKS_MAX) throw tooManyTasks(step.name);
+      return takeInputs(inputs, task, this.#chunk, host.resultBytesMax);
+    });
   }
 
   /** For the workflow's progress: the number of children, and how many of them count as done. */
   tally(): { readonly known: number; readonly ended: number } {
-    if (this.#failedRecord && !this.#isStopped) {
+    if (this.#failedRecord && !this.#hasLostRace) {
       const ended = this.#createdCount * successRate(this.#failedRecord);
       return { known: this.#total ?? this.#createdCount, ended };
     }
     if (this.step.hasEnded) return { known: this.#createdCount, ended: this.#createdCount };
     const known = this.#total ?? this.#listTaskCount ?? Number.POSITIVE_INFINITY;
     // A failure that stops the map is no progress, nor are the tasks that it cancels.
-    return { known, ended: this.#tasks.ended * (this.#collects ? 1 : successRate(this.#tasks)) };
+    const share = this.#collectsFailures ? 1 : successRate(this.#children);
+    return { known, ended: this.#children.ended * share };
   }
 
   /** Validates an array of inputs. A failure needs no record, since every replay finds it again. */
   async check(): Promise<void> {
     try {
-      this.#draft?.();
+      this.#getTemplate?.(); // Throws if the options are invalid.
+      const readFrom = this.#getInputs?.() as GivenInputs;
       const list: TakenInput[] = [];
-      for await (const input of this.#given?.()(0) ?? []) list.push(input);
-      this.#list = list;
+      for await (const input of readFrom(0)) list.push(input);
+      this.#inputList = list;
       if (this.step.state.is === "new")
         this.step.state = this.#total === undefined ? { is: "ready" } : UNREAD;
     } catch (error) {
@@ -174,10 +172,10 @@ export class MapWork implements StepWork {
 
   start(): void {
     // A generator that has thrown is used up, so only another call of the handler has a new one.
-    const mayStart = this.#tries.failed !== "in this call" && this.#tries.claim();
+    const mayStart = this.#tries.lastFailedIn !== "this call" && this.#tries.claimNext();
     this.step.state = { is: mayStart ? "working" : "deferred" };
     if (mayStart)
-      this.#asyncContext.runInAsyncScope(() => this.step.engine.loop.during(() => this.#work()));
+      this.#asyncContext.runInAsyncScope(() => this.step.engine.loop.during(() => this.#runJob()));
   }
 
   abort(reason: AbortReason): void {
@@ -186,74 +184,79 @@ export class MapWork implements StepWork {
 
   stop(): void {
     this.#tries.stop();
-    this.#isStopped = true;
+    this.#hasLostRace = true;
     if (this.#total === undefined && this.step.state.is !== "ended")
       this.step.refuse(this.#lostError);
   }
 
   async read({ time }: Reading): Promise<void> {
-    const tasks = this.#tasks;
-    const { open, seenAt, hasUnstarted } = await tasks.read(this.#createdCount, this.#list);
-    this.#open = open;
-    if (!tasks.isSame) this.#list = [];
+    const { engine, key, name } = this.step;
+    const children = this.#children;
+    const { open, seenAt, hasUnstarted } = await children.read(this.#createdCount, this.#inputList);
+    this.#openChildren = open;
+    if (!children.hasSameInputs) this.#inputList = [];
     // A stopping worker creates no child. The map then stays `open` while any child is, so that a
     // failure is still seen in the right order (rule 3).
-    const openLimit = this.step.engine.host.isStopping ? 1 : this.#openMax;
-    if (this.#isFailing && hasUnstarted) {
-      const reason = `Another task of the step ${this.step.name} has failed`;
-      this.#schedule(() => cancelUnstarted(this.step.engine, this.step.key, reason));
-    } else if (this.#hasMore && open.length < openLimit) this.#schedule(() => this.#startTasks());
+    const hasRoom = open.length < (engine.host.isStopping ? 1 : this.#openMax);
+    if (this.#isStoppedByFailure && hasUnstarted) {
+      const reason = `Another task of the step ${name} has failed`;
+      this.#schedule(() => cancelUnstarted(engine, key, reason));
+    } else if (this.#startsMore && hasRoom) this.#schedule(() => this.#startTasks());
     else if (open.length > 0) this.step.state = { is: "open", seenAt, seenTime: time };
-    else this.step.state = { is: "arrived", ...tasks.last };
+    else this.step.state = { is: "arrived", ...children.last };
   }
 
   async record(_cause: unknown, position: Position): Promise<void> {
-    const { inputs, failed, failure, last } = this.#tasks;
-    const unfinished = this.#hasTasksLeft ? lostItsRace(this.step.name) : undefined;
-    const error = this.#isFailing ? failure?.error : unfinished;
+    const { inputs, failed, failure, last } = this.#children;
+    const stoppedBy = this.#collectsFailures ? undefined : failure;
+    // Apart from a failure, only a lost race leaves tasks unstarted.
+    const error = stoppedBy?.error ?? (this.#hasTasksLeft && lostItsRace(this.step.name));
     const end = { inputs, failed, time: last.time, position };
-    const failedAt = this.#isFailing && failure?.input && { failedInput: failure.input };
-    await this.#finish(error ? { ...end, failed: Math.max(1, failed), error, ...failedAt } : end);
+    const input = stoppedBy?.input && { failedInput: stoppedBy.input };
+    await this.#finish(error ? { ...end, failed: Math.max(1, failed), error, ...input } : end);
   }
 
-  /** Adds to `waits` the children whose end must wake the workflow. */
   waitsOn(waits: Waits, wakes: boolean): void {
     if (this.step.state.is !== "open") return;
-    if ((!this.#collects && !this.#isFailing) || this.#usesBell) waits.failures = true;
-    // The task of a chunk succeeds even if an input fails, so only its end reveals that failure.
-    const mayFailSilently = this.#chunk !== undefined && !this.#collects;
-    // While children remain to be created, any end lets one start. Otherwise only the last matters.
-    const needsEnd = wakes || this.#isFailing || mayFailSilently;
-    const last = needsEnd && !this.#hasMore ? waits.pick(this.#open) : undefined;
-    const tasks = this.#hasMore ? this.#open.slice(0, TASKS_MAX) : last ? [last] : [];
-    for (const { id, revision } of tasks) waits.tasks.set(id, revision);
-    const count = this.#createdCount === 1 ? "1 task" : `${this.#createdCount} tasks`;
-    if (tasks.length === 0) return;
-    const name = `${this.step.name} (${count})`;
+    const wouldStopAtFailure = !this.#collectsFailures && !this.#isStoppedByFailure;
+    // Children that report every end do so in the same way as they report a failure.
+    if (wouldStopAtFailure || this.#needsEveryEnd) waits.failures = true;
+    const awaited = this.#childrenToAwait(waits, wakes);
+    if (awaited.length === 0) return;
+    for (const { id, revision } of awaited) waits.tasks.set(id, revision);
+    const name = `${this.step.name} (${counted(this.#createdCount, "task")})`;
     waits.names.add(name);
-    if (this.#isFailing) waits.stopped.add(name);
+    if (this.#isStoppedByFailure) waits.stopped.add(name);
   }
 
-  /** A task has failed, so no further one starts. */
-  get #isFailing(): boolean {
-    return !this.#collects && this.#tasks.failure !== undefined;
+  /** While children remain to be created, any end lets one start. Then only the last matters. */
+  #childrenToAwait(waits: Waits, wakes: boolean): readonly OpenTask[] {
+    if (this.#startsMore) return this.#openChildren.slice(0, TASKS_MAX);
+    // The task of a chunk succeeds even if an input fails, so only its end reveals that failure.
+    const mayFailSilently = this.#chunk !== undefined && !this.#collectsFailures;
+    const needsEnd = wakes || this.#isStoppedByFailure || mayFailSilently;
+    const last = needsEnd ? waits.pick(this.#openChildren) : undefined;
+    return last ? [last] : [];
+  }
+
+  get #isStoppedByFailure(): boolean {
+    return !this.#collectsFailures && this.#children.failure !== undefined;
   }
 
   get #hasTasksLeft(): boolean {
-    return this.#createdCount < (this.#total ?? 0) || this.#tasks.again.length > 0;
+    return this.#createdCount < (this.#total ?? 0) || this.#children.toRerun.length > 0;
   }
 
-  /** Whether further tasks will start. */
-  get #hasMore(): boolean {
-    return this.#hasTasksLeft && !this.#isFailing && !this.#isStopped;
+  get #startsMore(): boolean {
+    return this.#hasTasksLeft && !this.#isStoppedByFailure && !this.#hasLostRace;
   }
 
   /**
-   * Whether more children may be open than a sleeping workflow can list. Each child then wakes the
-   * workflow when it ends, by writing the workflow's notification key (its "bell").
+   * Whether each child must notify the workflow of its end. That is so if any end lets another one
+   * start, and more may be open than a sleeping workflow can list.
    */
-  get #usesBell(): boolean {
-    return this.#hasMore && this.#openMax > TASKS_MAX && this.#openMax < (this.#total ?? 0);
+  get #needsEveryEnd(): boolean {
+    return this.#startsMore && this.#openMax > TASKS_MAX && this.#openMax < (this.#total ?? 0);
   }
 
   get #lostError(): StepFailedError {
@@ -261,25 +264,24 @@ export class MapWork implements StepWork {
   }
 
   /**
-   * Schedules `next` as a pause of no length. The engine delivers all known events first, which may
-   * make the work needless.
+   * A pause of no length: the engine delivers known events first, which may make `job` needless.
    */
-  #schedule(next: () => Promise<unknown>): void {
-    this.#next = next;
+  #schedule(job: () => Promise<unknown>): void {
+    this.#nextJob = job;
     this.step.state = { is: "paused", until: 0 };
   }
 
-  async #work(): Promise<void> {
+  async #runJob(): Promise<void> {
     try {
-      await this.#next();
-      if (this.#isStopped) await cancelTasks(this.step.engine, [this.step.key]);
+      await this.#nextJob();
+      if (this.#hasLostRace) await cancelTasks(this.step.engine, [this.step.key]);
       if (this.step.state.is === "working") this.step.state = UNREAD;
     } catch (error) {
       // These errors end the attempt. A step may only fail with an error that a replay gets too.
       if (error instanceof StoreError || this.step.engine.isClosed) throw error;
       // Inputs are also missing if a later attempt has taken over and used them up. In that case
       // this write is refused, which ends the present attempt instead of failing the map.
-      if (error instanceof RecordMalformedError) await this.step.save(this.#facts());
+      if (error instanceof RecordMalformedError) await this.step.save(this.#fields());
       // Misuse such as a deadlock over permits is recorded, since a replay might not find it again.
       if (error instanceof StepMisusedError) await this.#fail(failureOf(error));
       else this.step.refuse(error);
@@ -288,36 +290,31 @@ export class MapWork implements StepWork {
 
   /** Stores the inputs, unless that was done, and starts as many tasks as `open` allows. */
   async #startTasks(): Promise<void> {
-    if (this.#chunk !== undefined && this.#createdCount === 0) {
+    if (this.#chunk !== undefined && this.#createdCount === 0)
       await requireNoPublishedHook(this.step.engine.host, this.#task);
-    }
     this.#total ??= await this.#storeInputs();
-    const remaining = this.#openMax - this.#open.length;
-    if (this.#tasks.again.length > 0) return this.#startAgain(this.#tasks.takeAgain(remaining));
-    const end = Math.min(this.#createdCount + remaining, this.#total ?? 0);
-    while (this.#createdCount < end && !this.#isStopped && !this.step.engine.isClosed) {
-      const stored = await this.#inputs.from(
-        this.#createdCount,
-        Math.min(end - this.#createdCount, BLOCK_SIZE),
-      );
-      const inputs = stored.map((input, at) => this.#list[this.#createdCount + at] ?? input);
+    const room = this.#openMax - this.#openChildren.length;
+    if (this.#children.toRerun.length > 0) return this.#rerunChildren(room);
+    const end = Math.min(this.#createdCount + room, this.#total ?? 0);
+    while (this.#createdCount < end && !this.#hasLostRace && !this.step.engine.isClosed) {
+      const count = Math.min(end - this.#createdCount, BLOCK_SIZE);
+      const stored = await this.#storedInputs.from(this.#createdCount, count);
+      const inputs = stored.map((input, at) => this.#inputList[this.#createdCount + at] ?? input);
       if (!(await this.#startBlock(inputs))) return;
       this.#createdCount += inputs.length;
       // Record the progress at the end, and whenever the pages of inputs in memory are used up.
-      const continues = this.#createdCount < end && !this.#isStopped;
-      if (continues && !this.#inputs.isUsedUp(this.#createdCount)) continue;
-      await this.#inputs.begun(this.#createdCount, this.#facts());
+      const continues = this.#createdCount < end && !this.#hasLostRace;
+      if (continues && !this.#storedInputs.isUsedUp(this.#createdCount)) continue;
+      await this.#storedInputs.recordStarted(this.#createdCount, this.#fields());
     }
   }
 
-  /**
-   * Runs failed children again after a manual retry, with the handler's new input if it has one.
-   */
-  async #startAgain(tasks: readonly StoredTask[]): Promise<void> {
-    const { host } = this.step.engine;
-    await mapConcurrent(tasks, async (task) => {
-      const input = this.#list[indexInStep(task)] ?? task.spec;
-      await redriveChild(host, this.step.key, task, input, this.#draft?.() as EnqueueRequest);
+  /** Runs failed children again after a manual retry, with the handler's new input, if any. */
+  async #rerunChildren(count: number): Promise<void> {
+    const { engine, key } = this.step;
+    await mapConcurrent(this.#children.takeToRerun(count), async (child) => {
+      const input = this.#inputList[indexInMap(child)] ?? child.spec;
+      await rerunChild(engine.host, key, child, input, this.#getTemplate?.() as EnqueueRequest);
     });
   }
 
@@ -325,70 +322,57 @@ export class MapWork implements StepWork {
   async #storeInputs(): Promise<number | undefined> {
     const first = this.#createdCount;
     const store = (inputs: Iterable<TakenInput> | AsyncIterable<TakenInput>) =>
-      this.#inputs.store(inputs, first, this.#facts);
+      this.#storedInputs.store(inputs, first, this.#fields);
     if (this.#listTaskCount !== undefined) {
-      const list = this.#list.slice(first);
-      this.#list = [];
+      const list = this.#inputList.slice(first);
+      this.#inputList = [];
       return store(list);
     }
-    this.#draft?.();
-    const given = this.#given?.() as GivenInputs;
-    const end = await this.#tries.once(({ signal }) => store(given(first, signal)), this.#facts);
+    this.#getTemplate?.(); // Throws if the options are invalid, before the source is used up.
+    const read = this.#getInputs?.() as GivenInputs;
+    const end = await this.#tries.runNext(({ signal }) => store(read(first, signal)), this.#fields);
     if (end && "error" in end) await this.#fail(end.error);
-    if (this.#isStopped && !end) this.step.refuse(this.#lostError);
+    if (this.#hasLostRace && !end) this.step.refuse(this.#lostError);
     return end && "value" in end ? end.value : undefined;
   }
 
   /** Creates the children for the next inputs. Returns whether all of them exist now. */
   async #startBlock(inputs: readonly TakenInput[]): Promise<boolean> {
     const { host } = this.step.engine;
-    const plain = this.#draft?.() as EnqueueRequest;
-    const wakes = this.#usesBell && { wakes: 1 as const };
-    const parent = { ...(plain.parent as NonNullable<typeof plain.parent>), ...wakes };
-    const draft = { ...plain, parent, ...(this.#chunk !== undefined && { chunk: true as const }) };
-    const above = new PermitsAbove(host);
-    // Check for deadlocks and budgets only where needed: there may be thousands of inputs, and
-    // usually no ancestor holds a permit.
-    const hasBudget = ({ limits = draft.options.settings.limits }: TakenInput) =>
-      limits?.some(isBudget);
-    for (const input of parent.held ? inputs : inputs.filter(hasBudget)) {
-      await above.requirePermits(childRequest(draft, this.step.key, input));
+    const template = { ...(this.#getTemplate?.() as EnqueueRequest) };
+    if (this.#needsEveryEnd && template.parent) template.parent = { ...template.parent, wakes: 1 };
+    if (this.#chunk !== undefined) template.chunk = true;
+    // There may be thousands of inputs, and only budgets and ancestors' permits need a check.
+    const limitCheck = new ChildLimitCheck(host);
+    for (const input of inputs) {
+      const { limits = template.options.settings.limits } = input;
+      if (!template.parent?.held && !limits?.some(isBudget)) continue;
+      await limitCheck.requireStartable(childRequest(template, this.step.key, input));
     }
-    const request = await surrounded(host, draft, inputs.length);
-    const idOf = (at: number) =>
-      childId(host.attempt.id, nameOfOne(this.step.key, this.#createdCount + at));
-    if (host.cancel || this.step.engine.isClosed || this.#isStopped) return false;
-    const taskOf = (input: TakenInput, at: number) =>
-      newTask(host, this.#withPermitsKept(childRequest(request, idOf(at), input)), []);
-    const answers = await host.commits.start(inputs.map(taskOf));
-    const taken = answers.findIndex(({ is }) => is === "taken");
-    if (taken >= 0) throw new StepMisusedError(idTaken(idOf(taken)).message);
-    const isFull = answers.some(({ is }) => is === "no room");
-    if (isFull) this.step.state = noSpace(host);
-    return !isFull;
-  }
-
-  /**
-   * Marks a child so that, if it fails, it keeps its permits until the map has stopped. Otherwise a
-   * sibling could take them and start after the failure.
-   */
-  #withPermitsKept(request: EnqueueRequest): EnqueueRequest {
-    const { limits = [] } = request.options.settings;
-    const held = limits.filter(hasHolders);
-    if (this.#collects || held.length === 0 || !request.parent) return request;
-    // A workflow that needs such a permit to resume could never stop the map.
-    const isShared = this.step.engine.host.spec.limits?.some(
-      ({ name, kind }) => kind === "running" && held.some((limit) => limit.name === name),
-    );
-    return isShared ? request : { ...request, parent: { ...request.parent, stops: 1 } };
+    const enriched = await applyEnqueueMiddleware(host, template, inputs.length);
+    if (host.cancel || this.step.engine.isClosed || this.#hasLostRace) return false;
+    const first = this.#createdCount;
+    const idAt = (at: number) => childId(host.attempt.id, mapChildName(this.step.key, first + at));
+    const tasks = inputs.map((input, at) => {
+      const request = childRequest(enriched, idAt(at), input);
+      return newTask(host, this.#collectsFailures ? request : withPermitsKept(host, request), []);
+    });
+    const results = await host.commits.start(tasks);
+    const conflictAt = results.findIndex(({ is }) => is === "taken");
+    if (conflictAt >= 0) throw new StepMisusedError(idConflict(idAt(conflictAt)).message);
+    const isStoreFull = results.some(({ is }) => is === "no room");
+    if (isStoreFull) this.step.state = pauseForSpace(host);
+    return !isStoreFull;
   }
 
   /** The fields of the map's record while it runs. */
-  readonly #facts = (total = this.#total): Partial<StepFacts> => {
-    const { tally } = this.#tasks;
+  readonly #fields = (total = this.#total): Partial<StepFacts> => {
+    const { tally } = this.#children;
+    const tries = this.#tries.failedCount;
+    const chunk = this.#chunk !== undefined && { chunk: this.#chunk };
     return {
-      ...(total === undefined ? this.#tries.count > 0 && { tries: this.#tries.count } : { total }),
-      ...(total !== undefined && this.#chunk !== undefined && { chunk: this.#chunk }),
+      // Until the inputs are stored, the record counts the failed tries to read them.
+      ...(total === undefined ? tries > 0 && { tries } : { total, ...chunk }),
       begun: this.#createdCount,
       ...(total === this.#createdCount && { all: 1 }),
       ...(tally && { tally }),
@@ -401,9 +385,9 @@ export class MapWork implements StepWork {
   }
 
   async #finish(end: Partial<StepFacts>): Promise<void> {
-    const { tally: _past, ...facts } = this.#facts();
+    const { tally: _obsolete, ...fields } = this.#fields();
     const generation = end.failed ? { generation: this.step.engine.journal.generation } : undefined;
-    this.#end(await this.step.save({ ...facts, done: 1, ...end, ...generation }));
+    this.#end(await this.step.save({ ...fields, done: 1, ...end, ...generation }));
   }
 
   #end(stored: StoredStep): void {
@@ -413,19 +397,33 @@ export class MapWork implements StepWork {
   }
 }
 
+/**
+ * Marks a child with `stops`: if it fails, it keeps its permits until the map has stopped.
+ * Otherwise a sibling could take them and start after the failure.
+ */
+function withPermitsKept({ spec }: StepsHost, request: EnqueueRequest): EnqueueRequest {
+  const { limits = [] } = request.options.settings;
+  const held = limits.filter(hasHolders);
+  if (held.length === 0 || !request.parent) return request;
+  // A workflow that needs such a permit to resume could never stop the map.
+  const isShared = spec.limits?.some(
+    ({ name, kind }) => kind === "running" && held.some((limit) => limit.name === name),
+  );
+  return isShared ? request : { ...request, parent: { ...request.parent, stops: 1 } };
+}
+
 /** The share of the ended inputs that have succeeded. */
 function successRate({ inputs = 0, failed = 0 }: Pick<StepRecord, "inputs" | "failed">): number {
   return inputs > failed ? (inputs - failed) / inputs : 0;
 }
 
-/** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed. */
 function requireOptions(task: RegisteredTask, { open, failures, chunk }: MapOptions): void {
-  requireInteger("chunk", chunk ?? 1, 1, MANY_MAX);
+  requireInteger("chunk", chunk ?? 1, 1, MAP_TASKS_MAX);
   if (chunk !== undefined && (task.isolate ?? "inline") !== "inline") {
     throw new InvalidOptionsError(
       `${task.name} runs isolated, so it cannot be chunked. Remove the chunk option.`,
     );
   }
   requireOneOf("failures", failures, ["stop", "collect"]);
-  requireInteger("open", open, 1, MANY_MAX);
+  requireInteger("open", open, 1, MAP_TASKS_MAX);
 }
