@@ -5,9 +5,7 @@
  * any call of the store does. That replica may lack writes that the workflow relies on. So each
  * transaction reports its "location": the start time of its server, and its database. At an unknown
  * location, the caller rolls back before it calls the step's function, calls `prove`, and repeats
- * the transaction.
- *
- * An "epoch" is a period in which the store has lost no writes. A proof holds until the epoch ends.
+ * the transaction. A proof holds until the store loses writes, which ends its epoch.
  */
 import { remember } from "../../../base/collections/remember.ts";
 import type { StepsHost } from "../engine/host.ts";

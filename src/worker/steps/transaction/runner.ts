@@ -2,7 +2,7 @@
  * Opens the database transaction of `ctx.transaction(name, db, fn)`.
  *
  * The user's `db` may be a pool of `pg`, the object of a library such as Knex, Drizzle or Prisma,
- * or a function. `openerOf` recognizes it by its methods, and returns a "runner": a function that
+ * or a function. `openerOf` recognizes it by its methods, and returns a runner: a function that
  * calls its argument in a new transaction and commits. `transact` uses a runner without trusting
  * it, since user code may swallow errors, retry, or return too early.
  */
@@ -10,7 +10,7 @@ import { InvalidOptionsError } from "../../../base/errors.ts";
 import { hasSqlState } from "../../../store/postgres/failure.ts";
 import { requirePostgres, transactionOf } from "../../../store/postgres/transaction.ts";
 import { type OwnSql, withOwnRole } from "./role.ts";
-import { guardPg, guardSession, releasing } from "./sessions.ts";
+import { applyWorkarounds, ignorePgErrorEvents, releaseOnFailure } from "./sessions.ts";
 
 /** Calls `work` in a new transaction. */
 export type OpenTransaction = (work: (tx: unknown) => Promise<unknown>) => PromiseLike<unknown>;
@@ -21,6 +21,8 @@ interface PooledClient extends Pick<NodeJS.EventEmitter, "on" | "off"> {
 }
 
 const USAGE = "as in (work) => db.transaction(work)";
+
+const isPgPool = (db: { readonly totalCount?: unknown }) => typeof db.totalCount === "number";
 
 /**
  * Returns the runner for the user's `db`. Only inspects `source`, because a trial call of the wrong
@@ -40,20 +42,20 @@ export function openerOf(source: unknown): OpenTransaction {
     (has("$queryRawUnsafe") && !has("$connect")) || // Prisma
     (has("transactional", "getTransactionContext") && db.getTransactionContext()); // MikroORM
   if (isTransaction) throw wrongSource("an open transaction, which the step could not commit");
-  // Drizzle has its driver in `$client`. A numeric `totalCount` identifies a pool of `pg`.
-  const pool = db.$client ?? db;
-  if (typeof pool.totalCount === "number") guardPg(pool);
-  if (has("transactional", "fork")) return (work) => db.fork().transactional(work);
-  // Kysely's `transaction` returns a builder.
-  if (has("selectFrom", "transaction")) return (work) => db.transaction().execute(work);
-  if (has("$transaction")) return (work) => db.$transaction(work);
-  if (has("transaction") && pool !== db && typeof pool.totalCount === "number")
-    return (work) => releasing(pool, () => db.transaction(work));
-  if (has("transaction")) return (work) => db.transaction(work);
+  // Drizzle has its driver in `$client`.
+  const driver = db.$client ?? db;
+  if (isPgPool(driver)) ignorePgErrorEvents(driver);
+  // The order matters: several libraries have a `transaction`, and some are functions themselves.
+  if (has("transactional", "fork")) return (work) => db.fork().transactional(work); // MikroORM
+  if (has("selectFrom", "transaction")) return (work) => db.transaction().execute(work); // Kysely
+  if (has("$transaction")) return (work) => db.$transaction(work); // Prisma
+  if (has("transaction") && driver !== db && isPgPool(driver))
+    return (work) => releaseOnFailure(driver, () => db.transaction(work)); // Drizzle on pg
+  if (has("transaction")) return (work) => db.transaction(work); // Knex, TypeORM and others
   // An object that also has `commit` has a `begin` that takes no function.
-  if (has("begin") && !has("commit")) return (work) => db.begin(work);
-  if (typeof db === "function" && !has("unsafe")) return db;
-  if (typeof db.totalCount === "number") return async (work) => onClient(await db.connect(), work);
+  if (has("begin") && !has("commit")) return (work) => db.begin(work); // postgres.js
+  if (typeof db === "function" && !has("unsafe")) return db; // The user's own runner
+  if (isPgPool(db)) return async (work) => runOnPgClient(await db.connect(), work);
   if (db.em?.transactional) throw wrongSource("MikroORM itself: pass orm.em");
   throw wrongSource(db.connectionParameters ? "a client of pg" : `another ${typeof source}`);
 }
@@ -66,23 +68,23 @@ function wrongSource(got: string): InvalidOptionsError {
 }
 
 /** Runs `work` in a transaction on a client of a `pg` pool, and releases the client. */
-async function onClient(client: PooledClient, work: (tx: unknown) => Promise<unknown>) {
+async function runOnPgClient(client: PooledClient, work: (tx: unknown) => Promise<unknown>) {
   let isBroken = false;
-  const broke = () => {
+  const markBroken = () => {
     isBroken = true;
   };
-  client.on("error", broke);
+  client.on("error", markBroken);
   try {
     await client.query("BEGIN");
     const receipt = await work(client);
     // PostgreSQL answers the COMMIT of a failed transaction with ROLLBACK, not with an error.
     return (await client.query("COMMIT")).command === "COMMIT" ? receipt : undefined;
   } catch (error) {
-    await client.query("ROLLBACK").catch(broke);
+    await client.query("ROLLBACK").catch(markBroken);
     throw error;
   } finally {
     client.release(isBroken);
-    client.off("error", broke);
+    client.off("error", markBroken);
   }
 }
 
@@ -101,37 +103,38 @@ export function runnerMisused(what: string, cause?: unknown): InvalidOptionsErro
  * not, it may have swallowed an error of the commit, so the caller must check the database.
  */
 export async function transact<Out>(
-  open: OpenTransaction,
+  runner: OpenTransaction,
   act: (sql: OwnSql, tx: unknown) => Promise<Out>,
 ): Promise<{ readonly value: Out; readonly isConfirmed: boolean }> {
-  // A runner may retry, and its last call counts.
-  let last = undefined as { readonly value: Out } | { readonly error: unknown } | undefined;
-  let returned: unknown;
-  let isOver = false;
+  // How `act` has ended, if it has. A runner may retry, and its last call counts.
+  let lastEnd = undefined as { readonly value: Out } | { readonly error: unknown } | undefined;
+  let runnerResult: unknown;
+  let hasRunnerEnded = false;
   try {
-    returned = await open(async (tx) => {
-      // The runner calls back after it has returned. The step may have failed by now, so do
-      // nothing.
-      if (isOver) return undefined;
-      last = undefined;
+    runnerResult = await runner(async (tx) => {
+      // The step may have failed by now, so a late call does nothing.
+      if (hasRunnerEnded) return undefined;
+      lastEnd = undefined;
       try {
         const sql = withOwnRole(transactionOf(tx));
-        await guardSession(tx);
-        last = Object.assign({ tx }, { value: await act(sql, tx) });
-        return last;
+        await applyWorkarounds(tx);
+        const receipt = { tx, value: await act(sql, tx) };
+        lastEnd = receipt;
+        return receipt;
       } catch (error) {
-        last = { error };
+        lastEnd = { error };
         throw error;
       }
     });
   } catch (error) {
-    if (!(last && "error" in last)) throw error;
+    // The runner may have wrapped the error of `act`. The original is thrown below.
+    if (!(lastEnd && "error" in lastEnd)) throw error;
   } finally {
-    isOver = true;
+    hasRunnerEnded = true;
   }
-  if (!last) throw runnerMisused("has returned without awaiting work");
-  if ("error" in last) throw last.error;
-  return { value: last.value, isConfirmed: returned === last };
+  if (!lastEnd) throw runnerMisused("has returned without awaiting work");
+  if ("error" in lastEnd) throw lastEnd.error;
+  return { value: lastEnd.value, isConfirmed: runnerResult === lastEnd };
 }
 
 /** Whether it is a serialization failure or a deadlock. Prisma has its own code for both. */

@@ -1,23 +1,19 @@
 /**
  * The SQL that creates the tables of `ctx.transaction` in the user's database.
  *
- * Each such step writes one row, in the same transaction as the user's own writes. So after a
- * crash, the row tells whether the step has committed. The function `put` sets the row's state:
- * - `open` is written first, and exists only within the transaction: a trigger refuses to commit
- *   it.
- * - `done` replaces it before the commit, and has the step's result.
- * - `closed` is a tombstone, written before a step fails for good. It keeps every attempt up to its
- *   `fence` (the revision at which an attempt took the task) from committing later.
+ * Each such step writes one row of `steps`, in the same transaction as the user's own writes. So
+ * after a crash, the row tells whether the step has committed. Its `state` is one of:
+ * - `open`: written first, and exists only within the transaction.
+ * - `done`: replaces `open` before the commit, and has the step's result.
+ * - `closed`: a tombstone, written before a step fails for good. It keeps every attempt up to its
+ *   `fence` from committing later.
  *
- * Obsolete rows are removed from time to time, so a missing row does not prove that the step never
- * committed. The table `stores` has one row per etask store, whose `horizon` is a revision at which
- * all removed rows were obsolete. An attempt that has held its task since that revision has lost no
- * row. `put` reads the horizon after it has inserted the step's row. If the transaction's snapshot
- * is too old to show the latest horizon, the insert into `stores` causes a serialization failure.
- *
- * Rows are written by upserts, which take no predicate locks under SERIALIZABLE.
+ * `stores` has one row per etask store. Obsolete steps are removed by sweeps (`sweep.ts`), which
+ * `sweep_at` and `check_at` schedule. So a missing row proves nothing to an attempt that may have
+ * lost its task before the last sweep. `horizon` is the store's revision at that sweep.
  */
-export const STEP_ROWS_SCHEMA = `create schema if not exists etask_transactions;
+
+const TABLES = `create schema if not exists etask_transactions;
 create table etask_transactions.stores (
   store text primary key,
   horizon bigint not null default 0,
@@ -29,7 +25,13 @@ create table etask_transactions.steps (
   created_at timestamptz not null default now(),
   check_at timestamptz not null default now() + interval '1 hour'
 );
-create index on etask_transactions.steps (store, check_at);
+create index on etask_transactions.steps (store, check_at);`;
+
+/**
+ * A trigger that refuses to commit an `open` row, as when the step's function runs COMMIT itself.
+ * The transaction's setting `etask.step` has the row's id for as long as the row is `open`.
+ */
+const REQUIRE_RESULT = `
 create function etask_transactions.require_result() returns trigger language plpgsql as $$
 begin
   if current_setting('etask.step', true) = new.id::text then
@@ -39,7 +41,21 @@ begin
 end $$;
 create constraint trigger require_result after insert or update on etask_transactions.steps
   initially deferred for each row when (new.state = 'open')
-  execute function etask_transactions.require_result();
+  execute function etask_transactions.require_result();`;
+
+/**
+ * The function that sets a row's state, and returns as JSON what the row is now. In order, it:
+ * 1. Refuses `done` unless this very transaction has opened the row.
+ * 2. Makes the commit durable, even if the session has turned that off.
+ * 3. Registers an unknown store, and returns "new store". The caller commits that and repeats.
+ * 4. Writes the row, unless it is `done`, or `closed` by this attempt or a later one. Then it
+ *    returns that row instead. An upsert takes no predicate locks under SERIALIZABLE.
+ * 5. Updates `etask.step`. For `done` and `closed`, that is all.
+ * 6. Inserts into `stores` once more. That adds nothing, but causes a serialization failure if the
+ *    transaction's snapshot is too old to show the latest horizon.
+ * 7. Returns the horizon, and as `sweeps` whether a sweep is due.
+ */
+const PUT = `
 create function etask_transactions.put(
   _id uuid, _store text, _task text, _step text, _fence bigint, _state text, _result text
 ) returns text language plpgsql set lock_timeout = '1s' as $$
@@ -68,6 +84,9 @@ begin
   return (select json_build_object('is', 'open', 'horizon', horizon, 'sweeps', sweep_at <= now())
     from etask_transactions.stores where store = _store);
 end $$;`;
+
+/** The statements that create the schema, as the manual shows them. */
+export const STEP_ROWS_SCHEMA = TABLES + REQUIRE_RESULT + PUT;
 
 const quoted = (text: string) => `'${text.replaceAll("'", "''")}'`;
 

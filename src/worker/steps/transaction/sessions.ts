@@ -1,12 +1,9 @@
 /**
  * Works around the ways in which database libraries misbehave when PostgreSQL ends the session of a
  * `ctx.transaction`, as in a restart or failover.
- * - `pg` emits an error, which ends the process unless something listens. Drizzle and Kysely do not
- *   listen, so `guardPg` and `guardKysely` do.
+ * - `pg` emits an error, which ends the process unless something listens. Drizzle and Kysely don't.
  * - postgres.js 3 reconnects, and sends the rest of the transaction to the new session.
- *   `guardPostgresJs` rejects those statements.
- * - MikroORM 7 never returns a connection to the pool if its ROLLBACK fails (`forgiveRollback`),
- *   and Drizzle does not if its BEGIN fails (`releasing`).
+ * - MikroORM 7 leaks a pooled connection if its ROLLBACK fails, and Drizzle if its BEGIN fails.
  *
  * There is also the opposite problem. After a failover, a pool keeps its connections to the former
  * primary if that stays up, read-only. Few libraries can be told to drop a connection, but all drop
@@ -23,7 +20,7 @@ interface KyselyConnection {
 }
 
 interface PgPool {
-  connect(...given: unknown[]): Promise<{ release(isBroken: boolean): void }> | undefined;
+  connect(...args: unknown[]): Promise<{ release(isBroken: boolean): void }> | undefined;
 }
 
 /**
@@ -32,7 +29,7 @@ interface PgPool {
  */
 interface ScopedSql {
   unsafe(text: string, values: [], options?: object): PromiseLike<unknown> & { handler: object };
-  savepoint?(...given: unknown[]): unknown;
+  savepoint?(...args: unknown[]): unknown;
 }
 /** A connection of postgres.js 3. */
 interface Connection {
@@ -41,56 +38,42 @@ interface Connection {
   execute(query: { readonly handler: object; reject(error: Error): void }): unknown;
 }
 
-/** Error codes that mean that the server is unreachable, or has ended the session. */
-const SESSION_LOST_CODES = [
-  "57P01",
-  "57P02",
-  "57P03",
-  "57P05",
-  "25P03",
-  "25P04",
-  "53300", // PostgreSQL
-  "08006",
-  "08P01", // poolers
-  "ECONNREFUSED",
-  "ECONNRESET",
-  "EPIPE",
-  "ETIMEDOUT",
-  "EHOSTUNREACH",
-  "ENOTFOUND",
-  "EAI_AGAIN",
-  "CONNECTION_CLOSED",
-  "CONNECT_TIMEOUT", // postgres.js
-  "P1001",
-  "P1002",
-  "P1017", // Prisma
-];
+/** Error codes that mean that the server is unreachable, or has ended the session, by cause. */
+const SESSION_LOST_CODES = Object.values({
+  shutdownOrStartup: ["57P01", "57P02", "57P03"],
+  sessionTimeout: ["57P05", "25P03", "25P04"],
+  tooManyConnections: ["53300"],
+  pooler: ["08006", "08P01"],
+  socket: ["ECONNREFUSED", "ECONNRESET", "EPIPE", "ETIMEDOUT", "EHOSTUNREACH"],
+  dns: ["ENOTFOUND", "EAI_AGAIN"],
+  postgresJs: ["CONNECTION_CLOSED", "CONNECT_TIMEOUT"],
+  prisma: ["P1001", "P1002", "P1017"],
+}).flat();
 /** Messages with the same meaning, from errors that have no code. */
 const SESSION_LOST_MESSAGES = [
   /Connection terminated unexpectedly|connection error and is not queryable/, // pg
   /query runner (was )?already released/i, // TypeORM
-  /the server has closed its session/, // `ended`
+  /the server has closed its session/, // `endedError`
 ];
 /** The server refuses a statement because an earlier one of the transaction has failed. */
-const IN_FAILED_TRANSACTION = "25P02";
+export const IN_FAILED_TRANSACTION = "25P02";
 
 /** Whether the server has made the transaction read-only, rather than its runner. */
 export const IS_READ_ONLY_SESSION = `current_setting('transaction_read_only')::boolean
   and (pg_is_in_recovery() or current_setting('default_transaction_read_only')::boolean)`;
-/**
- * Ends the own session. Switches to the login role first, since only that is sure to be allowed.
- */
+/** Ends the current session, as the login role, since only that is sure to be allowed to. */
 const END_SESSION = `select case when set_config('role', 'none', true) = 'none'
   then pg_terminate_backend(pg_backend_pid()) end::text as answer`;
 
 /** The pools, clients and connections that have been patched already. */
-const guarded = new WeakSet<object>();
+const patched = new WeakSet<object>();
 /** By the handler of a scope: whether its transaction has lost the connection. */
 const scopes = new WeakMap<object, () => boolean>();
 
 /** Returns true only the first time that it is called with an object. */
-const markGuarded = (each: object) => !guarded.has(each) && Boolean(guarded.add(each));
-const ended = () => new Error("The transaction has ended, or the server has closed its session.");
+const markPatched = (each: object) => !patched.has(each) && Boolean(patched.add(each));
+const endedError = () =>
+  new Error("The transaction has ended, or the server has closed its session.");
 
 /** Whether the server is away or has ended the session. pg has no code for a closed socket. */
 export function isSessionLost(error: unknown): boolean {
@@ -126,10 +109,11 @@ export async function endReadOnlySession(sql: CallerTransaction): Promise<Error>
 }
 
 /** Keeps errors of a `pg` pool or client from ending the process. Their statements still fail. */
-export function guardPg(given: unknown): void {
-  if (!(given instanceof EventEmitter) || !markGuarded(given)) return;
-  given.on("error", () => {});
-  if ("totalCount" in given) given.on("acquire", guardPg);
+export function ignorePgErrorEvents(poolOrClient: unknown): void {
+  if (!(poolOrClient instanceof EventEmitter) || !markPatched(poolOrClient)) return;
+  poolOrClient.on("error", () => {});
+  const isPool = "totalCount" in poolOrClient;
+  if (isPool) poolOrClient.on("acquire", ignorePgErrorEvents);
 }
 
 /**
@@ -137,12 +121,15 @@ export function guardPg(given: unknown): void {
  * released that client, it is released here. To see the client, `pool.connect` is replaced for the
  * duration of the synchronous call.
  */
-export async function releasing(pool: PgPool, open: () => PromiseLike<unknown>): Promise<unknown> {
+export async function releaseOnFailure(
+  pool: PgPool,
+  open: () => PromiseLike<unknown>,
+): Promise<unknown> {
   const { connect } = pool;
   const isOwn = Object.hasOwn(pool, "connect");
   let release: ((isBroken: boolean) => void) | undefined;
-  pool.connect = (...given) =>
-    connect.apply(pool, given)?.then((client) => {
+  pool.connect = (...args) =>
+    connect.apply(pool, args)?.then((client) => {
       // pg makes this function for one use of the client, and it throws the second time.
       release ??= client.release;
       return client;
@@ -161,26 +148,28 @@ export async function releasing(pool: PgPool, open: () => PromiseLike<unknown>):
 }
 
 /** Applies the workaround for the library of a transaction. Call it before the first statement. */
-export async function guardSession(given: unknown): Promise<void> {
-  const tx = Object(given);
-  // Drizzle has the client of its driver there.
+export async function applyWorkarounds(transaction: unknown): Promise<void> {
+  const tx = Object(transaction);
+  // Drizzle wraps the client of its driver, and MikroORM 7 wraps Kysely.
   const client = Object(tx.session?.client ?? tx);
   const mikroOrmContext = tx.getTransactionContext?.();
   const kysely = mikroOrmContext ?? tx;
-  if (client.connectionParameters) guardPg(client);
-  // This is postgres.js 3: `batch` came with version 4.
-  else if (client.unsafe && client.file && !client.batch) await guardPostgresJs(client);
-  else if (kysely.selectFrom && kysely.getExecutor) {
-    await kysely.getExecutor().provideConnection(async (connection: KyselyConnection) => {
-      if (connection.constructor.name !== "PostgresConnection" || !markGuarded(connection)) return;
-      if (mikroOrmContext) forgiveRollback(connection);
-      await guardKysely(connection);
-    });
-  }
+  const isPgClient = client.connectionParameters;
+  if (isPgClient) return ignorePgErrorEvents(client);
+  // `batch` came with version 4.
+  const isPostgresJs3 = client.unsafe && client.file && !client.batch;
+  if (isPostgresJs3) return await rejectAfterReconnect(client);
+  const isKysely = kysely.selectFrom && kysely.getExecutor;
+  if (!isKysely) return;
+  await kysely.getExecutor().provideConnection(async (connection: KyselyConnection) => {
+    if (connection.constructor.name !== "PostgresConnection" || !markPatched(connection)) return;
+    if (mikroOrmContext) ignoreLostRollback(connection);
+    await ignoreKyselyErrorEvents(connection);
+  });
 }
 
 /** Makes a ROLLBACK succeed if the session has ended, since that has rolled back anyway. */
-function forgiveRollback(kysely: KyselyConnection): void {
+function ignoreLostRollback(kysely: KyselyConnection): void {
   const execute = kysely.executeQuery.bind(kysely);
   kysely.executeQuery = (query, ...rest) =>
     execute(query, ...rest).catch((error) => {
@@ -190,36 +179,46 @@ function forgiveRollback(kysely: KyselyConnection): void {
 }
 
 /**
- * Keeps the errors of Kysely's `pg` client from ending the process.
- *
- * Kysely keeps the client private, so no listener can be added. But `pg` passes the client's
- * connection to any query object that has a `submit` method. So a fake query is sent, which never
- * reaches the server. The client emits its errors from within events of that connection, so the
- * fake query wraps the connection's `emit` and catches them there.
+ * Keeps the errors of Kysely's `pg` client from ending the process. Kysely keeps that client
+ * private, so no listener can be added. But the client emits its errors from within events of its
+ * connection, so they can be caught there.
  */
-async function guardKysely(kysely: KyselyConnection): Promise<void> {
+async function ignoreKyselyErrorEvents(kysely: KyselyConnection): Promise<void> {
+  const sql = fakePgQuery();
+  const query = { kind: "RawNode", sqlFragments: [sql.text], parameters: [] };
+  const compiled = { sql, parameters: [], query, queryId: { queryId: "etask" } };
+  // A pool that is not of pg may refuse the query.
+  await kysely.executeQuery(compiled).catch(() => {});
+}
+
+/** A query that never reaches the server, and only patches the connection of a `pg` client. */
+function fakePgQuery() {
+  const text = "-- etask watches this session";
+  // pg lets any query with a `submit` method send itself. If that returns an error, pg sends
+  // nothing, and calls `handleError`.
   const submit = (connection: EventEmitter): Error => {
-    const emit = connection.emit.bind(connection);
-    connection.emit = (event, ...given) => {
-      try {
-        return emit(event, ...given);
-      } catch (error) {
-        if (event === "end" || error === given[0]) return true;
-        throw error;
-      }
-    };
-    // pg-native waits for this event, and pg sends nothing after an error.
-    queueMicrotask(() => sql.emit("_done"));
+    catchClientErrors(connection);
+    // pg-native instead waits for the event `_done` and the state `end`.
+    queueMicrotask(() => query.emit("_done"));
     return new Error("Not a statement");
   };
-  const text = "-- etask watches this session";
-  // pg replaces the callback with one that stops the timer of `query_timeout`.
-  const ends = { state: "end", callback() {}, handleError: (): void => sql.callback() };
-  const sql = Object.assign(new EventEmitter(), { text, toString: () => text, submit, ...ends });
-  const query = { kind: "RawNode", sqlFragments: [text], parameters: [] };
-  const compiled = { sql, parameters: [], query, queryId: { queryId: "etask" } };
-  // A pool that is not of pg may refuse it.
-  await kysely.executeQuery(compiled).catch(() => {});
+  // pg replaces `callback` with one that stops the timer of `query_timeout`.
+  const finish = { state: "end", callback() {}, handleError: (): void => query.callback() };
+  const query = Object.assign(new EventEmitter(), { text, toString: () => text, submit }, finish);
+  return query;
+}
+
+/** A client rethrows the error of its connection's event, and throws one of its own at `end`. */
+function catchClientErrors(connection: EventEmitter): void {
+  const emit = connection.emit.bind(connection);
+  connection.emit = (event, ...args) => {
+    try {
+      return emit(event, ...args);
+    } catch (error) {
+      if (event === "end" || error === args[0]) return true;
+      throw error;
+    }
+  };
 }
 
 /**
@@ -227,14 +226,14 @@ async function guardKysely(kysely: KyselyConnection): Promise<void> {
  * ROLLBACK, once the connection is no longer reserved for it. A dummy query's `onexecute` option
  * gives access to the connection.
  */
-async function guardPostgresJs(sql: ScopedSql): Promise<void> {
+async function rejectAfterReconnect(sql: ScopedSql): Promise<void> {
   const onexecute = (connection: Connection) => {
     const { reserved, execute } = connection;
-    if (reserved) noteScope(sql, () => connection.reserved !== reserved);
-    if (!markGuarded(connection)) return true;
+    if (reserved) trackScope(sql, () => connection.reserved !== reserved);
+    if (!markPatched(connection)) return true;
     connection.execute = (query) => {
       if (!scopes.get(query.handler)?.()) return execute(query);
-      query.reject(ended());
+      query.reject(endedError());
       return true;
     };
     return true;
@@ -242,16 +241,16 @@ async function guardPostgresJs(sql: ScopedSql): Promise<void> {
   await sql.unsafe("select", [], { onexecute });
 }
 
-/** Registers `isOver` for the queries of this scope, and of all savepoints within it. */
-function noteScope(sql: ScopedSql, isOver: () => boolean): ScopedSql {
+/** Registers `isLost` for the queries of this scope, and of all savepoints in it. */
+function trackScope(sql: ScopedSql, isLost: () => boolean): ScopedSql {
   // This query only reveals the scope's `handler`. It is not sent, because it is not awaited.
-  scopes.set(sql.unsafe("", []).handler, isOver);
+  scopes.set(sql.unsafe("", []).handler, isLost);
   const { savepoint } = sql;
-  const noting = (given: unknown) =>
-    typeof given === "function" ? (inner: ScopedSql) => given(noteScope(inner, isOver)) : given;
+  const tracking = (arg: unknown) =>
+    typeof arg === "function" ? (inner: ScopedSql) => arg(trackScope(inner, isLost)) : arg;
   if (savepoint) {
-    sql.savepoint = (...given) =>
-      isOver() ? Promise.reject(ended()) : savepoint(...given.map(noting));
+    sql.savepoint = (...args) =>
+      isLost() ? Promise.reject(endedError()) : savepoint(...args.map(tracking));
   }
   return sql;
 }

@@ -1,50 +1,34 @@
 /**
  * Makes the function of a `ctx.transaction` take effect exactly once, by committing a row with its
- * result in the same PostgreSQL transaction as the user's writes.
+ * result in the same PostgreSQL transaction as the user's writes (`schema.ts`).
  *
  * Normally `run` opens a transaction, inserts the step's row as `open`, calls the function, sets
  * the row to `done` with the result, and commits. If the row is `done` already, an earlier try has
  * committed, and its result is returned without calling the function. Before the step fails for
- * good, `settle` writes the row as `closed`, a tombstone that keeps a slow try from committing
- * later. The tables are in `schema.ts`, and are created at the first use.
+ * good, `settle` writes the row as `closed`, which keeps a slow try from committing later.
  *
- * Two checks guard against a missing row. Old rows are swept away, and the "horizon" is the store's
- * revision at the last such removal: an attempt that began before it must confirm that it still
- * holds its task. And a failover may lose rows, so a transaction at an unknown "location" (server
- * and database) is repeated after the store has checked for lost writes.
- *
- * The SQL states used here are 42501 (no permission), 55P03 (lock timeout), 3F000 and 42883 (no
- * such schema or function), 25P02 (the transaction has failed) and ETS01 (raised by our own
- * schema).
+ * A row may also be missing although the step has committed: a sweep may have removed it
+ * (`sweep.ts`), or a failover may have lost it (`locations.ts`). If either is possible, the
+ * transaction is rolled back before the function is called, and repeated after a check.
  */
 import { InvalidOptionsError, messageOf } from "../../../base/errors.ts";
-import { digestOf } from "../../../base/values/digest.ts";
-import { encodeJson, fieldsIn } from "../../../base/values/json.ts";
-import { secureBytes } from "../../../base/values/random.ts";
-import { untilAnswered } from "../../../coordination/until-answered.ts";
-import { keyAbsent, put } from "../../../store/part.ts";
 import { hasSqlState, READ_ONLY } from "../../../store/postgres/failure.ts";
 import { LOCATION_SQL } from "../../../store/postgres/sql/common.ts";
 import { contextOf } from "../../../task/codec/user-fields.ts";
 import { isSnooze, type Snooze, snooze } from "../../../task/define/outcome.ts";
-import { ERASED_RESULT, IDENTITY_KEY } from "../../../task/keys/keyspace.ts";
-import { saltOf } from "../../../task/processes/known-layout.ts";
+import { ERASED_RESULT } from "../../../task/keys/keyspace.ts";
 import { idempotencyKeyOf, rowIdsOf } from "../../../task/steps/idempotency-key.ts";
-import type { StepsHost } from "../engine/host.ts";
 import type { Step } from "../engine/step.ts";
-import type { AtomicEffect, EffectTry, SettledEffect } from "../kinds/function.ts";
+import type { AtomicEffect, EffectTry, SettledEffect } from "../kinds/atomic-effect.ts";
 import { ResultErased, reasonIn } from "../kinds/refusal.ts";
 import { isProven, prove } from "./locations.ts";
 import type { OwnSql } from "./role.ts";
 import { isSqlConflict, type OpenTransaction, runnerMisused, transact } from "./runner.ts";
 import { createStepRowsSql } from "./schema.ts";
-import { hasLostSession, isSessionLost } from "./sessions.ts";
+import { hasLostSession, IN_FAILED_TRANSACTION, isSessionLost } from "./sessions.ts";
+import { storeNameOf } from "./store-name.ts";
 import { sweepStepRows } from "./sweep.ts";
 
-/**
- * The store's random name, cached for each lease of a worker. Emptying the store ends the lease.
- */
-const identities = new WeakMap<object, Promise<string>>();
 /** The most transactions that one try runs in a row before it pauses. */
 const REPEATS_MAX = 5;
 
@@ -53,33 +37,40 @@ const PUT = `select json_build_array(${LOCATION_SQL}, etask_transactions.put($1:
 const COUNT = "select count(*)::text as answer from etask_transactions";
 const HAS_STORE = `${COUNT}.stores where store = $1::text`;
 const HAS_ROW = `${COUNT}.steps where id = $1::text::uuid and state = $2::text`;
-const INCOMPLETE_SCHEMA_MESSAGE =
+const INCOMPLETE_SCHEMA =
   "The schema etask_transactions lacks its function put. Create it as in " +
   "docs/guides/transactional-steps.md.";
 const GRANTS =
   "GRANT USAGE ON SCHEMA etask_transactions TO role; " +
   "GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA etask_transactions TO role";
+
+// SQLSTATEs
+const NO_PERMISSION = "42501";
+const LOCK_TIMEOUT = "55P03";
+const NO_SCHEMA_OR_FUNCTION = ["3F000", "42883"];
+const RAISED_BY_SCHEMA = "ETS01";
 /** A wrong password or role, and a missing database. */
 const NO_LOGIN = ["28000", "28P01", "3D000"];
 
-/**
- * What the SQL function `put` returns. `sweeps` says that a sweep of old rows is due. `new store`
- * says that it has only registered this store, so the transaction must be repeated.
- */
+/** What the SQL function `put` returns. */
 type Row =
   | { readonly is: "open"; readonly horizon: number; readonly sweeps: boolean }
   | { readonly is: "done"; readonly result: string }
   | { readonly is: "closed" | "new store" };
 
-/**
- * Thrown to roll a transaction back for a reason that is no failure: another transaction has locked
- * the row, the schema is missing, the location is new ("new place"), the horizon has risen, or the
- * function has returned a snooze.
- */
-class Rollback extends Error {
-  readonly why: "locked" | "no schema" | "new place" | { readonly horizon: number } | Snooze;
+type RowState = "open" | "done" | "closed";
 
-  constructor(why: Rollback["why"]) {
+type RollbackReason =
+  | { readonly is: "row locked" | "no schema" | "unproven location" }
+  /** Rows were removed up to this revision of the store. */
+  | { readonly is: "swept"; readonly horizon: number }
+  | { readonly is: "snoozed"; readonly snooze: Snooze };
+
+/** Thrown to roll a transaction back for a reason that is no failure. */
+class Rollback extends Error {
+  readonly why: RollbackReason;
+
+  constructor(why: RollbackReason) {
     super("etask rolls this transaction back, and repeats it.");
     this.why = why;
   }
@@ -88,95 +79,93 @@ class Rollback extends Error {
 /** The row of one step, for one attempt. */
 export class StepRow implements AtomicEffect {
   readonly #step: Step;
-  readonly #openTransaction: OpenTransaction;
-  /** The store's name, which keeps apart the rows of several stores in one database. */
+  readonly #runner: OpenTransaction;
   #storeName = "";
   /** Where the last transaction ran; see `locations.ts`. */
   #location = "";
   /** A revision at which this attempt held its task, so no sweep up to it has removed the row. */
-  #horizon: number;
+  #heldAt: number;
   #isSweepDue = false;
   /** How far the function has come in the last transaction. */
-  #functionState: "not called" | "called" | "failed" | "cut off" = "not called";
+  #functionState: "not called" | "called" | "failed" | "lost connection" = "not called";
   /** The schema was created just now, so nothing of it should be missing. */
-  #hasCreated = false;
-  /** The last error of one of etask's own statements. */
-  #refusal: unknown;
+  #isSchemaNew = false;
+  /** The last error of one of etask's own statements, as opposed to one of the function's. */
+  #lastOwnError: unknown;
 
-  constructor(step: Step, open: OpenTransaction) {
+  constructor(step: Step, runner: OpenTransaction) {
     this.#step = step;
-    this.#openTransaction = open;
-    this.#horizon = step.engine.host.attempt.fence;
+    this.#runner = runner;
+    this.#heldAt = step.engine.host.attempt.fence;
   }
 
-  /** Makes one try. Resolves to the step's result, or to a snooze if it must wait. */
   async run(call: EffectTry): Promise<unknown> {
-    this.#storeName = await storeIdentity(this.#step.engine.host);
+    this.#storeName = await storeNameOf(this.#step.engine.host);
     for (let count = 0; count < REPEATS_MAX; count += 1) {
       this.#functionState = "not called";
       call.signal.throwIfAborted();
       try {
-        const row = await this.#ownRow((id) => this.#commit(id, call));
-        if (!row) continue;
-        if (row.is === "done") return await this.#decode(row.result);
-        if (row.is === "closed") throw new Error("Another attempt has ended this step.");
+        const row = await this.#writeOwnRow((id) => this.#commit(id, call));
+        if (row?.is === "done") return await this.#decode(row.result);
+        if (row?.is === "closed") throw new Error("Another attempt has ended this step.");
+        // Otherwise repeat: the store was only registered, or the row must be read again.
       } catch (error) {
         if (isSqlConflict(error)) continue;
-        if (this.#functionState === "not called" && this.#mustWait(error)) {
-          return call.awaitDatabase(error);
-        }
-        if (this.#wasCutOff(error)) return call.repeatCutOff(error);
+        if (this.#isDatabaseUnavailable(error)) return call.awaitDatabase(error);
+        if (this.#hasLostConnection(error)) return call.repeatAfterLostConnection(error);
         if (!(error instanceof Rollback)) throw error;
-        const { why } = error;
-        if (isSnooze(why)) return why;
-        if (why === "locked") break;
-        if (typeof why === "object") {
-          await call.requireHeld();
-          this.#horizon = why.horizon;
-          continue;
-        }
-        try {
-          await this.#createSchema();
-        } catch (refusal) {
-          if (refusal instanceof InvalidOptionsError || hasSqlState(refusal, "42501"))
-            throw refusal;
-          return call.awaitDatabase(refusal);
-        }
+        if (error.why.is === "row locked") break;
+        const pause = await this.#prepareRepeat(error.why, call);
+        if (pause) return pause;
       }
     }
     return snooze(call.pauseMs(), "another transaction to end");
   }
 
-  /**
-   * After a failed try: returns the result if the step has committed after all. Otherwise writes
-   * the tombstone and returns "none", or returns "undecided" if that is not possible now.
-   */
+  /** Removes the cause of a rollback. Returns a snooze if the step must pause instead. */
+  async #prepareRepeat(why: RollbackReason, call: EffectTry): Promise<Snooze | undefined> {
+    if (why.is === "snoozed") return why.snooze;
+    if (why.is === "swept") {
+      // If this attempt still holds its task, the sweep has not removed its row.
+      await call.requireHeld();
+      this.#heldAt = why.horizon;
+    }
+    try {
+      if (why.is === "no schema") await this.#createSchema();
+    } catch (error) {
+      if (error instanceof InvalidOptionsError || hasSqlState(error, NO_PERMISSION)) throw error;
+      return call.awaitDatabase(error);
+    }
+    return undefined;
+  }
+
+  /** Returns the result if the step has committed after all. Otherwise closes the row. */
   async settle(): Promise<SettledEffect> {
     if (this.#step.engine.host.epochEnded?.aborted) return "undecided";
-    this.#storeName = await storeIdentity(this.#step.engine.host);
+    this.#storeName = await storeNameOf(this.#step.engine.host);
     try {
-      const row = await this.#ownRow((id) => this.#close(id));
+      const row = await this.#writeOwnRow((id) => this.#close(id));
       if (!row) return "undecided";
       return row.is === "done" ? { value: await this.#decode(row.result) } : "none";
     } catch (error) {
       if (isSqlConflict(error)) return "undecided";
       if (!(error instanceof Rollback)) throw error;
-      if (error.why !== "no schema") return "undecided";
+      if (error.why.is !== "no schema") return "undecided";
     }
     try {
       await this.#createSchema();
     } catch (error) {
       // The role may not create the schema, so no try can have committed or will commit.
-      if (hasSqlState(error, "42501")) return "none";
+      if (hasSqlState(error, NO_PERMISSION)) return "none";
       throw error;
     }
-    return this.#hasCreated ? this.settle() : "undecided";
+    return this.#isSchemaNew ? this.settle() : "undecided";
   }
 
   /** After a success, removes obsolete rows of other steps if that is due. */
   async tidy(): Promise<void> {
     if (this.#isSweepDue)
-      await sweepStepRows(this.#step.engine.host, this.#openTransaction, this.#storeName);
+      await sweepStepRows(this.#step.engine.host, this.#runner, this.#storeName);
   }
 
   /**
@@ -185,7 +174,7 @@ export class StepRow implements AtomicEffect {
    * finished row of its predecessor there, and goes on to the next id. Returns `undefined` if the
    * row may have been lost in a failover, and must be read again.
    */
-  async #ownRow(write: (id: string) => Promise<Row>): Promise<Row | undefined> {
+  async #writeOwnRow(write: (id: string) => Promise<Row>): Promise<Row | undefined> {
     const { engine, key, name } = this.#step;
     for (const id of rowIdsOf(engine.host.spec, key, this.#storeName)) {
       const row = await this.#atProvenLocation(() => write(id));
@@ -199,22 +188,25 @@ export class StepRow implements AtomicEffect {
     );
   }
 
-  /** Repeats `write` if it has met a location for which the store must be asked first. */
+  /** Repeats `write` after the store has checked for lost writes, if it met an unknown server. */
   async #atProvenLocation(write: () => Promise<Row>): Promise<Row> {
     for (;;) {
       try {
         return await write();
       } catch (error) {
-        if (!(error instanceof Rollback && error.why === "new place")) throw error;
+        if (!(error instanceof Rollback && error.why.is === "unproven location")) throw error;
       }
       await prove(this.#step.engine.host, this.#location).catch((error: unknown) => {
-        this.#refusal = error;
+        this.#lastOwnError = error;
         throw error;
       });
     }
   }
 
-  /** False if the row was seen on a server that the store has left, so that it may be lost. */
+  /**
+   * False if the row was seen on a server that the store has left, so that it may be lost. If not,
+   * has the store look for the row after a later failover.
+   */
   #mayTrustRow(id: string): boolean {
     const { store, commits } = this.#step.engine.host;
     return store.upkeep?.sawStepRow?.(this.#location, id, commits.dependOnRow?.()) !== false;
@@ -222,31 +214,32 @@ export class StepRow implements AtomicEffect {
 
   /** Whether a stored result is for this task's input, and not for that of a predecessor. */
   async #isOwnResult(result: string): Promise<boolean> {
-    const own = this.#workKey;
+    const own = this.#inputKey;
     if (own === undefined || result === ERASED_RESULT) return true;
-    const { work } = JSON.parse(result);
-    return ((await this.#step.engine.host.coder?.decode(work)) ?? work) === own;
+    const { work: storedKey } = JSON.parse(result);
+    return ((await this.#step.engine.host.coder?.decode(storedKey)) ?? storedKey) === own;
   }
 
   /**
-   * The step's idempotency key, which depends on all inputs. It is stored with the result, but only
-   * for a task with a `seed`, since only such a task may be created again.
+   * The step's idempotency key, which depends on all inputs. It is stored with the result as
+   * `work`, but only for a task with a `seed`, since only such a task may be created again.
    */
-  get #workKey(): string | undefined {
+  get #inputKey(): string | undefined {
     const { engine, key } = this.#step;
     const { spec } = engine.host;
     return spec.seed && idempotencyKeyOf(spec, { is: "function", step: key });
   }
 
   /** Whether the database is away or refuses etask, which says nothing about the step. */
-  #mustWait(error: unknown): boolean {
+  #isDatabaseUnavailable(error: unknown): boolean {
+    if (this.#functionState !== "not called") return false;
     if (error instanceof Rollback || error instanceof InvalidOptionsError) return false;
-    return error === this.#refusal || isSessionLost(error) || hasSqlState(error, ...NO_LOGIN);
+    return error === this.#lastOwnError || isSessionLost(error) || hasSqlState(error, ...NO_LOGIN);
   }
 
   /** Whether the connection was lost after the function had been called. */
-  #wasCutOff(error: unknown): boolean {
-    if (this.#functionState !== "called") return this.#functionState === "cut off";
+  #hasLostConnection(error: unknown): boolean {
+    if (this.#functionState !== "called") return this.#functionState === "lost connection";
     return isSessionLost(error) || hasSqlState(error, READ_ONLY);
   }
 
@@ -254,94 +247,86 @@ export class StepRow implements AtomicEffect {
   async #callFunction(call: EffectTry, sql: OwnSql, tx: unknown): Promise<string | Snooze> {
     this.#functionState = "called";
     try {
-      const returned = await call.work(tx);
+      const returned = await call.callFunction(tx);
       return isSnooze(returned) ? returned : await this.#encode(returned);
     } catch (error) {
-      const isJudged = call.signal.aborted || isSqlConflict(error);
-      this.#functionState = !isJudged && (await hasLostSession(sql, error)) ? "cut off" : "failed";
+      const hasKnownCause = call.signal.aborted || isSqlConflict(error);
+      const isLost = !hasKnownCause && (await hasLostSession(sql, error));
+      this.#functionState = isLost ? "lost connection" : "failed";
       throw error;
     }
   }
 
   /** The normal transaction: opens the row, calls the function, and stores its result. */
   async #commit(id: string, call: EffectTry): Promise<Row> {
-    const { value, isConfirmed } = await transact(
-      this.#openTransaction,
-      async (sql, tx): Promise<Row> => {
-        const row = await this.#put(sql, id, "open");
-        if (row.is !== "open") return row;
-        if (row.horizon > this.#horizon) throw new Rollback(row);
-        this.#isSweepDue = row.sweeps;
-        call.signal.throwIfAborted();
-        const result = await this.#callFunction(call, sql, tx);
-        if (isSnooze(result)) throw new Rollback(result);
-        call.signal.throwIfAborted();
-        await this.#put(sql, id, "done", result);
-        return { is: "done", result };
-      },
-    );
+    const act = async (sql: OwnSql, tx: unknown): Promise<Row> => {
+      const row = await this.#put(sql, id, "open");
+      if (row.is !== "open") return row;
+      if (row.horizon > this.#heldAt) throw new Rollback({ is: "swept", horizon: row.horizon });
+      this.#isSweepDue = row.sweeps;
+      call.signal.throwIfAborted();
+      const result = await this.#callFunction(call, sql, tx);
+      if (isSnooze(result)) throw new Rollback({ is: "snoozed", snooze: result });
+      call.signal.throwIfAborted();
+      await this.#put(sql, id, "done", result);
+      return { is: "done", result };
+    };
+    const { value, isConfirmed } = await transact(this.#runner, act);
     if (!isConfirmed) await this.#requireStored(id, value);
     return value;
   }
 
-  /** Writes the tombstone, unless the row is `done`. */
+  /** Writes the row as `closed`, unless it is `done`. */
   async #close(id: string): Promise<Row> {
-    const { value, isConfirmed } = await transact(this.#openTransaction, (sql) =>
-      this.#put(sql, id, "closed"),
-    );
+    const act = (sql: OwnSql) => this.#put(sql, id, "closed");
+    const { value, isConfirmed } = await transact(this.#runner, act);
     if (!isConfirmed && value.is !== "done") await this.#requireStored(id, value);
     return value;
   }
 
-  /**
-   * Checks in a new transaction that the last one has committed, if its runner left that unclear.
-   */
+  /** Checks in a new transaction that the last one has committed, if its runner left that open. */
   async #requireStored(id: string, { is }: Row): Promise<void> {
     const [query, ...values] =
       is === "new store" ? [HAS_STORE, this.#storeName] : [HAS_ROW, id, is];
-    const { value: count } = await transact(this.#openTransaction, (sql) => sql.run(query, values));
+    const { value: count } = await transact(this.#runner, (sql) => sql.run(query, values));
     if (count !== "1") throw runnerMisused("has not committed");
   }
 
-  async #put(
-    sql: OwnSql,
-    id: string,
-    state: "open" | "done" | "closed",
-    result = "",
-  ): Promise<Row> {
+  async #put(sql: OwnSql, id: string, state: RowState, result = ""): Promise<Row> {
     const { id: task, fence } = this.#step.engine.host.attempt;
     const values = [id, this.#storeName, task, this.#step.key, String(fence), state, result];
-    const hasCreated = this.#hasCreated;
-    this.#hasCreated = false;
+    const isSchemaNew = this.#isSchemaNew;
+    this.#isSchemaNew = false;
     try {
       const [location, row]: [string, string] = JSON.parse(await sql.run(PUT, values));
       this.#location = location;
-      if (!isProven(this.#step.engine.host, location)) throw new Rollback("new place");
+      if (!isProven(this.#step.engine.host, location))
+        throw new Rollback({ is: "unproven location" });
       return JSON.parse(row);
     } catch (error) {
       if (error instanceof Rollback) throw error;
-      const isMissing = hasSqlState(error, "3F000", "42883");
-      if (isMissing && !hasCreated) throw new Rollback("no schema");
-      if (hasSqlState(error, "55P03")) throw new Rollback("locked");
-      this.#refusal = isMissing
-        ? new Error(INCOMPLETE_SCHEMA_MESSAGE, { cause: error })
+      const isMissing = hasSqlState(error, ...NO_SCHEMA_OR_FUNCTION);
+      if (isMissing && !isSchemaNew) throw new Rollback({ is: "no schema" });
+      if (hasSqlState(error, LOCK_TIMEOUT)) throw new Rollback({ is: "row locked" });
+      this.#lastOwnError = isMissing
+        ? new Error(INCOMPLETE_SCHEMA, { cause: error })
         : withAdvice(error);
-      throw this.#refusal;
+      throw this.#lastOwnError;
     }
   }
 
   async #createSchema(): Promise<void> {
     try {
-      await transact(this.#openTransaction, (sql) => sql.execute(createStepRowsSql()));
-      this.#hasCreated = true;
+      await transact(this.#runner, (sql) => sql.execute(createStepRowsSql()));
+      this.#isSchemaNew = true;
     } catch (error) {
-      if (!hasSqlState(error, "55P03") && !isSqlConflict(error)) throw withAdvice(error);
+      if (!hasSqlState(error, LOCK_TIMEOUT) && !isSqlConflict(error)) throw withAdvice(error);
     }
   }
 
   async #encode(value: unknown): Promise<string> {
     const { coder, spec } = this.#step.engine.host;
-    const holder = { value, work: this.#workKey };
+    const holder = { value, work: this.#inputKey };
     if (coder?.encodes) {
       const names = (["value", "work"] as const).filter((name) => holder[name] !== undefined);
       const fields = names.map((name) => ({ holder, name, kind: "value" as const }));
@@ -364,19 +349,19 @@ export class StepRow implements AtomicEffect {
 
 /** Replaces a database error that the user can fix by one that says how. */
 function withAdvice(cause: unknown): unknown {
-  if (hasSqlState(cause, "ETS01")) {
+  if (hasSqlState(cause, RAISED_BY_SCHEMA)) {
     const what =
       "has opened no transaction, or the step has ended it, or its driver has continued in a new " +
       "session (postgres.js 3 does, so writes may commit twice: use version 4)";
     return runnerMisused(what, cause);
   }
-  if (hasSqlState(cause, "25P02")) {
+  if (hasSqlState(cause, IN_FAILED_TRANSACTION)) {
     return new Error(
       "The step has caught an SQL error, so its transaction cannot commit. Let the error " +
         "through, or run that statement in a savepoint.",
     );
   }
-  if (!hasSqlState(cause, "42501")) return cause;
+  if (!hasSqlState(cause, NO_PERMISSION)) return cause;
   const reason = messageOf(reasonIn(cause));
   if (/row-level security/.test(reason)) return cause;
   if (/for (table|schema) /.test(reason)) {
@@ -387,28 +372,4 @@ function withAdvice(cause: unknown): unknown {
       "As an administrator, run the SQL in docs/guides/transactional-steps.md.",
     { cause },
   );
-}
-
-/** The random name of the store. The first call creates it. */
-function storeIdentity(host: StepsHost): Promise<string> {
-  const lease = host.leaseLost ?? host;
-  const known = identities.get(lease);
-  if (known) return known;
-  const identity = untilAnswered(() => readOrCreate(host), host.runtime, host.giveUp);
-  identities.set(lease, identity);
-  identity.catch(() => identities.delete(lease));
-  return identity;
-}
-
-async function readOrCreate({ store }: StepsHost): Promise<string> {
-  let entry = await store.get(IDENTITY_KEY);
-  while (!entry) {
-    // With a salt, the store gets the same name again if a restore has lost this write.
-    const salt = saltOf(store);
-    const id = salt ? digestOf(["identity", salt]).slice(0, 24) : secureBytes(12).toString("hex");
-    const writes = [put(IDENTITY_KEY, encodeJson({ id }))];
-    await store.commit([{ guards: [keyAbsent(IDENTITY_KEY)], writes }]);
-    entry = await store.get(IDENTITY_KEY);
-  }
-  return String(fieldsIn(entry.value).id);
 }

@@ -2,15 +2,13 @@
  * Removes obsolete rows of `ctx.transaction` from the user's database.
  *
  * Each such step leaves a row that proves its commit. The row is obsolete once its task has been
- * removed, or a retry or `again()` has discarded ("forgotten") the step. Only a step has a
- * connection to that database, so a step that has just succeeded does the sweep, normally once a
- * minute.
+ * removed, or a retry or `again()` has discarded the step. Only a step has a connection to that
+ * database, so a step that has just succeeded does the sweep, normally once a minute.
  *
  * A sweep lists the rows that are due for a check, looks up their tasks in the store, deletes the
- * obsolete rows, and postpones the next check of the others. A deletion also raises the "horizon"
+ * obsolete rows, and postpones the next check of the others. A deletion also raises the `horizon`
  * to the revision at which the store was read. An attempt that began before the horizon must
- * confirm that it still holds its task before it trusts that a row is missing. A row's `fence` is
- * the revision at which the attempt that wrote it began.
+ * confirm that it still holds its task before it trusts that a row is missing.
  */
 import { mapConcurrent } from "../../../base/async/map-concurrent.ts";
 import { within } from "../../../base/async/within.ts";
@@ -21,6 +19,7 @@ import { taskKey } from "../../../task/keys/keyspace.ts";
 import { usesSeeds } from "../../../task/processes/known-layout.ts";
 import { readOr } from "../../../task/read/task-reader.ts";
 import { decodeSpec } from "../../../task/records/decode.ts";
+import type { SpecRecord } from "../../../task/records/records.ts";
 import { isForgotten, stepOfTask } from "../../../task/steps/forgotten-steps.ts";
 import { rowIdsOf } from "../../../task/steps/idempotency-key.ts";
 import type { StepsHost } from "../engine/host.ts";
@@ -69,74 +68,76 @@ const REMOVE = `with removed as (
   where store = $4::text returning store
 ) select store from raised`;
 
-interface DueTask {
-  readonly task: string;
-  readonly steps: readonly (readonly [id: string, key: string, fence: number])[];
-}
+type DueRow = readonly [id: string, key: string, fence: number];
 
-/** The stores whose rows this process is checking. */
+/** The names of the stores whose rows this process is checking. */
 const sweeping = new Set<string>();
 
-/**
- * Checks one batch of rows, unless another step is doing so. `store` is the store's name in the
- * database. Never rejects.
- */
+/** Checks one batch of rows, unless another step is doing so. Never rejects. */
 export async function sweepStepRows(
   host: StepsHost,
-  open: OpenTransaction,
-  store: string,
+  runner: OpenTransaction,
+  storeName: string,
 ): Promise<void> {
-  if (sweeping.has(store)) return;
-  sweeping.add(store);
-  const swept = sweep(host, open, store).catch((error) => {
+  if (sweeping.has(storeName)) return;
+  sweeping.add(storeName);
+  const swept = sweep(host, runner, storeName).catch((error) => {
     if (!isSqlConflict(error)) publish("etask:task:step-rows-kept", { error });
   });
   await within(swept, { ms: WAIT_MS_MAX, clock: host.runtime.clock });
-  sweeping.delete(store);
+  sweeping.delete(storeName);
 }
 
 /** Reads the store between two transactions, not within one: both may need the same connection. */
-async function sweep(host: StepsHost, open: OpenTransaction, store: string): Promise<void> {
-  const due: DueTask[] = JSON.parse(
-    (await transact(open, (sql) => sql.run(LIST_DUE_ROWS, [store]))).value,
-  );
+async function sweep(host: StepsHost, runner: OpenTransaction, storeName: string): Promise<void> {
+  const listed = await transact(runner, (sql) => sql.run(LIST_DUE_ROWS, [storeName]));
+  const due: { task: string; steps: DueRow[] }[] = JSON.parse(listed.value);
   if (due.length === 0) return;
   const obsolete: string[] = [];
   const kept: string[] = [];
-  const source = host.encodedStore ?? host.store;
+  // Other tasks' inputs need no decoding.
+  const store = host.encodedStore ?? host.store;
   let horizon = 0;
   await mapConcurrent(due, async ({ task, steps }) => {
-    const { entries, revision } = await source.range(keyRange(taskKey(task, "spec")), { limit: 1 });
+    const { entries, revision } = await store.range(keyRange(taskKey(task, "spec")), { limit: 1 });
     const spec = entries[0] && readOr(entries[0], decodeSpec);
     horizon = Math.max(horizon, revision);
-    const isGone = entries.length === 0 && !(await mayBeCreatedAgain(source, task));
+    const isTaskGone = entries.length === 0 && !(await mayBeCreatedAgain(store, task));
     for (const [id, key, fence] of steps) {
-      // A row whose id the task can no longer have is from an earlier task with the same id.
-      const isObsolete = spec
-        ? ![...rowIdsOf(spec, key, store)].includes(id) || (!spec.chunk && isForgotten(spec, key))
-        : isGone;
+      const isObsolete = spec ? !needsRow(spec, key, id, storeName) : isTaskGone;
       // A read from before the row was written proves nothing.
-      (isObsolete && revision >= fence ? obsolete : kept).push(id);
+      if (isObsolete && revision >= fence) obsolete.push(id);
+      else kept.push(id);
     }
   });
-  const values = [obsolete.join(), kept.join(), String(horizon), store];
-  await transact(open, (sql) => sql.run(REMOVE, values));
+  const values = [obsolete.join(), kept.join(), String(horizon), storeName];
+  await transact(runner, (sql) => sql.run(REMOVE, values));
+}
+
+/** Whether an existing task still needs the row `id` of its step `key`. */
+function needsRow(spec: SpecRecord, key: string, id: string, storeName: string): boolean {
+  // Any other id is from an earlier task with the same task id.
+  const isOfThisTask = [...rowIdsOf(spec, key, storeName)].includes(id);
+  // A chunk keeps the rows of discarded steps too, until it is removed.
+  return isOfThisTask && (Boolean(spec.chunk) || !isForgotten(spec, key));
 }
 
 /**
  * Whether a missing task is a child that an existing workflow still needs. Such a child is removed
- * only with its workflow, so a restore must have lost it. If the store uses seeds, the child is
- * created again with the same row ids, and so still needs its rows.
+ * only with its workflow, so a restore must have lost it. If the store gives tasks seeds, from
+ * which their row ids are derived, the child is created again with the same ids.
  */
 async function mayBeCreatedAgain(store: Store, id: string): Promise<boolean> {
   if (!usesSeeds(store)) return false;
+  // For "a/b/c", looks for "a/b" with its step "c", and then for "a" with its step "b".
   const names = id.split("/");
   while (names.length > 1) {
     const key = names.pop() as string;
     const entry = await store.get(taskKey(names.join("/"), "spec"));
-    const above = entry && readOr(entry, decodeSpec);
-    // The task of a map has its index after the key of the step.
-    if (above) return [key, stepOfTask(key, new Set())].some((each) => !isForgotten(above, each));
+    const ancestor = entry && readOr(entry, decodeSpec);
+    // "row.00012" is either a `ctx.run` of that name, or a child of the map "row".
+    const mapKey = stepOfTask(key, new Set());
+    if (ancestor) return !isForgotten(ancestor, key) || !isForgotten(ancestor, mapKey);
   }
   return false;
 }
