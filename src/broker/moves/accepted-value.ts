@@ -3,7 +3,7 @@
  * which value was accepted, as when two people answer the same approval.
  *
  * The store has two records of a signal: one says that its id was accepted (`sent`), and has the
- * key of the other, which holds the value (`mail`). The second is deleted when the task reads the
+ * key of the other, which holds the value. The second is deleted when the task reads the
  * signal, so the value may have to be read from the store's history.
  */
 
@@ -29,6 +29,6 @@ export async function acceptedValue(
   if (!sent || key === undefined) return undefined;
   const stored = { revision: revision ?? sent.modRevision };
   const readFromHistory = async () => (await store.range(keyRange(key), stored)).entries[0];
-  const mail = (await store.get(key)) ?? (await readFromHistory());
-  return mail && decodeMail(mail.value).value;
+  const entry = (await store.get(key)) ?? (await readFromHistory());
+  return entry && decodeMail(entry.value).value;
 }

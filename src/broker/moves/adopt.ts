@@ -1,12 +1,8 @@
 /**
- * Lets a worker "adopt" the running task of a dead worker, if an agent is executing a call for that
- * task or already has its result. Such a task is "at a node". Normally a dead worker's tasks are
- * requeued, but this one stays `running`: its attempt continues in the new worker, keeps its
- * permits of limits, and picks up the call.
- *
- * `atNode` decides from the agents' records of accepted calls (`Acceptance`) whether a task
- * qualifies. `adoption` builds the conditional transaction (`Part`) that moves it. The revision of
- * that commit is the attempt's new "fence", on which all its further writes are conditional.
+ * Lets a worker *adopt* the running task of a dead worker, if an agent is executing a call for that
+ * task or already has its result. Normally a dead worker's tasks are requeued, but this one stays
+ * `running`: its attempt continues in the new worker, keeps its permits of limits, and picks up the
+ * call. The revision of the adoption is the attempt's new fence.
  */
 import { type Guard, keyAbsent, keyPresent, type Part, put } from "../../store/part.ts";
 import type { Revision } from "../../store/store.ts";
@@ -30,7 +26,7 @@ import { permitsIn } from "./permits.ts";
  */
 const ADOPTIONS_MAX = 3;
 
-/** A running task without a worker, and the calls that its attempt has made. */
+/** A running task without a worker, and the calls of its attempt that agents have accepted. */
 export interface AtNode {
   readonly task: StoredTask;
   readonly state: StateRecord;
@@ -45,33 +41,33 @@ export interface Adopter {
   adopt(task: AtNode): Promise<boolean>;
 }
 
-/**
- * The task with its calls, if it can be adopted; otherwise `undefined`. `all` has any tasks' calls.
- */
-export function atNode(
+/** The task with its calls, if it can be adopted. `allCalls` may include those of other tasks. */
+export function asAdoptable(
   task: StoredTask,
   state: StateRecord,
-  all: readonly Acceptance[],
+  allCalls: readonly Acceptance[],
 ): AtNode | undefined {
-  // Identifies the attempt: the run of the task, and how many outcomes were counted in that run.
-  // `decides` tells whether a call's record belongs to it.
   const attempt = { edition: editionOf(task.spec, state), outcomes: outcomesOf(state) };
-  // A call whose node is only late from a reboot (`isDown`) may still succeed.
-  const isLost = (call: Acceptance) => call.record.end?.is === "lost" && !isDown(call);
-  const accepted = all.filter(
-    (call) => call.id === task.id && !isLost(call) && decides(call.record, attempt),
-  );
-  const isSuspect = (state.adopted ?? 0) >= ADOPTIONS_MAX && !accepted.some(isUnderWay);
-  // With `began`, the handler has also begun `atMostOnce` work that no call records.
-  return accepted.length === 0 || isSuspect || state.began ? undefined : { task, state, accepted };
+  const isOfAttempt = (call: Acceptance) => call.id === task.id && decides(call.record, attempt);
+  const accepted = allCalls.filter((call) => isOfAttempt(call) && !isLostForGood(call));
+  if (accepted.length === 0) return undefined;
+  const mayCrashWorkers = (state.adopted ?? 0) >= ADOPTIONS_MAX && !accepted.some(isUnderWay);
+  // The handler has also begun `atMostOnce` work of its own, which no call records.
+  const hasUnrecordedWork = Boolean(state.began);
+  return mayCrashWorkers || hasUnrecordedWork ? undefined : { task, state, accepted };
+}
+
+/** A call also counts as lost while its node is late from a reboot, but may then still succeed. */
+function isLostForGood(call: Acceptance): boolean {
+  return call.record.end?.is === "lost" && !isDown(call);
 }
 
 /** The worker that adopts a task. */
-export interface AdoptFacts {
+interface AdoptingWorker {
   readonly worker: string;
   /** The condition that the worker is still registered. */
   readonly alive: Guard;
-  /** The number for its next in-flight list, the record by which its tasks are found if it dies. */
+  /** The number of its next batch. The batch's in-flight list shows the task if the worker dies. */
   readonly hand: number;
   readonly at: number;
 }
@@ -79,14 +75,18 @@ export interface AdoptFacts {
 /** Builds the part that adopts a task. Once that is applied, pass its revision to `attempt`. */
 export function adoption(
   { task, state: before, accepted }: AtNode,
-  { worker, alive, hand, at }: AdoptFacts,
+  { worker, alive, hand: batch, at }: AdoptingWorker,
 ): { readonly part: Part; attempt(fence: Revision): Attempt } {
   const { id, spec, cancel } = task;
-  // Only adoptions after the end of the remote method count towards `ADOPTIONS_MAX`.
-  const adopted = accepted.some(isUnderWay) ? undefined : { adopted: (before.adopted ?? 0) + 1 };
-  const agent = accepted[0] && { agent: accepted[0].agent };
-  // Only the lost worker knew whether the attempt wrote a log, so this assumes that it did.
-  const state = toRunning(before, at, { worker, hand, logged: 1, ...agent, ...adopted });
+  const hasMethodEnded = !accepted.some(isUnderWay);
+  const state = toRunning(before, at, {
+    worker,
+    hand: batch,
+    // Only the lost worker knew whether the attempt wrote a log, so this assumes that it did.
+    logged: 1,
+    ...(accepted[0] && { agent: accepted[0].agent }),
+    ...(hasMethodEnded && { adopted: (before.adopted ?? 0) + 1 }),
+  });
   const position = positionOf(spec, state);
   const [stateKey, cancelKey] = [taskKey(id, "state"), taskKey(id, "cancel")];
   const format = formatOf(spec, state);
@@ -100,7 +100,7 @@ export function adoption(
     guards: [alive, stateAsRead(task), cancel ? keyPresent(cancelKey) : keyAbsent(cancelKey)],
     writes: [
       put(stateKey, encodeState(spec, state)),
-      put(inFlightKey(worker, hand), inFlightList),
+      put(inFlightKey(worker, batch), inFlightList),
       ...permitsIn(state).map((key) => put(key, format.encodePermit({ id, worker }))),
       ...(cancelWrites ?? []),
     ],

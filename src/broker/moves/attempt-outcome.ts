@@ -1,8 +1,6 @@
 /**
- * The types that describe the end of an attempt, which is one run of a task's handler. The process
- * that ran it decides on an `Outcome`. `finishPart` in `finish.ts` combines that with the
- * `FinishFacts` into a `Part`: the conditional transaction that ends the task, or lets it wait
- * again.
+ * The types that describe the end of an attempt. The process that ran the attempt decides on an
+ * `Outcome`, and `finish.ts` turns that into a part which ends the task or lets it wait again.
  */
 
 import type { IdSource } from "../../base/time/ids.ts";
@@ -42,53 +40,63 @@ export type Outcome =
       /** For a task that runs a program: how that program exited. */
       readonly exit?: TaskFailure;
     })
-  | {
-      readonly kind: "retry";
-      readonly error: TaskFailure;
-      readonly delayMs: number;
-      /** Whether the handler has given the end of the delay as a date. */
-      readonly dated?: boolean;
-      /** How the attempt is listed in the task's history. */
-      readonly outcome: AttemptOutcome;
-      /** Set if it was a step that failed: the write of its record. The task uses no attempt. */
-      readonly step?: Write;
-    }
-  /** Put off by the handler: the attempt does not count, and the task waits for a time. */
-  | {
-      readonly kind: "snoozed";
-      readonly delayMs: number;
-      readonly waitsFor?: string;
-      /** Set if this worker cannot go on with the task, though another one might: the reason. */
-      readonly pausedBy?: TaskFailure;
-      /**
-       * With `pausedBy`: what has to change for the task to go on. Stored in place of `waitsFor`.
-       */
-      readonly pause?: PauseCause;
-      /** The task starts over with this input, as after `again()`. */
-      readonly again?: TakenInput;
-      /** The task waits for an agent, and resumes before the delay ends if one has a free slot. */
-      readonly calls?: AgentWait;
-      /** The agent that had the task's call has stopped. */
-      readonly stopped?: true;
-      /** No agent has accepted the call, so this attempt has begun no work. */
-      readonly unbegun?: true;
-      /**
-       * Normally the part requires that the agent is as `calls` saw it. This drops that condition,
-       * after the agent has changed.
-       */
-      readonly unguarded?: true;
-    }
-  /**
-   * Given back: the attempt does not count, and the task returns to its old position in its queue.
-   * With `spec`, it gets that new spec (the record of what was enqueued). With `defers`, it first
-   * waits for other tasks.
-   */
-  | { readonly kind: "released"; readonly spec?: SpecRecord; readonly defers?: Deferral }
+  | RetryOutcome
+  | SnoozeOutcome
+  | ReleaseOutcome
   | Sleep;
 
-/** Says that a released task stays scheduled until other tasks have ended, and names them. */
-export interface Deferral {
-  readonly waitsFor: string;
+/** The attempt has failed, and another one follows after `delayMs`. */
+export interface RetryOutcome {
+  readonly kind: "retry";
+  readonly error: TaskFailure;
+  readonly delayMs: number;
+  /** Whether the handler has given the end of the delay as a date. */
+  readonly dated?: boolean;
+  /** The label of the attempt in the task's history. */
+  readonly outcome: AttemptOutcome;
+  /** Set if it was a step that failed: the write of its record. The task uses no attempt. */
+  readonly step?: Write;
+}
+
+/**
+ * The attempt does not count, and the task waits for `delayMs`. Either the handler has asked for
+ * that, or etask pauses the task, or the task waits for an agent.
+ */
+export interface SnoozeOutcome extends PauseFields, AgentWaitFields {
+  readonly kind: "snoozed";
+  readonly delayMs: number;
+  /** What the task waits for, in words for people. */
+  readonly waitsFor?: string;
+  /** Set if the handler has returned `again()`: the input with which the task starts over. */
+  readonly again?: TakenInput;
+}
+
+/** Set if this worker cannot go on with the task, though another one might. */
+interface PauseFields {
+  /** What has to change for the task to go on. Stored in place of `waitsFor`. */
+  readonly pause?: PauseCause;
+  readonly pausedBy?: TaskFailure;
+}
+
+/** Set by a task that calls an agent. */
+interface AgentWaitFields {
+  /** The agent to wait for. The task resumes early when that has a free slot. */
+  readonly calls?: AgentWait;
+  /** The agent has stopped while it had the task's call. */
+  readonly stopped?: true;
+  /** No agent has accepted the call, so this attempt has begun no work. */
+  readonly unbegun?: true;
+  /** The part applies even if the agent has changed since it was read (`snooze.ts`). */
+  readonly skipsAgentGuards?: true;
+}
+
+/** The attempt does not count, and the task returns to its old position in its queue. */
+export interface ReleaseOutcome {
+  readonly kind: "released";
+  /** The task's new spec. */
+  readonly spec?: SpecRecord;
+  /** Set if the task first stays scheduled until the other tasks in `waitsFor` have ended. */
+  readonly defers?: { readonly waitsFor: string };
 }
 
 /** What `finishPart` needs to know besides the outcome. */
@@ -101,10 +109,7 @@ export interface FinishFacts {
   readonly spec: SpecRecord | undefined;
   /** The size of the spec's record, if it is known already. */
   readonly specBytes?: number | undefined;
-  /**
-   * Whether the store's format has seeds, from which a task that etask creates derives its
-   * idempotency keys. If so, an `onFailed` hook that this end creates gets one.
-   */
+  /** Whether an `onFailed` hook that this end creates gets a seed; see `hook.ts`. */
   readonly seeds?: boolean;
   /** This end answers a request to cancel the task, so the request is deleted. */
   readonly acknowledge?: boolean;
@@ -116,7 +121,7 @@ export interface FinishFacts {
   readonly stepsEnded?: boolean;
   /** The handler is still running, so the task's permits of limits stay taken. */
   readonly leavesPermits?: boolean;
-  /** The next run, for a snooze that starts the task over. */
+  /** The next run, for a snooze with `again`. */
   readonly startOver?: StartOver;
 }
 
@@ -127,10 +132,8 @@ export interface StartOver {
   readonly writes: readonly Write[];
 }
 
-/**
- * The part that ends an attempt. If the task ends, has a retention of 0, and neither has steps nor
- * is one, `sweep` is a second part that removes it afterwards.
- */
+/** The part that ends an attempt. */
 export interface FinishPart extends Ending {
+  /** A second part that removes the task, if its retention is 0 and it has no steps or parent. */
   readonly sweep: Part | undefined;
 }

@@ -1,13 +1,11 @@
 /**
  * A workflow can declare an undo for each step. If it fails or is cancelled, its successful steps
- * are undone in reverse order before it ends (rule 11 in `worker/steps/engine/README.md`). This
- * file postpones the end for that.
+ * are undone in reverse order before it ends. This file postpones the end for that.
  *
- * Whoever would end the workflow (a worker, a caller of `cancel`, the Beat, or a process that
- * cleans up after a dead worker) stores the result of `beginUndo` instead. That puts the task back
- * in its queue, and saves the intended end as `ending` in its spec, the record of what was
- * enqueued. It also writes the key `over/{id}`, which stops the workflow's remaining steps, as a
- * real end would. A worker then takes the task, runs the undos, and records the saved end.
+ * Whoever would end the workflow stores the result of `beginUndo` instead (`move.ts`). That puts
+ * the task back in its queue, and saves the intended end as `ending` in its spec. It also writes
+ * the key `over/{id}`, which stops the workflow's remaining steps, as a real end would. A worker
+ * then takes the task, runs the undos, and records the saved end.
  */
 import { del, type Write } from "../../store/part.ts";
 import { UndoFailedError } from "../../task/define/steps.ts";
@@ -31,56 +29,50 @@ import { isFinal, type TaskState } from "../../task/records/state.ts";
 import type { EndedState, StateRecord } from "../../task/records/state-record.ts";
 import { overWrite } from "../../task/steps/over.ts";
 
-/**
- * Whether a task must undo steps before it ends in the state `end`. `Counts` are the fields that
- * pass from one state of a task to the next.
- */
+/** Whether a task must undo steps before it ends in the state `end`. */
 export function undoesFirst({ undo }: Counts, end: TaskState | string): boolean {
   return undo === UNDO.declared && (end === "failed" || end === "cancelled");
 }
 
 /**
- * The spec, state and further writes to store in place of the final state `end`. `from` is the
- * present state, and `also` has the further writes that would have gone with the end.
+ * What to store in place of the state `end`, for a task that is now in the state `from`.
+ * `endWrites` are the further writes that would have gone with that end.
  */
 export function beginUndo(
   spec: SpecRecord,
   from: StateRecord,
   end: StateRecord,
-  also: readonly Write[],
-): { readonly spec: SpecRecord; readonly state: StateRecord; readonly also: readonly Write[] } {
+  endWrites: readonly Write[],
+): { readonly spec: SpecRecord; readonly state: StateRecord; readonly writes: readonly Write[] } {
   const { at, error, reason, cancel } = end;
-  const generation = generationOf(end);
-  const ending = {
-    ...(end.state === "failed" ? { error, reason } : { cancel: cancel ?? { at } }),
-    at,
-    generation,
-    priority: positionOf(spec, from).priority,
-  };
-  // The undo continues the last attempt; the next take counts it again. `spent` excludes the
-  // attempts so far from the retry policy, so the undo has all its retries.
-  const attempt = from.state === "running" ? end.attempt - 1 : end.attempt;
-  const resetCounts = { attempt, spent: attempt, lost: 0, accused: 0, undo: UNDO.running };
-  const counts = countsOf({
-    ...countsOf(end),
-    ...resetCounts,
-    ...(from.kept && { kept: from.kept }),
-  });
-  // A request to cancel, and its message to the worker, are deleted, because this answers it.
-  const cancelKeys = [taskKey(spec.id, "cancel"), signalKey(from.worker ?? "", spec.id)];
-  const cancelKeysToDelete = cancelKeys.filter((key) => !also.some((write) => write.key === key));
   const position = positionOf(spec, from);
+  const cause = end.state === "failed" ? { error, reason } : { cancel: cancel ?? { at } };
+  const savedEnd = { ...cause, at, generation: generationOf(end), priority: position.priority };
+  const counts = countsForUndo(from, end);
   // If the task is still waiting for the `onFailed` hook of an earlier failure, it goes on waiting.
   const { hooks, waitsFor = "" } = from;
-  const deferral = deferredUntil(undefined, at + DEFERRED_CHECK_MS);
+  const untilHooksEnd = deferredUntil(undefined, at + DEFERRED_CHECK_MS);
   const state = hooks
-    ? toScheduled(counts, at, { ...position, hooks, waitsFor, ...deferral })
+    ? toScheduled(counts, at, { ...position, hooks, waitsFor, ...untilHooksEnd })
     : toPending(counts, at, position);
+  // The undo answers a request to cancel, so that and its message to the worker are deleted.
+  const cancelKeys = [taskKey(spec.id, "cancel"), signalKey(from.worker ?? "", spec.id)];
+  const keysToDelete = cancelKeys.filter((key) => !endWrites.some((write) => write.key === key));
   return {
-    spec: { ...withoutDeadlines(spec), round: roundOf(spec), ending },
+    spec: { ...withoutDeadlines(spec), round: roundOf(spec), ending: savedEnd },
     state,
-    also: [...also, ...cancelKeysToDelete.map(del), overWrite(spec.id, at)],
+    writes: [...endWrites, ...keysToDelete.map(del), overWrite(spec.id, at)],
   };
+}
+
+/** The counters with which the undo begins. Earlier failures and lost workers no longer count. */
+function countsForUndo(from: StateRecord, end: StateRecord): Counts {
+  // If attempt 3 has failed, 2 is stored, so that the take makes the undo attempt 3 again.
+  const attempt = from.state === "running" ? end.attempt - 1 : end.attempt;
+  // `spent` attempts do not count against the retry policy, so the undo has all its retries.
+  const reset = { attempt, spent: attempt, lost: 0, accused: 0, undo: UNDO.running };
+  // An end drops the permits that a task keeps between attempts, but this task goes on.
+  return countsOf({ ...countsOf(end), ...reset, ...(from.kept && { kept: from.kept }) });
 }
 
 /**
@@ -88,7 +80,11 @@ export function beginUndo(
  * retried: it gets the highest priority, and the age of its enqueue. At its end it gets its own
  * priority back. Any other state is returned unchanged.
  */
-export function boostedForUndo(task: IndexedTask, from: StateRecord, to: StateRecord): StateRecord {
+export function withUndoPriority(
+  task: IndexedTask,
+  from: StateRecord,
+  to: StateRecord,
+): StateRecord {
   if (!to.undo || !isWhole(task) || task.ending?.priority === undefined) return to;
   if (isFinal(to.state)) return amended(to, { priority: task.ending.priority });
   const begins = !isUndoing(from) || isFinal(from.state);
@@ -114,7 +110,7 @@ export function withoutDeadlines(spec: SpecRecord): SpecRecord {
  * Turns the end of a task whose undo was not completed into a failure with `UNDO_FAILED`. The error
  * that stopped the undo becomes its cause.
  */
-export function undoFailed(id: string, end: EndedState): EndedState {
+export function asFailedUndo(id: string, end: EndedState): EndedState {
   const { error: cause } = end;
   if (cause?.code === "UNDO_FAILED") return end;
   const { stack: _ours, ...error } = failureOf(new UndoFailedError(id, "its steps", cause));

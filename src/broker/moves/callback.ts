@@ -1,15 +1,15 @@
 /**
  * Delivers a value to a callback. A workflow creates a callback, hands its token to an outside
  * system, and waits. That system later completes the callback with the token and a value. A token
- * completes one wait, once (rule 15 in `worker/steps/engine/README.md`).
+ * completes one wait, once.
  *
  * `sendToCallback` checks the token, and stores the value as a signal to the workflow. That does
  * not complete the callback yet: only the workflow's worker accepts a value, in the commit that
- * ends the wait, and the sender waits for its answer. If the callback closes first, as on a
+ * ends the wait, and the sender waits for its reply. If the callback closes first, as on a
  * timeout, the sender takes its value back with `withdrawIfClosed`.
  *
- * A token names the workflow (`id`) and the waiting step. `own` is the step's key as it follows
- * from its name. `wait` is its current key, which differs if the step has been made to run again.
+ * A token names the workflow, and the waiting step by the key that follows from its name
+ * (`declaredKey`). The step gets another key (`waitKey`) if a retry makes it run again.
  */
 import { timingSafeEqual } from "node:crypto";
 import type { Clock } from "../../base/time/clock.ts";
@@ -53,10 +53,13 @@ export interface SentValue extends CallbackAddress {
   readonly wait: string;
   /** The store key of the signal that has the value. */
   readonly mailKey: string;
-  /** The store key that records that the signal was sent. The worker writes its answer there. */
+  /** The store key that records that the signal was sent. The worker writes its reply there. */
   readonly sentKey: string;
   readonly revision: Revision;
 }
+
+/** A try to store a value. It has a `revision` if it is known to be stored. */
+type SendTry = Omit<SentValue, "revision"> & { readonly revision?: Revision };
 
 /**
  * Stores a value for an open callback, and wakes the workflow if it waits for that.
@@ -66,36 +69,40 @@ export interface SentValue extends CallbackAddress {
 export async function sendToCallback(
   store: Store,
   clock: Clock,
-  { id, own, token, value, sequence }: CallbackValue,
+  { id, own: declaredKey, token, value, sequence }: CallbackValue,
 ): Promise<SentValue> {
-  // `changeTask` reads the task, commits what `decide` returns, and repeats both after a refusal.
-  let tried: Omit<SentValue, "revision"> | undefined;
-  const decide = async (task: StoredTask): Promise<Decision<Revision | undefined>> => {
-    // An earlier try may have been stored although its response was lost. The worker may even have
+  // `changeTask` commits what `decide` returns, and calls it again if the task has changed.
+  let lastTry: SendTry | undefined;
+  const decide = async (task: StoredTask): Promise<Decision<SendTry>> => {
+    // The last try may have been stored although its response was lost. The worker may even have
     // accepted the value since, so this check must come before that of a closed callback.
-    const stored = tried && (await store.get(tried.sentKey));
-    if (stored) return { answer: stored.createRevision };
-    const wait = currentKey(task.spec, own);
-    await requireToken(store, task, wait, token);
+    if (lastTry) {
+      const stored = await store.get(lastTry.sentKey);
+      if (stored) return { answer: { ...lastTry, revision: stored.createRevision } };
+    }
+    const waitKey = currentKey(task.spec, declaredKey);
+    await requireToken(store, task, waitKey, token);
     const at = clock.now();
-    const reason = await whyClosed(store, task, wait, at);
+    const reason = await whyClosed(store, task, waitKey, at);
     if (reason) throw new CallbackClosedError(reason);
-    const signal = { name: callbackSignal(wait), value, id: sequence, asks: true } as const;
+    // With `asks`, the worker replies to the signal.
+    const signal = { name: callbackSignal(waitKey), value, id: sequence, asks: true } as const;
     if ((await countIn(store, mailRange(id, signal.name))) >= UNREAD_MAX) {
       throw new StoreBusyError(
-        `${UNREAD_MAX} values for the callback ${own} are waiting for a worker. Try again later.`,
+        `${UNREAD_MAX} values for the callback ${declaredKey} are waiting for a worker. ` +
+          "Try again later.",
       );
     }
     const state = currentState(task.spec, task.state);
-    const { key: mailKey, writes } = signalWrites(task, state, signal, { at, sequence });
+    const { key, writes } = signalWrites(task, state, signal, { at, sequence });
     const sentKey = keyOfSent(id, signal);
     const guards = [...taskAsRead(task), keyUnchanged(sentKey, 0)];
-    tried = { id, own, wait, mailKey, sentKey };
-    return { part: { guards, writes, witness: sentKey }, answer: undefined };
+    lastTry = { id, own: declaredKey, wait: waitKey, mailKey: key, sentKey };
+    return { part: { guards, writes, witness: sentKey }, answer: lastTry };
   };
   try {
-    const { answer, revision } = await changeTask(store, id, decide);
-    return { ...(tried as SentValue), revision: answer ?? revision };
+    const { answer: sent, revision } = await changeTask(store, id, decide);
+    return { ...sent, revision: sent.revision ?? revision };
   } catch (error) {
     throw error instanceof TaskNotFoundError ? new CallbackClosedError("unknown") : error;
   }
@@ -103,20 +110,21 @@ export async function sendToCallback(
 
 /**
  * Deletes an unanswered value if its callback has closed, and returns the reason. Returns
- * `undefined` if the callback is open, or the task or the answer has changed meanwhile.
+ * `undefined` if the callback is open, or the task or the reply has changed meanwhile.
  */
 export async function withdrawIfClosed(
   store: Store,
   read: TaskRecords,
-  { own, wait, mailKey, sentKey, revision }: SentValue,
+  { own: declaredKey, wait: waitKey, mailKey: signalKey, sentKey, revision }: SentValue,
 ): Promise<CallbackClosedReason | undefined> {
   const { task } = read;
   // False if the task was removed, its id was reused, or the step has been made to run again.
-  const isSame = task && task.createRevision < revision && currentKey(task.spec, own) === wait;
-  const reason = isSame ? await whyClosed(store, task, wait) : "unknown";
+  const isSameWait =
+    task && task.createRevision < revision && currentKey(task.spec, declaredKey) === waitKey;
+  const reason = isSameWait ? await whyClosed(store, task, waitKey) : "unknown";
   if (!reason) return undefined;
   const guards = [...taskAsRead(read), keyUnchanged(sentKey, revision)];
-  const [result] = await store.commit([{ guards, writes: [del(mailKey), del(sentKey)] }]);
+  const [result] = await store.commit([{ guards, writes: [del(signalKey), del(sentKey)] }]);
   return result?.applied ? reason : undefined;
 }
 
@@ -124,14 +132,14 @@ export async function withdrawIfClosed(
  * Throws unless the token is right. It is derived from a random seed, which is stored as the result
  * of another step.
  */
-async function requireToken(store: Store, task: StoredTask, wait: string, token: string) {
-  const seed = await readStep(store, task, seedKeyOf(task.spec, wait));
+async function requireToken(store: Store, task: StoredTask, waitKey: string, token: string) {
+  const seed = await readStep(store, task, seedKeyOf(task.spec, waitKey));
   if (!isCallbackSeed(seed) || seed?.result === undefined) throw new CallbackClosedError("unknown");
   // Throws if this process lacks the codec's key to decode the seed.
   requireKey({ ...task.spec, input: seed.result }, "complete its callback");
-  const given = Buffer.from(token);
-  const wanted = Buffer.from(callbackToken(task.id, wait, seed.result));
-  if (given.length !== wanted.length || !timingSafeEqual(given, wanted)) {
+  const actual = Buffer.from(token);
+  const expected = Buffer.from(callbackToken(task.id, waitKey, seed.result));
+  if (actual.length !== expected.length || !timingSafeEqual(actual, expected)) {
     throw new CallbackClosedError("unknown");
   }
 }
@@ -144,20 +152,19 @@ async function requireToken(store: Store, task: StoredTask, wait: string, token:
 async function whyClosed(
   store: Store,
   task: StoredTask,
-  wait: string,
+  waitKey: string,
   now?: number,
 ): Promise<CallbackClosedReason | undefined> {
   const [record, { steps }] = await Promise.all([
-    readStep(store, task, wait),
+    readStep(store, task, waitKey),
     readRaces(store, task.id),
   ]);
   const { done, result, until = Number.POSITIVE_INFINITY } = record ?? {};
   if (done) return result === undefined ? "timed-out" : "completed";
-  // The wait may have lost a race against other steps. Races whose records are discarded are
-  // ignored.
+  // The wait may have lost a race against other steps, unless a retry has discarded that race.
   const races = new Map(steps);
-  takeForgotten(task.spec, races);
-  if (racesIn(races).some(({ lost }) => lost.includes(wait))) return "lost-race";
+  takeForgotten(task.spec, races); // Removes the discarded ones.
+  if (racesIn(races).some(({ lost }) => lost.includes(waitKey))) return "lost-race";
   const state = currentState(task.spec, task.state);
   if (hasClosed(state)) return "ended";
   if (now === undefined) return undefined;

@@ -1,16 +1,14 @@
 /**
- * Cancels the child tasks ("steps") that a workflow leaves behind when it ends, or when its next
- * run has to wait for them.
+ * Cancels the child tasks that a workflow leaves behind when it ends, or when its next run has to
+ * wait for them.
  *
- * The workflow's end has already written a key that keeps these steps from starting
- * (`task/steps/over.ts`). So only the running ones are urgent. `cancelSteps` walks the tasks below
- * the workflow. It ends the waiting children in chunks, many per commit, and tells the running
- * tasks to stop. In a large tree it does not wait for the walk to reach those: it finds them early
- * in the workers' lists of taken tasks (the "in-flight lists"). A child's own waiting steps are
- * cancelled in the same way once that child has ended.
+ * The workflow's end has already written a key that keeps these tasks from starting
+ * (`task/steps/over.ts`). So only the running ones are urgent. `cancelSteps` walks the tree below
+ * the workflow. It ends the waiting children, many per commit, and tells the running tasks to stop.
+ * A child's own waiting children are cancelled in the same way once that child has ended.
  *
- * A step's id is `{parent id}/{name}`. Each write applies only if the state of the step's parent is
- * unchanged, so nothing is cancelled once the workflow runs again.
+ * A child's id is `{parent id}/{name}`. Each write applies only if the state of the child's parent
+ * is unchanged, so nothing is cancelled once the workflow runs again.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -23,63 +21,65 @@ import { sizeOf } from "../../store/range.ts";
 import type { Store } from "../../store/store.ts";
 import { inFlightRange } from "../../task/keys/keyspace.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
-import { readOr, type StoredTask, type TaskRecords } from "../../task/read/task-reader.ts";
+import type { StoredTask, TaskRecords } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
-import { decodeInFlight } from "../../task/records/decode.ts";
-import { positionOf } from "../../task/records/position.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { tasksBetween } from "../../task/steps/above.ts";
 import { holdingPermits, releaseHolds } from "../limits/held-permits.ts";
-import { readRetention } from "../queues/queue-settings.ts";
 import { cancelledPart, cancelOrphan, orphaned } from "./cancel.ts";
-import type { ParentSeen } from "./parent-update.ts";
+import { readLists } from "./rescue-worker.ts";
+import { retentionReader } from "./retention.ts";
 
-/** Most steps ended by one commit. */
-const CHUNK = 90;
+/** Most waiting children that one commit ends. */
+const BATCH_TASKS_MAX = 90;
 
-/** An ended task as it was read. */
-export type OverTask = Pick<TaskRecords, "id" | "state" | "stateRevision">;
+/** In a tree of this many tasks, the running ones must not wait until the walk reaches them. */
+const LARGE_TREE_TASKS = 90;
+
+/** An ended workflow as it was read. */
+type EndedWorkflow = Pick<TaskRecords, "id" | "state" | "stateRevision">;
 
 /**
- * Cancels the steps of an ended task, and yields after each chunk. Returns the steps that were told
- * to stop and still run.
+ * Cancels the children of an ended workflow, and yields after each full batch. Returns the ids of
+ * the children that have not ended yet.
  */
 export async function* cancelSteps(
   store: Store,
   runtime: Runtime,
-  ended: OverTask,
+  workflow: EndedWorkflow,
 ): AsyncGenerator<void, readonly string[]> {
-  const { id } = ended;
-  const running: string[] = [];
-  const notEnded: string[] = [];
-  let waiting: StoredTask[] = [];
-  let bytes = 0;
-  let walkedCount = 0;
+  const { id } = workflow;
+  const idsToStop: string[] = [];
+  const openChildIds: string[] = [];
+  let batch: StoredTask[] = [];
+  let batchBytes = 0;
+  let taskCount = 0;
   for await (const { task, entries } of tasksBelow(store, id)) {
     const { state, undo } = currentState(task.spec, task.state);
-    // A step that has something to undo cannot end at once, so it is treated like a running one.
-    if (state === "running" || (undo && !isFinal(state))) running.push(task.id);
-    else if (task.spec.parent?.id === id && !isFinal(state)) waiting.push(task);
-    walkedCount += 1;
-    // The tree is large, so stop the running tasks now.
-    if (walkedCount === CHUNK) await stopRunning(store, runtime, ended);
-    if (waiting.at(-1) === task) bytes += sizeOf(entries);
-    const isChunk = waiting.length >= CHUNK;
-    if (!isChunk && bytes < PAGE_BYTES) continue;
-    notEnded.push(...(await endWaiting(store, runtime, ended, waiting)));
-    waiting = [];
-    bytes = 0;
-    // Yield only after a full chunk. If the batch ended because its tasks are large, a paused
-    // generator would keep its page of them in memory.
-    if (isChunk) yield;
+    // A task that has something to undo cannot end at once, so it is treated like a running one.
+    if (state === "running" || (undo && !isFinal(state))) idsToStop.push(task.id);
+    else if (task.spec.parent?.id === id && !isFinal(state)) {
+      batch.push(task);
+      batchBytes += sizeOf(entries);
+    }
+    taskCount += 1;
+    if (taskCount === LARGE_TREE_TASKS) await cancelTakenTasks(store, runtime, workflow);
+    const isFull = batch.length >= BATCH_TASKS_MAX;
+    if (!isFull && batchBytes < PAGE_BYTES) continue;
+    openChildIds.push(...(await cancelWaitingBatch(store, runtime, workflow, batch)));
+    batch = [];
+    batchBytes = 0;
+    // If the batch ended because its tasks are large, a paused generator would keep its page of
+    // them in memory.
+    if (isFull) yield;
   }
-  const stillOpen = await cancelBelow(store, runtime, ended, running);
-  // Only direct children are returned.
-  notEnded.push(...stillOpen.filter((step) => !step.includes("/", id.length + 1)));
-  notEnded.push(...(await endWaiting(store, runtime, ended, waiting)));
-  // Frees the permits of limits that were kept only because these steps might still use them.
-  if (walkedCount > 0) await releaseHolds(store, id);
-  return notEnded;
+  const stoppingIds = await cancelBelow(store, runtime, workflow, idsToStop);
+  const isDirectChild = (taskId: string) => !taskId.includes("/", id.length + 1);
+  openChildIds.push(...stoppingIds.filter(isDirectChild));
+  openChildIds.push(...(await cancelWaitingBatch(store, runtime, workflow, batch)));
+  // Frees the permits of limits that were kept only because these tasks might still use them.
+  if (taskCount > 0) await releaseHolds(store, id);
+  return openChildIds;
 }
 
 /**
@@ -90,7 +90,7 @@ export async function* cancelSteps(
 export async function cancelBelow(
   store: Store,
   runtime: Pick<Runtime, "clock">,
-  { id: top }: Pick<OverTask, "id">,
+  { id: top }: Pick<EndedWorkflow, "id">,
   ids: readonly string[],
 ): Promise<readonly string[]> {
   const levels: Set<string>[] = [];
@@ -108,41 +108,33 @@ export async function cancelBelow(
   return ids.filter((id) => !ended.has(id));
 }
 
-/** Tells all running tasks below an ended one to stop. */
-async function stopRunning(store: Store, runtime: Runtime, ended: OverTask): Promise<void> {
+/** Finds the running tasks below a workflow in the workers' in-flight lists, and cancels them. */
+async function cancelTakenTasks(store: Store, runtime: Runtime, workflow: EndedWorkflow) {
   const { entries } = await listAll(store, inFlightRange());
-  const taken = entries.flatMap((entry) => {
-    const { queues = {} } = readOr(entry, decodeInFlight) ?? {};
-    return Object.values(queues).flat();
-  });
-  const below = new Set(taken.filter((id) => id.startsWith(`${ended.id}/`)));
-  await cancelBelow(store, runtime, ended, [...below]);
+  const takenIds = readLists(entries).flatMap(({ ids }) => ids);
+  const below = new Set(takenIds.filter((id) => id.startsWith(`${workflow.id}/`)));
+  await cancelBelow(store, runtime, workflow, [...below]);
 }
 
 /**
- * Ends waiting steps in bulk. One that has changed meanwhile is cancelled by itself. Returns those
- * that have still not ended.
+ * Ends waiting children in bulk. One that has changed meanwhile is cancelled by itself. Returns
+ * those that have still not ended.
  */
-async function endWaiting(
+async function cancelWaitingBatch(
   store: Store,
-  runtime: Pick<Runtime, "clock">,
-  { id, state, stateRevision }: OverTask,
-  tasks: readonly StoredTask[],
+  runtime: Runtime,
+  { id, state, stateRevision }: EndedWorkflow,
+  children: readonly StoredTask[],
 ): Promise<readonly string[]> {
-  const parent: ParentSeen = { id, state, revision: stateRevision };
-  const facts = orphaned(id, runtime.clock.now());
-  // A task without a retention of its own has that of its queue, which is read once for each queue.
-  const retentions = new Map<string, ReturnType<typeof readRetention>>();
-  const parts = await mapConcurrent(tasks, async (task) => {
-    const { queue } = positionOf(task.spec, task.state);
-    const read = task.spec.retention ? undefined : retentions.get(queue);
-    const retention = read ?? readRetention(store, task.spec, queue);
-    if (!task.spec.retention) retentions.set(queue, retention);
-    const { failedMs } = await retention;
+  const parent = { id, state, revision: stateRevision };
+  const cancel = orphaned(id, runtime.clock.now());
+  const retentionOf = retentionReader(store);
+  const parts = await mapConcurrent(children, async (task) => {
+    const { failedMs } = await retentionOf(task);
     const current = currentState(task.spec, task.state);
-    return holdingPermits(store, task, cancelledPart(task, current, facts, { failedMs, parent }));
+    return holdingPermits(store, task, cancelledPart(task, current, cancel, { failedMs, parent }));
   });
   const applied = await commitEach(store, parts);
-  const refusedIds = tasks.filter((_, index) => !applied[index]).map((task) => task.id);
+  const refusedIds = children.filter((_, index) => !applied[index]).map((task) => task.id);
   return cancelBelow(store, runtime, { id }, refusedIds);
 }

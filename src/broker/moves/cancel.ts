@@ -1,7 +1,5 @@
 /**
- * Cancels tasks. `cancelTask` is the entry point: it reads the task, and commits a `Decision`,
- * which is a `Part` (a conditional transaction) with the answer for the caller. If the task has
- * changed meanwhile, it decides again.
+ * Cancels tasks. `cancelTask` is the entry point.
  *
  * A waiting task ends at once: its state becomes `cancelled`, and it leaves its queue. A workflow
  * with steps to undo first returns to its queue to undo them; with `undo: false`, `terminate.ts`
@@ -36,7 +34,6 @@ import { usesSeeds } from "../../task/processes/known-layout.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, isUndoing } from "../../task/records/current.ts";
 import { toEnded } from "../../task/records/next-state.ts";
-import { positionOf } from "../../task/records/position.ts";
 import { type CancelFacts, type CancelRecord, encodeRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
@@ -44,32 +41,33 @@ import { formatOf } from "../../task/records/task-format.ts";
 import { UNDOS_GIVEN_UP, waitsForKey } from "../../task/steps/paused.ts";
 import { cancelsSteps } from "../../task/steps/undo.ts";
 import { holdingPermits } from "../limits/held-permits.ts";
-import { readRetention } from "../queues/queue-settings.ts";
 import { undoesFirst } from "./begin-undo.ts";
 import { withPublishedHook } from "./hook.ts";
 import { move } from "./move.ts";
 import { type ParentSeen, readParent } from "./parent-update.ts";
 import { releaseSuccessor } from "./release-successor.ts";
+import { readTaskRetention } from "./retention.ts";
 import { terminateBelow, terminatePart } from "./terminate.ts";
 
 const GRACE_MS_DEFAULT = 10_000;
 const GRACE_MS_MAX = 86_400_000;
 
-/** Longest reason of a cancellation or a pause. */
-export const REASON_LENGTH_MAX = 500;
+/** The longest reason and the longest author of a change. */
+const REASON_LENGTH_MAX = 500;
+const BY_LENGTH_MAX = 100;
 
-/** Longest name of the author of a cancellation or a pause. */
-export const BY_LENGTH_MAX = 100;
-
+type Author = { reason?: string; by?: string };
 type Answer = Omit<CancelReceipt, "revision">;
+
+/** A decision that changes the task. */
+type Change = Decision<Answer> & { readonly part: Part };
 
 /**
  * Cancels a waiting task, or asks the worker of a running one to stop it.
  *
  * `isMeant` lets the caller check that the task with this id is the intended one. If it returns
  * false, the task counts as missing, even if it was created between the read and the commit.
- * `isAction` says that the cancel comes from a user and not from etask itself; its author is then
- * recorded in the task's audit trail.
+ * `isFromUser` is false if etask itself cancels. `extras` are the caller's additions to the commit.
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) before anything is written.
  * @throws TaskNotFoundError (`TASK_NOT_FOUND`) when there is no such task.
@@ -80,27 +78,30 @@ export async function cancelTask(
   id: string,
   options: CancelOptions = {},
   isMeant: (task: StoredTask) => boolean = () => true,
-  isAction = false,
+  isFromUser = false,
 ): Promise<CancelReceipt> {
   const { graceMs, author } = resolveCancel(options);
   const skipsUndos = options.undo === false;
-  let found: StoredTask | undefined;
+  let lastRead: StoredTask | undefined;
   const decide = async (task: StoredTask): Promise<Decision<Answer>> => {
     if (!isMeant(task)) throw new TaskNotFoundError(id);
-    found = task;
-    const facts = { ...author, at: clock.now() };
-    if (skipsUndos) return decideTerminate(store, task, { ...facts, graceMs });
-    return decideCancel(store, task, facts, graceMs);
+    lastRead = task;
+    const cancel = { ...author, at: clock.now() };
+    const decision = skipsUndos
+      ? await decideTerminate(store, task, { ...cancel, graceMs })
+      : await decideCancel(store, task, cancel, graceMs);
+    // With `confirm`, an answer that needs no commit, such as "ended", never rests on a stale read.
+    return { ...decision, extras, confirm: isFromUser };
   };
-  const action = { action: "cancel", at: clock.now(), ...(isAction && author) } as const;
-  const act = async (task: StoredTask) => ({ ...(await decide(task)), extras, confirm: isAction });
-  const { answer, revision } = await actOnTask(store, requireId(id), action, act, options);
-  if (skipsUndos) await terminateBelow(store, clock, id).catch(leaveToBeat);
-  if (skipsUndos && found) {
-    // A task with `unique.replace` may be waiting for this task's handler to stop. End that wait.
-    const released = releaseSuccessor(store, found.spec);
-    // If the task had ended already, ending that wait is the only effect, so its error is thrown.
-    await (answer.outcome === "ended" ? released : released.catch(leaveToBeat));
+  // An action enters the task's audit trail if it has an author, which only a user gives it.
+  const action = { action: "cancel", at: clock.now(), ...(isFromUser && author) } as const;
+  const { answer, revision } = await actOnTask(store, requireId(id), action, decide, options);
+  if (skipsUndos && lastRead) {
+    await terminateBelow(store, clock, id).catch(leaveToBeat);
+    // A task with `unique.replace` may be waiting for this task's handler to stop. If this task had
+    // ended before, to end that wait is the whole point of the call, so an error must be thrown.
+    if (answer.outcome === "ended") await releaseSuccessor(store, lastRead.spec);
+    else await releaseSuccessor(store, lastRead.spec).catch(leaveToBeat);
   }
   return { ...answer, revision };
 }
@@ -125,14 +126,11 @@ async function decideTerminate(
   return part ? { part, answer } : { answer };
 }
 
-/**
- * Decides an ordinary cancel of a task as it was read. There is no part if the task has ended or is
- * stopping already.
- */
+/** Decides an ordinary cancel. There is no part if the task has ended or is stopping already. */
 export async function decideCancel(
   store: Store,
   task: StoredTask,
-  facts: CancelFacts,
+  cancel: CancelFacts,
   graceMs: number = GRACE_MS_DEFAULT,
 ): Promise<Decision<Answer>> {
   const { id } = task;
@@ -141,20 +139,16 @@ export async function decideCancel(
   if (isFinal(state)) return { answer: { id, outcome: "ended", state } };
   // An undo normally cannot be cancelled. But if it is stuck because no worker can decrypt the
   // task, a cancel without a grace period gives it up.
-  if (isUndoing(current) && waitsForKey(current) && graceMs === 0) {
-    return failUndos(store, task, current, facts.at);
-  }
-  if (isUndoing(current)) return { answer: { id, outcome: "already-requested", state } };
-  if (state !== "running") return cancelWaiting(store, task, current, facts);
-  if (task.cancel) return { answer: { id, outcome: "already-requested", state } };
-  return cancelRunning(task, current, { ...facts, graceMs });
+  const isUndoStuck = isUndoing(current) && waitsForKey(current);
+  if (isUndoStuck && graceMs === 0) return failUndos(store, task, current, cancel.at);
+  const isRunning = state === "running";
+  const isStopping = isUndoing(current) || (isRunning && task.cancel !== undefined);
+  if (isStopping) return { answer: { id, outcome: "already-requested", state } };
+  if (isRunning) return cancelRunning(task, current, { ...cancel, graceMs });
+  return cancelWaiting(store, task, current, cancel);
 }
 
-/**
- * Cancels a step (a child task) whose parent workflow has ended. A running step is told to stop
- * even earlier, as soon as its parent is asked to cancel: the parent's attempt will end, whatever
- * its outcome. Returns whether the step has ended.
- */
+/** Cancels a child task whose parent workflow has ended. Returns whether the child has ended. */
 export async function cancelOrphan(
   store: Store,
   { clock }: Pick<Runtime, "clock">,
@@ -166,21 +160,18 @@ export async function cancelOrphan(
     const parent = await readParent(store, task.spec);
     if (!parent || task.cancel || isUndoing(current)) return { answer: false };
     const isRunning = current.state === "running";
-    // The parent may have been retried, and then goes on with its steps.
-    const isParentActive = parent.state && !cancelsSteps(parent.state);
-    const cancelRequest = taskKey(parent.id, "cancel");
-    const shouldCancel =
-      !isParentActive || (isRunning && (await store.get(cancelRequest)) !== undefined);
-    if (!shouldCancel) return { answer: false };
-    const guards = [
-      keyUnchanged(taskKey(parent.id, "state"), parent.revision),
-      ...(isParentActive ? [keyPresent(cancelRequest)] : []),
-    ];
-    const facts = orphaned(parent.id, clock.now());
+    const guards = [keyUnchanged(taskKey(parent.id, "state"), parent.revision)];
+    if (parent.state && !cancelsSteps(parent.state)) {
+      // The parent has not ended, or was retried, so the child normally goes on. But a running
+      // child stops as soon as its parent is asked to cancel, since the parent's attempt will end.
+      const parentCancel = taskKey(parent.id, "cancel");
+      if (!isRunning || !(await store.get(parentCancel))) return { answer: false };
+      guards.push(keyPresent(parentCancel));
+    }
+    const cancel = orphaned(parent.id, clock.now());
     const { part, answer } = isRunning
-      ? cancelRunning(task, current, { ...facts, graceMs: GRACE_MS_DEFAULT })
-      : await cancelWaiting(store, task, current, facts);
-    if (!part) return { answer: false };
+      ? cancelRunning(task, current, { ...cancel, graceMs: GRACE_MS_DEFAULT })
+      : await cancelWaiting(store, task, current, cancel);
     const hasEnded = answer.outcome === "cancelled";
     return { part: { ...part, guards: [...part.guards, ...guards] }, answer: hasEnded };
   };
@@ -200,10 +191,7 @@ export function orphaned(parent: string, at: number): CancelFacts {
 }
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed. */
-export function resolveCancel(options: CancelOptions): {
-  readonly graceMs: number;
-  readonly author: ReturnType<typeof whoAndWhy>;
-} {
+export function resolveCancel(options: CancelOptions): { graceMs: number; author: Author } {
   requireKnownKeys("cancel", options, ["reason", "by", "grace", "undo", "ifRevision", "tx"]);
   if (!requireBoolean("undo", options.undo ?? true) && options.tx !== undefined) {
     throw new InvalidOptionsError(
@@ -215,15 +203,8 @@ export function resolveCancel(options: CancelOptions): {
   return { graceMs, author: whoAndWhy(options) };
 }
 
-/**
- * Checks the author and the reason of a change.
- *
- * @throws InvalidOptionsError (`INVALID_OPTIONS`) when one of them is too long or not a string.
- */
-export function whoAndWhy({ reason, by }: { reason?: string; by?: string }): {
-  reason?: string;
-  by?: string;
-} {
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) if `by` or `reason` is not a short string. */
+export function whoAndWhy({ reason, by }: Author): Author {
   return {
     ...(reason === undefined ? {} : { reason: requireText("reason", reason, REASON_LENGTH_MAX) }),
     ...(by === undefined ? {} : { by: requireText("by", by, BY_LENGTH_MAX) }),
@@ -236,10 +217,9 @@ export async function cancelWaiting(
   task: StoredTask,
   current: StateRecord,
   cancel: CancelFacts,
-): Promise<Decision<Answer>> {
+): Promise<Change> {
   const { spec } = task;
-  const { queue } = positionOf(spec, task.state);
-  const { failedMs } = await readRetention(store, spec, queue);
+  const { failedMs } = await readTaskRetention(store, task);
   const parent = await readParent(store, spec);
   const part = cancelledPart(task, current, cancel, { failedMs, parent });
   return {
@@ -261,7 +241,7 @@ async function failUndos(
   at: number,
 ): Promise<Decision<Answer>> {
   const { id, spec } = task;
-  const { failedMs } = await readRetention(store, spec, positionOf(spec, current).queue);
+  const { failedMs } = await readTaskRetention(store, task);
   const failed = { error: UNDOS_GIVEN_UP, reason: "no-retry" } as const;
   const final = toEnded(current, "failed", at, failedMs, failed);
   const parent = await readParent(store, spec);
@@ -273,9 +253,7 @@ async function failUndos(
   };
 }
 
-/**
- * Builds the part that ends a waiting task as cancelled. `failedMs` is how long it is then kept.
- */
+/** Builds the part that ends a waiting task as cancelled, and keeps it for `failedMs`. */
 export function cancelledPart(
   task: StoredTask,
   current: StateRecord,
@@ -291,7 +269,7 @@ export function cancelRunning(
   task: StoredTask,
   { worker = "" }: StateRecord,
   cancel: CancelRecord,
-): Decision<Answer> {
+): Change {
   const { id } = task.spec;
   const cancelKey = taskKey(id, "cancel");
   const part: Part = {
@@ -301,7 +279,6 @@ export function cancelRunning(
       put(signalKey(worker, id), encodeRecord({ kind: "cancel" })),
       deadlineWrite(cancel.at + cancel.graceMs, id, formatOf(task.spec, task.state)),
     ],
-    // After a lost response, the value of this key shows whether the part was applied.
     witness: cancelKey,
   };
   return { part, answer: { id, outcome: "requested", state: "running" } };

@@ -1,14 +1,17 @@
 /**
- * Computes a task's new spec (the record of what was enqueued) when the task gets another input or
- * start time, by an edit or for a new run. These are pure functions.
+ * Computes a task's new spec when the task gets another input or start time, by an edit or for a
+ * new run. These are pure functions.
  *
  * The main question is whether the task's earlier work still counts. Recorded steps and idempotency
  * keys belong to a `round`, a counter in the spec. Raising it discards the steps, and gives the
- * task new keys.
+ * task new keys (`task/steps/idempotency-key.ts`). The first row that fits applies:
  *
- * Two sorts of task have a special input. A "chunk" is one task that handles a list of inputs. A
- * "canvas" is a composition of tasks, such as a chain or a group; its stored input is
- * `{ plan, input }`, where the plan describes the composition.
+ * | change | earlier work |
+ * |---|---|
+ * | the task starts over | new round |
+ * | the same input, or a task that has not begun | stays |
+ * | the first other input, for a task without steps or `round` | same round, but other keys |
+ * | another input | new round |
  */
 
 import { isDeepStrictEqual } from "node:util";
@@ -18,8 +21,7 @@ import { hasBegun, hasSteps, roundOf } from "../../task/records/current.ts";
 import type { LimitRecord } from "../../task/records/limit-record.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
-import type { Tagged } from "../../task/tags.ts";
-import { tagsAfter } from "../../task/tags.ts";
+import { type Tagged, tagsAfter } from "../../task/tags.ts";
 
 /** The new input of a task, and what depends on it. */
 export interface NewInput {
@@ -30,7 +32,7 @@ export interface NewInput {
   readonly tagged?: Tagged | undefined;
   /** The agent that the task will call. Default: unknown until a worker computes it. */
   readonly agent?: string | undefined;
-  /** For a chunk: the indexes of the inputs that are `undefined`, which JSON cannot store. */
+  /** For a chunk, whose input is a list: the indexes of the items that are `undefined`. */
   readonly absent?: readonly number[] | undefined;
   /** Set if the caller lacks the task's definition, so that a worker has to complete the limits. */
   readonly byName?: readonly string[] | undefined;
@@ -52,42 +54,48 @@ export interface SpecChange {
   readonly startsOver?: "again" | "restart";
 }
 
-/**
- * The spec after a change. Another input means other work. So if the task has begun, it discards
- * its steps and gets new idempotency keys (`task/steps/idempotency-key.ts`). `round` never falls.
- */
+/** The spec after a change. */
 export function changedSpec(task: ChangedTask, change: SpecChange): SpecRecord {
   const { input, readyAt, startsOver } = change;
   const { state, stateRevision } = task;
   const keepsPermits = startsOver === "again";
   let spec = task.spec;
-  if (input) spec = withInput(keepsPermits ? spec : withOwnLimits(spec), input);
+  if (input) spec = applyNewInput(keepsPermits ? spec : withOwnLimits(spec), input);
   if (readyAt !== undefined && spec.totalMs !== undefined) {
     spec = { ...spec, deadlineAt: readyAt + spec.totalMs };
   }
-  // A task without a state has never been taken, so there is no earlier work.
-  const isOther = state !== undefined && isOtherInput(task.spec, input);
-  if (isOther && !keepsPermits && withOwnLimits(task.spec).limits) {
+  // A task without a state has never been taken, so it has no permits and no earlier work.
+  const changesInput = state !== undefined && isOtherInput(task.spec, input);
+  if (changesInput && !keepsPermits && withOwnLimits(task.spec).limits) {
     // Permits from before this revision were taken for the old input, and must not be inherited.
     spec = { ...spec, inputSince: stateRevision + 1 };
   }
   if (startsOver) return nextRound(spec);
-  if (!isOther || !(hasBegun(state) || isFinal(state.state))) return spec;
-  const { origin: _input, ...rest } = spec;
-  const items = spec.chunk && { newItems: countNewItems(task.spec, spec.input) };
-  const counted = { ...rest, ...items, newInputs: (spec.newInputs ?? 0) + 1 };
-  // A task without recorded steps can keep its round on its first change of input: its idempotency
-  // keys include the input, so they change anyway. A second change could restore the old input, and
-  // repeat the key of a step that was interrupted before it left a record. So that needs a new
-  // round.
-  if (!hasSteps(state) && (spec.newInputs ?? spec.round) === undefined) return counted;
+  const hasOutdatedWork = changesInput && (hasBegun(state) || isFinal(state.state));
+  return hasOutdatedWork ? discardEarlierWork(task.spec, spec, hasSteps(state)) : spec;
+}
+
+/** Notes in `spec` that the work for the input of `oldSpec` no longer counts. */
+function discardEarlierWork(oldSpec: SpecRecord, spec: SpecRecord, hadSteps: boolean): SpecRecord {
+  const { origin: _digestOfOldInput, ...rest } = spec;
+  const counted = {
+    ...rest,
+    ...(spec.chunk && { newItems: countNewItems(oldSpec, spec.input) }),
+    newInputs: (spec.newInputs ?? 0) + 1,
+  };
+  // Idempotency keys include the input, so the first change gives new keys by itself. A second one
+  // could restore the old input, and repeat the key of a step that was interrupted before it left a
+  // record. So that needs a new round.
+  const isFirstChange = spec.newInputs === undefined && spec.round === undefined;
+  if (isFirstChange && !hadSteps) return counted;
   const next = nextRound(counted);
+  // Users see the rounds of a loop counted from `firstRound`, so from 1 again.
   return { ...next, firstRound: next.round };
 }
 
 /** Whether an input differs from the one that a task has. */
 export function isOtherInput(spec: SpecRecord, input: NewInput | undefined): boolean {
-  return input !== undefined && !isDeepStrictEqual(storedInput(spec, input.value), spec.input);
+  return input !== undefined && !isDeepStrictEqual(valueToStore(spec, input.value), spec.input);
 }
 
 /**
@@ -109,11 +117,11 @@ function nextRound({ forgot: _steps, retried: _kept, ...spec }: SpecRecord) {
 }
 
 /** The spec with the new input, and with the fields that depend on the input replaced. */
-function withInput(spec: SpecRecord, input: NewInput): SpecRecord {
-  const { limits: before = [], requestRevision: _outdated, absent: _old, ...unlimited } = spec;
+function applyNewInput(spec: SpecRecord, input: NewInput): SpecRecord {
+  const { limits: before = [], requestRevision: _outdated, absent: _old, ...rest } = spec;
   const { value, limits = before, agent, byName, tagged, absent } = input;
   return {
-    ...specWith(unlimited, storedInput(spec, value)),
+    ...replaceInput(rest, valueToStore(spec, value)),
     ...(limits.length > 0 && { limits }),
     ...(agent !== undefined && { agent }),
     ...(byName && { byName }),
@@ -122,10 +130,9 @@ function withInput(spec: SpecRecord, input: NewInput): SpecRecord {
   };
 }
 
-/** The spec with another input, its fields in their usual order. */
-export function specWith(spec: SpecRecord, input: unknown): SpecRecord {
+/** Replaces the spec's input, and drops its `agent`, because another input may need another. */
+export function replaceInput(spec: SpecRecord, input: unknown): SpecRecord {
   if (spec.agent !== undefined && isDeepStrictEqual(input, spec.input)) return spec;
-  // Another input may need another agent.
   const { id, name, queue, priority, input: _before, agent: _unknown, ...rest } = spec;
   return { id, name, queue, priority, ...(input === undefined ? undefined : { input }), ...rest };
 }
@@ -139,34 +146,37 @@ export function withOwnLimits(spec: SpecRecord): SpecRecord {
   return inherited ? { ...own, limits: inherited } : spec;
 }
 
-/** A plan has one of these fields. */
-const PLANS = ["task", "chain", "group", "each"];
-
-/**
- * The value to store when a task gets the input `given`:
- *
- * - An ordinary task stores `given`, and a canvas stores it beside its present plan.
- * - If `given` contains a plan itself, as when it was read from the store, it is stored whole.
- * - But if that plan names just this ordinary task, the task gets the input beside the plan, as it
- *   would in such a canvas.
- */
-function storedInput({ name, input }: SpecRecord, given: unknown): unknown {
-  const isCanvas = kindOf(name) !== name;
-  if (hasPlan(given)) return isCanvas || given.plan.task !== name ? given : given.input;
-  if (!isCanvas) return given;
-  const { plan } = Object(input) as { readonly plan?: unknown };
-  return { plan, ...(given !== undefined && { input: given }) };
+/** Whether the tasks with this name run a canvas: a composition of tasks, such as a chain. */
+export function runsCanvas(name: string): boolean {
+  return kindOf(name) !== name;
 }
 
-interface InputWithPlan {
+/** The stored input of a canvas. The plan describes the composition. */
+interface CanvasInput {
   readonly plan: { readonly task?: unknown };
   readonly input?: unknown;
 }
 
-function hasPlan(given: unknown): given is InputWithPlan {
+/** A plan has one of these fields. */
+const PLAN_FIELDS = ["task", "chain", "group", "each"];
+
+/** What to store as the task's input when it is given `value`. */
+function valueToStore({ name, input: oldInput }: SpecRecord, value: unknown): unknown {
+  if (isCanvasInput(value)) {
+    // The value has a plan itself, as when it was read from the store, and so is stored whole. But
+    // an ordinary task that the plan names gets the bare input, as it would in that canvas.
+    const namesThisTask = !runsCanvas(name) && value.plan.task === name;
+    return namesThisTask ? value.input : value;
+  }
+  if (!runsCanvas(name)) return value;
+  const { plan } = Object(oldInput) as Partial<CanvasInput>;
+  return { plan, ...(value !== undefined && { input: value }) };
+}
+
+function isCanvasInput(value: unknown): value is CanvasInput {
   // Checked first, because destructuring a string or a list would copy each of its items.
-  if (Object(given).plan === undefined) return false;
-  const { plan, input: _input, ...rest } = given as Record<string, unknown>;
-  const parts = Object.keys(Object(plan));
-  return PLANS.some((kind) => parts.includes(kind)) && Object.keys(rest).length === 0;
+  if (Object(value).plan === undefined) return false;
+  const { plan, input: _input, ...rest } = value as Record<string, unknown>;
+  const fields = Object.keys(Object(plan));
+  return PLAN_FIELDS.some((field) => fields.includes(field)) && Object.keys(rest).length === 0;
 }

@@ -1,22 +1,21 @@
 /**
- * Builds the writes that take a claim. A "claim" is the store's entry for a key of `unique`,
- * `throttle` or `debounce`, and names the task that holds the key. Callers add these writes to a
- * "part", the conditional transaction that creates or changes the task.
+ * Builds the writes that take a *claim*: the store's entry for a key of `unique`, `throttle` or
+ * `debounce`, which names the task that holds the key.
  *
- * A `unique` task holds its entry under `unique/` for as long as it waits or runs. The commit that
- * creates or retries the task puts the entry, if no other task holds it, and the commit that ends
- * or removes the task deletes it. No other commit writes it in between, so the end of a task needs
- * no guard for it. There is no time limit that could pass while the task still runs, and no entry
- * outlives its task, whatever happens to its workers.
+ * | option | time in the claim | deleted |
+ * |---|---|---|
+ * | `unique` | none | by the commit that ends or removes the task |
+ * | `throttle` | `until`: the end of the period | by the Beat at that time |
+ * | `debounce` | `until`: the Beat's next check | by the Beat, if the task no longer waits |
+ * | `unique.replace` | `checkAt`: the Beat's next check | by the Beat, once its tasks have ended |
  *
- * The entries of `throttle` and `debounce` are not deleted with the task: a throttle outlives it,
- * and a debounce is not worth checking each time a task starts. They contain a time (`until`), for
- * which an entry under `deadline/` is written too. A later call overwrites an obsolete claim, or
- * the Beat removes it at that time (`beat/deadlines.ts`).
+ * No other commit writes a plain `unique` claim while its task is active, so the task's end deletes
+ * it without a guard. The other claims outlive their tasks. The Beat finds them by an entry under
+ * `deadline/` (`beat/deadlines.ts`), unless a later call has overwritten them.
  *
- * The same holds for `unique` with `replace`, whose time is `checkAt`. Such a claim also lists the
- * replaced tasks that have not stopped yet (`earlier`). While there are any, a copy of the claim is
- * kept, because the end of a replaced task with plain `unique` deletes the claim itself.
+ * A claim with `replace` also lists the replaced tasks that have not stopped yet (`earlier`). While
+ * there are any, a copy of it is kept. Say A runs with plain `unique`, and B replaces it. The claim
+ * now names B, but A's end deletes it all the same. `claim-holder.ts` restores it from the copy.
  */
 import { del, type Guard, keyAbsent, keyUnchanged, put, type Write } from "../../store/part.ts";
 import type { Revision } from "../../store/store.ts";
@@ -24,10 +23,7 @@ import { claimOf } from "../../task/define/claim.ts";
 import { claimCopyKey, claimDeadlineKey } from "../../task/keys/claim-keys.ts";
 import { type ClaimRecord, encodeRecord, type SpecRecord } from "../../task/records/records.ts";
 
-/**
- * How long after its task is due Beat checks a debounce, and the interval of further checks while
- * the task still waits.
- */
+/** How long after its task is due the Beat checks a claim, and the interval of further checks. */
 export const DEBOUNCE_POLL_MS = 60_000;
 
 /** What a task's claim adds to the part that creates the task. */
@@ -44,28 +40,32 @@ const NO_CLAIM: ClaimAddition = { guards: [], writes: [], otherwise: [] };
 const NOTHING = new Uint8Array();
 
 /**
- * Takes the claim of a new task, if no other task holds it. `seen` is the revision of an obsolete
- * entry, or 0 if there is no entry.
+ * Takes the claim of a new task, if no other task holds it. `obsoleteRevision` is the revision of
+ * an obsolete entry, or 0 if there is no entry.
  */
-export function claimAddition(spec: SpecRecord, seen: Revision): ClaimAddition {
+export function claimAddition(spec: SpecRecord, obsoleteRevision: Revision): ClaimAddition {
   const key = claimOf(spec);
   if (key === undefined) return NO_CLAIM;
-  const guards = [keyUnchanged(key, seen)];
-  // The claim may be absent only because a replaced task has deleted it; its copy then still
-  // exists.
-  if (spec.replace && seen === 0) guards.push(keyAbsent(claimCopyKey(key)));
+  const guards = [keyUnchanged(key, obsoleteRevision)];
+  // The claim may be absent only because a replaced task has deleted it. Its copy then exists.
+  if (spec.replace && obsoleteRevision === 0) guards.push(keyAbsent(claimCopyKey(key)));
   return { guards, writes: claimWrites(key, firstClaim(spec)), otherwise: [key] };
 }
 
-/** Writes a claim, and the entry by which Beat finds it when it expires. */
+/** Writes a claim, its copy, and the entry by which the Beat finds it. */
 export function claimWrites(key: string, record: ClaimRecord): Write[] {
-  const { checkAt, until = checkAt } = record;
   const value = encodeRecord(record);
-  const writes: Write[] = [put(key, value)];
-  if (until !== undefined) writes.push(put(claimDeadlineKey(until, key), NOTHING));
-  if (checkAt === undefined) return writes;
-  const copy = claimCopyKey(key);
-  return [...writes, record.earlier?.length ? put(copy, value) : del(copy)];
+  const writes = [put(key, value)];
+  const deadline = record.until ?? record.checkAt;
+  if (deadline !== undefined) writes.push(put(claimDeadlineKey(deadline, key), NOTHING));
+  if (!isReplaceClaim(record)) return writes;
+  const copyKey = claimCopyKey(key);
+  return [...writes, record.earlier?.length ? put(copyKey, value) : del(copyKey)];
+}
+
+/** Whether a claim was written for `unique.replace`. */
+export function isReplaceClaim({ checkAt }: ClaimRecord): boolean {
+  return checkAt !== undefined;
 }
 
 /** The claim of a new task. */

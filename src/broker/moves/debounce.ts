@@ -1,8 +1,6 @@
 /**
  * With `debounce`, a call creates no task if one with the same key is still waiting. It postpones
- * that task instead, so that one run serves a whole burst of calls. This file builds the `Part` (a
- * conditional transaction) for such a further call. It rewrites the task's state and its spec, the
- * record of what was enqueued.
+ * that task instead, so that one run serves a whole burst of calls. This file builds that change.
  */
 
 import { isDeepStrictEqual } from "node:util";
@@ -16,7 +14,7 @@ import { waitingState } from "../../task/records/next-state.ts";
 import { positionOf } from "../../task/records/position.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { type Tagged, tagsAfter } from "../../task/tags.ts";
-import { specWith } from "./change-spec.ts";
+import { replaceInput } from "./change-spec.ts";
 import { move } from "./move.ts";
 
 /** A call that finds the task of an earlier one waiting. */
@@ -35,9 +33,6 @@ export interface DebouncedCall {
  * Lets a waiting task serve one more call: it becomes due `waitMs` after this call, but no later
  * than its `latestAt`, and takes the call's input if the options say so. Its expiry and its total
  * timeout move with it. The part applies if the task is unchanged since it was read.
- *
- * After a lost response, the stored spec (the `witness`) shows whether the part was applied.
- * Another call may have written the same spec, but then it had the same effect.
  */
 export function debouncePart(
   task: StoredTask,
@@ -49,11 +44,11 @@ export function debouncePart(
   const at = Math.max(now, current.at);
   const due = Math.min(at + how.waitMs, task.spec.debounce?.latestAt ?? at);
   const { limits: _before, ...rest } = task.spec;
-  const given =
+  const withInput =
     how.payload === "first"
       ? task.spec
-      : { ...specWith(rest, input), ...(limits && { limits }), ...tagsAfter(rest, tagged) };
-  const spec = dueSpec(given, due);
+      : { ...replaceInput(rest, input), ...(limits && { limits }), ...tagsAfter(rest, tagged) };
+  const spec = dueSpec(withInput, due);
   // The task may hold permits of its limits while it waits (`kept`). It loses them if the new input
   // changes its limits, for example to another customer's key.
   const kept = isDeepStrictEqual(spec.limits, task.spec.limits) ? current.kept : undefined;
@@ -65,6 +60,7 @@ export function debouncePart(
   const written = new Set(deadlines.map(({ key }) => key));
   const gone = deadlineDeletes(task).filter(({ key }) => !written.has(key));
   const part = move(task, next, { spec, also: [...deadlines, ...gone] });
+  // Another call may have written the same spec, but then it had the same effect.
   return { ...part, witness: taskKey(spec.id, "spec") };
 }
 

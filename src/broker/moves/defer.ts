@@ -26,10 +26,7 @@ export function untilStopped(id: string): string {
   return `task ${id}, which it replaces, to stop`;
 }
 
-/**
- * The `waitsFor` of a workflow's new run that has discarded its failed step `id`, and waits for
- * that step's `onFailed` hook to end.
- */
+/** The `waitsFor` of a new run that waits for the `onFailed` hook of its discarded step `id`. */
 export function untilHookEnded(id: string): string {
   return `the onFailed hook of ${id}`;
 }

@@ -1,20 +1,15 @@
 /**
  * Decides whether a task with `unique.replace` may start.
  *
- * Such a task cancels the one that has its unique key (`enqueue/replace.ts`). The store's entry for
- * that key is the "claim". It names the newest task, and lists the replaced tasks that had not
- * stopped yet, the "earlier holders". The new task must wait until they have stopped. If one of
- * them may have done the work despite its cancel, that is a "doubt", and the new task is "refused":
- * it fails with `REPLACED_TOO_LATE`, so that the work is not done twice.
+ * Such a task cancels the one that has its unique key, and takes over the key's claim
+ * (`claim-part.ts`). The claim lists the replaced tasks that had not stopped yet, the *earlier
+ * holders*. The new task waits until they have stopped. If one of them may have done the work
+ * despite its cancel, that is a *doubt*. The new task then fails with `REPLACED_TOO_LATE`, so that
+ * the work is not done twice.
  *
- * An ended task may be removed at any time, so doubts are tracked by markers. Each earlier holder
- * has a marker key under `replaced/`. The commit that ends the holder deletes the marker if the
- * work was certainly not done. So a marker whose task has ended or is gone means a doubt. There are
- * two additions:
- *
- * - If only a workflow's child tasks show the doubt, the marker is written again before retention
- *   removes them (`keepDoubt`).
- * - A task with plain `unique` never deletes its marker, so its end state decides.
+ * An ended task may be removed at any time, so each earlier holder has a marker key under
+ * `replaced/`. The commit that ends the holder deletes the marker if the work was certainly not
+ * done. So a marker whose task has ended or is gone means a doubt.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -46,6 +41,7 @@ import {
 import { decodeClaim } from "../../task/records/decode.ts";
 import { type ClaimRecord, encodeRecord, type SpecRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
+import type { StateRecord } from "../../task/records/state-record.ts";
 import { attachedKey } from "../../task/steps/forgotten-steps.ts";
 import { decodeStep } from "../../task/steps/step-record.ts";
 import type { Outcome } from "./attempt-outcome.ts";
@@ -61,7 +57,7 @@ const MARKERS_MAX = 16;
 export interface Doubt {
   /** The id of that holder. */
   readonly inDoubt: string;
-  /** Set once the doubt has refused a task; see {@link endOfDoubt}. */
+  /** Set once the doubt has failed a task; see {@link endOfDoubt}. */
   readonly doubtUntil?: number;
 }
 
@@ -79,18 +75,18 @@ export async function standingsOf(
   const earlier: string[] = [];
   const settled: string[] = [];
   let doubt: Doubt | undefined;
-  let refused: StoredTask | undefined;
+  let failedByDoubt: StoredTask | undefined;
   for (const id of ids) {
     const read = await readRecords(store, id);
-    const standing = await standingOf(store, claim, read);
-    if (read.task && isRefused(read.task)) refused ??= read.task;
-    (standing === "active" ? earlier : settled).push(id);
-    if (standing === "in-doubt" && id !== recorded.inDoubt) doubt ??= { inDoubt: id };
+    const status = await readStatus(store, claim, read);
+    if (read.task && hasFailedByDoubt(read.task)) failedByDoubt ??= read.task;
+    (status === "active" ? earlier : settled).push(id);
+    if (status === "in-doubt" && id !== recorded.inDoubt) doubt ??= { inDoubt: id };
   }
   doubt ??= doubtIn(recorded);
-  // One of these tasks may have been refused just as it was replaced. That counts as the doubt's
-  // first refusal, unless `doubtUntil` is set already.
-  if (doubt && refused) doubt = { doubtUntil: refused.spec.dueAt ?? 0, ...doubt };
+  // The doubt may have failed one of these tasks just as that was replaced. That sets `doubtUntil`,
+  // unless the spread brings an earlier value.
+  if (doubt && failedByDoubt) doubt = { doubtUntil: failedByDoubt.spec.dueAt ?? 0, ...doubt };
   return { earlier, settled, doubt };
 }
 
@@ -100,48 +96,59 @@ function doubtIn({ inDoubt, doubtUntil }: Partial<Doubt>): Doubt | undefined {
 }
 
 /**
- * Until when further tasks with the key inherit a doubt: until the first task that it has refused
- * would have been due. `undefined` if it has refused none, or is resolved. `newest` is the task
- * that the claim names.
+ * Until when further tasks with the key inherit a doubt: until the due time of the first task that
+ * it has failed. Say a reminder may have been sent, so its replacement for 15:00 has failed. Other
+ * replacements then fail until 15:00 too, and a later call is new work.
+ *
+ * `undefined` if the doubt has failed no task, or is resolved. `newest` is the claim's own task.
  */
 export function endOfDoubt(doubt: Doubt, newest: StoredTask | undefined): number | undefined {
   // The newest task has succeeded: a person has resolved the doubt, or it has `replace: "always"`.
   if (newest?.state?.state === "succeeded") return undefined;
-  return doubt.doubtUntil ?? (newest && isRefused(newest) ? (newest.spec.dueAt ?? 0) : undefined);
+  if (doubt.doubtUntil !== undefined) return doubt.doubtUntil;
+  return newest && hasFailedByDoubt(newest) ? (newest.spec.dueAt ?? 0) : undefined;
 }
 
 /**
- * The standing of an earlier holder: `active` if it or a task below it has not ended, `in-doubt` if
- * it may have done the work, and otherwise `stopped`. An unreadable task counts as active.
+ * `active`: the earlier holder or a task below it has not ended, or it is unreadable. `in-doubt`:
+ * it may have done the work. `stopped`: it has not.
  */
-async function standingOf(
-  store: Store,
-  claim: string,
-  read: TaskRecords,
-): Promise<"active" | "in-doubt" | "stopped"> {
+type HolderStatus = "active" | "in-doubt" | "stopped";
+
+async function readStatus(store: Store, claim: string, read: TaskRecords): Promise<HolderStatus> {
   if (mustKeepEntries(read)) return "active";
   const { id, task } = read;
-  // The task's state; falsy if the task is gone, or its id now belongs to a run without this key.
-  const end = task && claimOf(task.spec) === claim && currentState(task.spec, task.state);
-  if (end && !isFinal(end.state)) return "active";
-  // `signalOrStart` may have restarted it without the key, while its old children are stopping.
-  if (task && !end && (await stoppingSteps(store, task, 1)).length > 0) return "active";
-  let hasDoubt = false;
-  if (end && hasSteps(end)) {
-    for await (const { task: child } of tasksBelow(store, id)) {
-      const step = currentState(child.spec, child.state);
-      if (!isFinal(step.state)) return "active";
-      // A child that ended before the cancel was handled by its workflow, so only later ones count.
-      // Clocks may disagree, so a later revision counts as well.
-      const isLate =
-        step.at >= (end.cancel?.at ?? end.at) || child.stateRevision > task.stateRevision;
-      hasDoubt ||= isLate && (isInDoubt(step) || (await hasLastingEffect(store, child, id)));
-    }
+  let statusBelow: HolderStatus = "stopped";
+  if (task && claimOf(task.spec) === claim) {
+    const state = currentState(task.spec, task.state);
+    if (!isFinal(state.state)) return "active";
+    if (hasSteps(state)) statusBelow = await readStatusBelow(store, read, state);
+    if (statusBelow === "active") return "active";
+    // A task with plain `unique` never deletes its marker, so its end state decides.
+    const isPlain = task.spec.unique !== undefined;
+    const didNoWork = !mayHaveWorked(state, hadAtMostOnce(task.spec, state));
+    if (isPlain && didNoWork && statusBelow === "stopped") return "stopped";
+  } else if (task) {
+    // `signalOrStart` may have restarted it without the key, while its old children are stopping.
+    if ((await stoppingSteps(store, task, 1)).length > 0) return "active";
   }
-  const isPlain = end && task.spec.unique !== undefined;
-  if (isPlain && !hasDoubt && !mayHaveWorked(end, hadAtMostOnce(task.spec, end))) return "stopped";
   const marker = await store.get(replacedKey(claim, id));
-  return hasDoubt || marker ? "in-doubt" : "stopped";
+  return marker ? "in-doubt" : statusBelow;
+}
+
+/** The status of an ended workflow, as far as the tasks below it show. */
+async function readStatusBelow(store: Store, workflow: TaskRecords, end: StateRecord) {
+  const { id, stateRevision } = workflow;
+  let hasDoubt = false;
+  for await (const { task } of tasksBelow(store, id)) {
+    const state = currentState(task.spec, task.state);
+    if (!isFinal(state.state)) return "active";
+    // A child that ended before the cancel was handled by its workflow, so only later ones count.
+    // Clocks may disagree, so a later revision counts as well.
+    const isLate = state.at >= (end.cancel?.at ?? end.at) || task.stateRevision > stateRevision;
+    hasDoubt ||= isLate && (isInDoubt(state) || (await hasLastingEffect(store, task, id)));
+  }
+  return hasDoubt ? "in-doubt" : "stopped";
 }
 
 /**
@@ -157,8 +164,8 @@ export async function keepDoubt(store: Store, id: string): Promise<boolean> {
   const record = entry && readOr(entry, decodeClaim);
   const named = [record?.id, record?.inDoubt, ...(record?.earlier ?? [])];
   if (!entry || !named.includes(id)) return true;
-  const standing = await standingOf(store, claim, read);
-  if (standing !== "in-doubt") return standing === "stopped";
+  const status = await readStatus(store, claim, read);
+  if (status !== "in-doubt") return status === "stopped";
   const key = replacedKey(claim, id);
   if (await store.get(key)) return true;
   // The Beat deletes the markers with the entry, so none may be written after that.
@@ -186,7 +193,7 @@ async function hasLastingEffect(store: Store, child: StoredTask, root: string): 
 
 /**
  * Checks a task with `replace` that was just taken. Returns `undefined` if its handler may begin.
- * Otherwise returns how to end the attempt: the task waits again, or is refused. While the store is
+ * Otherwise returns how to end the attempt: the task waits again, or fails. While the store is
  * unavailable, the check is repeated until `giveUp` aborts.
  */
 export async function heldByReplaced(
@@ -210,8 +217,7 @@ async function checkEarlier(store: Store, spec: SpecRecord, now: number) {
     return request && ({ kind: "snoozed", delayMs: 0 } as const);
   }
   const { awaited, doubt } = await readOldWork(store, spec, claim, record);
-  // This is rare: usually the task stays scheduled until they have stopped
-  // (`wait-for-replaced.ts`).
+  // This is rare: usually the task stays scheduled for as long (`wait-for-replaced.ts`).
   if (awaited) return deferredOutcome(untilStopped(awaited.id));
   if (!refuses(doubt, spec)) return undefined;
   return { kind: "failed", ...tooLate(spec.id, doubt.inDoubt) } as const;
@@ -224,10 +230,7 @@ async function checkEarlier(store: Store, spec: SpecRecord, now: number) {
 export type OldWork =
   { readonly is: "replaced"; readonly id: string } | ({ readonly is: "zombie" } & Zombie);
 
-/**
- * What keeps the claim's newest task from starting. A task that the doubt refuses does not wait for
- * a zombie, because it fails anyway.
- */
+/** What keeps the claim's newest task from starting. A task that must fail awaits no zombie. */
 export async function readOldWork(
   store: Store,
   spec: SpecRecord,
@@ -247,18 +250,18 @@ export function refuses(doubt: Doubt | undefined, { replace }: SpecRecord): doub
   return doubt !== undefined && !replace?.always;
 }
 
-/** The failure of a task whose earlier holder `inDoubt` may have done the work. */
-export function tooLate(id: string, inDoubt: string): { error: TaskFailure; reason: "no-retry" } {
-  const { stack: _ours, ...error } = failureOf(new ReplacedTooLateError(id, inDoubt));
+/** The failure of a task whose earlier holder may have done the work. */
+export function tooLate(id: string, holderId: string): { error: TaskFailure; reason: "no-retry" } {
+  const { stack: _ours, ...error } = failureOf(new ReplacedTooLateError(id, holderId));
   return { error, reason: "no-retry" };
 }
 
-/** Whether a task has failed with {@link tooLate}, and its time has not come yet. */
+/** Whether a task has failed with {@link tooLate}, and its due time has not come yet. */
 export function failedAhead(task: StoredTask, now: number): boolean {
-  return isRefused(task) && (task.spec.dueAt ?? now) > now;
+  return hasFailedByDoubt(task) && (task.spec.dueAt ?? now) > now;
 }
 
-function isRefused({ spec, state }: StoredTask): boolean {
+function hasFailedByDoubt({ spec, state }: StoredTask): boolean {
   const hasFailed = state?.state === "failed" && state.error?.code === "REPLACED_TOO_LATE";
   return hasFailed && spec.replace !== undefined;
 }

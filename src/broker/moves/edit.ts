@@ -1,11 +1,7 @@
 /**
  * Edits a waiting task: its input, queue, priority or start time. `resolveEdit` validates the
- * user's options, and `editPart` builds the `Part` (a conditional transaction) that applies them. A
- * manual retry takes the same options and a few more, so `Edit` describes both.
- *
- * A task has two records: its "spec", which is what was enqueued, and its state. A task that has
- * not changed since its enqueue has no state record yet. `move` builds the part that writes a new
- * state and updates the task's index entries.
+ * user's options, and `editPart` builds the part that applies them. A manual retry takes the same
+ * options and a few more, so `Edit` describes both.
  */
 
 import { isDeepStrictEqual } from "node:util";
@@ -30,8 +26,7 @@ import type { SpecRecord } from "../../task/records/records.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
 import type { RetryChoice } from "../../task/steps/manual-retry.ts";
 import { whoAndWhy } from "./cancel.ts";
-import type { NewInput } from "./change-spec.ts";
-import { changedSpec, isOtherInput } from "./change-spec.ts";
+import { changedSpec, isOtherInput, type NewInput } from "./change-spec.ts";
 import { move } from "./move.ts";
 
 /** The new queue and priority of a waiting task; fields left out stay. */
@@ -50,7 +45,7 @@ export interface Edit
   readonly input?: NewInput;
   /** When the task becomes ready, in milliseconds since the epoch; a past time means now. */
   readonly dueAt?: number;
-  /** Whether that was given as a date, not as a delay. */
+  /** Whether `dueAt` is a fixed date, and not a delay that counts from this change. */
   readonly dated?: boolean;
   /** For a retry: only its plan is wanted. */
   readonly dryRun?: boolean;
@@ -68,17 +63,13 @@ export const EDIT_OPTIONS: readonly string[] = [
   "reason",
 ];
 
-/**
- * Validates the changes to a task.
- *
- * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed.
- */
-export function resolveEdit(what: string, given: EditOptions, now: number): Edit {
-  requireKnownKeys(what, given, EDIT_OPTIONS);
-  const { input, queue, priority, in: delay, at, ifRevision } = given;
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed. */
+export function resolveEdit(what: string, options: EditOptions, now: number): Edit {
+  requireKnownKeys(what, options, EDIT_OPTIONS);
+  const { input, queue, priority, in: delay, at, ifRevision } = options;
   const timed = delay !== undefined || at !== undefined;
   return {
-    author: whoAndWhy(given),
+    author: whoAndWhy(options),
     ...(queue === undefined ? undefined : { queue: requireQueue(queue) }),
     ...(priority === undefined ? undefined : { priority: requirePriority(priority) }),
     ...(input === undefined ? undefined : { input: { value: input } }),
@@ -128,34 +119,43 @@ export function editPart(task: StoredTask, edit: Edit, at: number, hasSteps = fa
   const readyAt = movesDeadline ? Math.max(edit.dueAt, at) : undefined;
   const spec = changedSpec(task, { input: edit.input, readyAt });
   const position = { ...positionOf(spec, task.state), ...movedTo(edit) };
-  const { calls, kept } = current;
-  // `kept` are the permits of limits that the task holds between attempts. It loses them if its
-  // limits have changed, or if it gets another input after an agent has accepted a call for the old
-  // one: the permits then belong to that agent's node.
-  const leavesNode = current.accepted && spec.inputSince !== task.spec.inputSince;
-  const keepsPermits = kept && !leavesNode && isDeepStrictEqual(spec.limits, task.spec.limits);
-  // The task waits for an agent (`calls`). If only its queue or priority changes, it goes on
-  // waiting.
-  if (calls && edit.dueAt === undefined && edit.input === undefined) {
+  const waitsForAgent = current.calls;
+  if (waitsForAgent && edit.dueAt === undefined && edit.input === undefined) {
+    // Only its queue or priority changes, so it goes on waiting.
     const due = { dueAt: current.dueAt, dated: true };
     return move(task, waitingState(current, at, due, position), { spec });
   }
   // Otherwise it stops waiting for that agent, because another input may need another one.
-  const baseState = calls ? toPending(current, at, { waitsFor: undefined }) : current;
+  const baseState = waitsForAgent ? toPending(current, at, { waitsFor: undefined }) : current;
   const dueAt = requireInTime(spec, current, dueAfter(baseState, edit.dueAt, at));
+  // A due time that stays is no delay from this edit, so it counts as a date.
   const dated = edit.dueAt === undefined || edit.dated;
-  // What the task has paid to budgets (rate limits with costs) was for its old input.
-  const paid = isOtherInput(task.spec, edit.input) ? undefined : current.paid;
-  const changes = { ...position, paid, kept: keepsPermits ? kept : undefined };
+  const changes = { ...position, ...limitsAfterEdit(task.spec, spec, current, edit) };
   const state = waitingState(baseState, at, { dueAt, dated }, changes);
+  // A new round may change the record format of the task, and so the keys of its deadline entries.
   const keepsDeadlines = !movesDeadline && spec.round === task.spec.round;
-  const also = keepsDeadlines ? [] : deadlinesMoved([task.spec, current], [spec, state]);
-  return move(task, state, { spec, also });
+  const writes = keepsDeadlines ? [] : deadlinesMoved([task.spec, current], [spec, state]);
+  return move(task, state, { spec, also: writes });
 }
 
-/** Whether the total timeout of a task counts from the due time for which it still waits. */
+/** What the task still has `paid` to budgets, and which permits it has `kept`, after an edit. */
+function limitsAfterEdit(oldSpec: SpecRecord, spec: SpecRecord, state: StateRecord, edit: Edit) {
+  // If an agent has accepted a call for an input that is now replaced, the permits stay with it.
+  const belongToAgent = state.accepted && spec.inputSince !== oldSpec.inputSince;
+  const keepsPermits = !belongToAgent && isDeepStrictEqual(spec.limits, oldSpec.limits);
+  return {
+    paid: isOtherInput(oldSpec, edit.input) ? undefined : state.paid,
+    kept: keepsPermits ? state.kept : undefined,
+  };
+}
+
+/**
+ * The total timeout counts from when the task is first ready. So if the deadline is exactly that
+ * long after the due time for which the task waits, the task has not been ready yet.
+ */
 function wasNeverReady({ deadlineAt, totalMs }: SpecRecord, state: StateRecord): boolean {
-  return totalMs !== undefined && deadlineAt === (ownDueAt(state) ?? Number.NaN) + totalMs;
+  const dueAt = ownDueAt(state);
+  return totalMs !== undefined && dueAt !== undefined && deadlineAt === dueAt + totalMs;
 }
 
 /**
@@ -189,15 +189,15 @@ export function movedTo({ queue, priority }: MoveOptions): MoveOptions {
  *   ahead.
  */
 export function resolveReschedule(
-  given: Reschedule,
+  when: Reschedule,
   now: number,
 ): Required<Pick<Edit, "dueAt" | "dated">> {
-  if (given === "now") return { dueAt: now, dated: false };
+  if (when === "now") return { dueAt: now, dated: false };
   // A string has a method `at`, which must not be mistaken for the option.
-  const times = typeof given === "object" && given !== null ? given : {};
+  const times = typeof when === "object" && when !== null ? when : {};
   const { in: delay, at } = times as { in?: Duration; at?: Instant };
   if ((delay === undefined) === (at === undefined)) {
-    const both = delay === undefined ? shown(given) : "both";
+    const both = delay === undefined ? shown(when) : "both";
     throw new InvalidOptionsError(
       `The start time must be { in: "5m" }, { at: date } or "now"; got ${both}.`,
     );
@@ -213,13 +213,11 @@ export function resolveReschedule(
   );
 }
 
-/**
- * The task's due time after an edit: the `wanted` one, or its present one. `undefined` means now.
- */
-function dueAfter(waits: StateRecord, wanted: number | undefined, now: number): number | undefined {
+/** The due time after an edit: the `wanted` one, or the present one. `undefined` means now. */
+function dueAfter(state: StateRecord, wanted: number | undefined, now: number): number | undefined {
   if (wanted !== undefined) return wanted > now ? wanted : undefined;
-  if (waits.state !== "scheduled") return undefined;
-  return waits.asleep ? waits.dueAt : ownDueAt(waits);
+  if (state.state !== "scheduled") return undefined;
+  return state.asleep ? state.dueAt : ownDueAt(state);
 }
 
 /** Returns `dueAt`, or throws if it is not before the task's deadlines, so it could never run. */

@@ -1,7 +1,6 @@
 /**
  * Lists ended tasks in the index `expire/`, from which the Beat removes them when their retention
- * is over. A `Part` is one conditional transaction; a commit can have several, and each applies or
- * is refused by itself.
+ * is over.
  *
  * Normally the part that ends a task also writes an entry for it. That entry proves that the task
  * has ended, and is deleted if the task is retried.
@@ -59,13 +58,11 @@ export function sharedExpiryParts(endings: readonly Ending[], nextName: () => st
     if (expiries) expiries.push(expiry);
     else shared.set(alike, [expiry]);
   }
-  return [...shared.values()].map((expiries) => sharedExpiryPart(expiries, nextName()));
-}
-
-function sharedExpiryPart(expiries: readonly Expiry[], name: string): Part {
-  const [{ expireAt, record }] = expiries as readonly [Expiry];
-  const bytes = expiries.reduce((sum, each) => sum + each.record.bytes, 0);
-  const key = expireKey(expireAt, `#${name}`);
-  const value = encodeRecord({ ...record, bytes, ids: expiries.map(({ id }) => id) });
-  return { guards: [keyAbsent(key)], writes: [put(key, value)] };
+  return [...shared.values()].map((expiries) => {
+    const [{ expireAt, record }] = expiries as [Expiry];
+    const bytes = expiries.reduce((sum, each) => sum + each.record.bytes, 0);
+    const key = expireKey(expireAt, `#${nextName()}`);
+    const value = encodeRecord({ ...record, bytes, ids: expiries.map(({ id }) => id) });
+    return { guards: [keyAbsent(key)], writes: [put(key, value)] };
+  });
 }

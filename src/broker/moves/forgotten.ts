@@ -1,15 +1,13 @@
 /**
  * A safety net for workflows whose wake-up was lost.
  *
- * A workflow that waits for a step or a signal is *asleep*: it is scheduled, and `state.asleep`
- * lists what it waits for. Normally the commit that ends the step or stores the signal also wakes
- * the workflow. After a loss of data, such as a restore from a backup, the event may be stored
- * while the workflow still sleeps, and it would sleep for ever.
+ * Normally the commit that ends a step or stores a signal also wakes the workflow that sleeps on
+ * it. After a loss of data, such as a restore from a backup, the event may be stored while the
+ * workflow still sleeps, and it would sleep for ever.
  *
  * So the Beat checks a sleeping workflow after its first minute ({@link sleepOnPart}), and later in
  * the scans of `beat/damage-scan.ts` ({@link wakeIfForgotten}). Both skip a workflow that has a
- * wake-up time of its own (`asleep.until`). A `Part` is one conditional transaction: writes that
- * apply only if all of its guards hold.
+ * wake-up time of its own (`asleep.until`).
  */
 import { publish } from "../../base/events/events.ts";
 import { keyUnchanged, type Part } from "../../store/part.ts";
@@ -20,22 +18,16 @@ import { mailRange } from "../../task/keys/step-keys.ts";
 import { readOr, readRecords, type StoredTask } from "../../task/read/task-reader.ts";
 import { decodeState } from "../../task/records/decode.ts";
 import { DISTANT_CHECK_MS, toScheduled } from "../../task/records/next-state.ts";
-import type { AsleepRecord } from "../../task/records/records.ts";
+import type { AsleepRecord, SpecRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { movePart } from "./move.ts";
 
-/**
- * A workflow that has waited longer than its `warnAfter` should become a finding. The diagnosis
- * only samples tasks that are due soon, so such a workflow is kept due within this time.
- */
+/** How far ahead a workflow is due once it has waited longer than its `warnAfter`. */
 const OVERLONG_CHECK_MS = 86_400_000;
 
 /**
- * Called when the `due` index entry of a task has come due. If the task is asleep and none of its
- * events has happened, returns the part that schedules its next check.
- *
- * Returns `undefined` if the task must resume now. If the reason is a lost wake-up, also publishes
- * `etask:task:woken-late`.
+ * For a task that has come due: if it is asleep and none of its events has happened, returns the
+ * part that schedules its next check. Returns `undefined` if the task must resume now.
  */
 export async function sleepOnPart(
   store: Store,
@@ -55,12 +47,21 @@ export async function sleepOnPart(
     return undefined;
   }
   const guards = [keyUnchanged(due.key, due.modRevision), stateAsRead(task)];
-  // `warnAt` is the time at which the task, or one of its waits, becomes a finding.
-  const ownWarnAt = spec.createdAt + (spec.warnMs ?? Number.POSITIVE_INFINITY);
-  const warnAt = Math.min(ownWarnAt, state.asleep.warnAt ?? ownWarnAt);
-  const dueAt = Math.min(now + DISTANT_CHECK_MS, Math.max(now, warnAt) + OVERLONG_CHECK_MS);
+  const dueAt = nextCheckAt(spec, state.asleep, now);
+  // Only the due time changes. `toScheduled` would drop the flag `dated`, so it is passed on.
   const later = toScheduled(state, state.at, { dueAt, dated: state.dated });
   return movePart(spec, state, later, { guards });
+}
+
+/**
+ * Normally the next check is in 30 days. But a wait that exceeds a `warnAfter` should become a
+ * finding, and the diagnosis only samples tasks that are due soon. So if that happens in 3 days,
+ * the next check is in 4 days, and from then on daily.
+ */
+function nextCheckAt({ createdAt, warnMs }: SpecRecord, asleep: AsleepRecord, now: number): number {
+  const taskWarnAt = createdAt + (warnMs ?? Number.POSITIVE_INFINITY);
+  const warnAt = Math.min(taskWarnAt, asleep.warnAt ?? taskWarnAt);
+  return Math.min(now + DISTANT_CHECK_MS, Math.max(now, warnAt) + OVERLONG_CHECK_MS);
 }
 
 /** Makes a sleeping task due now if an event that it waits for has already happened. */

@@ -2,9 +2,8 @@
  * Creates the *hook* of a task: a separate task that runs the `onFailed` function of the definition
  * after the task has failed or expired.
  *
- * Every such end goes through `move.ts`, which builds the hook's spec with {@link hookFor} and adds
- * {@link hookWrites} to the *part* (the conditional transaction) that ends the task. That part
- * applies only if the task's state is unchanged, so each failure gets exactly one hook.
+ * `move.ts` adds the hook to the part that ends the task. That part applies only if the task's
+ * state is unchanged, so each failure gets exactly one hook.
  *
  * The hook is a top-level task, so it outlives the failed task and its workflow. The failed state
  * lists the hook's id, so that a manual retry can stop the hook (`retry/stop-hooks.ts`).
@@ -22,22 +21,24 @@ import { SEQUENCE_LENGTH, sequenceFloor } from "../../task/keys/ready-keys.ts";
 import { generationOf } from "../../task/records/current.ts";
 import { firstEntry, type IndexedTask, isWhole } from "../../task/records/index-entries.ts";
 import { positionOf, sequenceOf } from "../../task/records/position.ts";
-import type { SpecRecord } from "../../task/records/records.ts";
+import type { HookRecord, SpecRecord } from "../../task/records/records.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
 import { formatOf } from "../../task/records/task-format.ts";
 import { seedOfHook } from "../../task/steps/seeds.ts";
 
-/** Most writes of a part with a hook. Callers add more, as for held permits and agent calls. */
-const WRITES_MAX = PART_OPS_MAX - 8;
+/** Room for the writes that callers add to the part later, as for held permits and agent calls. */
+const SPARE_WRITES = 8;
+/** The tag index needs this many writes for one tag, so `UNINDEXED` would save nothing. */
+const ONE_TAG_WRITES = 2;
 /** Above this size, two encoded copies of a spec do not fit into one part. */
 const COPIED_SPEC_BYTES_MAX = 400_000;
 
 /**
- * Returns the task with `onFailed` set in its spec if the definition that workers have published in
- * the store has a hook. A hook (`hookOf`) gets no hook of its own.
+ * Returns the task with `onFailed` set in its spec if it should have a hook. Workers publish that
+ * with each definition in the store. A hook (`hookOf`) gets no hook of its own.
  *
- * compat(data): the producer may not have known of the hook, because it had only the task's name or
- * a declaration, or ran an earlier release.
+ * compat(data): the spec lacks the flag if its producer did not have the task's code, or ran an
+ * earlier release.
  */
 export async function withPublishedHook<Task extends { readonly spec: SpecRecord }>(
   store: Store,
@@ -52,27 +53,21 @@ export async function withPublishedHook<Task extends { readonly spec: SpecRecord
 
 /**
  * Builds the spec of the hook for a task that moves to the state `end`; `undefined` if it needs
- * none. The hook gets the task's input and the failure. With `seeds`, it also gets a seed: a value
- * from which its idempotency keys are derived, and which is the same after a restore.
+ * none. The hook gets the task's input and the failure.
+ *
+ * With `storeHasSeeds`, the hook's idempotency keys derive from a seed, not from its id and time.
+ * So they repeat if the task fails again after a restore from a backup (`task/steps/seeds.ts`).
  */
 export function hookFor(
   task: IndexedTask,
   end: StateRecord,
-  seeds = false,
+  storeHasSeeds = false,
 ): SpecRecord | undefined {
   if (end.state !== "failed" && end.state !== "expired") return undefined;
   // A chunk handles several inputs of a map, so its input is a list, which the hook does not take.
-  // `isWhole` is false if only a summary of the spec is known.
   if (!isWhole(task) || !task.onFailed || task.chunk) return undefined;
   const { id, input, headers, tags, retention } = task;
   const { queue, priority } = positionOf(task, end);
-  const { error = expiredFailure(id) } = end;
-  // A call from a user's transaction that was refused may have been stored without its input.
-  const reason = task.dropped?.includes("the input") ? "invalid" : (end.reason ?? "error");
-  const failure =
-    end.state === "expired"
-      ? ({ reason: "expired", error: expiredFailure(id) } as const)
-      : { reason, error };
   // The id has the time of the failure and a digest of the failed run, so nothing in it is random.
   const runDigest = digestOf([id, sequenceOf(task), end.generation]).toUpperCase();
   const sequence = `${sequenceFloor(Math.floor(end.at))}${runDigest}`.slice(0, SEQUENCE_LENGTH);
@@ -86,9 +81,17 @@ export function hookFor(
     ...(tags && { tags }),
     ...(retention && { retention }),
     createdAt: end.at,
-    ...((seeds || task.seed !== undefined) && seedOfHook(task, generationOf(end))),
-    hookOf: { id, ...failure },
+    ...((storeHasSeeds || task.seed !== undefined) && seedOfHook(task, generationOf(end))),
+    hookOf: { id, ...failureForHook(task, end) },
   };
+}
+
+function failureForHook({ id, dropped }: SpecRecord, end: StateRecord): Omit<HookRecord, "id"> {
+  if (end.state === "expired") return { reason: "expired", error: expiredFailure(id) };
+  const { error = expiredFailure(id) } = end;
+  // An invalid enqueue in a user's transaction is stored as a failed task, and `dropped` lists what
+  // could not be stored of it (`requests/refuse-request.ts`).
+  return { reason: dropped?.includes("the input") ? "invalid" : (end.reason ?? "error"), error };
 }
 
 /**
@@ -100,10 +103,11 @@ export function hookWrites(hook: SpecRecord, others: readonly Write[]): Write[] 
   const spec = withInputIfItFits(hook, others);
   const bytes = formatOf(spec).encode(spec);
   const ready = firstEntry(spec, bytes);
-  const own = [put(taskKey(spec.id, "spec"), bytes), put(ready.key, ready.value())];
+  const writes = [put(taskKey(spec.id, "spec"), bytes), put(ready.key, ready.value())];
   const tags = tagWrites(spec);
-  const tagsFit = tags.length <= 2 || others.length + own.length + tags.length <= WRITES_MAX;
-  return [...own, ...(tagsFit ? tags : tagWrites({ ...spec, tags: [UNINDEXED] }))];
+  const room = PART_OPS_MAX - SPARE_WRITES - others.length - writes.length;
+  const tagsFit = tags.length <= Math.max(room, ONE_TAG_WRITES);
+  return [...writes, ...(tagsFit ? tags : tagWrites({ ...spec, tags: [UNINDEXED] }))];
 }
 
 /**

@@ -5,9 +5,8 @@ import type { StoredTask } from "../../task/read/task-reader.ts";
 import type { LateResult, ProgressRecord } from "../../task/records/entry-records.ts";
 
 /**
- * Builds the conditional transaction that stores a result which arrived after its task had ended,
- * so that a person who checks the outcome can see it. The result is added to the task's progress
- * record, because every version of etask removes that record together with the task.
+ * Builds the part that stores a result which arrived after its task had ended, for people to see.
+ * It goes into the progress record, which every version of etask removes together with the task.
  */
 export function lateResultPart(
   task: StoredTask,
@@ -15,11 +14,15 @@ export function lateResultPart(
   at: number,
   lateCall?: ProgressRecord["lateCall"],
 ): Part {
+  return lateRecordPart(task, at, { late, ...(lateCall && { lateCall }) });
+}
+
+/** Adds fields to a task's progress record. A new record is `silent`: it reports no progress. */
+export function lateRecordPart(task: StoredTask, at: number, late: Partial<ProgressRecord>): Part {
   const { id, state, progressRevision } = task;
-  // A task without a progress record gets one that is `silent`: it reports no progress.
   const { progress = { percent: 0, silent: 1, attempt: state?.attempt ?? 0, at } as const } = task;
   return {
     guards: [keyUnchanged(taskKey(id, "progress"), progressRevision)],
-    writes: [progressWrite(id, { ...progress, late, ...(lateCall && { lateCall }) })],
+    writes: [progressWrite(id, { ...progress, ...late })],
   };
 }

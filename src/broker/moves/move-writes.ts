@@ -1,5 +1,5 @@
 /**
- * Computes the writes for a *move*, which is a change of a task's state.
+ * Computes the writes for a change of a task's state (a move).
  *
  * Each state implies index entries: a pending task has a ready entry in its queue, a scheduled task
  * has an entry under `due/`, and so on (`entriesOf`). A move writes the new state, puts the entries

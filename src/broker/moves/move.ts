@@ -1,13 +1,11 @@
 /**
- * Builds the transaction for a *move*, which is any change of a task's state. The caller names the
- * new state, and this file adds everything that must change atomically with it:
+ * Builds the part for a *move*, which is any change of a task's state. The caller names the new
+ * state, and this file adds everything that must change atomically with it:
  *
- * - the task's index entries, which follow from its state (`task/records/index-entries.ts`);
+ * - the task's index entries, which follow from its state (`move-writes.ts`);
  * - at the end of a step, the update of its parent workflow, such as waking it;
  * - at the end of a workflow, the key `over/{id}`, which keeps its remaining steps from starting;
- * - at a failure or expiry, the *hook*: a new task that runs the definition's `onFailed`.
- *
- * The result is a `Part`: guards, and writes that apply only if all guards hold.
+ * - at a failure or expiry, the hook: a new task that runs the definition's `onFailed`.
  *
  * For speed, two frequent moves have code of their own: taking a task (`take.ts`) and a successful
  * end (`finish.ts`). A test checks that they write the same as this file would.
@@ -19,19 +17,18 @@ import { taskKey } from "../../task/keys/keyspace.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, hasSteps, isUndoing } from "../../task/records/current.ts";
 import { type IndexedTask, isWhole } from "../../task/records/index-entries.ts";
-import { amendedEnd } from "../../task/records/next-state.ts";
+import { amended, amendedEnd, toRunning } from "../../task/records/next-state.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { isEnded, type StateRecord } from "../../task/records/state-record.ts";
 import { formatOf } from "../../task/records/task-format.ts";
 import { overWrite } from "../../task/steps/over.ts";
-import { beginUndo, boostedForUndo, undoesFirst, undoFailed } from "./begin-undo.ts";
+import { asFailedUndo, beginUndo, undoesFirst, withUndoPriority } from "./begin-undo.ts";
 import { hookFor, hookWrites } from "./hook.ts";
 import { moveWrites } from "./move-writes.ts";
 import { type ParentSeen, parentUpdate } from "./parent-update.ts";
-import { withoutPermits } from "./permits.ts";
 
 /** The inputs of a move besides the old and the new state. */
-export interface MoveFacts {
+export interface MoveContext {
   /** Guards that hold while the task is still as it was when the move was decided. */
   readonly guards: readonly Guard[];
   /** The task's new spec, if the move changes it. */
@@ -44,9 +41,9 @@ export interface MoveFacts {
   readonly parent?: ParentSeen | undefined;
   /** All of the task's steps have ended, so the Beat need not cancel any. */
   readonly stepsEnded?: boolean | undefined;
-  /** The handler may still run, so its permits (its shares of limits) are not freed. */
+  /** The handler may still run, so the task's permits of limits are not freed. */
   readonly leavesPermits?: boolean | undefined;
-  /** The store's layout supports seeds for idempotency keys, so a hook gets one. */
+  /** Whether a hook that this move creates gets a seed; see `hook.ts`. */
   readonly seeds?: boolean | undefined;
 }
 
@@ -57,38 +54,41 @@ export interface MoveFacts {
  *   that a worker runs its undos (`begin-undo.ts`).
  * - A workflow that ends before its undos are complete ends as a failed undo.
  *
- * The state's key is the part's `witness`: after a lost response, its value shows whether the part
- * was applied.
+ * `task` is the spec before the move, or only a summary of it. Undos and hooks need the whole spec.
  */
 export function movePart(
   task: IndexedTask,
   from: StateRecord,
   wanted: StateRecord,
-  facts: MoveFacts,
+  context: MoveContext,
 ): Part {
-  const { guards, spec = task, also = [], otherwise, parent, stepsEnded, leavesPermits } = facts;
+  const { guards, spec: newSpec = task, also: extraWrites = [], otherwise } = context;
   const { id } = task;
-  if (undoesFirst(wanted, wanted.state) && isWhole(task) && wanted.cancel?.undo !== false) {
-    const { state, ...undoing } = beginUndo(task, from, wanted, also);
-    return movePart(task, from, state, { ...facts, ...undoing });
+  const skipsUndos = wanted.cancel?.undo === false;
+  if (undoesFirst(wanted, wanted.state) && isWhole(task) && !skipsUndos) {
+    const { spec, state, writes } = beginUndo(task, from, wanted, extraWrites);
+    return movePart(task, from, state, { ...context, spec, also: writes });
   }
-  // A task goes first in its queue while it is undone, and gets its priority back at its end.
-  const boosted = boostedForUndo(spec, from, wanted);
-  const end = isUndoing(boosted) && isEnded(boosted) ? undoFailed(id, boosted) : boosted;
-  const hook = isFinal(from.state) ? undefined : hookFor(spec, end, facts.seeds);
-  const to = hook ? withHook(end, hook.id) : end;
-  const parentRef = isFinal(to.state) ? spec.parent : undefined;
-  const update = parentRef && parentUpdate(id, to, requireParent(parent), parentRef.wakes === 1);
-  const mayHaveOpenSteps = isFinal(to.state) && hasSteps(to) && !stepsEnded;
-  const writes = [
-    ...(spec === task ? [] : [put(taskKey(id, "spec"), formatOf(spec).encode(spec))]),
-    ...moveWrites(task, leavesPermits ? withoutPermits(from, to) : from, to, spec),
-    ...(spec !== task && isWhole(spec) && isWhole(task) ? tagWrites(spec, task.tags) : []),
-    ...(update?.writes ?? []),
-    // From now on, none of the task's steps can start, and the Beat ends the remaining ones.
-    ...(mayHaveOpenSteps ? [overWrite(id, to.at)] : []),
-    ...also,
-  ];
+  let to = withUndoPriority(newSpec, from, wanted);
+  if (isUndoing(to) && isEnded(to)) to = asFailedUndo(id, to);
+  const hook = isFinal(from.state) ? undefined : hookFor(newSpec, to, context.seeds);
+  if (hook && isEnded(to)) to = amendedEnd(to, { hooks: [...(to.hooks ?? []), hook.id] });
+
+  const ends = isFinal(to.state);
+  const parentRef = ends ? newSpec.parent : undefined;
+  const freesMapSlot = parentRef?.wakes === 1;
+  const update = parentRef && parentUpdate(id, to, requireParent(context.parent), freesMapSlot);
+  const changesSpec = newSpec !== task;
+  const writes = changesSpec ? [put(taskKey(id, "spec"), formatOf(newSpec).encode(newSpec))] : [];
+  const oldState = context.leavesPermits ? hidePermits(from, to) : from;
+  writes.push(...moveWrites(task, oldState, to, newSpec));
+  if (changesSpec && isWhole(newSpec) && isWhole(task)) {
+    writes.push(...tagWrites(newSpec, task.tags));
+  }
+  if (update) writes.push(...update.writes);
+  // From now on, none of the task's steps can start, and the Beat ends the remaining ones.
+  if (ends && hasSteps(to) && !context.stepsEnded) writes.push(overWrite(id, to.at));
+  writes.push(...extraWrites);
   if (hook) writes.push(...hookWrites(hook, writes));
   return {
     guards: update ? [...guards, ...update.guards] : guards,
@@ -98,9 +98,14 @@ export function movePart(
   };
 }
 
-/** Adds the id of the hook to the end state of the failed task. */
-function withHook(end: StateRecord, hook: string): StateRecord {
-  return isEnded(end) ? amendedEnd(end, { hooks: [...(end.hooks ?? []), hook] }) : end;
+/**
+ * Returns the old state without the permits that must stay taken. `moveWrites` deletes the permits
+ * that only the old state lists, so those that it does not see there remain in the store.
+ */
+function hidePermits(from: StateRecord, to: StateRecord): StateRecord {
+  const kept = isFinal(to.state) ? undefined : from.kept;
+  if (from.state !== "running") return amended(from, { kept });
+  return toRunning(from, from.at, { permits: undefined, kept });
 }
 
 /** Throws if the parent was not read: the step's end could not wake it, and it would sleep on. */
@@ -110,7 +115,7 @@ function requireParent(parent: ParentSeen | undefined): ParentSeen {
 }
 
 /** Like {@link movePart}, for a task that was just read. By default it must still be unchanged. */
-export function move(task: StoredTask, to: StateRecord, facts: Partial<MoveFacts> = {}): Part {
+export function move(task: StoredTask, to: StateRecord, context: Partial<MoveContext> = {}): Part {
   const from = currentState(task.spec, task.state);
-  return movePart(task.spec, from, to, { guards: taskAsRead(task), ...facts });
+  return movePart(task.spec, from, to, { guards: taskAsRead(task), ...context });
 }

@@ -12,7 +12,6 @@
  */
 
 import { isDeepStrictEqual } from "node:util";
-import { kindOf } from "../../base/values/canvas-names.ts";
 import type { Store } from "../../store/store.ts";
 import { requireKey } from "../../task/codec/codec.ts";
 import { claimOf, resolveClaim } from "../../task/define/claim.ts";
@@ -28,12 +27,11 @@ import { mayJoin, TagMismatchError, tagsOfDefinition } from "../../task/tags.ts"
 import { isBudget } from "../limits/budget-cache.ts";
 import { BudgetCheck } from "../limits/budget-check.ts";
 import { readLimit } from "../limits/limit-settings.ts";
-import type { NewInput } from "./change-spec.ts";
-import { withOwnLimits } from "./change-spec.ts";
+import { type NewInput, runsCanvas, withOwnLimits } from "./change-spec.ts";
 
 /**
  * Validates the new input `value`, and computes the limits and the agent that depend on it. Limits
- * that the original enqueue passed explicitly stay as they are. `way` names the caller in warnings.
+ * that the original enqueue passed explicitly stay as they are. `action` is for warnings.
  *
  * @throws InvalidInputError, or InvalidOptionsError if a function that computes a key throws.
  */
@@ -42,19 +40,18 @@ export async function resolveNewInput(
   spec: SpecRecord,
   definition: RegisteredTask | undefined,
   value: unknown,
-  way: "edit" | "retry",
+  action: "edit" | "retry",
 ): Promise<NewInput> {
   // Throws if the task is encoded and this process lacks the codec's key for it.
   requireKey(spec, "give it a new input");
   const { name, limits = [] } = withOwnLimits(spec);
   const checked = await parseWith(definition?.input, `input of ${name}`, value);
-  if (spec.inputTags && !isDeepStrictEqual(value, spec.input))
-    requireSameTags(spec, definition, checked);
-  // `kindOf(name) !== name` is true for a canvas: a composition of other tasks, such as a chain. It
-  // leaves the limits to the tasks that it starts.
-  if (kindOf(name) !== name || isDeepStrictEqual(value, spec.input)) return { value };
+  const isSameInput = isDeepStrictEqual(value, spec.input);
+  if (spec.inputTags && !isSameInput) requireSameTags(spec, definition, checked);
+  // A canvas leaves the limits to the tasks that it starts.
+  if (isSameInput || runsCanvas(name)) return { value };
   const staleOption = staleClaim(spec, definition, checked);
-  if (staleOption) warnOfOption(name, staleOption, way);
+  if (staleOption) warnOfOption(name, staleOption, action);
   const agent = definition?.agentOf?.(checked as never);
   if (!definition || keepsLimits(spec))
     return { ...(await inputByName(store, spec, value)), agent };
@@ -76,11 +73,11 @@ export async function inputByName(
   value: unknown,
 ): Promise<NewInput> {
   const { name, limits = [] } = withOwnLimits(spec);
-  if (keepsLimits(spec) || kindOf(name) !== name) return { value };
-  // `byName` lists the options that the worker must not take from the definition. `LATE` has all
-  // that it could add, so here it adds only the limits.
-  const byName = spec.byName ?? LATE.filter((option) => option !== "limit");
-  return { value, limits: await withoutDeclaredKeys(store, name, limits), byName };
+  if (keepsLimits(spec) || runsCanvas(name)) return { value };
+  // A worker adds the definition's options (`LATE`) to a task that has `byName`, except for those
+  // that `byName` lists as set already. Here all are set but the limits.
+  const settledOptions = spec.byName ?? LATE.filter((option) => option !== "limit");
+  return { value, limits: await fixedLimits(store, name, limits), byName: settledOptions };
 }
 
 /** Whether the enqueue passed the task's limits explicitly, so that no input changes them. */
@@ -108,7 +105,8 @@ function staleClaim(spec: SpecRecord, definition: RegisteredTask | undefined, in
 /** Throws unless the definition computes the same tags for the new input as for the old one. */
 function requireSameTags(spec: SpecRecord, definition: RegisteredTask | undefined, input: unknown) {
   const next = definition && tagsOfDefinition(definition, input);
-  if (next && mayJoin(next, spec)) return;
+  const hasSameTags = next && mayJoin(next, spec);
+  if (hasSameTags) return;
   const intro = `Task ${spec.id} has the tags ${JSON.stringify(spec.definedTags)} from its input`;
   throw new TagMismatchError(
     next
@@ -118,18 +116,16 @@ function requireSameTags(spec: SpecRecord, definition: RegisteredTask | undefine
   );
 }
 
-/**
- * Drops the limits that a worker will compute again from the input: those that a definition
- * declares, and that have a key or a cost. Others stay, because no worker could add them again.
- */
-async function withoutDeclaredKeys(store: Store, task: string, limits: readonly LimitRecord[]) {
-  const kept: LimitRecord[] = [];
+/** The limits that no worker will compute again from the input, and that must therefore stay. */
+async function fixedLimits(store: Store, taskName: string, limits: readonly LimitRecord[]) {
+  const fixed: LimitRecord[] = [];
   for (const limit of limits) {
     const { settings } = await readLimit(store, limit.name);
-    // `unique` with `again` has an implicit limit. It is stored as declared, but its key is that of
+    // The implicit limit of `unique.again` is stored as declared too. But its key is that of
     // `unique`, which does not change.
-    const isDeclared = settings?.declared && limit.name !== onceMoreName(task);
-    if ((limit.key === undefined && !isBudget(limit)) || !isDeclared) kept.push(limit);
+    const isFromDefinition = settings?.declared && limit.name !== onceMoreName(taskName);
+    const dependsOnInput = limit.key !== undefined || isBudget(limit);
+    if (!(isFromDefinition && dependsOnInput)) fixed.push(limit);
   }
-  return kept;
+  return fixed;
 }

@@ -1,10 +1,10 @@
 /**
  * Lets the end of one step start the next steps of a workflow, without waking the workflow.
  *
- * A handler may pass unfinished steps as the input of another step. When the workflow (the
- * *parent*) falls asleep, its state lists such steps in `asleep.next`: each has a spec that lacks
- * only its input, and the ids of the steps that it comes `after`. The *part* (the conditional
- * transaction) that ends the last of those creates the next step, with their results as its input.
+ * A handler may pass unfinished steps as the input of another step. When the workflow falls asleep,
+ * its state lists such steps in `asleep.next`: each has a spec that lacks only its input, and the
+ * ids of the steps that it comes `after`. The part that ends the last of those creates the next
+ * step, with their results as its input.
  *
  * If a step waits for several others, the end of each is guarded by the states of the rest as they
  * were read. So if two end at once, one of the commits is refused, and its next try sees the
@@ -12,8 +12,7 @@
  */
 
 import { isEnvelope } from "../../base/values/envelope.ts";
-import type { Part } from "../../store/part.ts";
-import { type Guard, keyAbsent, keyUnchanged, put, type Write } from "../../store/part.ts";
+import { keyAbsent, keyUnchanged, type Part, put, type Write } from "../../store/part.ts";
 import type { Entry } from "../../store/store.ts";
 import { ADMISSION_KEY, taskKey } from "../../task/keys/keyspace.ts";
 import { stepKey } from "../../task/keys/step-keys.ts";
@@ -77,14 +76,14 @@ export function beginNext(
   id: string,
   to: StateRecord,
   sleeper: Sleeper,
-): { readonly guards: readonly Guard[]; readonly writes: readonly Write[] } | undefined {
+): Pick<Part, "guards" | "writes"> | undefined {
   const { others } = sleeper;
   const guards = othersOf(sleeper, id).map((other) =>
     keyUnchanged(taskKey(other, "state"), others?.get(other)?.modRevision ?? 0),
   );
   const writes: Write[] = [];
   for (const { after, spec: draft, asked, ...joined } of stepsAfter(sleeper, id)) {
-    const states = after.map((each) => (each === id ? to : stateIn(others?.get(each))));
+    const states = after.map((each) => (each === id ? to : decodedState(others?.get(each))));
     if (!states.every((state) => state?.state === "succeeded")) continue;
     const results = states.map((state) => state?.result);
     // An envelope is a value that is still encoded: this process lacks its codec key, which the
@@ -115,6 +114,7 @@ export function inputFrom(results: readonly unknown[], { names, list }: Joined):
   return list ? results : results[0];
 }
 
-function stateIn(entry: StateSeen | undefined): StateRecord | undefined {
+/** Decodes a state; `undefined` if it is missing or damaged. */
+export function decodedState(entry: StateSeen | undefined): StateRecord | undefined {
   return entry && readOr(entry, decodeState);
 }

@@ -1,13 +1,12 @@
 /**
- * Checks why a step may not start.
+ * Verifies the key that has kept a step from starting, and deletes it if it is obsolete.
  *
  * A worker can take a step only while no workflow above it has a *stop key*. That is either the
  * workflow's cancel request, or its key `over/{id}`, which is written when the workflow ends,
- * begins to undo its steps, or is deferred (its new run waits for the old steps). A worker whose
- * take was refused by such a key checks here that the key is still valid.
+ * begins to undo its steps, or is deferred (its new run waits for the old steps).
  *
  * compat(data): an older release may have retried the workflow, started its deferred run, or
- * removed and recreated it, and left `over/{id}` behind. Then the key is obsolete, and is deleted.
+ * removed and recreated it, and left `over/{id}` behind. Then the key is obsolete.
  */
 
 import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
@@ -30,17 +29,17 @@ export function endedBy(
   { key, modRevision }: Entry,
 ): Promise<TaskRecords | undefined> {
   const id = idOfStopKey(key);
-  const check = async () => {
+  const tryOnce = async () => {
     const read = await readRecords(store, id);
     const { task } = read;
-    // Only `over/{id}` can be obsolete, and only if its task exists and lets its steps run.
-    if (!task || key !== overKey(id) || cancelsSteps(currentState(task.spec, task.state)))
-      return read;
+    const letsStepsRun = task && !cancelsSteps(currentState(task.spec, task.state));
+    const isObsolete = key === overKey(id) && letsStepsRun;
+    if (!isObsolete) return read;
     const guards = [keyUnchanged(key, modRevision), ...taskAsRead(read)];
     const [result] = await store.commit([{ guards, writes: [del(key)], otherwise: [key] }]);
-    const isGone = result?.applied || result?.reads[0]?.modRevision !== modRevision;
-    return isGone ? undefined : AGAIN;
+    // Another process may have deleted or rewritten the key. This entry is obsolete either way.
+    const isEntryGone = result?.applied || result?.reads[0]?.modRevision !== modRevision;
+    return isEntryGone ? undefined : AGAIN;
   };
-  // Repeats `check` while it returns `AGAIN`, which means that the task changed after the read.
-  return untilHeld(check, () => new TaskRunningError(`Task ${id} kept changing.`));
+  return untilHeld(tryOnce, () => new TaskRunningError(`Task ${id} kept changing.`));
 }

@@ -10,7 +10,7 @@
  */
 
 import { publish } from "../../base/events/events.ts";
-import type { Part } from "../../store/part.ts";
+import type { Write } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
 import { stateAsRead } from "../../task/changes/change.ts";
 import type { FindPublished } from "../../task/enqueue/published-definition.ts";
@@ -19,16 +19,16 @@ import { usesSeeds } from "../../task/processes/known-layout.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, deadlineOf, hasBegun, isUndoing } from "../../task/records/current.ts";
 import { toEnded } from "../../task/records/next-state.ts";
-import { positionOf } from "../../task/records/position.ts";
+import type { SpecRecord } from "../../task/records/records.ts";
 import type { FinalState } from "../../task/records/state.ts";
 import type { EndedState } from "../../task/records/state-record.ts";
 import { holdingPermits } from "../limits/held-permits.ts";
-import { readRetention } from "../queues/queue-settings.ts";
 import { cancelFacts } from "./cancel-facts.ts";
 import { acknowledgeWrites } from "./finish.ts";
 import { withPublishedHook } from "./hook.ts";
-import { type MoveFacts, move } from "./move.ts";
+import { type MoveContext, move } from "./move.ts";
 import { readParent } from "./parent-update.ts";
+import { readTaskRetention } from "./retention.ts";
 import { zombieWrites } from "./zombie-markers.ts";
 
 /** How long after a missed deadline the worker has to end a running task itself. */
@@ -47,21 +47,21 @@ export interface Overdue {
 export function overdueState(task: StoredTask, now: number): Overdue | undefined {
   const { spec, cancel } = task;
   const current = currentState(spec, task.state);
-  const passed = (at: number | undefined) => at !== undefined && at <= now;
+  const hasPassed = (at: number | undefined) => at !== undefined && at <= now;
   switch (current.state) {
     case "scheduled":
     case "pending":
-      if (!hasBegun(current) && passed(spec.expiresAt)) {
+      if (!hasBegun(current) && hasPassed(spec.expiresAt)) {
         return { to: "expired", why: "it was not started in time", facts: {} };
       }
-      return passed(deadlineOf(spec, current)) ? totalTimeoutEnd(task) : undefined;
+      return hasPassed(deadlineOf(spec, current)) ? totalTimeoutEnd(spec) : undefined;
     case "running":
-      if (cancel && passed(cancel.at + cancel.graceMs + FORCE_MS)) {
+      if (cancel && hasPassed(cancel.at + cancel.graceMs + FORCE_MS)) {
         const facts = { cancel: { ...cancelFacts(cancel), forced: true } };
         return { to: "cancelled", why: "its handler did not stop after a cancel", facts };
       }
-      return passed(spec.deadlineAt && spec.deadlineAt + FORCE_MS)
-        ? totalTimeoutEnd(task)
+      return hasPassed(spec.deadlineAt && spec.deadlineAt + FORCE_MS)
+        ? totalTimeoutEnd(spec)
         : undefined;
     default:
       return undefined;
@@ -79,12 +79,8 @@ export function forceAt({ spec, cancel }: StoredTask, now: number): number | und
   return Number.isFinite(next) ? next : undefined;
 }
 
-function totalTimeoutEnd({ spec }: StoredTask): Overdue {
-  return {
-    to: "failed",
-    why: "it exceeded its total timeout",
-    facts: totalTimeout(spec.totalMs ?? 0),
-  };
+function totalTimeoutEnd({ totalMs = 0 }: SpecRecord): Overdue {
+  return { to: "failed", why: "it exceeded its total timeout", facts: totalTimeout(totalMs) };
 }
 
 /** The error and reason of a task that exceeded its total timeout. */
@@ -98,49 +94,39 @@ export function totalTimeout(totalMs: number): { error: TaskFailure; reason: "to
 
 /**
  * Ends the task at the time `at`, unless it has changed since it was read. Returns whether it did,
- * and then publishes `etask:task:overdue`. `find` looks up the task's published definition, and
- * `also` has further writes for the same commit.
+ * and then publishes `etask:task:overdue`.
  */
 export async function endOverdue(
   store: Store,
   task: StoredTask,
   overdue: Overdue,
   at: number,
-  find: FindPublished,
-  also: Part["writes"] = [],
+  findDefinition: FindPublished,
+  extraWrites: readonly Write[] = [],
 ): Promise<boolean> {
-  const { queue } = positionOf(task.spec, task.state);
-  const { failedMs } = await readRetention(store, task.spec, queue);
-  const parent = await readParent(store, task.spec);
+  const { id, spec } = task;
+  const { failedMs } = await readTaskRetention(store, task);
+  const parent = await readParent(store, spec);
   // A cancel starts no `onFailed` hook, unless it cuts off the undos, which fails the workflow.
   const fails = overdue.to !== "cancelled" || isUndoing(task.state);
-  const ending = fails ? await withPublishedHook(store, task, find) : task;
-  const facts = { parent, also, seeds: usesSeeds(store) };
-  const part = overduePart(ending, overdue, { at, failedMs }, facts);
+  const ending = fails ? await withPublishedHook(store, task, findDefinition) : task;
+  const current = currentState(spec, task.state);
+  const isRunning = current.state === "running";
+  // Only the worker knows whether a running attempt has written a log, so this assumes that it has.
+  const changes = { ...overdue.facts, ...(isRunning && { logged: 1 }) };
+  const final = toEnded(current, overdue.to, at, failedMs, changes);
+  let context: Partial<MoveContext> = { parent, seeds: usesSeeds(store), also: extraWrites };
+  if (isRunning) {
+    // The handler did not obey, and may still run as a "zombie". So its permits stay taken, and
+    // `zombieWrites` records it for a task that replaces this one and has to wait for it.
+    const cancelDeletes = acknowledgeWrites(id, current.worker);
+    const writes = [...cancelDeletes, ...zombieWrites(spec, current), ...extraWrites];
+    context = { ...context, guards: [stateAsRead(task)], also: writes, leavesPermits: true };
+  }
+  const part = move(ending, final, context);
   // `holdingPermits` leaves the task's limit permits taken if a call at an agent still needs them.
   const [result] = await store.commit([await holdingPermits(store, task, part)]);
   if (!result?.applied) return false;
-  publish("etask:task:overdue", { id: task.spec.id, state: overdue.to, why: overdue.why });
+  publish("etask:task:overdue", { id, state: overdue.to, why: overdue.why });
   return true;
-}
-
-/** Builds the guards and writes that end the task, which is then retained for `failedMs`. */
-function overduePart(
-  task: StoredTask,
-  { to, facts }: Overdue,
-  { at, failedMs }: { at: number; failedMs: number },
-  { also = [], parent, seeds }: Partial<MoveFacts>,
-): Part {
-  const current = currentState(task.spec, task.state);
-  // Only the worker knows whether a running attempt has written a log, so this assumes that it has.
-  const running = current.state === "running";
-  const logged = running ? { logged: 1 } : undefined;
-  const final = toEnded(current, to, at, failedMs, { ...facts, ...logged });
-  if (!running) return move(task, final, { also, parent, seeds });
-  const cancelCleanup = acknowledgeWrites(task.spec.id, current.worker);
-  const guards = [stateAsRead(task)];
-  // The handler did not obey, and may still run as a "zombie". So its permits stay taken, and
-  // `zombieWrites` records it for a task that replaces this one and has to wait for it.
-  const writes = [...cancelCleanup, ...zombieWrites(task.spec, current), ...also];
-  return move(task, final, { guards, also: writes, parent, seeds, leavesPermits: true });
 }

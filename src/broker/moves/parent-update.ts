@@ -1,12 +1,11 @@
 /**
- * Adds the update of a parent workflow to the *part* (the conditional transaction) that ends one of
- * its steps. Every end of a task goes through `move.ts`, which calls {@link parentUpdate}.
+ * Adds the update of a parent workflow to the part that ends one of its steps (`move.ts`).
  *
  * - If the parent sleeps and awaits this step, the same part wakes it.
  * - If the parent sleeps and does not await this step, the part may create the steps that take this
  *   one's result as their input (`next-steps.ts`).
- * - If the parent is running and the step failed or frees a slot in a map, the part writes the
- *   parent's *bell*: a key that makes the parent read its steps again before it sleeps.
+ * - If the parent is running and the step failed or frees a slot in a map, the part writes a
+ *   notification: a key (`bell/`) that makes the parent read its steps again before it sleeps.
  * - If the parent has ended or is gone, nothing is written.
  *
  * A sleeping parent awaits the steps that its state names (`asleep.on`) and, with
@@ -16,18 +15,16 @@
  * the awaited steps, and the end of a step is guarded by the state of its parent. So of two
  * concurrent commits the second is refused and has to read again.
  */
-import { type Guard, keyUnchanged, put, type Write } from "../../store/part.ts";
+import { keyUnchanged, type Part, put, type Write } from "../../store/part.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { bellKey } from "../../task/keys/step-keys.ts";
-import { readOr } from "../../task/read/task-reader.ts";
-import { decodeState } from "../../task/records/decode.ts";
 import { toPending } from "../../task/records/next-state.ts";
 import type { AsleepRecord } from "../../task/records/records.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
 import { WITH_STEPS } from "../../task/records/task-format.ts";
 import { moveWrites } from "./move-writes.ts";
-import { beginNext, type Sleeper, type StateSeen, stepsAfter } from "./next-steps.ts";
+import { beginNext, decodedState, type Sleeper, type StateSeen, stepsAfter } from "./next-steps.ts";
 
 /** A parent as it was read. Its state is `undefined` if it is gone. */
 export interface ParentSeen extends Sleeper {
@@ -47,13 +44,7 @@ export async function readParent(
 
 /** Decodes a parent from the stored entry of its state. */
 export function parentIn(id: string, entry: StateSeen | undefined): ParentSeen {
-  return { id, state: entry && readOr(entry, decodeState), revision: entry?.modRevision ?? 0 };
-}
-
-/** What the end of a step adds to the part that ends it. */
-export interface ParentUpdate {
-  readonly guards: readonly Guard[];
-  readonly writes: readonly Write[];
+  return { id, state: decodedState(entry), revision: entry?.modRevision ?? 0 };
 }
 
 /**
@@ -65,7 +56,7 @@ export function parentUpdate(
   to: StateRecord,
   parent: ParentSeen,
   freesMapSlot: boolean,
-): ParentUpdate {
+): Pick<Part, "guards" | "writes"> {
   const { state, revision } = parent;
   const guards = [keyUnchanged(taskKey(parent.id, "state"), revision)];
   const failed = to.state !== "succeeded";
@@ -79,8 +70,8 @@ export function parentUpdate(
     const wakes = isAwaited || stepsAfter(parent, id).length > 0;
     return { guards, writes: wakes ? wakeWrites(state, state.asleep, to.at) : [] };
   }
-  const needsBell = isUrgent && state?.state === "running";
-  return { guards, writes: needsBell ? [bellWrite(parent.id, to.at)] : [] };
+  const mustNotify = isUrgent && state?.state === "running";
+  return { guards, writes: mustNotify ? [notificationWrite(parent.id, to.at)] : [] };
 }
 
 /** Makes a task that sleeps on its steps ready, at its old position in the queue. */
@@ -88,7 +79,7 @@ export function wakeWrites(state: StateRecord, { task }: AsleepRecord, at: numbe
   return moveWrites(task, state, toPending(state, at));
 }
 
-/** Writes the bell of a running task, which tells it to read again before it sleeps. */
-export function bellWrite(id: string, at: number): Write {
+/** Tells a running task to read again before it sleeps. */
+export function notificationWrite(id: string, at: number): Write {
   return put(bellKey(id), WITH_STEPS.encode({ at }));
 }

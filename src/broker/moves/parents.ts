@@ -28,17 +28,17 @@ export class Parents {
   }
 
   /**
-   * Returns the state of `parent` for the end of its step `id`, from the cache if possible. If a
+   * Returns the parent for the end of its step `id`, from the cache if possible. If a
    * later step waits for `id` together with other steps, the result also has the states of those
    * `others`, which are always read from the store.
    */
-  async of(parent: string, id: string): Promise<ParentSeen> {
-    const seen = await (this.#cache.get(parent) ?? this.#read(parent));
-    const others = othersOf(seen, id);
-    if (others.length === 0) return seen;
+  async forEndOf(parentId: string, id: string): Promise<ParentSeen> {
+    const parent = await (this.#cache.get(parentId) ?? this.#read(parentId));
+    const others = othersOf(parent, id);
+    if (others.length === 0) return parent;
     const read = others.map((each) => this.#readEntry(taskKey(each, "state")));
     const states = await Promise.all(read);
-    return { ...seen, others: new Map(others.map((each, at) => [each, states[at]])) };
+    return { ...parent, others: new Map(others.map((each, at) => [each, states[at]])) };
   }
 
   /**
@@ -46,42 +46,36 @@ export class Parents {
    * the calls for one parent run one at a time. Each of these ends is guarded by the states of the
    * other steps, so of two concurrent ones, one would be refused.
    */
-  async exclusively<T>(parent: string, id: string, end: () => Promise<T>): Promise<T> {
-    const seen = await (this.#cache.get(parent) ?? this.#read(parent));
-    return othersOf(seen, id).length === 0 ? end() : this.#mutexByParent.pass(parent, end);
+  async exclusively<T>(parentId: string, id: string, end: () => Promise<T>): Promise<T> {
+    const parent = await (this.#cache.get(parentId) ?? this.#read(parentId));
+    return othersOf(parent, id).length === 0 ? end() : this.#mutexByParent.pass(parentId, end);
   }
 
-  /** Caches the state entry of parent `id` that the caller has read, and returns it decoded. */
-  saw(id: string, entry: StateSeen | undefined): ParentSeen {
-    const seen = parentIn(id, entry);
-    this.#remember(id, Promise.resolve(seen));
-    return seen;
+  /** Caches the state entry of parent `id` that the caller has read. */
+  noteRead(id: string, entry: StateSeen | undefined): void {
+    this.runsHere(id, Promise.resolve(parentIn(id, entry)));
   }
 
   /** Caches the state that this worker has given task `id` by committing `part` at `revision`. */
-  wrote(id: string, part: Part, revision: Revision): void {
+  noteWritten(id: string, part: Part, revision: Revision): void {
     const state = writtenState(id, part, revision);
-    if (state) this.saw(id, state);
+    if (state) this.noteRead(id, state);
   }
 
-  /** Caches the state of a parent that runs in this worker. `seen` must not reject. */
-  runsHere(id: string, seen: Promise<ParentSeen>): void {
-    this.#remember(id, seen);
+  /** Caches a parent, such as one that runs in this worker. A rejection would be cached too. */
+  runsHere(id: string, parent: Promise<ParentSeen>): void {
+    remember(this.#cache, id, parent, CACHED_MAX);
   }
 
   #read(id: string): Promise<ParentSeen> {
     const read = this.#readEntry(taskKey(id, "state")).then((entry) => parentIn(id, entry));
-    this.#remember(id, read);
+    this.runsHere(id, read);
     read.catch(() => this.#cache.delete(id));
     return read;
   }
-
-  #remember(id: string, seen: Promise<ParentSeen>): void {
-    remember(this.#cache, id, seen, CACHED_MAX);
-  }
 }
 
-/** The state entry that an applied part (a transaction) has written for task `id`, if any. */
+/** The state entry that an applied part has written for task `id`, if any. */
 export function writtenState(
   id: string,
   { writes }: Part,

@@ -1,20 +1,19 @@
 /**
- * Frees and rewrites the permits of tasks in the cases that an ordinary change of state misses.
+ * Frees and rewrites permits in the cases that an ordinary change of state misses.
  *
- * A *permit* is a key that stands for one unit of a limit: a limit of three has three permits. A
- * task's state lists those that it has: `permits` while its handler runs, and `kept` until the task
- * has ended. A *start permit* belongs to a rate limit, is listed in no state, and expires by
- * itself.
+ * A *permit* is a key that stands for one unit of a limit: a limit of three has three permits.
  *
- * Normally the commit that changes a task's state also frees its permits
- * (`task/records/index-entries.ts`). But an attempt that took too long or ignored a cancel may be
- * ended while its handler still runs. Its permits then stay taken, so that the limit counts the
- * handlers that really run. They are freed here when the worker sees the handler end, or when
- * another process finds that worker dead. A permit that a call at an agent still needs stays taken
- * even then (`holdingPermits`).
+ * | kind | listed in | normally freed |
+ * |---|---|---|
+ * | of an attempt | `state.permits` | when the attempt ends |
+ * | of a whole task | `state.kept` | when the task ends |
+ * | lent: a worker's own, for one task after another | no state | by that worker |
+ * | start: one start under a rate limit | no state | by expiring |
  *
- * A `Part` is one conditional transaction: writes that apply only if all of its guards hold. An
- * attempt's `fence` is the revision at which it took its task.
+ * An attempt that took too long or ignored a cancel may be ended while its handler still runs. Its
+ * permits then stay taken, so that the limit counts the handlers that really run. They are freed
+ * here when the worker sees the handler end, or when another process finds that worker dead. A
+ * permit that a call at an agent still needs stays taken even then (`holdingPermits`).
  */
 import type { Runtime } from "../../base/async/loop.ts";
 import { encodeJson, fieldsIn } from "../../base/values/json.ts";
@@ -31,28 +30,11 @@ import { budgetSemaphore, PERMITS_RANGE } from "../../task/keys/limit-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeState } from "../../task/records/decode.ts";
 import { decodePermit } from "../../task/records/decode-limit.ts";
-import { amended, toRunning } from "../../task/records/next-state.ts";
 import type { ParentRecord } from "../../task/records/records.ts";
-import { isFinal } from "../../task/records/state.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
 import type { TaskFormat } from "../../task/records/task-format.ts";
 import { holdingPermits } from "../limits/held-permits.ts";
 import { givesBack } from "./take.ts";
-
-/** The writes that free all permits in this state, for the commit that ends the task. */
-export function permitDeletes(state: StateRecord): Write[] {
-  return permitsIn(state).map(del);
-}
-
-/**
- * Returns the state `from` without the permits that must stay taken in a move to `to`. A move
- * deletes the permits that only the old state lists, so hiding them there leaves them in the store.
- */
-export function withoutPermits(from: StateRecord, to: StateRecord): StateRecord {
-  const kept = isFinal(to.state) ? undefined : from.kept;
-  if (from.state !== "running") return amended(from, { kept });
-  return toRunning(from, from.at, { permits: undefined, kept });
-}
 
 /** The keys of all permits that an attempt has. */
 export function permitsIn({ permits = [], kept = [] }: StateRecord): readonly string[] {
@@ -96,7 +78,7 @@ export function freePart(key: string, revision: Revision): Part {
 }
 
 /** The task and the worker whose permits to free. */
-export interface PermitsOf {
+export interface PermitHolder {
   readonly id: string;
   readonly parent?: ParentRecord | undefined;
   readonly worker: string;
@@ -105,7 +87,7 @@ export interface PermitsOf {
 }
 
 /** Whether the permit belongs to that task and worker, and was not taken again after `since`. */
-function isPermitOf(entry: Entry, { id, worker, since }: PermitsOf): boolean {
+function isPermitOf(entry: Entry, { id, worker, since }: PermitHolder): boolean {
   const permit = readOr(entry, decodePermit);
   const isOwner = permit?.id === id && permit.worker === worker;
   return isOwner && (permit.fence ?? entry.modRevision) <= since;
@@ -117,12 +99,12 @@ function isPermitOf(entry: Entry, { id, worker, since }: PermitsOf): boolean {
  */
 export async function endPreemption(
   store: Store,
-  owner: PermitsOf,
+  holder: PermitHolder,
   keys: readonly string[],
 ): Promise<void> {
   for (const key of keys) {
     const entry = await store.get(key);
-    if (!entry || !isPermitOf(entry, owner)) continue;
+    if (!entry || !isPermitOf(entry, holder)) continue;
     const { preempt, ...permit } = fieldsIn(entry.value);
     if (!preempt) continue;
     // This write changes the permit's revision, so `fence` preserves the original one.
@@ -139,37 +121,40 @@ export async function endPreemption(
  */
 export async function freePermits(
   store: Store,
-  { id, parent, worker, since }: PermitsOf,
+  holder: PermitHolder,
   keys: readonly string[],
 ): Promise<void> {
-  const stateKey = taskKey(id, "state");
   for (const key of keys) {
-    // Returns true when this key is dealt with, and `AGAIN` to be called again.
-    const free = async () => {
-      const entry = await store.get(key);
-      if (!entry || !isPermitOf(entry, { id, worker, since })) return true;
-      const found = await store.get(stateKey);
-      const state = found && readOr(found, decodeState);
-      // An unreadable state may list the permit, so the permit stays.
-      if (found && !state) return true;
-      if (state && permitsIn(state).includes(key)) {
-        if (state.state !== "running") return true;
-        // Another worker may have taken the task between the two reads, which rewrites the permit.
-        const reread = await store.get(key);
-        if (reread?.modRevision !== entry.modRevision) return AGAIN;
-        throw new StoreUnavailableError(`The store returned a stale state of task ${id}.`, "no");
-      }
-      const guards = [
-        keyUnchanged(key, entry.modRevision),
-        keyUnchanged(stateKey, found?.modRevision ?? 0),
-      ];
-      const owner = { spec: { id, ...(parent && { parent }) }, state };
-      const part = await holdingPermits(store, owner, { guards, writes: [del(key)] });
-      const [result] = await store.commit([part]);
-      return result?.applied ? true : AGAIN;
-    };
-    await untilHeld(free, () => new StoreBusyError(`The permit ${key} kept changing.`));
+    const busy = () => new StoreBusyError(`The permit ${key} kept changing.`);
+    await untilHeld(() => tryFreePermit(store, holder, key), busy);
   }
+}
+
+/** Frees one permit unless it must stay. Returns `AGAIN` if something has changed meanwhile. */
+async function tryFreePermit(store: Store, holder: PermitHolder, key: string) {
+  const { id, parent } = holder;
+  const permit = await store.get(key);
+  if (!permit || !isPermitOf(permit, holder)) return "done";
+  const stateKey = taskKey(id, "state");
+  const stateEntry = await store.get(stateKey);
+  const state = stateEntry && readOr(stateEntry, decodeState);
+  // An unreadable state may list the permit, so the permit stays.
+  if (stateEntry && !state) return "done";
+  if (state && permitsIn(state).includes(key)) {
+    if (state.state !== "running") return "done";
+    // Another worker may have taken the task between the two reads, which rewrites the permit.
+    const reread = await store.get(key);
+    if (reread?.modRevision !== permit.modRevision) return AGAIN;
+    throw new StoreUnavailableError(`The store returned a stale state of task ${id}.`, "no");
+  }
+  const guards = [
+    keyUnchanged(key, permit.modRevision),
+    keyUnchanged(stateKey, stateEntry?.modRevision ?? 0),
+  ];
+  const task = { spec: { id, ...(parent && { parent }) }, state };
+  const part = await holdingPermits(store, task, { guards, writes: [del(key)] });
+  const [result] = await store.commit([part]);
+  return result?.applied ? "done" : AGAIN;
 }
 
 /**
@@ -177,17 +162,16 @@ export async function freePermits(
  * which the worker was gone. This scans the permits themselves, because a task may have been
  * removed while its handler still ran. Start permits are left to expire as usual.
  *
- * The permits that are `inUse` stay: those of the given `tasks`, and those for which `isLent` is
- * true. Returns whether no such permit was found.
+ * The permits that are `inUse` stay. Returns whether there were none.
  */
-export async function freePermitsOf(
+export async function freeDeadWorkersPermits(
   store: Store,
   worker: string,
   goneAt: Revision,
-  inUse: { readonly tasks: ReadonlySet<string>; isLent(key: string): boolean },
+  inUse: { readonly tasks: ReadonlySet<string>; needsLentPermit(key: string): boolean },
 ): Promise<boolean> {
   const { entries } = await listAll(store, PERMITS_RANGE);
-  const lent: Part[] = [];
+  const lentFrees: Part[] = [];
   let hasFreedAll = true;
   for (const entry of entries) {
     if (budgetSemaphore(entry.key) !== undefined) continue;
@@ -195,11 +179,12 @@ export async function freePermitsOf(
     // Only a start permit has a time (`at`).
     if (permit?.worker !== worker || permit.at !== undefined) continue;
     const { id } = permit;
-    // A permit without a task id is *lent*: the worker held it itself, for one task after another.
-    if (id === undefined ? inUse.isLent(entry.key) : inUse.tasks.has(id)) hasFreedAll = false;
-    else if (id === undefined) lent.push(freePart(entry.key, entry.modRevision));
+    // A lent permit names no task.
+    const isInUse = id === undefined ? inUse.needsLentPermit(entry.key) : inUse.tasks.has(id);
+    if (isInUse) hasFreedAll = false;
+    else if (id === undefined) lentFrees.push(freePart(entry.key, entry.modRevision));
     else await freePermits(store, { id, worker, since: goneAt }, [entry.key]);
   }
-  await commitEach(store, lent);
+  await commitEach(store, lentFrees);
   return hasFreedAll;
 }

@@ -1,11 +1,9 @@
 /**
- * Builds the transactions for a scheduled task whose time has come.
+ * Builds the parts for a scheduled task whose time has come.
  *
  * Each scheduled task has a *due entry*, a key in an index that is sorted by time. The Beat reads
  * the entries that are due, and normally *promotes* their tasks, which makes them pending. If it
  * finds a task damaged, it fails the task. If the task no longer waits, it deletes the entry.
- *
- * A `Part` is one conditional transaction: writes that apply only if all of its guards hold.
  */
 
 import { del, type Guard, keyUnchanged, type Part } from "../../store/part.ts";
@@ -13,11 +11,11 @@ import type { Entry } from "../../store/store.ts";
 import { stateAsRead, taskAsRead } from "../../task/changes/change.ts";
 import type { StoredTask, TaskRecords } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
-import { toEnded, toPending, waitingState } from "../../task/records/next-state.ts";
+import { toPending, waitingState } from "../../task/records/next-state.ts";
 import { positionOf } from "../../task/records/position.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
 import { movePart } from "./move.ts";
-import { specDamaged, unknownTask } from "./rescue.ts";
+import { damagedSpecPart } from "./rescue.ts";
 
 /**
  * Makes a due task pending, if the due entry and the state are unchanged since they were read. So
@@ -47,11 +45,7 @@ export function failDuePart(
   state: StateRecord,
   { at, failedMs }: { at: number; failedMs: number },
 ): Part {
-  const failing = { error: specDamaged(read.id), reason: "invalid" } as const;
-  const failed = toEnded(state, "failed", at, failedMs, failing);
-  return movePart(unknownTask(read.id, state), state, failed, {
-    guards: unchangedGuards(due, read),
-  });
+  return damagedSpecPart(read.id, state, { at, failedMs, guards: unchangedGuards(due, read) });
 }
 
 /**

@@ -1,19 +1,14 @@
 /**
- * Cleans up after the store has refused a *take*, the commit by which a worker makes a pending task
- * run. This concerns takes that were refused because a permit of a limit was not free, or because a
- * workflow above the task had ended.
+ * Cleans up after the store has refused a take because a permit of a limit was not free, or because
+ * a workflow above the task had ended.
  *
  * Normally such a take was sent once, and the worker only reads the limits and permits that may
  * have caused the refusal. But if a response was lost, the take was sent twice, and one copy may
  * still be on its way. The obstacle may be gone when that copy arrives, and it would then take the
- * task without the worker knowing. So for a resent take, {@link settleRefused} also does this:
+ * task without the worker knowing. So for a resent take, {@link settleRefused} first does this:
  *
- * 1. It *voids* all copies. Every such take is guarded by the revision of the worker's `refused`
- *    key, so rewriting that key makes them fail.
- * 2. It reads the task. If a copy was applied before, the worker has the task after all.
- * 3. If a copy took the task and somebody has ended it by force since, the permits were left to
- *    this worker, whose handler might be running (`permits.ts`). No handler has begun, so the
- *    permits are freed, including those of rate limits.
+ * 1. It makes sure that no copy can apply any more ({@link voidTakes}).
+ * 2. It finds out whether a copy has applied before ({@link recoverAttempt}).
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -37,7 +32,7 @@ export interface RefusedTakes {
   readonly refusedAt: Revision;
   /** Attempts of takes that were applied after all. */
   readonly attempts: readonly Attempt[];
-  /** Limits and permits that may have caused the refusal, by key, as of `foundAt`. */
+  /** Limits and permits that may have caused the refusal, as of the revision `foundAt`. */
   readonly found: ReadonlyMap<string, Entry | undefined>;
   readonly foundAt: Revision;
   /** The worker's session has ended, so it can take no more tasks. */
@@ -48,80 +43,104 @@ export interface RefusedTakes {
 type RefusedTask = Pick<HeldBack, "entry" | "mayHavePermits" | "wasResent" | "revision">;
 
 /**
- * Voids all takes that the worker has sent so far, by rewriting its `refused` key. Returns a
- * revision at which every copy that was applied is visible. Returns `undefined` if the worker's
- * session has ended (the guard `alive` fails), which voids its takes too.
+ * Voids all takes that the worker has sent so far. They are guarded by the revision of its
+ * `refused` key, so this rewrites that key; its value means nothing. Returns a revision at which
+ * every copy that was applied is visible. Returns `undefined` if the worker's session has ended
+ * (the guard `alive` fails), which voids its takes too.
  */
 async function voidTakes(
   store: Store,
   runtime: Runtime,
-  { worker, alive, refusedAt = 0 }: TakerFacts,
-  lost: AbortSignal,
+  { worker, alive, refusedAt: keyRevision = 0 }: TakerFacts,
+  sessionLost: AbortSignal,
 ): Promise<Revision | undefined> {
   const key = refusedKey(worker);
   const part: Part = {
     // The second guard keeps a late copy of this very commit from voiding later takes.
-    guards: [alive, keyUnchanged(key, refusedAt)],
+    guards: [alive, keyUnchanged(key, keyRevision)],
     writes: [put(key, encodeRecord(NO_TASKS))],
     otherwise: [key],
   };
-  const [result] = await commitUntilKnown(store, [part], runtime, lost);
+  const [result] = await commitUntilKnown(store, [part], runtime, sessionLost);
   const { applied, revision, reads } = result as PartResult;
   // If the commit was refused but the key has changed, an earlier copy of it was applied.
   const writtenAt = applied ? revision : (reads[0]?.modRevision ?? 0);
-  return writtenAt > refusedAt ? revision : undefined;
+  return writtenAt > keyRevision ? revision : undefined;
 }
 
-/**
- * Handles the refused tasks (`held`) of the batch `take`, as described above. If the signal `lost`
- * aborts before the store answers, the worker holds none of the tasks.
- */
+/** A batch with refused takes. */
+interface RefusedBatch {
+  readonly take: TakeBatch;
+  /** The tasks whose takes were refused. */
+  readonly held: readonly RefusedTask[];
+  /** Aborts when the session is lost. The worker then holds none of the tasks. */
+  readonly lost: AbortSignal;
+}
+
+/** Handles the refused takes of a batch, as described above. */
 export async function settleRefused(
   store: Store,
   runtime: Runtime,
   taker: TakerFacts,
-  { take, held, lost }: { take: TakeBatch; held: readonly RefusedTask[]; lost: AbortSignal },
+  batch: RefusedBatch,
 ): Promise<RefusedTakes> {
+  const { held: refusedTasks, lost: sessionLost } = batch;
   const nothing = { refusedAt: taker.refusedAt ?? 0, attempts: [], found: new Map(), foundAt: 0 };
-  if (held.length === 0) return { ...nothing, isGone: false };
-  const resent = held.filter(({ wasResent }) => wasResent);
+  if (refusedTasks.length === 0) return { ...nothing, isGone: false };
+  const resent = refusedTasks.filter(({ wasResent }) => wasResent);
   const revision =
     resent.length > 0
-      ? await voidTakes(store, runtime, taker, lost)
-      : Math.max(...held.map((each) => each.revision));
+      ? await voidTakes(store, runtime, taker, sessionLost)
+      : Math.max(...refusedTasks.map((each) => each.revision));
   if (revision === undefined) return { ...nothing, isGone: true };
-  const read = (key: string) => untilAnswered(() => store.get(key), runtime, lost);
-  const attempts = await mapConcurrent(resent, async ({ entry, mayHavePermits }) => {
-    const state = await read(taskKey(entry.record.id, "state"));
-    const attempt = take.attemptIn(entry, state);
-    if (attempt || !mayHavePermits) return attempt ?? [];
-    for (const key of unlistedPermits(entry, state)) {
-      const permit = await read(key);
-      if (!permit || !take.wrote(entry, permit)) continue;
-      await commitUntilKnown(store, [freePart(key, permit.modRevision)], runtime, lost);
-    }
-    return [];
-  });
-  const needed = held.flatMap(({ entry: { permits } }) =>
+  const recovered = await mapConcurrent(resent, (task) =>
+    recoverAttempt(store, runtime, batch, task),
+  );
+
+  const read = (key: string) => untilAnswered(() => store.get(key), runtime, sessionLost);
+  const limitsAndPermits = refusedTasks.flatMap(({ entry: { permits } }) =>
     permits ? [...permits.guards, ...permits.wanted] : [],
   );
-  const keys = [...new Set(needed.map(({ key }) => key))];
+  const keys = [...new Set(limitsAndPermits.map(({ key }) => key))];
   const [session, refusedEntry, entries] = await Promise.all([
     read(taker.alive.key),
     read(refusedKey(taker.worker)),
     mapConcurrent(keys, async (key) => [key, await read(key)] as const),
   ]);
-  const [refusedAt, found] = [refusedEntry?.modRevision ?? 0, new Map(entries)];
-  return { refusedAt, attempts: attempts.flat(), found, foundAt: revision, isGone: !session };
+  return {
+    refusedAt: refusedEntry?.modRevision ?? 0,
+    attempts: recovered.filter((attempt) => attempt !== undefined),
+    found: new Map(entries),
+    foundAt: revision,
+    isGone: !session,
+  };
 }
 
-/**
- * The permits that the take of a task writes, except those that its stored state (`found`) lists.
- * Empty if that state is unreadable.
- */
-function unlistedPermits({ record, permits }: ReadyEntry, found: Entry | undefined): string[] {
-  const state = found && readOr(found, decodeState);
-  if (found && !state) return [];
+/** Returns the attempt if a copy of the take has applied, so the worker has the task after all. */
+async function recoverAttempt(
+  store: Store,
+  runtime: Runtime,
+  { take, lost: sessionLost }: RefusedBatch,
+  { entry, mayHavePermits }: RefusedTask,
+): Promise<Attempt | undefined> {
+  const read = (key: string) => untilAnswered(() => store.get(key), runtime, sessionLost);
+  const stateEntry = await read(taskKey(entry.record.id, "state"));
+  const attempt = take.attemptIn(entry, stateEntry);
+  if (attempt || !mayHavePermits) return attempt;
+  // A copy may have taken the task, and somebody may have ended it by force since. Such an end
+  // leaves the permits to this worker, in case its handler runs. None has begun, so free them.
+  for (const key of unlistedPermits(entry, stateEntry)) {
+    const permit = await read(key);
+    if (!permit || !take.wrote(entry, permit)) continue;
+    await commitUntilKnown(store, [freePart(key, permit.modRevision)], runtime, sessionLost);
+  }
+  return undefined;
+}
+
+/** The permits that a take writes, except those that the task's state lists or may list. */
+function unlistedPermits({ record, permits }: ReadyEntry, stateEntry: Entry | undefined): string[] {
+  const state = stateEntry && readOr(stateEntry, decodeState);
+  if (stateEntry && !state) return [];
   const listed = state ? permitsIn(state) : [];
   const written = [...(record.kept ?? []), ...(permits?.wanted ?? []).map(({ key }) => key)];
   return written.filter((key) => !listed.includes(key));

@@ -2,8 +2,8 @@
  * The step of `app.agents.forget` that ends the open calls of a node and frees their permits.
  *
  * An agent stores an `Acceptance` record for each call that it begins. While that record has no
- * end, the task's permits (its shares of limits) stay taken, because the method may still run. A
- * forgotten node will never report those ends, so this file records its calls as lost.
+ * end, the task's permits of limits stay taken, because the method may still run. A forgotten node
+ * will never report those ends, so this file records its calls as lost.
  *
  * A method that reboots its node also stores a *restart* record, which is deleted here.
  */
@@ -40,29 +40,32 @@ const LOST_MAY_MOVE = { is: "lost", code: "AGENT_GONE", forgotten: true } as con
 
 /** Ends the node's open calls, unless it has a live agent again. Safe to repeat. */
 export async function releaseNode(store: Store, agent: string): Promise<void> {
-  const endCall = async (call: Acceptance) => {
-    const restart = await store.get(restartKey(agent, call.id));
-    // A task that chose its node by labels can go elsewhere, unless it has rebooted this node.
-    // `isDown` means that the node did not come back from such a reboot in time.
-    const mayMove = call.record.byLabels && !restart && !isDown(call);
-    const noRestart = mayMove ? [keyAbsent(restartKey(agent, call.id))] : [];
-    const guards = [keyAbsent(agentKey(agent)), ...noRestart];
-    const part = callEndPart(call, mayMove ? LOST_MAY_MOVE : LOST_FOR_GOOD, guards);
-    const writes = [...part.writes, del(restartKey(agent, call.id))];
-    const [result] = await store.commit([{ ...part, writes }]);
-    if (result?.applied) await dropInheritedPermits(store, call.id);
-  };
-  const endAll = async () => {
+  const endOpenCalls = async () => {
     const calls = await listAcceptances(store, agent);
+    // `isDown`: the call has rebooted the node, which did not come back in time.
     const open = calls.filter((call) => isUnderWay(call) || isDown(call));
-    if (open.length === 0 || (await store.get(agentKey(agent)))) return true;
-    await mapConcurrent(open, endCall);
+    if (open.length === 0 || (await store.get(agentKey(agent)))) return "done";
+    await mapConcurrent(open, (call) => endCall(store, agent, call));
     return AGAIN;
   };
-  // Repeats `endAll` for as long as it returns `AGAIN`.
-  await untilHeld(endAll, () => new StoreBusyError(`The calls of node ${agent} kept changing.`));
+  const busy = `The calls of node ${agent} kept changing.`;
+  await untilHeld(endOpenCalls, () => new StoreBusyError(busy));
+  // Frees every permit in the store that was held for a call and is no longer needed.
   await releaseHolds(store);
   await deleteRestarts(store, agent);
+}
+
+async function endCall(store: Store, agent: string, call: Acceptance): Promise<void> {
+  const restartRecordKey = restartKey(agent, call.id);
+  const hasRebootedNode = (await store.get(restartRecordKey)) !== undefined || isDown(call);
+  // A task that chose its node by labels can go elsewhere.
+  const mayMove = call.record.byLabels && !hasRebootedNode;
+  const guards = [keyAbsent(agentKey(agent))];
+  if (mayMove) guards.push(keyAbsent(restartRecordKey));
+  const part = callEndPart(call, mayMove ? LOST_MAY_MOVE : LOST_FOR_GOOD, guards);
+  const writes = [...part.writes, del(restartRecordKey)];
+  const [result] = await store.commit([{ ...part, writes }]);
+  if (result?.applied) await dropInheritedPermits(store, call.id);
 }
 
 /** Deletes the restart records that are no longer needed, as the agent would have done later. */
@@ -85,13 +88,15 @@ async function deleteRestarts(store: Store, agent: string): Promise<void> {
 }
 
 /**
- * A manual retry may inherit the permits that its earlier run holds at a node. Those are freed now,
- * so a retry that is still waiting gets its limits back in its spec, and takes its own permits.
+ * Say a task has failed while its call still holds a permit at the node. A manual retry then
+ * inherits that permit, and its spec omits the limit. The permit is freed now, so a retry that is
+ * still waiting gets the limit back. One that has changed meanwhile is left as it is.
  */
 async function dropInheritedPermits(store: Store, id: string): Promise<void> {
   const task = await readTask(store, id);
   const state = task?.state;
   const waits = state?.state === "pending" || state?.state === "scheduled";
   if (!task?.spec.inherited || !waits || hasSteps(state) || state.kept) return;
+  // The state is written again unchanged, so that the task's index entries follow the new spec.
   await store.commit([move(task, amended(state, {}), { spec: withOwnLimits(task.spec) })]);
 }

@@ -6,11 +6,11 @@
  *
  * - a *zombie marker* for each handler that still runs after its attempt has ended
  *   (`zombie-markers.ts`);
- * - the permit of the implicit limit `{name}.again`, which lets one task per key run at a time.
+ * - the old task's permit of the implicit limit `{name}.again` (`limitOnceMore`, `onceMoreName`),
+ *   which lets one task per key run at a time.
  *
  * If a handler hangs, a cancel of the old task with `undo: false` calls this file, which deletes
- * both. The task's other permits stay taken. A `Part` is one conditional transaction: writes that
- * apply only if all of its guards hold.
+ * both. The task's other permits stay taken.
  */
 import { commitEach } from "../../coordination/commit-bulk.ts";
 import { del, keyUnchanged, type Part } from "../../store/part.ts";
@@ -86,10 +86,10 @@ async function* deletionsIn(
 
 /** Deletes a marker if its handler belongs to task `id` or to a step below it. */
 function markerPart(marker: Entry, id: string): Part | undefined {
-  const { id: zombie = "", root = zombie } = readOr(marker, decodePermit) ?? {};
-  // Step ids begin with their parent's id, but so may the id of an unrelated top-level task. The
-  // second condition excludes that: `id` must not be shorter than the zombie's topmost task.
-  const isAtOrBelow = `${zombie}/`.startsWith(`${id}/`) && id.length >= root.length;
+  const { id: zombieId = "", root: rootId = zombieId } = readOr(marker, decodePermit) ?? {};
+  // A step's id begins with its parent's, but a top-level id may have a slash too: `a/b` need not
+  // be a step of `a`. So `id` must also be no shorter than the zombie's topmost task.
+  const isAtOrBelow = `${zombieId}/`.startsWith(`${id}/`) && id.length >= rootId.length;
   return isAtOrBelow ? { guards: [], writes: [del(marker.key)] } : undefined;
 }
 
@@ -97,19 +97,24 @@ function markerPart(marker: Entry, id: string): Part | undefined {
  * Frees the permit in `entry` if it is of a limit `{name}.again`, and the ended or removed task
  * `id` has it. This includes a permit that is held for a call at a node (`heldKey`).
  */
-async function permitPart(store: Store, entry: Entry, id: string): Promise<Part | undefined> {
-  const { key: permit, modRevision } = entry;
-  const { name: limit = "", key = "" } = parsePermitKey(permit) ?? {};
-  const name = limit.slice(0, limit.lastIndexOf("."));
-  if (limit !== onceMoreName(name) || readOr(entry, decodePermit)?.id !== id) return undefined;
-  // Tasks with `unique.again` have this limit too, but not this `unique/` key.
-  if (!(await store.get(claimKey("unique", name, key)))) return undefined;
+async function permitPart(store: Store, permit: Entry, id: string): Promise<Part | undefined> {
+  const { name: limitName = "", key: uniqueKey = "" } = parsePermitKey(permit.key) ?? {};
+  const taskName = limitName.slice(0, limitName.lastIndexOf("."));
+  const isImplicitLimit = limitName === onceMoreName(taskName);
+  if (!isImplicitLimit || readOr(permit, decodePermit)?.id !== id) return undefined;
+  // `unique.again` uses the same limit, but has its claim under `debounce/`. Its permit must stay.
+  if (!(await store.get(claimKey("unique", taskName, uniqueKey)))) return undefined;
   const stateKey = taskKey(id, "state");
-  const found = await store.get(stateKey);
-  const state = found && readOr(found, decodeState);
-  if (found && !(state && isEnded(state))) return undefined;
+  const stateEntry = await store.get(stateKey);
+  if (stateEntry) {
+    const state = readOr(stateEntry, decodeState);
+    if (!state || !isEnded(state)) return undefined;
+  }
   return {
-    guards: [keyUnchanged(permit, modRevision), keyUnchanged(stateKey, found?.modRevision ?? 0)],
-    writes: [del(permit), del(heldKey({ id, permit }))],
+    guards: [
+      keyUnchanged(permit.key, permit.modRevision),
+      keyUnchanged(stateKey, stateEntry?.modRevision ?? 0),
+    ],
+    writes: [del(permit.key), del(heldKey({ id, permit: permit.key }))],
   };
 }

@@ -1,13 +1,12 @@
 /**
  * Decides whether the rescue of a lost worker spares an `atMostOnce` task that has begun.
  *
- * When a worker's lease expires, another process *rescues* its tasks, normally by requeueing them.
- * An `atMostOnce` task that has begun must not run again, so a rescue would fail it. But the worker
+ * Such a task must not run again, so a rescue would fail it. But a worker whose lease has expired
  * may be alive, and may still finish the task. So the task and its permits are left alone:
  *
  * - for one lease time after an outage of the store, which gives the worker time to reconnect;
- * - while the key `reclaimed/{worker}` exists, by which the worker says that it still runs such
- *   tasks (`worker/reclaim.ts`). That key is read only if there is such a task.
+ * - while the key `reclaimed/{worker}` exists. The worker writes it after reconnecting, to claim
+ *   back such tasks, which it still runs (`worker/reclaim.ts`).
  */
 import { keyAbsent, type Part } from "../../store/part.ts";
 import type { Entry, Store } from "../../store/store.ts";
@@ -25,7 +24,10 @@ export async function isReclaimed(
   return (await store.get(reclaimedKey(worker))) !== undefined;
 }
 
-/** What one rescue of one worker spares. */
+/**
+ * What one rescue of one worker spares. First call `trySpare` for each task that has begun.
+ * Afterwards `retryInMs` and `needsLentPermit` describe the tasks that were spared.
+ */
 export class RescueGrace {
   /**
    * When to try the rescue again; `undefined` if nothing was spared. `Infinity` means: not before
@@ -45,29 +47,29 @@ export class RescueGrace {
     this.#sinceOutageMs = sinceOutageMs;
   }
 
-  /** Whether to spare a task that has begun. `leaseMs` is the lease time of its worker. */
-  async spares({ spec }: StoredTask, leaseMs: number): Promise<boolean> {
-    // Concurrent calls share one read. It is not cached, so a rescue that is refused reads again.
+  /** Spares the task if a reason above applies. `leaseMs` is the lease time of its worker. */
+  async trySpare({ spec }: StoredTask, leaseMs: number): Promise<boolean> {
+    // Concurrent calls share one read. Later calls read again, since the key may appear meanwhile.
     this.#pendingRead ??= this.#store.get(this.#reclaimedKey);
     const reclaimed = await this.#pendingRead;
     this.#pendingRead = undefined;
-    const leftMs = reclaimed ? Infinity : Math.ceil(leaseMs - this.#sinceOutageMs());
-    if (leftMs <= 0) return false;
-    this.retryInMs = Math.min(leftMs, this.retryInMs ?? Infinity);
+    const graceMs = reclaimed ? Infinity : Math.ceil(leaseMs - this.#sinceOutageMs());
+    if (graceMs <= 0) return false;
+    this.retryInMs = Math.min(graceMs, this.retryInMs ?? Infinity);
     this.#reclaimedPermits = reclaimed && readOr(reclaimed, decodeReclaimed)?.permits;
     this.#hasSparedLimitedTask ||= spec.limits !== undefined;
     return true;
   }
 
   /**
-   * Whether a spared task may be using this permit, which the worker holds in its own name. The
-   * `reclaimed/` record lists such permits. Without it, any spared task with limits may need it.
+   * Whether a spared task may be using this lent permit, which names only the worker and no task.
+   * The `reclaimed/` record lists those in use. Without it, any spared task with limits may.
    */
-  needsPermit(key: string): boolean {
+  needsLentPermit(key: string): boolean {
     return this.#reclaimedPermits?.includes(key) ?? this.#hasSparedLimitedTask;
   }
 
-  /** Adds a guard to a rescue's transaction, which fails if `reclaimed/` is written first. */
+  /** Adds a guard to a rescue's part, which fails if `reclaimed/` is written first. */
   unlessReclaimed(part: Part): Part {
     return { ...part, guards: [...part.guards, keyAbsent(this.#reclaimedKey)] };
   }

@@ -3,24 +3,17 @@
  * live worker or the Beat may call {@link rescueWorker}, also several at once.
  *
  * With each batch of tasks that it takes, a worker stores an *in-flight list* of their ids under
- * `hand/{worker}/`. A few special keys there record how it ended, for example that it was told to
- * stop. A rescue does this:
+ * `hand/{worker}/`. A few further lists there record how it ended (`rescue.ts`). The steps are:
  *
  * 1. It proves by a guarded commit that the worker's key is gone. Every take is guarded by that
- *    key, so the lists are complete, and no later read lacks the worker's last writes.
- * 2. It moves each listed task that still runs under the worker (`task-rescue.ts`), guarded by the
- *    task's state and the worker's absence. A task that has changed meanwhile is judged again.
+ *    key, and so is an agent's acceptance of a call. So no later read misses a task or a call.
+ * 2. It rescues each listed task that still runs under the worker (`task-rescue.ts`).
  * 3. It frees the worker's remaining permits of limits.
- * 4. It deletes the lists, and the worker's unread messages under `signal/`.
+ * 4. It deletes the lists, and the worker's unread messages under `signal/`, such as cancels.
  *
  * The lists are deleted only when all tasks are done, because the blame for the worker's death
- * depends on all of them (`suspects.ts`). So if a rescuer dies halfway, the next one comes to the
- * same verdict.
- *
- * Two kinds of tasks are not requeued. If an agent has accepted the task's call, the rescuer
- * *adopts* the attempt, which means that it continues it (`adopt.ts`), or else leaves it to the
- * next rescuer. An agent accepts nothing for a worker that is gone, so no such call is missed. A
- * task with `atMostOnce` may be left to its worker, which may still be alive (`rescue-grace.ts`).
+ * depends on all of them (`suspects.ts`). So if a rescuer dies halfway, or has to skip a task, the
+ * next one decides the same.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -44,30 +37,28 @@ import { decodeInFlight } from "../../task/records/decode.ts";
 import type { LostRecord, WorkerRecord } from "../../task/records/member-records.ts";
 import { encodeRecord } from "../../task/records/records.ts";
 import type { Adopter } from "./adopt.ts";
-import { freePermitsOf } from "./permits.ts";
-import { forgetInFlightPart } from "./rescue.ts";
+import { freeDeadWorkersPermits } from "./permits.ts";
+import { forgetInFlightPart, type RescueScope } from "./rescue.ts";
 import { RescueGrace } from "./rescue-grace.ts";
-import type { Remains } from "./suspects.ts";
+import type { WorkerEnd } from "./suspects.ts";
 import { type Rescue, TaskRescue } from "./task-rescue.ts";
 
 const TASKS_AT_ONCE = 200;
 const PARTS_AT_ONCE = 40;
-const SIGNALS_AT_ONCE = 30;
+const MESSAGES_AT_ONCE = 30;
 
-/** The vanished worker and its rescuer. */
-export interface RescueOf {
-  /** The vanished worker. */
+/** Most task ids in the record of a lost worker. */
+const RECORDED_IDS_MAX = 20;
+
+/** The dead `worker` and its rescuer. */
+interface RescueRequest extends Omit<RescueScope, "workerEnd"> {
   readonly worker: string;
-  /** The id of the rescuer. */
-  readonly by: string;
-  /** The record of the vanished worker, if the rescuer saw it alive. */
+  /** The record of the dead worker, if the rescuer saw it alive. */
   readonly known?: WorkerRecord | undefined;
   /** Continues calls at agents. Set only if the rescuer runs tasks itself. */
   readonly adopter?: Adopter;
   /** Time since the store may last have been unreachable. Default: it never was. */
   readonly sinceOutageMs?: () => number;
-  /** The rescuer has just seen an outage of the store, which explains the loss of the worker. */
-  readonly isAfterOutage?: boolean;
 }
 
 /**
@@ -90,73 +81,58 @@ async function* workersUnder(
     const [first] = page.entries;
     if (!first) return;
     const worker = workerOf(first.key);
-    if (worker === undefined) from = afterKey(first.key);
-    else {
-      from = prefixEnd(`${start}${worker}/`);
-      yield worker;
-    }
+    from = worker === undefined ? afterKey(first.key) : prefixEnd(`${start}${worker}/`);
+    if (worker !== undefined) yield worker;
   }
 }
 
 /**
- * Rescues the tasks that a vanished worker still held; does nothing while the worker's key exists.
+ * Rescues the tasks that a dead worker still held; does nothing while the worker's key exists.
  * Publishes `etask:task:rescued` for each task. If tasks with `atMostOnce` were left to the worker,
  * resolves to the delay after which to call again ({@link RescueGrace.retryInMs}).
- *
- * @throws what the store throws.
  */
 export async function rescueWorker(
   store: Store,
   runtime: Runtime,
-  who: RescueOf,
+  request: RescueRequest,
   signal: AbortSignal,
 ): Promise<number | undefined> {
-  const goneAt = await goneRevision(store, who.worker);
+  const { worker } = request;
+  const goneAt = await proveGone(store, worker);
   if (goneAt === undefined) return undefined;
-  const { entries } = await listAll(store, inFlightRange(who.worker));
+  const { entries } = await listAll(store, inFlightRange(worker));
   const lists = readLists(entries);
   const wasRestored = await isFromBeforeRestore(store, entries);
-  // If a restore explains the worker's end, no task is blamed, as for a worker that was stopping.
-  const remains = { ...remainsOf(who.worker, lists), ...(wasRestored && { stopping: true }) };
-  const accepted = lists.length > 0 ? await listAcceptances(store) : [];
-  const from = keyAbsent(workerKey(who.worker));
-  const grace = new RescueGrace(store, who.worker, who.sinceOutageMs);
-  const facts = { ...who, from, remains, accepted, grace };
-  const rescue = new TaskRescue(store, runtime, facts);
+  const workerEnd = workerEndOf(worker, lists, wasRestored);
+  const calls = lists.length > 0 ? await listAcceptances(store) : [];
+
+  const guard = keyAbsent(workerKey(worker));
+  const grace = new RescueGrace(store, worker, request.sinceOutageMs);
+  const rescue = new TaskRescue(store, runtime, { ...request, guard, workerEnd, calls, grace });
   // A task that the worker took twice is on two lists. The tasks taken last are requeued first: if
   // one of them is suspected of killing the worker, other workers should find it before the rest.
   const ids = [...new Set(lists.toReversed().flatMap((list) => list.ids))];
-  let done = true;
-  for (let index = 0; index < ids.length; index += TASKS_AT_ONCE) {
+  const beyondFirstBatch = Math.max(0, ids.length - TASKS_AT_ONCE);
+  const onFirstDecisions = (rescues: readonly Rescue[], undecidedCount: number) =>
+    recordLoss(store, runtime, request, workerEnd, rescues, undecidedCount + beyondFirstBatch);
+  let hasDecidedAll = true;
+  for (let start = 0; start < ids.length; start += TASKS_AT_ONCE) {
     if (signal.aborted) return undefined;
-    const batchIds = ids.slice(index, index + TASKS_AT_ONCE);
-    const recordLoss = async (rescues: readonly Rescue[], later: number) => {
-      // A rescue with a `part` requeues or ends its task; any other adopts a call. A worker that
-      // stops in good order leaves its calls for adoption, so those do not count as lost.
-      const lost = rescues
-        .filter((each) => "part" in each || !remains.stopping)
-        .map(({ id }) => id);
-      if (lost.length === 0) return;
-      const count = lost.length + later + ids.length - batchIds.length;
-      await noteLoss(store, { ...who, remains, at: runtime.clock.now(), ids: lost, count });
-    };
-    done =
-      (await rescue.run(batchIds, index === 0 && !wasRestored ? recordLoss : undefined)) && done;
+    const onDecided = start === 0 && !wasRestored ? onFirstDecisions : undefined;
+    const batch = ids.slice(start, start + TASKS_AT_ONCE);
+    if (!(await rescue.run(batch, onDecided))) hasDecidedAll = false;
   }
-  const inUse = { tasks: rescue.left, isLent: (key: string) => grace.needsPermit(key) };
-  if (done && lists.length > 0) done = await freePermitsOf(store, who.worker, goneAt, inUse);
-  // If any task is left, the lists stay for the next rescuer, which needs all of them.
-  if (done && rescue.left.size === 0) await deleteLists(store, who.worker, lists);
-  // A spared task can still be cancelled, so its worker's signals stay.
-  if (!signal.aborted && grace.retryInMs === undefined) await clearSignals(store, who.worker);
-  return grace.retryInMs;
-}
 
-/** One batch of tasks that a live worker has taken, by its number. */
-export interface OwnBatch {
-  readonly worker: string;
-  readonly batch: number;
-  readonly adopter: Adopter;
+  if (hasDecidedAll && lists.length > 0) {
+    const needsLentPermit = (key: string) => grace.needsLentPermit(key);
+    const inUse = { tasks: rescue.skippedIds, needsLentPermit };
+    const hasFreedAll = await freeDeadWorkersPermits(store, worker, goneAt, inUse);
+    if (hasFreedAll && rescue.skippedIds.size === 0) await deleteLists(store, worker, lists);
+  }
+  // A task that was left to the worker can still be cancelled, so the worker's messages stay.
+  const hasSparedTasks = grace.retryInMs !== undefined;
+  if (!signal.aborted && !hasSparedTasks) await clearSignals(store, worker);
+  return grace.retryInMs;
 }
 
 /**
@@ -166,16 +142,17 @@ export interface OwnBatch {
 export async function rescueOwn(
   store: Store,
   runtime: Runtime,
-  own: OwnBatch,
+  owner: { readonly worker: string; readonly batch: number; readonly adopter: Adopter },
   ids: readonly string[],
 ): Promise<boolean> {
-  const { worker } = own;
-  const accepted = await listAcceptances(store);
-  // An empty `stray` blames none of these tasks.
-  const remains = { stopping: false, count: ids.length, newest: [], stray: "" };
-  const from = keyPresent(workerKey(worker));
-  const rescue = new TaskRescue(store, runtime, { ...own, by: worker, from, remains, accepted });
-  return (await rescue.run(ids)) && rescue.left.size === 0;
+  const { worker } = owner;
+  const calls = await listAcceptances(store);
+  // After a crash that names no task, none is blamed.
+  const crash = { taskId: undefined };
+  const workerEnd = { wasStopping: false, crash, taskCount: ids.length, lastBatch: [] };
+  const guard = keyPresent(workerKey(worker));
+  const rescue = new TaskRescue(store, runtime, { ...owner, by: worker, guard, workerEnd, calls });
+  return (await rescue.run(ids)) && rescue.skippedIds.size === 0;
 }
 
 /** The tasks that a worker took in one commit. */
@@ -200,19 +177,18 @@ async function isFromBeforeRestore(store: Store, lists: readonly Entry[]): Promi
   return lists.every(({ modRevision }) => modRevision <= noticedAt);
 }
 
-/**
- * Summarizes for the blame what the worker held and how it ended. The `stray` key names the task
- * whose unhandled error ended the process, and `exited` says that the process exited.
- */
-function remainsOf(worker: string, lists: readonly InFlightList[]): Remains {
-  const stray = lists.find(({ key }) => key === strayKey(worker));
-  const taken = lists.filter((list) => list.ids.length > 0 && list !== stray);
+/** Tells from a worker's lists how it ended. After a restore, it counts as told to stop. */
+function workerEndOf(worker: string, lists: InFlightList[], wasRestored: boolean): WorkerEnd {
+  const listAt = (key: string) => lists.find((list) => list.key === key);
+  // The process writes this list when an unhandled error ends it.
+  const crashList = listAt(strayKey(worker));
+  const batches = lists.filter((list) => list.ids.length > 0 && list !== crashList);
   return {
-    ...(stray && { stray: stray.ids[0] ?? "" }),
-    stopping: lists.some(({ key }) => key === stoppingKey(worker)),
-    exited: lists.some(({ key }) => key === exitedKey(worker)),
-    count: new Set(taken.flatMap(({ ids }) => ids)).size,
-    newest: taken.at(-1)?.ids ?? [],
+    wasStopping: wasRestored || listAt(stoppingKey(worker)) !== undefined,
+    hasExited: listAt(exitedKey(worker)) !== undefined,
+    ...(crashList && { crash: { taskId: crashList.ids[0] } }),
+    taskCount: new Set(batches.flatMap(({ ids }) => ids)).size,
+    lastBatch: batches.at(-1)?.ids ?? [],
   };
 }
 
@@ -231,50 +207,44 @@ async function deleteLists(
  * Returns a revision at which the worker's key was absent; `undefined` if it exists. This commits a
  * no-op with a guard, because a plain read could be stale.
  */
-async function goneRevision(store: Store, worker: string): Promise<Revision | undefined> {
+async function proveGone(store: Store, worker: string): Promise<Revision | undefined> {
   const key = workerKey(worker);
   const [result] = await store.commit([{ guards: [keyAbsent(key)], writes: [del(key)] }]);
   return result?.applied ? result.revision : undefined;
 }
 
-/** Deletes the remaining signals of a worker that runs nothing any more. */
+/** Deletes the remaining messages of a worker that runs nothing any more. */
 export async function clearSignals(store: Store, worker: string): Promise<void> {
   for (;;) {
-    const { entries, more } = await store.range(signalRange(worker), { limit: SIGNALS_AT_ONCE });
+    const { entries, more } = await store.range(signalRange(worker), { limit: MESSAGES_AT_ONCE });
     const writes = entries.map(({ key }) => del(key));
     if (writes.length > 0) await store.commit([{ guards: [], writes }]);
     if (!more) return;
   }
 }
 
-/** Most task ids in the record of a lost worker. */
-const TASKS_MAX = 20;
-
-/** A worker that is gone, and the tasks that ran on it. */
-interface Loss {
-  readonly worker: string;
-  readonly at: number;
-  /** Its record, if somebody had seen it alive. */
-  readonly known?: WorkerRecord | undefined;
-  readonly ids: readonly string[];
-  readonly count: number;
-  readonly remains: Remains;
-}
-
 /**
  * Writes `lost/{worker}`, which tells operators that a worker died with tasks. It is written before
- * the tasks are requeued, and only by the first rescuer, because later ones find fewer tasks.
+ * the tasks are requeued, and only once, because later rescuers find fewer tasks. The listed tasks
+ * that have not been read yet (`undecidedCount`) are counted as lost too.
  */
-async function noteLoss(
+async function recordLoss(
   store: Store,
-  { worker, at, known, ids, count, remains }: Loss,
+  { clock }: Runtime,
+  { worker, known: workerRecord }: RescueRequest,
+  { wasStopping, crash }: WorkerEnd,
+  rescues: readonly Rescue[],
+  undecidedCount: number,
 ): Promise<void> {
-  const how = remains.stray !== undefined ? "crashed" : remains.stopping ? "stopping" : undefined;
+  // A worker that stops in good order leaves its calls for adoption, so those are not lost.
+  const lostTasks = wasStopping ? rescues.filter((each) => !("adoptable" in each)) : rescues;
+  if (lostTasks.length === 0) return;
+  const how = crash ? "crashed" : wasStopping && "stopping";
   const record: LostRecord = {
-    at,
-    ...(known && { host: known.host, pid: known.pid }),
-    count,
-    tasks: ids.slice(0, TASKS_MAX),
+    at: clock.now(),
+    ...(workerRecord && { host: workerRecord.host, pid: workerRecord.pid }),
+    count: lostTasks.length + undecidedCount,
+    tasks: lostTasks.slice(0, RECORDED_IDS_MAX).map(({ id }) => id),
     ...(how && { how }),
   };
   const key = lostKey(worker);

@@ -1,14 +1,12 @@
 /**
- * Builds the transactions for the *rescue* of a task whose worker has died: {@link rescuePart}
- * requeues the task, or ends it if it must not run again. `task-rescue.ts` commits them.
+ * Builds the parts for the *rescue* of a task whose worker has died: {@link rescuePart} requeues
+ * the task, or ends it if it must not run again. `task-rescue.ts` commits them.
  *
  * A task that keeps killing its workers must finally fail, so each loss may count against it
- * (`suspects.ts`). To keep innocent tasks from being blamed, a worker records why it ends, if it
- * can: {@link stoppingPart}, {@link exitedPart} and {@link strayPart}. Their guard `alive` holds
- * while the worker is registered.
- *
- * A `Part` is one conditional transaction: writes that apply only if all of its guards hold. A
- * `witness` is a key whose value shows, after a lost response, whether the part was applied.
+ * (`suspects.ts`). So that no other task is blamed, a worker records why it ends, if it can:
+ * {@link stoppingPart}, {@link exitedPart} and {@link strayPart}. Their guard `alive` holds while
+ * the worker is registered. These records are read with the worker's in-flight lists, and so have
+ * the form of such a list, which is empty (`NO_TASKS`) unless it names the task to blame.
  */
 
 import {
@@ -16,11 +14,10 @@ import {
   type Guard,
   keyAbsent,
   keyPresent,
-  keyUnchanged,
   type Part,
   put,
+  type Write,
 } from "../../store/part.ts";
-import type { Entry } from "../../store/store.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import {
   failureOf,
@@ -34,109 +31,104 @@ import { exitedKey, NO_TASKS, stoppingKey, strayKey } from "../../task/processes
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { lossesOf } from "../../task/records/current.ts";
 import { afterLoss } from "../../task/records/next-counts.ts";
-import { toEnded, toPending } from "../../task/records/next-state.ts";
+import { type Changes, toEnded, toPending } from "../../task/records/next-state.ts";
 import { positionOf } from "../../task/records/position.ts";
 import { type AttemptRecord, encodeRecord, type SpecSummary } from "../../task/records/records.ts";
-import type { StateRecord } from "../../task/records/state-record.ts";
+import type { EndedState, StateRecord } from "../../task/records/state-record.ts";
 import { undoesFirst } from "./begin-undo.ts";
 import { cancelFacts } from "./cancel-facts.ts";
 import { acknowledgeWrites } from "./finish.ts";
 import { movePart } from "./move.ts";
 import type { ParentSeen } from "./parent-update.ts";
-import { blameFor, type Remains } from "./suspects.ts";
+import { blameFor, type WorkerEnd } from "./suspects.ts";
 import { attemptWrite } from "./wait-again.ts";
 
 /** How long the loss of a worker counts against the tasks that it ran. */
-export const LOSS_COUNTS_MS = 86_400_000;
+const LOSS_COUNTS_MS = 86_400_000;
 
-/** What {@link rescuePart} needs to know besides the task. */
-export interface RescueFacts {
-  /** The time of the rescue. */
-  readonly at: number;
-  /** The worker that rescues. */
+/** What is the same for all tasks that are rescued from one worker. */
+export interface RescueScope {
+  /** The id of the process that rescues. */
   readonly by: string;
+  readonly workerEnd: WorkerEnd;
+  /** The rescuer has just seen an outage of the store, which explains the loss of the worker. */
+  readonly isAfterOutage?: boolean;
+}
+
+/** What the rescue of one task needs besides its records. */
+interface RescueContext {
+  readonly at: number;
   /** How long the task is retained if the rescue ends it. */
   readonly failedMs: number;
-  /** A guard that holds while the task's worker is gone, or is itself the rescuer. */
-  readonly from: Guard;
-  /** The tasks that the dead worker held and how it ended, from which the blame is assigned. */
-  readonly remains: Remains;
-  /** The parent, if the task is a step. */
+  /** They hold while the task may be taken from its worker, and its state is unchanged. */
+  readonly guards: readonly Guard[];
   readonly parent?: ParentSeen | undefined;
   /** The lost attempt has recorded a step, so earlier losses no longer count. */
   readonly hasProgressed?: boolean;
-  /** The rescuer has just seen an outage of the store, which explains the loss of the worker. */
-  readonly isAfterOutage?: boolean;
-  /** The store's layout supports seeds for idempotency keys, so an `onFailed` hook gets one. */
+  /** Whether an `onFailed` hook that the rescue creates gets a seed; see `hook.ts`. */
   readonly seeds?: boolean;
 }
 
+/** The part that rescues a task, and the state to which it leads. */
+export interface RescuePart {
+  readonly part: Part;
+  readonly state: "pending" | "failed" | "cancelled";
+}
+
 /**
- * Builds the rescue of a running task, and says which state it leads to. The first case applies:
+ * Builds the rescue of a task in the running `state`. The first case applies:
  *
  * 1. A cancel was requested: the task is cancelled.
- * 2. It has begun under `atMostOnce` (`state.began`), or is found guilty of killing its workers
- *    ({@link blameFor}) and no outage explains the loss: it fails.
- * 3. Otherwise it returns to its old position in the queue.
- *
- * The part applies if the worker is gone, the task still runs under it, and no cancellation was
- * requested or answered meanwhile. So any number of rescuers may try.
+ * 2. It has begun under `atMostOnce` (`state.began`): it fails, because its outcome is unknown.
+ * 3. It is blamed for killing its workers, and no outage explains the loss: it fails.
+ * 4. Otherwise it returns to its old position in the queue.
  */
 export function rescuePart(
-  stateEntry: Pick<Entry, "key" | "modRevision">,
+  { spec, cancel, attempts }: StoredTask,
   state: StateRecord,
-  { spec, cancel, attempts }: Pick<StoredTask, "spec" | "cancel" | "attempts">,
-  facts: RescueFacts,
-): { part: Part; state: "pending" | "failed" | "cancelled" } {
+  { by, workerEnd, isAfterOutage }: RescueScope,
+  context: RescueContext,
+): RescuePart {
   const lostWorker = state.worker as string;
-  const { at, failedMs, parent, seeds, hasProgressed = false } = facts;
-  const losses = hasProgressed ? [] : countedLosses(state, attempts, facts.at);
-  const { lost, accused, guilty } = blameFor(
-    spec.id,
-    { lost: losses.length, accused: hasProgressed ? 0 : (state.accused ?? 0) },
-    facts.remains,
-  );
-  // Only the lost worker knew whether the attempt wrote a log, so this assumes that it did.
+  const { at, failedMs, parent, seeds, hasProgressed } = context;
+  const earlierLosses = hasProgressed ? [] : countedLosses(state, attempts, at);
+  const timesStartedLast = hasProgressed ? 0 : (state.accused ?? 0);
+  const blame = blameFor(spec.id, { losses: earlierLosses.length, timesStartedLast }, workerEnd);
   const changes = {
-    ...afterLoss(state, lost),
-    ...((accused > 0 || state.accused) && { accused }),
+    ...afterLoss(state, blame.losses),
+    ...((blame.timesStartedLast > 0 || state.accused) && { accused: blame.timesStartedLast }),
+    // The next attempt has a start time of its own.
     ...(state.attemptAt && { attemptAt: 0 }),
+    // Only the lost worker knew whether the attempt wrote a log, so this assumes that it did.
     logged: 1,
-    by: facts.by,
+    by,
   };
   const cancelKey = taskKey(spec.id, "cancel");
-  const guards = [
-    facts.from,
-    keyUnchanged(stateEntry.key, stateEntry.modRevision),
-    cancel ? keyPresent(cancelKey) : keyAbsent(cancelKey),
-  ];
-  // A workflow with steps to undo becomes pending first, and ends after its undos.
-  const nextState = (as: "failed" | "cancelled") => (undoesFirst(state, as) ? "pending" : as);
+  const guards = [...context.guards, cancel ? keyPresent(cancelKey) : keyAbsent(cancelKey)];
+  const endAs = (to: "failed" | "cancelled", cause: Changes<EndedState>, writes: Write[] = []) => {
+    const final = toEnded(state, to, at, failedMs, { ...changes, ...cause });
+    const part = movePart(spec, state, final, { guards, also: writes, parent, seeds });
+    // A workflow with steps to undo becomes pending first, and ends after its undos.
+    return { part, state: undoesFirst(state, to) ? "pending" : to } as const;
+  };
+
   if (cancel) {
-    const ending = { ...changes, cancel: cancelFacts(cancel) };
-    const final = toEnded(state, "cancelled", at, failedMs, ending);
-    const also = acknowledgeWrites(spec.id, lostWorker);
-    return {
-      part: movePart(spec, state, final, { guards, also, parent, seeds }),
-      state: nextState("cancelled"),
-    };
+    const cancelDeletes = acknowledgeWrites(spec.id, lostWorker);
+    return endAs("cancelled", { cancel: cancelFacts(cancel) }, cancelDeletes);
   }
-  if ((guilty && !facts.isAfterOutage) || state.began) {
-    const error = state.began
-      ? outcomeUnknown(spec, `its worker ${lostWorker} was lost`)
-      : workerLost([...losses.map(({ worker }) => worker), lostWorker], lost);
-    const failing = { ...changes, error, reason: "worker-lost" } as const;
-    const final = toEnded(state, "failed", at, failedMs, failing);
-    return {
-      part: movePart(spec, state, final, { guards, parent, seeds }),
-      state: nextState("failed"),
-    };
+  if (state.began) {
+    const error = outcomeUnknown(spec, `its worker ${lostWorker} was lost`);
+    return endAs("failed", { error, reason: "worker-lost" });
   }
-  const position = { ...positionOf(spec, state), reserved: state.reserved };
-  const pending = toPending(state, at, { ...changes, ...position });
-  const outcome = facts.remains.stopping ? "shutdown" : "worker-lost";
-  const also = [attemptWrite(spec.id, state, facts.at, outcome)];
-  return { part: movePart(spec, state, pending, { guards, also }), state: "pending" };
+  if (blame.mustFail && !isAfterOutage) {
+    const workers = [...earlierLosses.map(({ worker }) => worker), lostWorker];
+    return endAs("failed", { error: workerLost(workers, blame.losses), reason: "worker-lost" });
+  }
+  const position = positionOf(spec, state);
+  const pending = toPending(state, at, { ...changes, ...position, reserved: state.reserved });
+  const outcome = workerEnd.wasStopping ? "shutdown" : "worker-lost";
+  const history = attemptWrite(spec.id, state, at, outcome);
+  return { part: movePart(spec, state, pending, { guards, also: [history] }), state: "pending" };
 }
 
 /**
@@ -179,7 +171,7 @@ export function stoppingPart(worker: string, alive: Guard): Part {
   return { guards: [alive], writes: [put(key, encodeRecord(NO_TASKS))], witness: key };
 }
 
-/** Records that a worker's process exits without revoking its lease; see {@link Remains.exited}. */
+/** Records that a worker's process exits without revoking its lease. */
 export function exitedPart(worker: string, alive: Guard): Part {
   return { guards: [alive], writes: [put(exitedKey(worker), encodeRecord(NO_TASKS))] };
 }
@@ -208,24 +200,15 @@ export function unknownTask(id: string, state: StateRecord): SpecSummary {
   return { id, name: "unknown", queue, priority };
 }
 
-/** The error of a task that fails because its spec is unreadable. */
-export function specDamaged(id: string): TaskFailure {
-  return {
-    name: "RecordMalformedError",
-    code: "RECORD_MALFORMED",
-    message: `The record ${taskKey(id, "spec")} is missing or damaged.`,
-  };
-}
-
-/** Fails a running task whose spec is missing or damaged, so that it does not run for ever. */
-export function orphanPart(
-  stateEntry: Pick<Entry, "key" | "modRevision">,
+/** Fails a task whose spec is missing or damaged, so that it does not wait or run for ever. */
+export function damagedSpecPart(
   id: string,
   state: StateRecord,
-  facts: RescueFacts,
+  { at, failedMs, guards }: RescueContext,
+  changes?: Changes<EndedState>,
 ): Part {
-  const failing = { logged: 1, error: specDamaged(id), reason: "invalid" } as const;
-  const failed = toEnded(state, "failed", facts.at, facts.failedMs, failing);
-  const guards = [facts.from, keyUnchanged(stateEntry.key, stateEntry.modRevision)];
+  const message = `The record ${taskKey(id, "spec")} is missing or damaged.`;
+  const error = { name: "RecordMalformedError", code: "RECORD_MALFORMED", message };
+  const failed = toEnded(state, "failed", at, failedMs, { ...changes, error, reason: "invalid" });
   return movePart(unknownTask(id, state), state, failed, { guards });
 }

@@ -1,17 +1,16 @@
 /**
- * Sends signals to workflows.
+ * Sends signals to workflows. The commit that stores a signal applies only if the task has not
+ * ended. It writes these keys:
  *
- * A signal is stored as *mail* (a key under `mail/`) until the workflow waits for it, however long
- * that takes. The commit that stores it applies only if the task has not ended. If the task sleeps
- * and waits for this signal, the same commit wakes it. If the task is running, the commit writes
- * its *bell*: a key that makes the task read its mail again before it sleeps.
- *
- * Every signal also leaves a second record, which remains after the task has consumed the mail. For
- * a signal with an `id`, that record makes every repetition a no-op. For one without, it is a
- * receipt that keeps a commit which is resent after a lost response from storing the signal twice.
+ * - The signal itself (`mailKey`). It stays until the workflow waits for it and reads it.
+ * - A record that the signal was sent, which stays after that. For a signal with an id
+ *   (`keyOfSent`), it makes every repetition a no-op. For one without (`receiptKey`), it keeps a
+ *   commit that is resent after a lost response from storing the signal twice.
+ * - If the task sleeps and waits for this signal, the writes that wake it. If it runs, a
+ *   notification, which makes it look for new signals before it sleeps.
  *
  * Unread signals are deleted with their task. But nothing in the state of a task without steps
- * shows that it has mail, so the Beat checks such mail from time to time ({@link wakeForMail}).
+ * shows that it has any, so the Beat checks those from time to time ({@link wakeForMail}).
  */
 
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -47,10 +46,10 @@ import { deleteDiscarded } from "../../task/steps/discarded-signals.ts";
 import { refuseForgottenAsks } from "../../task/steps/open-asks.ts";
 import { requireSignalName } from "../../task/steps/step-names.ts";
 import { whoAndWhy } from "./cancel.ts";
-import { bellWrite, wakeWrites } from "./parent-update.ts";
+import { notificationWrite, wakeWrites } from "./parent-update.ts";
 
-/** How often the Beat checks the mail of a task without steps. */
-const MAIL_CHECK_MS = 300_000;
+/** How often the Beat checks the unread signals of a task without steps. */
+const UNREAD_CHECK_MS = 300_000;
 const ID_LENGTH_MAX = 200;
 
 /** The content of a signal. */
@@ -60,7 +59,7 @@ export interface SentSignal {
   readonly id: string | undefined;
   /** Who sent the signal and why, for the task's list of actions. */
   readonly author?: ActionOptions;
-  /** Its sender waits for an answer, so it has an id. */
+  /** Its sender waits for the workflow's reply. Such a signal always has an id. */
   readonly asks?: true;
   /** It comes from `signalOrStart`. */
   readonly starts?: true;
@@ -75,11 +74,7 @@ function digestOfSent({ name, id }: SentSignal): string {
   return digestOf([name, id]);
 }
 
-/**
- * Validates a signal.
- *
- * @throws InvalidOptionsError, NotJsonError or PayloadTooLargeError.
- */
+/** Validates a signal. @throws InvalidOptionsError, NotJsonError or PayloadTooLargeError. */
 export function signalOf(
   signal: Signal | string,
   value: unknown,
@@ -126,16 +121,16 @@ export async function sendSignal(
   const { name, id: signalId } = signal;
   const sequence = nextSequence();
   const hasId = signalId !== undefined;
-  const recordKey = hasId ? keyOfSent(id, signal) : receiptKey(id, sequence);
-  // `actOnTask` calls `decide` again whenever the task has changed. A receipt cannot exist before
-  // the first try, so that try saves the read.
+  const sentRecordKey = hasId ? keyOfSent(id, signal) : receiptKey(id, sequence);
+  // `actOnTask` calls `decide` again whenever the task has changed. A signal without an id cannot
+  // have been sent before the first try, so that try saves the read.
   let mayBeStored = hasId;
   const decide = async (task: StoredTask): Promise<Decision<Revision | undefined>> => {
-    const earlier = mayBeStored ? await readSent(store, recordKey, task.spec) : undefined;
+    const earlier = mayBeStored ? await readSent(store, sentRecordKey, task.spec) : undefined;
     mayBeStored = true;
     // The signal was accepted before, unless the record is from an earlier task with the same id.
     if (earlier && earlier.modRevision >= task.createRevision) {
-      // If a retry has discarded the wait that received this signal, no answer will ever come. The
+      // If a retry has discarded the wait that received this signal, no reply will ever come. The
       // sender is told so now, because the task's next attempt may be far away.
       if (signal.asks) await refuseForgottenAsks(store, clock, task);
       return { answer: earlier.modRevision };
@@ -149,14 +144,10 @@ export async function sendSignal(
     }
     // Throws if the task is encoded and this process lacks the codec's key for it.
     if (signal.value !== undefined) requireKey(task.spec, "send it a value");
-    const mail = signalWrites(task, state, signal, { at, sequence });
-    const writes = hasId
-      ? mail.writes
-      : [...mail.writes, put(recordKey, WITH_STEPS.encode({ at }))];
-    const notSentSince = keyUnchanged(recordKey, earlier?.modRevision ?? 0);
-    // After a lost response, the value of the `witness` key shows whether the commit was applied.
-    const part = { guards: [...taskAsRead(task), notSentSince], writes, witness: recordKey };
-    return { part, answer: undefined, extras };
+    const writes = [...signalWrites(task, state, signal, { at, sequence }).writes];
+    if (!hasId) writes.push(put(sentRecordKey, WITH_STEPS.encode({ at })));
+    const guards = [...taskAsRead(task), keyUnchanged(sentRecordKey, earlier?.modRevision ?? 0)];
+    return { part: { guards, writes, witness: sentRecordKey }, answer: undefined, extras };
   };
   const action = { action: "signal", at: clock.now(), ...signal.author, detail: name } as const;
   const { answer, revision } = await actOnTask(store, id, action, decide);
@@ -164,8 +155,9 @@ export async function sendSignal(
 }
 
 /**
- * Reads the record of an accepted signal. A retry with a new input discards the unread signals up
- * to the revision `signalsAfter`, so for a record that old, those are deleted first.
+ * Reads the record that a signal was sent. A retry with a new input discards the signals that were
+ * unread at the revision `signalsAfter`. So if the record is that old, this first deletes those
+ * signals with their records, and the same signal can then be sent again.
  */
 export async function readSent(
   store: Store,
@@ -186,21 +178,21 @@ export function signalWrites(
   { at, sequence }: { readonly at: number; readonly sequence: string },
 ): { readonly key: string; readonly writes: readonly Write[] } {
   const { name, value, asks, starts } = signal;
-  // The key begins with the revision at which the task was read, in place of a time. So signals are
-  // ordered by when they were accepted, whatever the clocks of their senders.
+  // Signals are read in the order of their sequences, which normally begin with a time. This one
+  // begins with the revision at which the task was read, so the senders' clocks do not matter.
   const key = mailKey(id, name, sequenceWithin(sequenceFloor(readRevision), sequence));
-  const mail: MailRecord = {
+  const record: MailRecord = {
     ...(value !== undefined && { value }),
     at,
     ...(asks && { ask: digestOfSent(signal) }),
     ...(starts && { starts: 1 }),
   };
-  const writes: Write[] = [put(key, WITH_STEPS.encode(mail))];
+  const writes: Write[] = [put(key, WITH_STEPS.encode(record))];
   if (state.asleep?.signals?.includes(name)) writes.push(...wakeWrites(state, state.asleep, at));
-  else if (state.state === "running") writes.push(bellWrite(id, at));
-  // Schedules the Beat's check of the mail. compat(data): it has the newest format, because an
-  // older Beat would delete the mail of a task that it can no longer read by then.
-  if (!hasSteps(state)) writes.push(deadlineWrite(at + MAIL_CHECK_MS, id, NEWEST));
+  else if (state.state === "running") writes.push(notificationWrite(id, at));
+  // Schedules the Beat's check. compat(data): the entry has the newest format, because an older
+  // Beat would delete the signals of a task that it can no longer read by then.
+  if (!hasSteps(state)) writes.push(deadlineWrite(at + UNREAD_CHECK_MS, id, NEWEST));
   if (signal.id !== undefined) {
     writes.push(put(keyOfSent(id, signal), WITH_STEPS.encode({ at, key })));
   }
@@ -208,9 +200,8 @@ export function signalWrites(
 }
 
 /**
- * The Beat's check of the mail of a task without steps. Such a task is removed without its mail, so
- * this deletes the mail and the bell once the task is gone. Returns when to check again;
- * `undefined` means never.
+ * The Beat's check of a task without steps. Once the task is gone, this deletes its unread signals
+ * and its notification. Returns when to check again; `undefined` means never.
  */
 export async function wakeForMail(
   store: Store,
@@ -220,13 +211,13 @@ export async function wakeForMail(
   const { id, task } = read;
   const state = task && currentState(task.spec, task.state);
   if (hasSteps(state)) return undefined;
-  const own = [mailRange(id), keyRange(bellKey(id))];
-  const found = await Promise.all(
-    own.map((range) => store.range(range, { limit: 1, keysOnly: true })),
+  const ranges = [mailRange(id), keyRange(bellKey(id))];
+  const pages = await Promise.all(
+    ranges.map((range) => store.range(range, { limit: 1, keysOnly: true })),
   );
-  if (found.every(({ entries }) => entries.length === 0)) return undefined;
-  // The task exists, so its mail stays. Even if it has ended, it may run again.
-  if (task) return now + MAIL_CHECK_MS;
-  for (const range of own) await deleteRange(store, range, taskAsRead(read));
+  if (pages.every(({ entries }) => entries.length === 0)) return undefined;
+  // The task exists, so its signals stay. Even if it has ended, it may run again.
+  if (task) return now + UNREAD_CHECK_MS;
+  for (const range of ranges) await deleteRange(store, range, taskAsRead(read));
   return undefined;
 }

@@ -10,8 +10,7 @@ import { stepEnded } from "../../task/removal/belongings.ts";
  * Finds the tasks that are still stopping below a workflow whose run has ended: its steps, at any
  * depth, that have not ended yet. Returns up to `max` of them, without large inputs or results.
  *
- * The run has ended if the workflow is in an end state, or is *deferred*, which means that a new
- * run waits for these very tasks. For any other workflow the result is empty.
+ * The result is empty unless the workflow is in an end state, or its new run waits for these tasks.
  */
 export async function stoppingSteps(
   store: Store,

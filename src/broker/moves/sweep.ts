@@ -1,5 +1,5 @@
 /**
- * Builds the transactions that remove ended tasks whose retention is over.
+ * Builds the parts that remove ended tasks whose retention is over.
  *
  * The commit that ends a top-level task also writes an *expire entry*, a key that is sorted by the
  * time at which the task is to be removed. It has one of two forms:
@@ -7,8 +7,7 @@
  * - `expire/{minute}/{id}` is for one task.
  * - `expire/{minute}/#{ULID}` is shared by tasks that ended in one commit, and lists their ids.
  *
- * The entry's value says which records the tasks have, so they can be removed without being read. A
- * `Part` is one conditional transaction: writes that apply only if all of its guards hold.
+ * The entry's value says which records the tasks have, so they can be removed without being read.
  */
 
 import { del, keyPresent, keyUnchanged, type Part, type Write } from "../../store/part.ts";

@@ -3,14 +3,13 @@
  *
  * When the end of a step creates the next step or wakes the parent workflow, the same worker runs
  * that task at once. Otherwise each step of a chain would cost two successive commits. So this file
- * merges two *parts* (conditional transactions) into one: the end, and the *take*, which makes the
- * next task run under this worker. If the merged part is refused, the worker commits the end alone.
+ * merges the end and the take into one part. If that is refused, the worker commits the end alone.
  *
- * An ordinary take is guarded by the task's *ready entry*, its key in the queue, and so can apply
- * only once. Here that entry may never be stored. After a lost response, a delayed copy of the
- * commit could therefore apply at any time, for example once a task with the same id has been
- * removed. To prevent that, the merged part is always guarded by the worker's `refused` key, which
- * the worker rewrites to invalidate such copies (`refused-takes.ts`).
+ * An ordinary take is guarded by the task's ready entry, and so can apply only once. Here that
+ * entry may never be stored. After a lost response, a delayed copy of the commit could therefore
+ * apply at any time, for example once a task with the same id has been removed. To prevent that,
+ * the merged part is always guarded by the worker's `refused` key, which the worker rewrites to
+ * invalidate such copies (`refused-takes.ts`).
  */
 import { keyUnchanged, type Part } from "../../store/part.ts";
 import type { Entry, Revision } from "../../store/store.ts";

@@ -1,19 +1,10 @@
 /**
- * Builds the commit by which a worker *takes* pending tasks, which makes them run under it, and
- * interprets the store's response. The entry point is {@link takeBatch}; the small functions before
- * it answer questions about a waiting task.
+ * Builds the commit by which a worker takes pending tasks, and interprets the store's response. The
+ * entry point is {@link takeBatch}. The small functions at the end answer questions about a waiting
+ * task, and `permits.ts` explains the kinds of permits.
  *
- * - A `Part` is one conditional transaction: guards and writes. A commit has several parts, each of
- *   which is applied or refused by itself. If a part is refused, the store returns the entries at
- *   its `otherwise` keys. Its `witness` key shows after a lost response whether it was applied.
- * - A *ready entry* is the key that lists a pending task in its queue.
- * - The *in-flight list* (`hand/`) names the tasks of one batch, so that they can be requeued if
- *   the worker dies. The field `hand` is the number of that batch.
- * - A *permit* is a key that stands for one unit of a limit. A task has *kept* a permit if it holds
- *   it from an earlier attempt. A *lent* permit belongs to the worker, which reuses it for one task
- *   after another. A *start* permit records one start under a rate limit.
- * - An attempt's `fence` is the revision of its take, which guards all its later writes.
- * - A task's *format* is the version of its records, which depends on the features that it uses.
+ * A worker numbers its batches. It stores the ids of each in an *in-flight list*, so that the tasks
+ * can be requeued if it dies. States and permits store the batch's number as `hand`.
  */
 
 import {
@@ -44,12 +35,7 @@ import { decodePermit } from "../../task/records/decode-limit.ts";
 import { openLimits } from "../../task/records/index-entries.ts";
 import type { LimitKind } from "../../task/records/limit-record.ts";
 import { NEVER_TAKEN, toRunning } from "../../task/records/next-state.ts";
-import {
-  countsOf,
-  encodeRecord,
-  type InFlightRecord,
-  type ReadyRecord,
-} from "../../task/records/records.ts";
+import { countsOf, encodeRecord, type ReadyRecord } from "../../task/records/records.ts";
 import type { RunningState } from "../../task/records/state-record.ts";
 import { formatOf, type TaskFormat } from "../../task/records/task-format.ts";
 import { stopKeysOf } from "../../task/steps/above.ts";
@@ -76,40 +62,6 @@ export interface ReadyEntry {
   readonly permits?: Permits;
 }
 
-/** Whether the task has missed its start deadline, so that Beat has to end it. */
-export function isTooLate({ record }: ReadyEntry, now: number): boolean {
-  const expiresAt = record.spec?.expiresAt ?? record.expiresAt;
-  return expiresAt !== undefined && expiresAt <= now && !hasBegun(record);
-}
-
-/** Whether the take counts against a rate limit or a budget, so the task must begin in time. */
-export function hasDatedStart({ permits }: ReadyEntry): boolean {
-  return permits?.startBy !== undefined || permits?.costs !== undefined;
-}
-
-/** Whether a worker may give the task back while it runs, when its host has no more headroom. */
-export function isPreemptible({ preempt, spec }: ReadyRecord): boolean {
-  return (spec?.preempt ?? preempt) === true;
-}
-
-/** Whether a task is idle work, to be given back when others need its resources. */
-export function givesBack({ position, record }: Pick<ReadyEntry, "position" | "record">): boolean {
-  return position.idle === true && isPreemptible(record);
-}
-
-/**
- * Describes a task that begins to wait for a budget at `now`. Its `rank` sorts by priority, then by
- * that time, then by `count`. `line` is the key prefix of the tasks with the same limits and keys.
- */
-export function waiterOf({ key, record }: ReadyEntry, now: number, count = 0): Waiter {
-  const since = `${sequenceFloor(now)}${String(count).padStart(16, "0")}`;
-  return {
-    id: record.id,
-    line: subqueueRange(key).start,
-    rank: readyLevel(readyOrder(key)) + since,
-  };
-}
-
 /** The worker that takes tasks, and its guards. */
 export interface TakerFacts {
   readonly worker: string;
@@ -122,9 +74,8 @@ export interface TakerFacts {
   /** The revision of a queue's settings as the worker knows them; 0 without a record. */
   settingsRevision(queue: string): Revision;
   /**
-   * The revision of the worker's `refused` key. The takes of steps and of tasks with permits are
-   * guarded by it, so the worker can invalidate delayed copies of them by rewriting the key
-   * (`refused-takes.ts`). Absent if something else invalidates such copies.
+   * The revision of the worker's `refused` key, which it rewrites to void delayed copies of takes
+   * (`refused-takes.ts`). Absent if something else voids them.
    */
   readonly refusedAt?: Revision;
 }
@@ -141,20 +92,17 @@ export interface HeldBack {
   readonly wasResent: boolean;
   /** It has limits and its take was sent again, so an earlier copy may have got permits. */
   readonly mayHavePermits: boolean;
-  /** The present settings of the queue. */
+  /** The queue's present settings. */
   readonly settings: Entry | undefined;
   /** The revision of the refused commit. */
   readonly revision: Revision;
-  /** The key saying that a task above it has ended or is being cancelled; see `over.ts`. */
+  /** The key that says that a workflow above it has ended or is being cancelled. */
   readonly over: Entry | undefined;
   /** The present revision of the worker's `refused` key; 0 if it was not read. */
   readonly refusedAt: Revision;
 }
 
-/**
- * Whether the cause of a refusal may go away, so that another copy of the take could be applied
- * without the worker noticing. Such a take must be settled by `refused-takes.ts`.
- */
+/** Whether a late copy of the take could still apply; `refused-takes.ts` must then settle it. */
 export function mayPass({ entry, over, mayHavePermits }: HeldBack): boolean {
   return entry.permits !== undefined || over !== undefined || mayHavePermits;
 }
@@ -174,18 +122,10 @@ export interface TakeBatch {
 
 /**
  * Builds the commit that takes `entries` as the worker's batch number `batch`. The first part
- * writes the in-flight list. Each task has a part of its own, which deletes the ready entry, makes
- * the state `running`, and counts the attempt. All tasks must have the same format
- * ({@link takenTogether}), because a rescuer that can read some of them may not be allowed to touch
- * others.
+ * writes the in-flight list, and each task has a part of its own ({@link takePart}).
  *
- * Besides those for permits and the `refused` key, a task's part has these guards:
- *
- * - Its ready entry is as it was read. The state needs no guard of its own, because every change of
- *   a waiting task also deletes or rewrites that entry.
- * - The worker's session lasts. So the in-flight lists are complete once the worker's key is gone.
- * - The queue's settings are as the worker knows them. So no task is taken after a pause.
- * - For a step: no workflow above it has ended or is being cancelled.
+ * All tasks must have the same record format ({@link takenTogether}). The list has that format too,
+ * which decides the versions of etask that may requeue its tasks.
  */
 export function takeBatch(
   taker: TakerFacts,
@@ -195,67 +135,84 @@ export function takeBatch(
 ): TakeBatch {
   const format = formatIn(entries[0]);
   // Most tasks are taken for the first time and have no limits, so they share one encoded state.
-  const fresh = running(freshState(taker, batch, at), format);
+  const fresh = encoded(freshState(taker, batch, at), format);
+  const { worker, refusedAt } = taker;
+  const notVoided = refusedAt === undefined ? [] : [keyUnchanged(refusedKey(worker), refusedAt)];
+  const settingsGuardOf = settingsGuards(taker);
   const states = entries.map((entry) => {
-    const state =
-      entry.record.attempt === undefined ? fresh.state : retakenState(fresh.state, entry);
-    const { costs } = entry.permits ?? {};
-    const charged = costs ? toRunning(state, at, { paid: costs.paid }) : state;
-    const permitted = withPermits(charged, entry);
-    return permitted === fresh.state ? fresh : running(permitted, format);
+    const state = stateAfterTake(fresh.state, entry);
+    return state === fresh.state ? fresh : encoded(state, format);
   });
-  const inFlight = {
-    guards: [taker.alive, keyAbsent(inFlightKey(taker.worker, batch))],
-    writes: [put(inFlightKey(taker.worker, batch), format.encode(inFlightOf(entries)))],
-    witness: inFlightKey(taker.worker, batch),
-  };
-  const isLent = ({ permits }: ReadyEntry) => permits?.wanted.some(({ lentFor }) => lentFor);
-  if (entries.some(isLent)) inFlight.writes.push(put(lentKey(taker.worker), LENT_PERMITS_VALUE));
-  const settings = entries.map(({ position }) => taker.settingsRevision(position.queue));
-  const { refusedAt } = taker;
-  const refused =
-    refusedAt === undefined ? [] : [keyUnchanged(refusedKey(taker.worker), refusedAt)];
-  const sameSettings = settingsGuards(taker);
-  const takes = entries.map((entry, index) =>
-    takePart(taker, entry, states[index] as Running, sameSettings(entry.position.queue), refused),
-  );
+  const settingsRevisions = entries.map(({ position }) => taker.settingsRevision(position.queue));
+  const takes = entries.map((entry, index) => {
+    const sameSettings = settingsGuardOf(entry.position.queue);
+    return takePart(taker, entry, states[index] as EncodedState, sameSettings, notVoided);
+  });
+  // The result of the in-flight list comes first, so that of a task is at `index + 1`.
   return {
-    parts: [inFlight, ...takes],
+    parts: [inFlightPart(taker, batch, entries, format), ...takes],
     attempts: (results) =>
       entries.flatMap((entry, index) => {
         const result = results[index + 1];
         const state = states[index]?.state;
         return result?.applied && state ? [attemptOf(entry, state, result.revision)] : [];
       }),
-    attemptIn: (entry, found) => {
-      const state = found && readOr(found, decodeState);
-      const isOurs = state?.worker === taker.worker && state.hand === batch;
-      return isOurs && state.state === "running"
-        ? attemptOf(entry, state, found?.modRevision ?? 0)
-        : undefined;
-    },
-    wrote: (entry, permit) => isWrittenBy(taker.worker, batch, entry, permit),
     heldBack: (results) =>
       entries.flatMap((entry, index) => {
-        const { applied, reads = [], revision = 0, resent } = results[index + 1] ?? {};
-        if (applied) return [];
-        // `reads` has the entries at the `otherwise` keys of `takePart`, in that order.
-        const [ready, found, voided, ...stopKeys] = reads;
-        const waits = applied === false && ready?.modRevision === entry.modRevision;
-        const over = stopKeys.find((stop) => stop !== undefined);
-        const isBlocked =
-          (found?.modRevision ?? 0) !== settings[index] ||
-          entry.permits !== undefined ||
-          over !== undefined ||
-          (voided?.modRevision ?? refusedAt) !== refusedAt;
-        const current = { settings: found, revision, over, refusedAt: voided?.modRevision ?? 0 };
-        const wasResent = resent === true;
-        const mayHavePermits = wasResent && entry.record.limits !== undefined;
-        return (waits && isBlocked) || mayHavePermits
-          ? [{ entry, waits, wasResent, mayHavePermits, ...current }]
-          : [];
+        const result = results[index + 1];
+        if (!result || result.applied) return [];
+        return asHeldBack(entry, result, settingsRevisions[index], refusedAt) ?? [];
       }),
+    attemptIn: (entry, stateEntry) => {
+      const state = stateEntry && readOr(stateEntry, decodeState);
+      const isOurs = state?.state === "running" && state.worker === worker && state.hand === batch;
+      return stateEntry && isOurs ? attemptOf(entry, state, stateEntry.modRevision) : undefined;
+    },
+    wrote: (entry, permit) => isWrittenBy(worker, batch, entry, permit),
   };
+}
+
+function inFlightPart(
+  { worker, alive }: TakerFacts,
+  batch: number,
+  entries: readonly ReadyEntry[],
+  format: TaskFormat,
+): Part {
+  const key = inFlightKey(worker, batch);
+  const idsByQueue = new Map<string, string[]>();
+  for (const { position, record } of entries) {
+    const ids = idsByQueue.get(position.queue) ?? [];
+    ids.push(record.id);
+    idsByQueue.set(position.queue, ids);
+  }
+  const writes = [put(key, format.encode({ queues: Object.fromEntries(idsByQueue) }))];
+  const isLent = ({ permits }: ReadyEntry) => permits?.wanted.some(({ lentFor }) => lentFor);
+  if (entries.some(isLent)) writes.push(put(lentKey(worker), LENT_PERMITS_VALUE));
+  return { guards: [alive, keyAbsent(key)], writes, witness: key };
+}
+
+/**
+ * Interprets a refused take; `undefined` if the worker can drop the task. The take was guarded by
+ * these revisions of the queue's settings and of the worker's `refused` key.
+ */
+function asHeldBack(
+  entry: ReadyEntry,
+  { reads, revision, resent }: PartResult,
+  settingsRevision: Revision | undefined,
+  refusedRevision: Revision | undefined,
+): HeldBack | undefined {
+  // These are the entries at the `otherwise` keys of `takePart`.
+  const [ready, settings, refusedEntry, ...stopKeys] = reads;
+  const stopKey = stopKeys.find((each) => each !== undefined);
+  const waits = ready?.modRevision === entry.modRevision;
+  const hasNewSettings = (settings?.modRevision ?? 0) !== settingsRevision;
+  const wasVoided = refusedEntry !== undefined && refusedEntry.modRevision !== refusedRevision;
+  const hasObstacle = hasNewSettings || wasVoided || stopKey || entry.permits;
+  const wasResent = resent === true;
+  const mayHavePermits = wasResent && entry.record.limits !== undefined;
+  if (!(waits && hasObstacle) && !mayHavePermits) return undefined;
+  const refusedAt = refusedEntry?.modRevision ?? 0;
+  return { entry, waits, wasResent, mayHavePermits, settings, revision, over: stopKey, refusedAt };
 }
 
 /** Whether this batch of this worker wrote `permit` for the task in `entry`. */
@@ -341,37 +298,35 @@ function lentBy({ wanted, lent }: Permits, fence: Revision): readonly LentPermit
   return [...lent, ...more];
 }
 
-function inFlightOf(entries: readonly ReadyEntry[]): InFlightRecord {
-  const queues = new Map<string, string[]>();
-  for (const { position, record } of entries) {
-    const ids = queues.get(position.queue) ?? [];
-    ids.push(record.id);
-    queues.set(position.queue, ids);
-  }
-  return { queues: Object.fromEntries(queues) };
-}
-
 /** The state of a taken task, and its encoded bytes, which most tasks of a batch share. */
-interface Running {
+interface EncodedState {
   readonly state: RunningState;
-  readonly record: Uint8Array;
+  readonly bytes: Uint8Array;
 }
 
-function running(state: RunningState, format: TaskFormat): Running {
-  return { state, record: format.encode(state) };
+function encoded(state: RunningState, format: TaskFormat): EncodedState {
+  return { state, bytes: format.encode(state) };
 }
 
 /** The state of a task that is taken for the first time. Its position is that of its spec. */
-function freshState(taker: TakerFacts, hand: number, at: number): RunningState {
+function freshState(taker: TakerFacts, batch: number, at: number): RunningState {
   const { worker, release, began } = taker;
-  return toRunning(NEVER_TAKEN, at, { attempt: 1, worker, hand, takenAt: at, began, release });
+  const changes = { attempt: 1, worker, hand: batch, takenAt: at, began, release };
+  return toRunning(NEVER_TAKEN, at, changes);
 }
 
-/** The state of a task that is not new: `fresh`, with the task's counters and queue position. */
-function retakenState(fresh: RunningState, { record, position }: ReadyEntry): RunningState {
-  const counts = countsOf(record);
-  const own = { attempt: counts.attempt + 1, reserved: record.reserved };
-  return toRunning(fresh, fresh.at, Object.assign(counts, own, position));
+/** The state that a take gives to a task; `fresh` itself if the task is new and has no limits. */
+function stateAfterTake(fresh: RunningState, entry: ReadyEntry): RunningState {
+  const { record, position, permits } = entry;
+  let state = fresh;
+  // The task has had a state before, and keeps its counters and its position in the queue.
+  if (record.attempt !== undefined) {
+    const counts = countsOf(record);
+    const changes = { attempt: counts.attempt + 1, reserved: record.reserved };
+    state = toRunning(state, state.at, Object.assign(counts, changes, position));
+  }
+  if (permits?.costs) state = toRunning(state, state.at, { paid: permits.costs.paid });
+  return withPermits(state, entry);
 }
 
 /** Adds the task's permits to its state: `permits` for this attempt, `kept` until its end. */
@@ -410,38 +365,44 @@ function settingsGuards(taker: TakerFacts): (queue: string) => Guard {
   };
 }
 
-/** The part that takes one task. `refused` has the guard on the worker's `refused` key, if any. */
+/**
+ * The part that takes one task: it deletes the ready entry, and writes the running state. Besides
+ * those for permits, it has these guards:
+ *
+ * - The worker's session lasts. So the in-flight lists are complete once the worker's key is gone.
+ * - The ready entry is as it was read. The state needs no guard of its own, because every change of
+ *   a waiting task also deletes or rewrites that entry.
+ * - The queue's settings are as the worker knows them. So no task is taken after a pause.
+ * - For a step or a task with permits: the worker has not voided the take (`refused-takes.ts`).
+ * - For a step: no workflow above it has ended or is being cancelled.
+ */
 function takePart(
   taker: TakerFacts,
   entry: ReadyEntry,
-  { record: state, state: { hand } }: Running,
+  { state, bytes }: EncodedState,
   sameSettings: Guard,
-  refused: readonly Guard[],
+  notVoided: readonly Guard[],
 ): Part {
   const { key, modRevision, record } = entry;
   const stateKey = taskKey(record.id, "state");
   const settingsKey = sameSettings.key;
   const guards = [taker.alive, keyUnchanged(key, modRevision), sameSettings];
-  const writes = [del(key), put(stateKey, state)];
-  if (record.limits) addPermits(guards, writes, entry, { worker: taker.worker, hand });
-  if (record.parent || entry.permits) guards.push(...refused);
+  const writes = [del(key), put(stateKey, bytes)];
+  if (record.limits) addPermits(guards, writes, entry, state);
+  if (record.parent || entry.permits) guards.push(...notVoided);
   if (!record.parent) return { guards, writes, otherwise: [key, settingsKey], witness: stateKey };
-  // These keys exist once a workflow above the step has ended or is being cancelled.
   const stopKeys = stopKeysOf(record);
   for (const stopKey of stopKeys) guards.push(keyAbsent(stopKey));
   const otherwise = [key, settingsKey, refusedKey(taker.worker), ...stopKeys];
   return { guards, writes, otherwise, witness: stateKey };
 }
 
-/**
- * Adds the guards and writes for the permits of a task with limits. If they cause a refusal,
- * `refused-takes.ts` finds out.
- */
+/** Adds the guards and writes for the permits of a task with limits. */
 function addPermits(
   guards: Guard[],
   writes: Write[],
   entry: ReadyEntry,
-  { worker, hand }: { readonly worker: string; readonly hand: number | undefined },
+  { worker, hand }: RunningState,
 ): void {
   const { permits } = entry;
   const { id, kept = NONE } = entry.record;
@@ -453,9 +414,43 @@ function addPermits(
   const preempt = givesBack(entry) && { preempt: true };
   for (const { key, revision, startRecord, lentFor, kind } of permits.wanted) {
     guards.push(keyUnchanged(key, revision));
-    const own = lentFor ? { worker } : { id, worker, ...(kind === "running" && preempt) };
+    const owner = lentFor ? { worker } : { id, worker, ...(kind === "running" && preempt) };
     // No state lists a start permit or a lent permit, so those have the format that all can read.
     const encode = startRecord || lentFor ? encodeRecord : encodePermit;
-    writes.push(put(key, encode(startRecord ? { ...own, ...startRecord } : { ...own, hand })));
+    writes.push(put(key, encode(startRecord ? { ...owner, ...startRecord } : { ...owner, hand })));
   }
+}
+
+/** Whether the task has missed its start deadline, so that Beat has to end it. */
+export function isTooLate({ record }: ReadyEntry, now: number): boolean {
+  const expiresAt = record.spec?.expiresAt ?? record.expiresAt;
+  return expiresAt !== undefined && expiresAt <= now && !hasBegun(record);
+}
+
+/** Whether the take counts against a rate limit or a budget, so the task must begin in time. */
+export function hasDatedStart({ permits }: ReadyEntry): boolean {
+  return permits?.startBy !== undefined || permits?.costs !== undefined;
+}
+
+/** Whether a worker may give the task back while it runs, when its host has no more headroom. */
+export function isPreemptible({ preempt, spec }: ReadyRecord): boolean {
+  return (spec?.preempt ?? preempt) === true;
+}
+
+/** Whether a task is idle work, to be given back when others need its resources. */
+export function givesBack({ position, record }: Pick<ReadyEntry, "position" | "record">): boolean {
+  return position.idle === true && isPreemptible(record);
+}
+
+/**
+ * Describes a task that begins to wait for a budget at `now`. Its `rank` sorts by priority, then by
+ * that time, then by `count`. `line` is the key prefix of the tasks with the same limits and keys.
+ */
+export function waiterOf({ key, record }: ReadyEntry, now: number, count = 0): Waiter {
+  const since = `${sequenceFloor(now)}${String(count).padStart(16, "0")}`;
+  return {
+    id: record.id,
+    line: subqueueRange(key).start,
+    rank: readyLevel(readyOrder(key)) + since,
+  };
 }

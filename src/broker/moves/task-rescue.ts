@@ -19,73 +19,60 @@ import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { publish } from "../../base/events/events.ts";
 import { commitEach } from "../../coordination/commit-bulk.ts";
 import { readInBatches } from "../../store/bounded-reads.ts";
-import type { Guard, Part } from "../../store/part.ts";
+import type { Guard } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
+import { stateAsRead } from "../../task/changes/change.ts";
 import { DEFAULT_RETENTION } from "../../task/define/enqueue-options.ts";
 import { type FindPublished, publishedOnce } from "../../task/enqueue/published-definition.ts";
-import { taskKey } from "../../task/keys/keyspace.ts";
 import type { Acceptance } from "../../task/nodes/acceptances.ts";
 import { usesSeeds } from "../../task/processes/known-layout.ts";
 import { readRecords, type StoredTask } from "../../task/read/task-reader.ts";
 import { hasSteps, lossesOf } from "../../task/records/current.ts";
-import { positionOf } from "../../task/records/position.ts";
-import type { RetentionRecord } from "../../task/records/records.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
 import { hasStoredStepSince } from "../../task/steps/step-record.ts";
 import { holdingPermits } from "../limits/held-permits.ts";
-import { readRetention } from "../queues/queue-settings.ts";
-import { type Adopter, type AtNode, atNode } from "./adopt.ts";
+import { type Adopter, type AtNode, asAdoptable } from "./adopt.ts";
 import { withPublishedHook } from "./hook.ts";
 import { readParent } from "./parent-update.ts";
-import { orphanPart, rescuePart } from "./rescue.ts";
+import { damagedSpecPart, type RescuePart, type RescueScope, rescuePart } from "./rescue.ts";
 import type { RescueGrace } from "./rescue-grace.ts";
-import { isSuspect, type Remains } from "./suspects.ts";
+import { readTaskRetention } from "./retention.ts";
+import { isSuspect } from "./suspects.ts";
 
 const PARTS_AT_ONCE = 40;
 const TRIES_MAX = 5;
 
-/** What is known of the worker whose tasks are rescued. */
-export interface TaskRescueFacts {
+/** Whose tasks are rescued, and what is known about that worker. */
+interface TaskRescueOptions extends RescueScope {
   readonly worker: string;
-  /** If set, only the tasks that the worker took in this batch are rescued; see `state.hand`. */
+  /** If set, only the tasks that the worker took in the batch with this number are rescued. */
   readonly batch?: number;
-  /** The id of the worker that rescues. */
-  readonly by: string;
   readonly adopter?: Adopter;
   /** Added to every commit: the condition under which the worker's tasks may be taken from it. */
-  readonly from: Guard;
-  /** What the worker held when it vanished, from which `suspects.ts` assigns the blame. */
-  readonly remains: Remains;
+  readonly guard: Guard;
   /** The calls that agents had accepted when the rescue began. */
-  readonly accepted: readonly Acceptance[];
+  readonly calls: readonly Acceptance[];
   /** Absent if the worker rescues its own tasks. */
   readonly grace?: RescueGrace;
-  /** The rescuer has just seen an outage of the store, which explains the loss of the worker. */
-  readonly isAfterOutage?: boolean;
 }
 
-/** A task that becomes pending or ends, with the commit that does so. */
-interface Returned {
-  readonly id: string;
-  readonly part: Part;
-  readonly state: "pending" | "failed" | "cancelled";
-}
+type Move = RescuePart & { readonly id: string };
 
-/** What is to happen to one task: it is returned, or adopted because an agent has its call. */
-export type Rescue = Returned | { readonly id: string; readonly atNode: AtNode };
+/** What is to happen to one task: a part requeues or ends it, or the rescuer adopts it. */
+export type Rescue = Move | { readonly id: string; readonly adoptable: AtNode };
 
 /** The rescue of one worker's tasks. */
 export class TaskRescue {
   /** Tasks left unchanged: spared, unreadable, or in an agent call that the rescuer can't adopt. */
-  readonly left: Set<string> = new Set();
+  readonly skippedIds: Set<string> = new Set();
   readonly #store: Store;
   readonly #runtime: Runtime;
-  readonly #facts: TaskRescueFacts;
+  readonly #options: TaskRescueOptions;
 
-  constructor(store: Store, runtime: Runtime, facts: TaskRescueFacts) {
+  constructor(store: Store, runtime: Runtime, options: TaskRescueOptions) {
     this.#store = store;
     this.#runtime = runtime;
-    this.#facts = facts;
+    this.#options = options;
   }
 
   /**
@@ -93,114 +80,117 @@ export class TaskRescue {
    * that. Decides again about each task that has changed since it was read. Returns false if some
    * tasks were still changing after the last try.
    *
-   * `before` gets each batch of first decisions, and the number of tasks that come after it.
+   * In the first try, `onDecided` gets each batch of decisions before it is committed.
    */
   async run(
     ids: readonly string[],
-    before?: (rescues: readonly Rescue[], later: number) => Promise<void>,
+    onDecided?: (rescues: readonly Rescue[], undecidedCount: number) => Promise<void>,
   ): Promise<boolean> {
-    let open = ids;
-    for (let tries = 0; open.length > 0 && tries < TRIES_MAX; tries += 1) {
-      const find = publishedOnce(this.#store);
-      const judge = (id: string, store: Store) => this.#judge(store, id, find);
-      const refused: string[] = [];
-      let later = open.length;
-      for await (const judged of readInBatches(this.#store, open, judge)) {
-        const rescues = judged.filter((rescue) => rescue !== undefined);
-        later -= judged.length;
-        if (tries === 0) await before?.(rescues, later);
-        refused.push(...(await this.#perform(rescues)));
+    let openIds = ids;
+    for (let tries = 0; openIds.length > 0 && tries < TRIES_MAX; tries += 1) {
+      const findDefinition = publishedOnce(this.#store);
+      const decide = (id: string, store: Store) => this.#decide(store, id, findDefinition);
+      const refusedIds: string[] = [];
+      let undecidedCount = openIds.length;
+      for await (const decisions of readInBatches(this.#store, openIds, decide)) {
+        const rescues = decisions.filter((rescue) => rescue !== undefined);
+        undecidedCount -= decisions.length;
+        if (tries === 0) await onDecided?.(rescues, undecidedCount);
+        refusedIds.push(...(await this.#perform(rescues)));
       }
-      open = refused;
+      openIds = refusedIds;
     }
-    return open.length === 0;
+    return openIds.length === 0;
   }
 
-  /** Returns the ids of the tasks that must be judged again. */
-  async #perform(rescues: readonly Rescue[]): Promise<string[]> {
-    const atNodes = rescues.flatMap((each) => ("atNode" in each ? [each.atNode] : []));
-    const refused = (await mapConcurrent(atNodes, (each) => this.#adopt(each))).flat();
-    const returned = rescues.filter((each) => "part" in each);
-    for (let index = 0; index < returned.length; index += PARTS_AT_ONCE) {
-      refused.push(...(await this.#commit(returned.slice(index, index + PARTS_AT_ONCE))));
-    }
-    return refused;
-  }
-
-  async #judge(store: Store, id: string, find: FindPublished): Promise<Rescue | undefined> {
-    const { worker, batch, by, from, remains, accepted, grace } = this.#facts;
+  /** Chooses among the four cases. `undefined` if the task is skipped, or needs no rescue. */
+  async #decide(store: Store, id: string, find: FindPublished): Promise<Rescue | undefined> {
+    const { worker, batch, guard, calls, grace } = this.#options;
     const read = await readRecords(store, id);
-    const { task, state, stateRevision: modRevision } = read;
-    if (read.unreadable === "newer" || read.unreadable === "damaged-state") {
-      this.left.add(id);
-      return undefined;
-    }
+    const { task, state, unreadable } = read;
+    if (unreadable === "newer" || unreadable === "damaged-state") return this.#skip(id);
     if (state?.state !== "running" || state.worker !== worker) return undefined;
+    // `hand` is the number of the batch in which the task was taken.
     if (batch !== undefined && state.hand !== batch) return undefined;
-    const at = this.#runtime.clock.now();
-    const { isAfterOutage = false } = this.#facts;
-    const facts = { at, by, from, failedMs: DEFAULT_RETENTION.failedMs, remains, isAfterOutage };
-    const entry = { key: taskKey(id, "state"), modRevision };
-    // A task with a damaged spec may still have a state.
-    if (!task) return { id, part: orphanPart(entry, id, state, facts), state: "failed" };
-    const held = atNode(task, state, accepted);
-    if (held) return { id, atNode: held };
-    if (state.began && (await grace?.spares(task, state.began))) {
-      this.left.add(id);
-      return undefined;
+    const base = { at: this.#runtime.clock.now(), guards: [guard, stateAsRead(read)] };
+    if (!task) {
+      const context = { ...base, failedMs: DEFAULT_RETENTION.failedMs };
+      // The lost attempt may have written a log.
+      return { id, part: damagedSpecPart(id, state, context, { logged: 1 }), state: "failed" };
     }
-    facts.failedMs = (await retentionOf(store, task)).failedMs;
-    const parent = await readParent(store, task.spec);
-    // A workflow that records a step between two losses is not what kills its workers, so its
-    // earlier losses are forgiven. The state was last written when the attempt took the task or
-    // recorded its first step, so any step that was recorded since then is this attempt's.
-    const hasProgressed =
-      isWorkflowLostBefore(state) && (await hasStoredStepSince(store, id, modRevision));
-    const known = { ...facts, parent, hasProgressed, seeds: usesSeeds(store) };
-    const rescue = (of: StoredTask) => rescuePart(entry, state, of, known);
-    // Only a failure starts a hook, so only then is the published definition read for one.
-    const plain = rescue(task);
-    const { part: moved, state: next } =
-      plain.state === "failed" ? rescue(await withPublishedHook(store, task, find)) : plain;
-    // A task keeps its permits while an agent may still run its call; "none" says that none does.
-    const calls = accepted.some((call) => call.id === id) ? undefined : "none";
-    const part = await holdingPermits(store, { ...task, calls }, moved);
-    return { id, part: state.began && grace ? grace.unlessReclaimed(part) : part, state: next };
+    const adoptable = asAdoptable(task, state, calls);
+    if (adoptable) return { id, adoptable };
+    // Once an `atMostOnce` task has begun, `began` is the lease time of its worker.
+    if (state.began && (await grace?.trySpare(task, state.began))) return this.#skip(id);
+    return this.#requeueOrEnd(store, { ...task, id, state }, base, find);
   }
 
-  /** Adopts the task if this worker can run it. Returns its id if it must be judged again. */
-  async #adopt(held: AtNode): Promise<string[]> {
-    const { adopter } = this.#facts;
-    if (adopter?.serves(held)) return (await adopter.adopt(held)) ? [] : [held.task.id];
-    this.left.add(held.task.id);
+  async #requeueOrEnd(
+    store: Store,
+    task: StoredTask & { readonly state: StateRecord },
+    base: { readonly at: number; readonly guards: readonly Guard[] },
+    find: FindPublished,
+  ): Promise<Move> {
+    const { id, spec, state, cancel, stateRevision } = task;
+    const { calls, grace } = this.#options;
+    // Most tasks become pending and need no retention, so their queue's settings are not read.
+    const mayEnd = cancel || state.began || isSuspect(state);
+    const { failedMs } = mayEnd ? await readTaskRetention(store, task) : DEFAULT_RETENTION;
+    const parent = await readParent(store, spec);
+    // A workflow that kills its workers reaches the same step each time, and records nothing new.
+    // The state was last written when the attempt took the task or recorded its first step, so any
+    // step that was recorded since then is this attempt's. The ends of child tasks do not count.
+    const isWorkflowLostBefore = hasSteps(state) && lossesOf(state) > 0;
+    const hasProgressed =
+      isWorkflowLostBefore && (await hasStoredStepSince(store, id, stateRevision));
+    const context = { ...base, failedMs, parent, hasProgressed, seeds: usesSeeds(store) };
+    let rescue = rescuePart(task, state, this.#options, context);
+    // Only a failure starts a hook, so only then is the published definition read for one.
+    if (rescue.state === "failed") {
+      const withHook = await withPublishedHook(store, task, find);
+      rescue = rescuePart(withHook, state, this.#options, context);
+    }
+    // A task keeps its permits while an agent may still run its call.
+    const hasNoCall = !calls.some((call) => call.id === id);
+    const owner = hasNoCall ? ({ spec, state, calls: "none" } as const) : task;
+    const part = await holdingPermits(store, owner, rescue.part);
+    const guarded = state.began && grace ? grace.unlessReclaimed(part) : part;
+    return { id, part: guarded, state: rescue.state };
+  }
+
+  #skip(id: string): undefined {
+    this.skippedIds.add(id);
+  }
+
+  /** Returns the ids of the tasks that have changed, and must be decided again. */
+  async #perform(rescues: readonly Rescue[]): Promise<string[]> {
+    const adoptables = rescues.flatMap((each) => ("adoptable" in each ? [each.adoptable] : []));
+    const refusedIds = (await mapConcurrent(adoptables, (each) => this.#adopt(each))).flat();
+    const moves = rescues.filter((each) => "part" in each);
+    for (let index = 0; index < moves.length; index += PARTS_AT_ONCE) {
+      refusedIds.push(...(await this.#commit(moves.slice(index, index + PARTS_AT_ONCE))));
+    }
+    return refusedIds;
+  }
+
+  /** Adopts the task if this worker can run it. Returns its id if it has changed. */
+  async #adopt(adoptable: AtNode): Promise<string[]> {
+    const { adopter } = this.#options;
+    const { id } = adoptable.task;
+    if (adopter?.serves(adoptable)) return (await adopter.adopt(adoptable)) ? [] : [id];
+    this.#skip(id);
     return [];
   }
 
   /** Returns the ids of refused tasks, which have changed or were rescued by another worker. */
-  async #commit(rescues: readonly Returned[]): Promise<string[]> {
-    const { worker: from, by } = this.#facts;
-    const parts = rescues.map(({ part }) => part);
+  async #commit(moves: readonly Move[]): Promise<string[]> {
+    const { worker, by } = this.#options;
+    const parts = moves.map(({ part }) => part);
     const applied = await commitEach(this.#store, parts);
-    return rescues.flatMap(({ id, state }, index) => {
+    return moves.flatMap(({ id, state }, index) => {
       if (!applied[index]) return [id];
-      publish("etask:task:rescued", { id, from, by, state });
+      publish("etask:task:rescued", { id, from: worker, by, state });
       return [];
     });
   }
-}
-
-/** Whether the task has steps, and earlier losses of its worker count against it. */
-function isWorkflowLostBefore(state: StateRecord): boolean {
-  return hasSteps(state) && lossesOf(state) > 0;
-}
-
-/**
- * How long the task is kept if the rescue ends it. Most tasks become pending and need no retention,
- * so the queue's settings are read only for the others.
- */
-async function retentionOf(store: Store, task: StoredTask): Promise<RetentionRecord> {
-  const { spec, state, cancel } = task;
-  const becomesPending = !cancel && !state?.began && !isSuspect(state ?? {});
-  if (becomesPending) return DEFAULT_RETENTION;
-  return readRetention(store, spec, positionOf(spec, state).queue);
 }

@@ -1,13 +1,12 @@
 /**
  * Cancels a task by force, without running any of its code: `cancel(id, { undo: false })`.
  *
- * 1. One *part* (a conditional transaction, {@link terminatePart}) ends the task, whatever its
- *    state, so no worker is needed. If the task is running, the store refuses all further writes of
- *    the attempt, and its worker gets a message to stop the handler. The task's permits of limits
- *    stay taken until the handler has ended (`permits.ts`).
+ * 1. One part ({@link terminatePart}) ends the task, whatever its state, so no worker is needed. If
+ *    the task is running, the store refuses all further writes of the attempt, and its worker gets
+ *    a message to stop the handler. The task's permits stay taken until the handler has ended.
  * 2. For a workflow, the same part writes a *marker* (`task/steps/no-undo-marker.ts`). That key
  *    records the intent to end everything below the workflow in the same way: its steps at any
- *    depth, and their *hooks*, the tasks that run `onFailed`.
+ *    depth, and their `onFailed` hooks.
  * 3. {@link terminateBelow} ends those tasks and deletes the marker. The caller does that, or else
  *    the Beat. So does a worker that finds a marker above an undo or a hook that it was to start.
  */
@@ -24,7 +23,6 @@ import { tasksBelow } from "../../task/read/steps-of.ts";
 import { readRecords, type StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, hasSteps, isUndoing, UNDO } from "../../task/records/current.ts";
 import { toEnded } from "../../task/records/next-state.ts";
-import { positionOf } from "../../task/records/position.ts";
 import { type CancelRecord, encodeRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import {
@@ -34,10 +32,10 @@ import {
 } from "../../task/steps/no-undo-marker.ts";
 import { overWrite } from "../../task/steps/over.ts";
 import { holdingPermits } from "../limits/held-permits.ts";
-import { readRetention } from "../queues/queue-settings.ts";
 import { cancelFacts } from "./cancel-facts.ts";
 import { move } from "./move.ts";
 import { type ParentSeen, parentIn, readParent } from "./parent-update.ts";
+import { readTaskRetention, retentionReader } from "./retention.ts";
 
 /** Most tasks that one commit ends. */
 const TASKS_PER_COMMIT_MAX = 90;
@@ -56,7 +54,7 @@ export async function terminatePart(
     if (!hasSteps(state)) return undefined;
     return { guards: taskAsRead(task), writes: noUndoWrites(id, { ...cancel, at: state.at }) };
   }
-  const { failedMs } = await readRetention(store, spec, positionOf(spec, state).queue);
+  const { failedMs } = await readTaskRetention(store, task);
   const parent = await readParent(store, spec);
   const part = await endPart(store, task, cancel, { failedMs, parent });
   return hasSteps(state)
@@ -98,7 +96,7 @@ function endPart(
  * processes may do this at once.
  */
 export async function terminateBelow(store: Store, clock: Clock, id: string): Promise<void> {
-  // Passes are repeated (`AGAIN`) until one finds nothing left to end.
+  // Passes are repeated until one finds nothing left to end.
   const pass = async () => {
     const marker = await readNoUndoMarker(store, id);
     if (!marker) return true;
@@ -118,7 +116,7 @@ class Pass {
   readonly #clock: Clock;
   readonly #marker: NoUndoMarker;
   readonly #cancel: CancelRecord;
-  readonly #failedMsByQueue = new Map<string, number>();
+  readonly #retentionOf: ReturnType<typeof retentionReader>;
   readonly #parts: Part[] = [];
   #hasFoundOpen = false;
 
@@ -126,6 +124,7 @@ class Pass {
     this.#store = store;
     this.#clock = clock;
     this.#marker = marker;
+    this.#retentionOf = retentionReader(store);
     const reason = `Task ${marker.id} was cancelled without undos`;
     this.#cancel = { reason, at: clock.now(), graceMs: marker.graceMs };
   }
@@ -151,7 +150,7 @@ class Pass {
     this.#hasFoundOpen = true;
     // The parent has not ended, and the end of this step would wake it. A later pass ends the step.
     if (!parent) return;
-    const failedMs = await this.#failedMsOf(task);
+    const { failedMs } = await this.#retentionOf(task);
     const part = await endPart(this.#store, task, this.#cancel, { failedMs, parent });
     const over = hasSteps(task.state) ? [overWrite(task.id, this.#cancel.at)] : [];
     this.#parts.push(this.#guardedByMarker({ ...part, writes: [...part.writes, ...over] }));
@@ -166,16 +165,6 @@ class Pass {
     const [result] = await this.#store.commit([this.#guardedByMarker(part)]);
     if (!result?.applied) this.#hasFoundOpen = true;
     else if (hasSteps(task.state)) await terminateBelow(this.#store, this.#clock, id);
-  }
-
-  /** How long the cancelled task is retained: by its own option, or else by its queue's setting. */
-  async #failedMsOf({ spec, state }: StoredTask): Promise<number> {
-    if (spec.retention) return spec.retention.failedMs;
-    const { queue } = positionOf(spec, state);
-    const failedMs =
-      this.#failedMsByQueue.get(queue) ?? (await readRetention(this.#store, spec, queue)).failedMs;
-    this.#failedMsByQueue.set(queue, failedMs);
-    return failedMs;
   }
 
   #guardedByMarker(part: Part): Part {

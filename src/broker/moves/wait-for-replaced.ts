@@ -1,10 +1,7 @@
 /**
- * Makes a task with `unique.replace` wait until the tasks that it replaces have stopped.
- *
- * Such a task takes over the *claim*, the record that says which task holds the `unique` key. The
- * claim also lists the earlier holders, which are being cancelled. Until they have stopped, the new
- * task is *deferred*: it stays scheduled, and is started by `retry/deferral.ts`.
- * `earlier-holders.ts` decides whether it may start after that.
+ * Makes a task with `unique.replace` wait until the tasks that it replaces, the earlier holders of
+ * its key, have stopped. Meanwhile it is *deferred*: it stays scheduled until `retry/deferral.ts`
+ * starts it. `earlier-holders.ts` decides whether it may run after that.
  */
 
 import type { Write } from "../../store/part.ts";
@@ -23,21 +20,24 @@ import { type OldWork, readOldWork } from "./earlier-holders.ts";
 import { moveWrites } from "./move-writes.ts";
 
 /**
- * The writes that make a new task deferred from its creation on. The third argument has the ids of
- * the earlier holders. The writes override those that would put the task into its queue.
- *
- * There are none if no Beat leads, because a worker only starts the deferred runs that it knows of.
- * The task is then enqueued as usual, and the worker that takes it defers it.
+ * The writes that make a new task deferred from its creation on, if there are earlier holders. They
+ * override the writes that would put the task into its queue.
  */
 export async function deferredAtBirth(
   store: Store,
   spec: SpecRecord,
-  [firstHolder]: readonly string[],
+  earlierHolderIds: readonly string[],
 ): Promise<Write[]> {
-  if (firstHolder === undefined || !(await readLeader(store))) return [];
+  // The task waits for all of them, but `waitsFor`, which is for people, names only one.
+  const [holderId] = earlierHolderIds;
+  if (holderId === undefined) return [];
+  // Only the leading Beat finds every deferred task; a worker starts only those that it knows of.
+  // So without a Beat the task is enqueued as usual, and the worker that takes it defers it.
+  if (!(await readLeader(store))) return [];
   const initial = currentState(spec, undefined);
   const { at } = initial;
-  const state = toScheduled(initial, at, deferredFor(untilStopped(firstHolder), at, spec.dueAt));
+  const state = toScheduled(initial, at, deferredFor(untilStopped(holderId), at, spec.dueAt));
+  // Every deferred task has the key `over/{id}`, by which the Beat finds it.
   return [...moveWrites(spec, initial, state), overWrite(spec.id, at)];
 }
 

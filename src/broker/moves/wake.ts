@@ -5,9 +5,6 @@
  * may have a branch that is still doing I/O, and that requests a step later. The worker then calls
  * {@link wake}, so that the workflow is replayed and stays awake for longer. A stopping worker
  * cannot wait to see that, and calls {@link wakeAfter} (`worker/run/abandoned-handlers.ts`).
- *
- * Both use `changeTask`, which reads the task, commits the `part` (guards and writes) that the
- * callback returns, and repeats if the task has changed meanwhile.
  */
 
 import type { Clock } from "../../base/time/clock.ts";
@@ -20,10 +17,7 @@ import { isFinal } from "../../task/records/state.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
 import { wakeWrites } from "./parent-update.ts";
 
-/**
- * The result of {@link wake}. `later`: the task is not asleep now, so try again later. `over`:
- * there is nothing left to do.
- */
+/** `later`: the task is not asleep now, so try again later. `over`: nothing is left to do. */
 export type Woken = "woken" | "later" | "over";
 
 /**
