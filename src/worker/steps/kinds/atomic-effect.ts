@@ -13,7 +13,7 @@ import type { FailingStep } from "../../../task/records/records.ts";
 import type { RunningTry } from "../engine/scope.ts";
 import type { Step } from "../engine/step.ts";
 import { ResultErased, reportRefusal } from "./refusal.ts";
-import { checkAgainMs, type Tries } from "./tries.ts";
+import { checkAgainMs, type StepTries } from "./tries.ts";
 
 /** How long to wait for a database that does not answer, before asking it again. */
 const SETTLE_MS_MAX = 60_000;
@@ -61,9 +61,9 @@ export class EffectRunner {
   /** Set if the database has refused the current try, and that has been reported. */
   refusal: FailingStep | undefined;
   readonly #step: Step;
-  readonly #tries: Tries;
+  readonly #tries: StepTries;
 
-  constructor(step: Step, effect: AtomicEffect, tries: Tries) {
+  constructor(step: Step, effect: AtomicEffect, tries: StepTries) {
     this.effect = effect;
     this.#step = step;
     this.#tries = tries;

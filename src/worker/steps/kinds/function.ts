@@ -28,7 +28,7 @@ import { againWithin } from "../engine/misuse.ts";
 import type { RunningTry } from "../engine/scope.ts";
 import type { Step, StepWork } from "../engine/step.ts";
 import { type AtomicEffect, EffectRunner, type TryEnd } from "./atomic-effect.ts";
-import { Tries } from "./tries.ts";
+import { StepTries } from "./tries.ts";
 
 export { checkAgainMs } from "./tries.ts";
 
@@ -52,7 +52,7 @@ export class FunctionWork implements StepWork {
   readonly #cost: number | undefined;
   readonly #isLarge: boolean;
   readonly #userFunction: StepFunction;
-  readonly #tries: Tries;
+  readonly #tries: StepTries;
   /** The async context in which the handler requested it, so that traces work. */
   readonly #asyncContext: AsyncResource | undefined;
 
@@ -67,7 +67,7 @@ export class FunctionWork implements StepWork {
     this.step = step;
     this.#userFunction = userFunction;
     this.#isLarge = largeResult;
-    this.#tries = new Tries(step);
+    this.#tries = new StepTries(step);
     this.effectRunner = effect && new EffectRunner(step, effect, this.#tries);
     // A finished step is replayed from its record, unless a manual retry discards its failure.
     const runsAgain = record?.error && engine.journal.retry?.forgets(key, generationOf(record));

@@ -78,7 +78,7 @@ class Try implements RunningTry {
 }
 
 /** The tries of one step. */
-export class Tries {
+export class StepTries {
   failedCount = 0;
   /** The step's own options, which replace those of the task. */
   retry: RetryRecord | undefined;

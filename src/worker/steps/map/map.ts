@@ -45,7 +45,7 @@ import { newTask } from "../kinds/child-creation.ts";
 import { idConflict, lostItsRace, pauseForSpace } from "../kinds/child-failures.ts";
 import { ChildLimitCheck } from "../kinds/held-above.ts";
 import { rerunChild } from "../kinds/redrive-child.ts";
-import { Tries } from "../kinds/tries.ts";
+import { StepTries } from "../kinds/tries.ts";
 import { requireNoPublishedHook } from "./chunk-hook.ts";
 import { countOf, type GivenInputs, takeInputs } from "./given-inputs.ts";
 import { MAP_TASKS_MAX, MapInputs, tooManyTasks } from "./map-inputs.ts";
@@ -63,7 +63,7 @@ export class MapWork implements StepWork {
   readonly #task: RegisteredTask;
   readonly #children: MapTasks;
   /** The tries to read a source. */
-  readonly #tries: Tries;
+  readonly #tries: StepTries;
   readonly #openMax: number;
   readonly #collectsFailures: boolean;
   /** Number of inputs per task, if several. */
@@ -109,7 +109,7 @@ export class MapWork implements StepWork {
     this.#openMax = open;
     this.#collectsFailures = failures === "collect";
     this.#storedInputs = new MapInputs(step);
-    this.#tries = new Tries(step);
+    this.#tries = new StepTries(step);
     const tally = generation === journal.generation ? record?.tally : undefined;
     this.#children = new MapTasks(engine, key, tally);
     this.#createdCount = record?.begun ?? 0;

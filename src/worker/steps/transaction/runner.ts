@@ -118,6 +118,7 @@ export async function transact<Out>(
       try {
         const sql = withOwnRole(transactionOf(tx));
         await applyWorkarounds(tx);
+        // The `tx` in a `TransactionReceipt` lets TypeScript infer its type from a runner.
         const receipt = { tx, value: await act(sql, tx) };
         lastEnd = receipt;
         return receipt;
