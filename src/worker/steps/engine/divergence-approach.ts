@@ -1,30 +1,22 @@
 /**
- * Decides whether a replay has skipped recorded work on its way to a point of the history, which
- * makes it a *divergence* (`divergence.ts`).
+ * Decides whether a replay has skipped recorded work on its way to a position of the history.
  *
- * *Work* is a step with effects, such as `ctx.step` or `ctx.run`. A *wait* is a sleep, a wait for a
- * signal, or a callback. The history is the sequence of *events*, such as the results of steps,
- * that the handler receives. A `Position` is a point in it, and each step's record has the position
- * at which the step was requested (`askedAfter`).
+ * Normally that is simple: unrequested work is skipped if it was recorded after the position. But
+ * two things move the handler to a later position without taking it past any work:
  *
- * Normally, work that the replay has not requested is skipped if it was recorded after the point.
- * But two kinds of events move the handler to a later point without taking it past any work:
+ * - A sleep, wait or callback that a deploy has added. Say the old code called `charge`, and the
+ *   new code sleeps and then calls `pay`. The sleep ends after `charge` was recorded, but `charge`
+ *   is still skipped. So the position before such a wait is checked too.
+ * - A step that an operator has accepted in place of recorded ones (`divergence-accepted.ts`). It
+ *   ends after all of them, but the others among them are still to be requested.
  *
- * - The end of a wait that a deploy has added. Suppose new code sleeps and then calls `pay`, where
- *   the old code called `charge`. The sleep ends after `charge` was recorded, but `charge` is still
- *   skipped. So the point before such a wait is checked too.
- * - The end of a step that an operator has accepted in place of recorded ones. The other steps that
- *   it skipped still lie ahead (rule 17).
- *
- * The rules are in `worker/steps/engine/README.md`. In a stored step, `created` and `revision` are
- * the store's revisions of its first and last write, and `fence` is the revision at which the
- * attempt that wrote it began.
+ * Records are compared by three revisions: `created` and `revision` are those of a record's first
+ * and last write, and `fence` is that at which the attempt that wrote it last began.
  */
 import { compare, eventPosition, latest, START } from "../../../task/steps/history-position.ts";
-import type { PassedSteps, Position, StoredStep } from "../../../task/steps/step-record.ts";
-import { acceptedIn } from "./divergence-accepted.ts";
+import type { Position, StoredStep } from "../../../task/steps/step-record.ts";
+import { acceptedKeys } from "./divergence-accepted.ts";
 import {
-  askedAfterOf,
   endOfRecorded,
   follows,
   isWork,
@@ -32,129 +24,143 @@ import {
   type RecordedStep,
   wasLate,
 } from "./divergence-records.ts";
+import { askedAfterOf } from "./history.ts";
 import type { Engine } from "./step.ts";
 
-/** A point of the history, and the waits through which the handler may have got there. */
-export class Approach {
-  readonly #point: Position;
-  /** The waits that ended on the way to the point, the last one first. */
-  readonly #waits: { readonly wait: StoredStep; readonly end: Position }[] = [];
-  /** By step. `left` is set for a recorded step that accepted code had skipped. */
-  readonly #acceptanceMarks: PassedSteps["steps"];
-  /** The last delivered event among the steps that an accepted divergence had skipped. */
-  readonly #rejoinedAt: Position = START;
+interface EndedWait extends StoredStep {
+  readonly end: Position;
+}
 
-  constructor(flow: Engine, point: Position) {
-    const { steps, journal } = flow;
-    this.#point = point;
-    this.#acceptanceMarks = journal.passed.steps;
-    const accepted = acceptedIn(flow);
-    // Find `#rejoinedAt` among the skipped steps whose events the handler has received after all.
-    for (const [key, { left }] of Object.entries(this.#acceptanceMarks)) {
-      if (accepted.includes(key)) continue;
-      const [step, stored] = [steps.get(key), journal.get(key)];
-      if (!left || !stored || step?.state.is !== "closed" || step.isLost) continue;
-      this.#rejoinedAt = latest(this.#rejoinedAt, endOfRecorded(flow, key, stored));
-    }
-    // Walk back from the point through the ended waits. Those that were requested after the
-    // handler's own I/O (`wasLate`) have no reliable position.
-    let earliest = point;
-    for (const { key, facts } of [...steps.values()].reverse()) {
-      const wait = isWork(facts) ? undefined : journal.get(key);
-      if (!wait?.record.done || wasLate(wait.record)) continue;
-      const end = eventPosition(key, wait);
-      if (compare(end, earliest) < 0 || compare(end, point) > 0) continue;
-      this.#waits.push({ wait, end });
-      if (compare(askedAfterOf(wait), earliest) < 0) earliest = askedAfterOf(wait);
-    }
+/** The path by which this call of the handler has reached a position of the history. */
+export class ReplayPath {
+  readonly #engine: Engine;
+  readonly #position: Position;
+  /** The waits that ended on the way, the last one first. */
+  readonly #waits: readonly EndedWait[];
+  /** How far the handler has got among the steps that an accepted deploy had skipped. */
+  readonly #resumedUpTo: Position;
+
+  constructor(engine: Engine, position: Position) {
+    this.#engine = engine;
+    this.#position = position;
+    this.#waits = waitsLeadingTo(engine, position);
+    this.#resumedUpTo = lastResumedEnd(engine);
   }
 
-  /**
-   * The points on the handler's way at which it could have requested this work, and did not. Empty
-   * if the work was recorded before all of them.
-   */
-  pointsBefore(work: RecordedStep): Position[] {
-    const points = follows(work, this.#point) ? [this.#point] : [];
-    // A step that accepted code has skipped lies ahead until the handler gets past it.
-    if (this.#acceptanceMarks[work.key]?.left && follows(work, this.#rejoinedAt))
-      points.push(work.askedAfter);
-    const comparableWork = this.#withoutAmbiguousReceivedAt(work);
-    let reached = this.#point;
-    // Two versions may give their events the same position, so the order of the store counts too.
-    let reachedAt = Number.POSITIVE_INFINITY;
-    // Step back over each wait that ends where the walk has got to, and check the point before it.
-    for (const { wait, end } of this.#waits) {
-      if (wait.revision > reachedAt || compare(end, reached) !== 0) continue;
-      const before = pointBeforeWait(wait, end, comparableWork);
-      if (!before) break;
-      reached = before;
-      reachedAt = wait.created > work.created ? wait.created : wait.revision;
-      if (compare(work.askedAfter, reached) >= 0) points.push(reached);
-    }
-    return points;
-  }
-
-  /**
-   * `receivedAt` is the position of the work's event, if the old code requested another step there.
-   * Drops it if an earlier wait ended at the same position, because that step may have been a
-   * response to the wait instead.
-   */
-  #withoutAmbiguousReceivedAt(work: RecordedStep): RecordedStep {
-    const { receivedAt, created } = work;
-    const isShared =
-      receivedAt &&
-      this.#waits.some(
-        ({ wait, end }) => wait.revision < created && compare(end, receivedAt) === 0,
-      );
-    return isShared ? { ...work, receivedAt: undefined } : work;
-  }
-
-  /** Whether the handler has left this work out on its way. */
   skips(work: RecordedStep): boolean {
-    return this.pointsBefore(work).length > 0;
+    return this.positionsSkipping(work).length > 0;
+  }
+
+  /** The positions on the path at which the handler could have requested `work`, and did not. */
+  positionsSkipping(work: RecordedStep): Position[] {
+    const positions = follows(work, this.#position) ? [this.#position] : [];
+    const wasSkippedByAcceptedCode = this.#engine.journal.notesOnStep(work.key).left !== undefined;
+    if (wasSkippedByAcceptedCode && follows(work, this.#resumedUpTo))
+      positions.push(work.askedAfter);
+    // Walk back over the added waits, each of which must end where the next one was requested.
+    // Two versions of the code may give their waits the same position, so the revisions of the
+    // waits must not rise on the way back either.
+    let position = this.#position;
+    let revisionMax = Number.POSITIVE_INFINITY;
+    const receivedAt = this.#provenReceipt(work);
+    for (const wait of this.#waits) {
+      if (wait.revision > revisionMax || compare(wait.end, position) !== 0) continue;
+      const before = positionBeforeAddedWait(wait, work, receivedAt);
+      if (!before) break;
+      position = before;
+      // A wait that is newer than the work was first stored after its predecessor had ended. An
+      // older one may have been requested again since, so only its last write is a bound.
+      revisionMax = wait.created > work.created ? wait.created : wait.revision;
+      if (compare(work.askedAfter, position) >= 0) positions.push(position);
+    }
+    return positions;
+  }
+
+  /**
+   * `receivedAt` rests on a request at the position of the work's end. If an older wait ended at
+   * the same position, the request may have responded to that wait instead, and proves nothing.
+   */
+  #provenReceipt({ receivedAt, created }: RecordedStep): Position | undefined {
+    const isAmbiguous =
+      receivedAt &&
+      this.#waits.some(({ revision, end }) => revision < created && compare(end, receivedAt) === 0);
+    return isAmbiguous ? undefined : receivedAt;
   }
 }
 
 /**
- * The recorded steps that the handler has yet to request, although its last event comes after them.
- * An added wait or an accepted step has carried it past them.
+ * The recorded steps that the handler has yet to request, although its position is after them,
+ * because of an added wait or an accepted step.
  */
-export function hiddenSteps(flow: Engine & { readonly missing: MissingRecords }): RecordedStep[] {
-  const { last } = flow.history;
-  const behind = flow.missing.required().filter((work) => !follows(work, last));
+export function hiddenSteps(engine: Engine & { readonly missing: MissingRecords }): RecordedStep[] {
+  const { last } = engine.history;
+  const behind = engine.missing.required().filter((work) => !follows(work, last));
   if (behind.length === 0) return [];
-  const approach = new Approach(flow, last);
-  return behind.filter((work) => approach.skips(work));
+  const path = new ReplayPath(engine, last);
+  return behind.filter((work) => path.skips(work));
+}
+
+/** Walks back from `position` through the ended waits of this call. */
+function waitsLeadingTo({ steps, journal }: Engine, position: Position): EndedWait[] {
+  const waits: EndedWait[] = [];
+  let earliest = position;
+  for (const { key, facts } of [...steps.values()].reverse()) {
+    const wait = isWork(facts) ? undefined : journal.get(key);
+    // A wait that was requested after the handler's own I/O has no reliable position.
+    if (!wait?.record.done || wasLate(wait.record)) continue;
+    const end = eventPosition(key, wait);
+    if (compare(end, earliest) < 0 || compare(end, position) > 0) continue;
+    waits.push({ ...wait, end });
+    if (compare(askedAfterOf(wait), earliest) < 0) earliest = askedAfterOf(wait);
+  }
+  return waits;
+}
+
+/** The last end that this call has received of a step which an accepted deploy had skipped. */
+function lastResumedEnd(engine: Engine): Position {
+  const { steps, journal } = engine;
+  const accepted = acceptedKeys(engine);
+  let last = START;
+  for (const [key, { left }] of Object.entries(journal.passed.steps)) {
+    const [step, stored] = [steps.get(key), journal.get(key)];
+    const isReceived = stored && step?.state.is === "closed" && !step.isLost;
+    if (!left || !isReceived || accepted.includes(key)) continue;
+    last = latest(last, endOfRecorded(engine, key, stored));
+  }
+  return last;
 }
 
 /**
- * The point at which the handler was before a wait that has ended at `end`. Returns `undefined` if
- * the wait belongs to the code that recorded the work, and so was not added by a deploy.
+ * Where the handler was before `wait`, if the code that recorded `work` did not have that wait.
+ * Otherwise returns `undefined`.
  */
-function pointBeforeWait(
-  wait: StoredStep,
-  end: Position,
+function positionBeforeAddedWait(
+  wait: EndedWait,
   work: RecordedStep,
+  workReceivedAt: Position | undefined,
 ): Position | undefined {
-  // The random number of a callback is recorded like a `ctx.step`, so maybe after work beside it.
-  // It counts as added only if its attempt began after the work was recorded.
+  const requestedAt = askedAfterOf(wait);
+  // The step for a callback's token is stored only when it ends, so maybe after work beside it.
+  // Only a later attempt shows that it was added.
   if (wait.record.kind === "function") {
-    return wait.record.fence > work.created ? askedAfterOf(wait) : undefined;
+    return wait.record.fence > work.created ? requestedAt : undefined;
   }
-  // The wait is newer than the work, so it was added. The work's own code would have stored the
-  // wait first (rule 2: a deadline is stored before anything that happens later).
-  if (wait.created > work.created) return askedAfterOf(wait);
+  // A wait is stored before anything that follows it. So if the work is older, the wait was added.
+  if (wait.created > work.created) return requestedAt;
+
+  // The wait is older. The work's code had it if one attempt stored both, if the work followed the
+  // wait's end, or if the wait was requested again after the work.
+  const [requestedAfterRevision] = requestedAt;
   const isSameAttempt = wait.created > work.record.fence;
-  // The wait is the older one. It belongs to the work's code if the same attempt stored both, or if
-  // the work was requested after the wait had ended.
-  if (isSameAttempt || compare(work.askedAfter, end) >= 0) return undefined;
-  // It also does if the wait was requested again after that work.
-  const [eventRevision] = askedAfterOf(wait);
-  if (eventRevision > work.created) return undefined;
-  if (work.receivedAt && compare(askedAfterOf(wait), work.receivedAt) >= 0) return undefined;
-  // In a rolling deploy, code without this wait may have started the work meanwhile.
-  if (compare(askedAfterOf(wait), work.askedAfter) >= 0) return work.askedAfter;
-  // Otherwise use the position directly before the wait's own event.
-  const [revision, key, count] = end;
+  const workFollowsWait = compare(work.askedAfter, wait.end) >= 0;
+  const waitFollowsWork =
+    requestedAfterRevision > work.created ||
+    (workReceivedAt !== undefined && compare(requestedAt, workReceivedAt) >= 0);
+  if (isSameAttempt || workFollowsWait || waitFollowsWork) return undefined;
+
+  // That leaves a rolling deploy: new code stored the wait, and then old code started the work.
+  if (compare(requestedAt, work.askedAfter) >= 0) return work.askedAfter;
+  // The work was requested while the wait was open, so go back only to just before the wait's end.
+  const [revision, key, count] = wait.end;
   return [revision, key, count - 1];
 }

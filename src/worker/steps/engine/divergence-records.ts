@@ -1,28 +1,21 @@
 /**
  * Lists the recorded steps of a workflow that its replay has not requested so far. If the code
- * moves on without such a step, it has *diverged*, and `divergence.ts` may pause the workflow. But
- * even unchanged code may leave out some steps, so this file also decides which are not required:
+ * moves on without such a step, `divergence.ts` may pause the workflow. But even unchanged code may
+ * leave out some steps, so these are not required:
  *
  * - steps that have lost a race;
  * - sleeps and waits whose time has passed;
- * - *late* steps, which the handler requested after I/O of its own, and may still request;
- * - steps on a path that a manual retry may have changed.
- *
- * *Work* is a step with effects: a `ctx.step` (kind `function`), a `ctx.run` (`task`) or a
- * `ctx.map` (`tasks`). The history is the sequence of *events*, such as the results of steps, that
- * the handler receives. A `Position` is a point in it: `[revision, key, count]` is `count` events
- * after the end of the step `key`. A task's *generation* is 1 plus its manual retries. A retry may
- * *forget* a step: it discards the record, so that the step runs again.
+ * - steps that the handler requested after I/O of its own, which may still be under way;
+ * - steps on a path that a manual retry may have changed (`retry-changes.ts`).
  */
 
-import type { Revision } from "../../../store/store.ts";
 import { isRaceKey, mailRange } from "../../../task/keys/step-keys.ts";
 import { readOr } from "../../../task/read/task-reader.ts";
 import { generationOf } from "../../../task/records/current.ts";
 import { decodeMail } from "../../../task/records/mail.ts";
 import { CALLBACK_SEED } from "../../../task/steps/callback-token.ts";
 import { isUndoKey, ownKey, stepOfRecord } from "../../../task/steps/forgotten-steps.ts";
-import { compare, eventPosition, reachedBy } from "../../../task/steps/history-position.ts";
+import { compare, eventPosition } from "../../../task/steps/history-position.ts";
 import { hasSucceeded } from "../../../task/steps/manual-retry.ts";
 import {
   isWait,
@@ -31,38 +24,37 @@ import {
   type StoredStep,
 } from "../../../task/steps/step-record.ts";
 import { losersIn } from "../heuristics/late-branches.ts";
-import type { History } from "./history.ts";
+import { askedAfterOf, type History } from "./history.ts";
+import { firstChangeByRetry, isRerunStep } from "./retry-changes.ts";
 import type { Engine } from "./step.ts";
 
-/** A step that has a record in the history. */
+/**
+ * A step that has a record in the history. If a handler has awaited `a`, `b` and `c` in turn, then
+ * `b` has the end of `a` as `askedAfter`. The request of `c` gives it its own end as `receivedAt`.
+ */
 export interface RecordedStep extends StoredStep {
   readonly key: string;
   readonly name: string;
-  /** The position of the last event before the handler requested the step. */
+  /** The position of the last event that the handler had received when it requested the step. */
   readonly askedAfter: Position;
-  /** The position of the step's own event, if the handler requested another step in response. */
+  /** The position of the step's end, if a later request proves that the handler received it. */
   readonly receivedAt: Position | undefined;
-  /** The step is late or comes after a late one, so unchanged code may still request it. */
+  /** It follows I/O of the handler, directly or not, so unchanged code may still request it. */
   readonly mayBeLate: boolean;
 }
 
-/** Whether a step has effects. Timers, signals and the random number of a callback have none. */
+type RecordEntry = readonly [key: string, stored: StoredStep];
+
+/** Whether a step has effects. Sleeps, waits and the step for a callback's token have none. */
 export function isWork({ kind, of }: Pick<StepRecord, "kind" | "of">): boolean {
   return kind === "task" || kind === "tasks" || (kind === "function" && of !== CALLBACK_SEED);
 }
 
-/** Whether a skipped sleep or wait is a divergence too, as with `replay: "strict"`. */
-export function countsWaits({ host }: Engine): boolean {
-  return host.isStrict && !host.ignoresWaits;
-}
-
-/**
- * Whether a step may have been requested after the handler's own I/O. The record then has `after`,
- * but with `ownRead` that I/O was only etask's. compat(data): older versions stored neither `late`
- * nor `askedAfter`, so their steps all count as late.
- */
+/** Whether the handler may have requested a step after I/O of its own; see `request-fields.ts`. */
 export function wasLate({ late, after, ownRead, askedAfter }: StepRecord): boolean {
-  return late === undefined || (after !== undefined && !ownRead) || askedAfter === undefined;
+  // compat(data): older versions stored neither of these fields.
+  const isUnknown = late === undefined || askedAfter === undefined;
+  return isUnknown || (after !== undefined && !ownRead);
 }
 
 /** Whether a history has a step that a replay may leave out unnoticed, because it follows I/O. */
@@ -78,10 +70,10 @@ export function endOfRecorded({ journal }: Engine, key: string, stored: StoredSt
   return eventPosition(key, { ...stored, revision });
 }
 
-/** Whether the step was requested at or after `point`, or its event was responded to after it. */
-export function follows({ askedAfter, receivedAt }: RecordedStep, point: Position): boolean {
-  if (compare(askedAfter, point) >= 0) return true;
-  return receivedAt !== undefined && compare(receivedAt, point) > 0;
+/** Whether the step was requested at or after `position`, or its end was received after it. */
+export function follows({ askedAfter, receivedAt }: RecordedStep, position: Position): boolean {
+  if (compare(askedAfter, position) >= 0) return true;
+  return receivedAt !== undefined && compare(receivedAt, position) > 0;
 }
 
 /** Whether two positions are equal, ignoring that a manual retry may have repeated their step. */
@@ -89,36 +81,64 @@ export function isSamePosition([, one, count]: Position, [, other, otherCount]: 
   return ownKey(one) === ownKey(other) && count === otherCount;
 }
 
-/** Whether a manual retry has forgotten a step, so that it runs again under this key. */
-export function isRepeated({ host: { spec } }: Engine, key: string): boolean {
-  return spec.forgot !== undefined && Object.hasOwn(spec.forgot, ownKey(key));
-}
-
 /** The steps that earlier calls of the handler have recorded, and this one has yet to request. */
 export class MissingRecords {
-  readonly #flow: Engine;
-  /** Their records by key, oldest first, as of the last check. Unchanged code empties the list. */
-  #missing: (readonly [key: string, stored: StoredStep])[] | undefined;
-  /** The work and the waits among `#missing`. */
-  #missingSteps: readonly RecordedStep[] = [];
+  readonly #engine: Engine;
+  /** The records and steps that were unrequested at the last check. These lists only shrink. */
+  #lastCheck: { readonly entries: RecordEntry[]; readonly steps: RecordedStep[] } | undefined;
   /** The positions at which the handler had requested steps, as text. */
   #requestPositions: ReadonlySet<string> | undefined;
   /** For open waits whose time has passed: whether a signal had come before. */
   readonly #hasSignal = new Map<string, boolean>();
 
-  constructor(flow: Engine) {
-    this.#flow = flow;
+  constructor(engine: Engine) {
+    this.#engine = engine;
   }
 
-  /** The functions, children and maps among {@link all}. */
+  /** Whether a skipped sleep or wait is a divergence too, as with `replay: "strict"`. */
+  get countsWaits(): boolean {
+    return this.#engine.host.isStrict && !this.#engine.host.ignoresWaits;
+  }
+
+  /** The missing steps, oldest first, without those that a manual retry may have made needless. */
+  all(): readonly RecordedStep[] {
+    const steps = this.#unrequested();
+    const generation = this.#engine.journal.replayedGeneration;
+    if (generation === 1 || steps.length === 0) return steps;
+    const unchangedUntil = firstChangeByRetry(this.#engine);
+    return steps.filter(({ record, created }) => {
+      // A wait with `storedAt` was only carried over into this generation, not requested in it.
+      const isSinceRetry = generationOf(record) >= generation && record.storedAt === undefined;
+      return isSinceRetry || created < unchangedUntil;
+    });
+  }
+
+  /** The steps with effects among {@link all}. */
   work(): readonly RecordedStep[] {
     return this.all().filter(({ record }) => isWork(record));
   }
 
   /** The steps among {@link all} that a replay must not leave out. */
   required(): readonly RecordedStep[] {
-    const steps = countsWaits(this.#flow) ? this.all() : this.work();
+    const steps = this.countsWaits ? this.all() : this.work();
     return steps.filter((step) => !step.mayBeLate && !this.#hasExpired(step));
+  }
+
+  /**
+   * The succeeded work that {@link all} omits because it directly followed a step that a retry runs
+   * again. The new result may lead the same code elsewhere, so skipping this work causes no pause.
+   */
+  keptAfterRepeated(): RecordedStep[] {
+    const engine = this.#engine;
+    if (!engine.host.spec.forgot) return [];
+    const listed = new Set(this.work());
+    return this.#unrequested().filter((step) => {
+      const respondsToFailure = step.record.handles !== undefined;
+      if (!isWork(step.record) || listed.has(step) || respondsToFailure) return false;
+      const [, predecessor] = step.askedAfter;
+      const task = engine.journal.tasks.get(step.key);
+      return isRerunStep(engine, predecessor) && hasSucceeded(step, task);
+    });
   }
 
   /**
@@ -131,11 +151,12 @@ export class MissingRecords {
   }
 
   /** Reads whether a signal has come for an open wait before its timeout. */
-  async readSignal({ key, record: { of = key, until = 0 } }: RecordedStep): Promise<void> {
-    const { host, journal } = this.#flow;
+  async readSignal({ key, record }: RecordedStep): Promise<void> {
+    const { of: signal = key, until = 0 } = record;
+    const { host, journal } = this.#engine;
     const [first] = await journal.withRetry(async () => {
-      // `mailRange` has the task's unread signals of the name `of`, the oldest first.
-      const page = await host.store.range(mailRange(host.attempt.id, of), { limit: 1 });
+      // The oldest unread signal of that name.
+      const page = await host.store.range(mailRange(host.attempt.id, signal), { limit: 1 });
       journal.sawSignals(page.revision);
       return page.entries;
     });
@@ -152,91 +173,49 @@ export class MissingRecords {
     return record.kind === "time" ? this.#isDue(record) : this.#hasSignal.get(key) === false;
   }
 
-  /**
-   * Whether the time has come. The clock that woke the task (`ready.since`) may be ahead of ours.
-   */
+  /** The clock that woke the task (`ready.since`) may be ahead of ours, and counts too. */
   #isDue({ until = Number.POSITIVE_INFINITY }: StepRecord): boolean {
-    const { runtime, attempt } = this.#flow.host;
+    const { runtime, attempt } = this.#engine.host;
     return until <= Math.max(runtime.clock.now(), attempt.ready.since ?? 0);
   }
 
-  /**
-   * The missing steps, oldest first. After a manual retry, it omits the older steps from the point
-   * on where the retry may have changed the handler's path.
-   */
-  all(): readonly RecordedStep[] {
-    const flow = this.#flow;
-    const missing = (this.#missing ?? expectedIn(flow.history)).filter(
-      ([key]) => !flow.isRequested(key),
-    );
-    if (missing.length !== this.#missing?.length)
-      this.#missingSteps = this.#toRecordedSteps(missing);
-    this.#missing = missing;
-    // A workflow that is being undone replays the generation in which it failed or was cancelled.
-    const { generation } = flow.host.spec.ending ?? flow.journal;
-    if (generation === 1 || this.#missingSteps.length === 0) return this.#missingSteps;
-    const unchangedUntil = firstChangeByRetry(flow);
-    // Whether this generation's handler has requested the step. A retry itself stores the deadlines
-    // of a race that it reopens (`storedAt`), before the handler requests them.
-    const isCurrent = (record: StepRecord) =>
-      generationOf(record) >= generation && record.storedAt === undefined;
-    return this.#missingSteps.filter(
-      ({ record, created }) => isCurrent(record) || created < unchangedUntil,
-    );
+  /** Returns the same objects again until the handler requests another recorded step. */
+  #unrequested(): readonly RecordedStep[] {
+    const candidates = this.#lastCheck?.entries ?? expectedIn(this.#engine.history);
+    const entries = candidates.filter(([key]) => !this.#engine.isRequested(key));
+    if (this.#lastCheck?.entries.length !== entries.length) {
+      this.#lastCheck = { entries, steps: this.#toRecordedSteps(entries) };
+    }
+    return this.#lastCheck.steps;
   }
 
-  /**
-   * The missing work that had succeeded directly after a step which a manual retry repeats. The new
-   * result of that step may lead the same code elsewhere, so this work never causes a pause. Work
-   * that responded to a failure (`handles`) is not included.
-   */
-  keptAfterRepeated(): RecordedStep[] {
-    const flow = this.#flow;
-    if (!flow.host.spec.forgot) return [];
-    const expected = new Set(this.work());
-    return this.#missingSteps.filter((work) => {
-      if (!isWork(work.record) || expected.has(work) || work.record.handles) return false;
-      const [, predecessor] = work.askedAfter;
-      return isRepeated(flow, predecessor) && hasSucceeded(work, flow.journal.tasks.get(work.key));
-    });
-  }
-
-  #toRecordedSteps(missing: readonly (readonly [string, StoredStep])[]): RecordedStep[] {
+  #toRecordedSteps(missing: readonly RecordEntry[]): RecordedStep[] {
     const late = missing.filter(([, { record }]) => wasLate(record));
     const [firstLate] = late.map(([, stored]) => askedAfterOf(stored)).sort(compare);
     return missing
       .filter(([key, { record }]) => !isRaceKey(key) && (isWork(record) || isWait(record)))
       .map(([key, stored]) => {
+        const name = stored.record.name ?? key;
         const askedAfter = askedAfterOf(stored);
         const mayFollowLate = firstLate !== undefined && compare(askedAfter, firstLate) > 0;
-        return {
-          ...stored,
-          key,
-          name: stored.record.name ?? key,
-          askedAfter,
-          receivedAt: this.#receivedAt(key, stored),
-          mayBeLate: wasLate(stored.record) || mayFollowLate,
-        };
+        const mayBeLate = wasLate(stored.record) || mayFollowLate;
+        const receivedAt = this.#receivedAt(key, stored);
+        return { ...stored, key, name, askedAfter, receivedAt, mayBeLate };
       });
   }
 
   #receivedAt(key: string, stored: StoredStep): Position | undefined {
-    const { history } = this.#flow;
+    const { history } = this.#engine;
     this.#requestPositions ??= new Set(
       Array.from(history.records.values(), ({ record }) => String(record.askedAfter)),
     );
-    const event = endOfRecorded(this.#flow, key, stored);
+    const event = endOfRecorded(this.#engine, key, stored);
     return this.#requestPositions.has(String(event)) ? event : undefined;
   }
 }
 
-/** The position at which the handler requested a recorded step; estimated if it was not stored. */
-export function askedAfterOf(stored: StoredStep): Position {
-  return stored.record.askedAfter ?? reachedBy(stored);
-}
-
 /** The steps and decided races that a replay of the same code requests again, oldest first. */
-function expectedIn(history: Pick<History, "records">): (readonly [string, StoredStep])[] {
+function expectedIn(history: Pick<History, "records">): RecordEntry[] {
   const lost = losersIn(history);
   const isExpected = (key: string, { done, source }: StepRecord) => {
     // `source`: the inputs of a map requested the step, and a replay need not read them again.
@@ -249,30 +228,4 @@ function expectedIn(history: Pick<History, "records">): (readonly [string, Store
     .filter(([key, { record }]) => isExpected(key, record))
     .map(([key, stored]) => [stepOfRecord(key), stored] as const)
     .sort(([, one], [, other]) => one.created - other.created);
-}
-
-/**
- * The revision from which the same code may take another path than before a manual retry, because a
- * step that it has requested runs again, or an operator has given it a result. 0 if the path may
- * differ from the start, and `Infinity` if it cannot differ.
- */
-function firstChangeByRetry(flow: Engine): Revision {
-  const { host, journal, history, steps } = flow;
-  const forgotten = Object.keys(host.spec.forgot ?? {});
-  if (forgotten.some((key) => isRaceKey(stepOfRecord(key)))) return 0;
-  let first = Number.POSITIVE_INFINITY;
-  for (const stored of history.records.values()) {
-    const [, predecessor] = askedAfterOf(stored);
-    if (isRepeated(flow, predecessor)) first = Math.min(first, stored.created);
-  }
-  for (const { key, stored } of steps.values()) {
-    // The record of a forgotten step is gone, and with it its position in the history.
-    if (isRepeated(flow, key)) return 0;
-    if (!stored) continue;
-    const task = journal.tasks.get(key);
-    const end = task?.state ?? stored.record;
-    const isOriginal = generationOf(end) === 1 && !end.resolved && !stored.record.failed;
-    if (!isOriginal || !hasSucceeded(stored, task)) first = Math.min(first, stored.created);
-  }
-  return first;
 }

@@ -1,91 +1,78 @@
 /**
  * Warns when changed code has skipped a workflow's recorded work, and the workflow was not paused
- * for it (rule 16). For example, a deploy renames the step "charge" to "pay", so an order that was
- * already charged runs "pay" too. "Work" means a step with effects: a function, a child task or a
- * map.
+ * for it. For example, a deploy renames the step "charge" to "pay", so an order that was already
+ * charged runs "pay" too.
  *
  * Only the end of the handler proves that it never requests the recorded step, so the check runs
  * then. The code may have taken the other path many attempts earlier. That is why the step that ran
  * in place of the skipped one is inferred from the records.
- *
- * A record's `askedAfter` is the position of the last event that the handler had received when it
- * requested the step. An `Approach` to such a position tells which recorded steps the handler has
- * skipped on its way there. The numbered rules are in `worker/steps/engine/README.md`.
  */
 
 import { publish } from "../../../base/events/events.ts";
-import { START } from "../../../task/steps/history-position.ts";
 import type { ReplayedWorkflow } from "./divergence.ts";
-import { Approach } from "./divergence-approach.ts";
-import { isRepeated, isSamePosition, isWork, type RecordedStep } from "./divergence-records.ts";
+import { ReplayPath } from "./divergence-approach.ts";
+import { isSamePosition, isWork, type RecordedStep } from "./divergence-records.ts";
+import { isRerunStep } from "./retry-changes.ts";
 import type { Step } from "./step.ts";
 
-/** Reported as the replacement of a skipped step if the handler has returned instead. */
-const RETURN = "return";
-
-/** Work that this call of the handler has requested, and the way by which it got there. */
-interface Requested {
+/** Work that this call of the handler has requested, and the path by which it got there. */
+interface RequestedWork {
   readonly step: Step;
-  readonly approach: Approach;
+  readonly path: ReplayPath;
 }
 
-/**
- * Called when the handler has returned or failed for good. Publishes one warning for each skipped
- * step, and notes its replacement in `journal.passed`, which is stored with the attempt's outcome.
- */
-export function reportPassedBy(flow: ReplayedWorkflow, end: "returned" | "failed"): void {
-  const { host, journal, history } = flow;
+/** Publishes one warning for each skipped step, and notes in the journal what ran `instead`. */
+export function reportSkippedWork(workflow: ReplayedWorkflow, end: "returned" | "failed"): void {
+  const { host, journal, history, missing } = workflow;
+  // The handler of a chunk is not checked for divergences, and a cancel may stop a replay halfway.
   if (history.records.size === 0 || host.spec.chunk || host.cancel) return;
-  const passed = new Map(Object.entries(journal.passed.steps));
   // A failure may have cut off a branch that was doing I/O before its next step (`mayBeLate`). So
   // such a step counts as skipped only if the handler has returned.
-  const unrequested = [...flow.missing.work(), ...flow.missing.keptAfterRepeated()];
-  const missing = unrequested.filter(({ mayBeLate }) => end === "returned" || !mayBeLate);
-  if (missing.length === 0) return;
-  const requested = [...flow.steps.values()]
-    .filter(({ key, facts }) => isWork(facts) && !isRepeated(flow, key))
-    .map((step) => ({ step, approach: new Approach(flow, step.facts.askedAfter ?? START) }));
-  const approachToReturn = end === "returned" ? new Approach(flow, history.last) : undefined;
-  // The new steps that have already been named as the replacement of a skipped one.
-  const paired = new Set<Step>();
-  let hasFindings = false;
-  for (const work of missing) {
-    // An earlier attempt has reported this step already.
-    if (passed.get(work.key)?.instead !== undefined) continue;
-    const step = findReplacement(flow, work, requested, paired);
-    if (!step && !approachToReturn?.skips(work)) continue;
-    if (step) paired.add(step);
-    const instead = step?.name ?? RETURN;
-    passed.set(work.key, { ...passed.get(work.key), instead });
-    hasFindings = true;
+  const unrequested = [...missing.work(), ...missing.keptAfterRepeated()];
+  const candidates = unrequested.filter(({ mayBeLate }) => end === "returned" || !mayBeLate);
+  if (candidates.length === 0) return;
+  const requested = [...workflow.steps.values()]
+    .filter(({ key, facts }) => isWork(facts) && !isRerunStep(workflow, key))
+    .map((step) => ({ step, path: new ReplayPath(workflow, step.requestedAt) }));
+  const pathToReturn = end === "returned" ? new ReplayPath(workflow, history.last) : undefined;
+  const usedReplacements = new Set<Step>();
+  for (const work of candidates) {
+    const isReported = journal.notesOnStep(work.key).instead !== undefined;
+    if (isReported) continue;
+    const replacement = findReplacement(workflow, work, requested, usedReplacements);
+    if (replacement) usedReplacements.add(replacement);
+    else if (!pathToReturn?.skips(work)) continue;
+    const instead = replacement?.name ?? "return";
+    journal.updateNotesOnStep(work.key, { instead });
     const task = { id: host.attempt.id, name: host.spec.name };
     const strict = host.isStrict && { strict: true as const };
     publish("etask:task:step-passed-by", { ...task, step: work.name, instead, ...strict });
   }
-  if (hasFindings) journal.passed = { ...journal.passed, steps: Object.fromEntries(passed) };
 }
 
 /**
- * Returns the new step that the handler has requested instead of the skipped `work`, if any. One of
- * the new steps must skip the work, or stand at its position. The answer is then the first unpaired
- * new step after the work's predecessor, so that several renamed steps are paired in order.
+ * Returns the new step that the handler has requested instead of `work`, if any.
+ *
+ * Say the steps `a`, `b` were renamed to `x`, `y`. Then `x` skips both recorded steps. But `a` has
+ * used it up, so `b` is paired with the next new step, `y`.
  */
 function findReplacement(
   { history }: ReplayedWorkflow,
   work: RecordedStep,
-  requested: readonly Requested[],
-  paired: ReadonlySet<Step>,
+  requested: readonly RequestedWork[],
+  used: ReadonlySet<Step>,
 ): Step | undefined {
-  // A fence is the revision at which an attempt took the task. A step is newer than the work if it
-  // has no record, or if a later attempt than the work's has created its record.
-  const fences = Array.from(history.records.values(), ({ record }) => record.fence);
-  const nextAttempt = Math.min(...fences.filter((fence) => fence > work.created));
-  const isNewer = ({ stored }: Step) => !stored || stored.created > nextAttempt;
-  const skips = ({ step, approach }: Requested) =>
-    approach.skips(work) || isSamePosition(step.facts.askedAfter ?? START, work.askedAfter);
-  const first = requested.find((each) => isNewer(each.step) && skips(each));
-  if (!first) return undefined;
+  // A record's fence is the revision at which its attempt began.
+  const attemptStarts = Array.from(history.records.values(), ({ record }) => record.fence);
+  const nextAttemptStart = Math.min(...attemptStarts.filter((start) => start > work.created));
+  const isNew = ({ stored }: Step) => !stored || stored.created > nextAttemptStart;
+  const skipsWork = ({ step, path }: RequestedWork) =>
+    path.skips(work) || isSamePosition(step.requestedAt, work.askedAfter);
+  const skipping = requested.find((each) => isNew(each.step) && skipsWork(each));
+  if (!skipping) return undefined;
+  // Search after the step that preceded the work, or from the start if that is gone too.
   const [, predecessor] = work.askedAfter;
   const later = requested.slice(requested.findIndex(({ step }) => step.key === predecessor) + 1);
-  return (later.find(({ step }) => isNewer(step) && !paired.has(step)) ?? first).step;
+  const firstUnused = later.find(({ step }) => isNew(step) && !used.has(step));
+  return (firstUnused ?? skipping).step;
 }

@@ -3,9 +3,12 @@
  *
  * The history is the ordered list of events: results of steps, ends of sleeps, signals, and winners
  * of races. Each call of the handler starts at the beginning, and receives the recorded events
- * again (a replay) before any new one. Events are delivered one at a time, by settling a step's
- * promise. The "reaction" to an event is all that the handler then does before any timer or I/O can
- * run.
+ * again before any new one. They are delivered one at a time, by settling a step's promise. The
+ * handler's "reaction" to an event is all that it then does before any timer or I/O can run.
+ *
+ * Say an earlier call awaited the step `a`, and then started `b`. Until a replay has delivered `a`,
+ * `isReplaying` is true. From then on it is false, but `hasPassed` is still true, because `b` was
+ * requested at this very position.
  */
 import { currentMicrotasks, type MicrotaskRun } from "../../../base/async/microtasks.ts";
 import type { Clock } from "../../../base/time/clock.ts";
@@ -22,27 +25,27 @@ export class History {
   readonly began: number;
   /** The position of the last delivered event. */
   last: Position = START;
-  /** Events up to this position have a fixed order already, and are delivered as recorded. */
-  end: Position = START;
+  /** Events up to here have a fixed order. The loop advances this when it records one. */
+  orderFixedUpTo: Position = START;
   /** The highest revision at which a delivered event was stored. */
   revision: Revision = 0;
-  /** Number of delivered events. */
+  /** The time of the last delivered event. It never decreases. */
+  time: number;
+  /** The number of delivered events. */
   delivered = 0;
-  /** True while the handler is reacting to the last event, before any timer or I/O can run. */
   isReacting = false;
-  /** True if the last event is the end of a race whose winner settled by itself, not by a step. */
+  /** Set by the workflow if the last event is a race that was won by I/O, not by a step. */
   followsNoStep = false;
   /** The keys of the steps whose failures the handler is receiving in this reaction. */
-  failures: readonly string[] = [];
+  failuresInReaction: readonly string[] = [];
   readonly #clock: Clock;
   /** In a replay: the run of microtasks in which the handler first used a step. */
   readonly #startedIn: MicrotaskRun | undefined;
   /**
-   * The furthest position at which an earlier call requested a step. Unlike `end`, it ignores
-   * positions that are only estimated from the records of older versions; compat(data).
+   * The furthest position at which an earlier call requested a step. It ignores positions that are
+   * only estimated from the records of older versions; compat(data).
    */
-  #reached: Position = START;
-  #time: number;
+  #furthestRequest: Position = START;
   #lastChangeAt: number;
 
   constructor(clock: Clock, records: ReadonlyMap<string, StoredStep>, takenAt: number) {
@@ -51,13 +54,13 @@ export class History {
     let began: number | undefined;
     let oldest = takenAt;
     for (const stored of records.values()) {
-      this.end = latest(this.end, reachedBy(stored));
-      this.#reached = latest(this.#reached, stored.record.askedAfter ?? START);
+      this.orderFixedUpTo = latest(this.orderFixedUpTo, reachedBy(stored));
+      this.#furthestRequest = latest(this.#furthestRequest, stored.record.askedAfter ?? START);
       began ??= stored.record.began;
       oldest = Math.min(oldest, stored.record.since ?? stored.record.at);
     }
     this.began = began ?? oldest;
-    this.#time = this.began;
+    this.time = this.began;
     this.#lastChangeAt = clock.monotonic();
     if (records.size > 0) this.#startedIn = currentMicrotasks();
   }
@@ -67,14 +70,9 @@ export class History {
     return this.#startedIn?.isOver === false;
   }
 
-  /** The time of the last delivered event. It never decreases. */
-  get time(): number {
-    return this.#time;
-  }
-
-  /** Whether an earlier call of the handler got further than this one has so far. */
+  /** Whether an earlier call requested a step at a later position than the present one. */
   get isReplaying(): boolean {
-    return compare(this.last, this.#reached) < 0;
+    return compare(this.last, this.#furthestRequest) < 0;
   }
 
   /** Milliseconds since a step was last requested or started, or an event delivered. */
@@ -83,42 +81,48 @@ export class History {
   }
 
   /**
-   * Whether an earlier call got past the present position: it requested a step here or later, or
-   * received a later event. Only records for whose keys `counts` returns true are considered.
+   * Whether an earlier call requested a step at the present position or later, or received a later
+   * event. Only the records whose keys pass `isEvidence` are considered.
    */
-  hasPassed(counts: (key: string) => boolean): boolean {
+  hasPassed(isEvidence: (key: string) => boolean): boolean {
     return [...this.records].some(([key, stored]) => {
-      const reached = reachedBy(stored);
-      const asked = stored.record.askedAfter ?? reached;
-      return counts(key) && (compare(asked, this.last) >= 0 || compare(reached, this.last) > 0);
+      const wasRequestedAhead = compare(askedAfterOf(stored), this.last) >= 0;
+      return isEvidence(key) && (wasRequestedAhead || compare(reachedBy(stored), this.last) > 0);
     });
   }
 
-  /** Notes a change: a step was requested or started, or an event delivered. */
-  moved(): void {
+  resetIdleTime(): void {
     this.#lastChangeAt = this.#clock.monotonic();
   }
 
-  /**
-   * Delivers an event by calling `settle`. Resolves when the handler has reacted to it and the
-   * microtask queue is empty.
-   */
+  /** Delivers an event by calling `settle`. Resolves when the handler's reaction is over. */
   deliver(event: StepEvent, failures: readonly string[], settle: () => void): Promise<void> {
     return new Promise((resolve) => {
-      const beginOrEndReaction = () => {
-        this.isReacting = !this.isReacting;
-        this.failures = this.isReacting ? failures : [];
-        if (!this.isReacting) return resolve();
+      const beginReaction = () => {
+        this.isReacting = true;
+        this.failuresInReaction = failures;
         this.last = latest(this.last, event.position);
         this.revision = Math.max(this.revision, event.revision);
-        this.#time = Math.max(this.#time, event.time);
+        this.time = Math.max(this.time, event.time);
         this.delivered += 1;
-        this.moved();
+        this.resetIdleTime();
         settle();
       };
-      // The first call begins the reaction and the second ends it, with no timer or I/O between.
-      this.#clock.nextTurn(beginOrEndReaction);
-      this.#clock.nextTurn(beginOrEndReaction);
+      const endReaction = () => {
+        this.isReacting = false;
+        this.failuresInReaction = [];
+        resolve();
+      };
+      // Only microtasks run between these two turns. A simulated clock may swap them, so each
+      // decides for itself what to do.
+      const onTurn = () => (this.isReacting ? endReaction() : beginReaction());
+      this.#clock.nextTurn(onTurn);
+      this.#clock.nextTurn(onTurn);
     });
   }
+}
+
+/** The position at which the handler requested a recorded step; estimated if it was not stored. */
+export function askedAfterOf(stored: StoredStep): Position {
+  return stored.record.askedAfter ?? reachedBy(stored);
 }

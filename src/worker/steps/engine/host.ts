@@ -1,18 +1,9 @@
 /**
  * The interfaces through which the workflow engine uses the attempt that it runs in, its "host". A
- * worker implements them in `attempt-steps.ts`, and the test helper `runHandler` has a stand-in.
+ * worker implements them in `attempt-steps.ts`; `runHandler` and dry runs have stand-ins.
  *
- * Terms used here:
- * - A `Part` is one conditional transaction: guards (conditions on keys) and writes.
- * - The "fence" is the revision at which the attempt took its task. It guards every write, so an
- *   attempt that has lost the task to another one can write nothing.
- * - A "function" is a `ctx.step`, and a "try" is one call of its code.
- * - An "event" is the end of a step, which the engine delivers to the handler.
- * - A handler that waits only for steps first "rests": it stays in memory, but frees its slot.
- *   Later its task "sleeps": the attempt ends, and a new one replays the handler when a step ends.
- *
- * Rule 16, cited below, says when changed code has diverged from the recorded history. The rules
- * are in `worker/steps/engine/README.md`.
+ * A handler that waits for steps first frees its slot, but stays in memory. If the wait lasts, its
+ * task goes to sleep: the attempt ends, and a new one replays the handler when a step has ended.
  */
 
 import type { Runtime } from "../../../base/async/loop.ts";
@@ -61,7 +52,7 @@ export interface Pause {
   readonly waits: Waits;
   /** The longest duration of the wait; may be `Infinity`. */
   readonly ms: number;
-  /** The handler waits for nothing but steps. */
+  /** The handler waits for nothing but steps, and so needs no slot. */
   readonly rests: boolean;
   /** Ends the wait early. */
   readonly wakeup: Wakeup;
@@ -83,9 +74,8 @@ export interface HostCommits {
   /** Stores the progress that the handler has reported, before any later commit. */
   flushProgress?(): void;
   /**
-   * Call after a write was refused. Resolves to true if `attempt`, under which it was sent, is
-   * still current, so that the task is lost. False means that the attempt has moved its own fence
-   * meanwhile, and the write can be repeated.
+   * Whether a write that was sent under `attempt` was refused because the task is lost. If not, the
+   * attempt has moved its own fence meanwhile, and the write can be repeated.
    */
   lostBy(attempt: Attempt): Promise<boolean>;
   /**
@@ -97,14 +87,12 @@ export interface HostCommits {
 
 /** The handler's slot in its worker, which it gives up while it waits for steps. */
 export interface HostSlot {
-  /** How much longer the handler may stay awake, after being idle for `idleMs`. */
+  /** How much longer the handler may stay in memory, after being idle for `idleMs`. */
   restMs(idleMs: number): number;
   /** The handler gives up its slot, because it waits for nothing but steps. */
   rest(): void;
-  /**
-   * Waits until something may have changed. Resolves to true if open steps should be read again.
-   */
-  wait(pause: Pause): Promise<boolean>;
+  /** Waits until something may have changed. Resolves to whether to read the open steps again. */
+  wait(options: Pause): Promise<boolean>;
   /** Takes a slot again, and resolves to whether that worked. `undefined` if none was given up. */
   resume(): Promise<boolean> | undefined;
   /** Called before the task sleeps. `share` is the percentage of progress per remaining child. */
@@ -118,14 +106,10 @@ export interface HostSlot {
 
 /** Applies the task's retry policy, limits and timeouts to its steps. */
 export interface HostPolicy {
-  /** The task's time limits. */
   readonly timeout: TimeoutRecord | undefined;
-  /**
-   * Decides whether a step is tried again after a try has thrown `end`. Uses the step's `retry`
-   * policy, or else the task's.
-   */
+  /** Decides whether a `ctx.step` is tried again, by its `retry` policy or else the task's. */
   judge(
-    end: unknown,
+    thrown: unknown,
     tries: number,
     retry: RetryRecord | undefined,
     isUndo: boolean,
@@ -135,10 +119,10 @@ export interface HostPolicy {
    * previous try failed in this attempt too.
    */
   claimTry(isSameAttempt: boolean): boolean;
-  /** A function has exceeded the task's time limit. */
+  /** A `ctx.step` has exceeded the task's time limit. */
   timedOut(): void;
   /** Restarts the task's timeout when the handler runs its own code, or stops it while it waits. */
-  runs(ownCode: boolean): void;
+  runs(isHandlerRunning: boolean): void;
 }
 
 /** Charges the tries of steps to the task's budgets, which are rate limits with costs. */
@@ -157,8 +141,8 @@ export interface HostBudgets {
 export type HandlerEnd = "succeeded" | "failed" | "stopped" | "retried" | "paused";
 
 /**
- * Tells a task's output streams what its steps do. To "show" a child task means to pass its streams
- * on to the readers of the workflow (`ctx.run` with `streams: true`).
+ * Tells a task's output streams what its steps do. With `streams: true`, `ctx.run` shows the
+ * streams of its child to the readers of the workflow.
  */
 export interface HostStreams {
   /** A write outside of steps was refused, and {@link requireHandled} has not seen that yet. */
@@ -168,11 +152,9 @@ export interface HostStreams {
    * the writes of the try `call`, or without it those of the handler.
    */
   requireHandled(call?: RunningTry): Promise<void> | undefined;
-  /**
-   * Called when the handler requests a step or race. Throws if the handler has misused a stream.
-   */
+  /** Called when the handler requests a step or race. Throws if it has misused a stream. */
   requests(): void;
-  /** Called before the handler receives the event of this step or race. */
+  /** Called before the handler receives the end of this step or race. */
   delivers(key: string): void;
   /** Called when the child task of this step is about to start, or has started, and is shown. */
   shows(key: string, name: string): void;
@@ -186,45 +168,44 @@ export interface HostStreams {
   end(end: HandlerEnd): Promise<void>;
 }
 
-/** The attempt in which a handler runs: a worker's, or that of `runHandler`. */
+/** The attempt in which a handler runs. */
 export interface StepsHost extends StepsDeps {
+  // The task, and the services that its steps use.
   readonly attempt: Attempt;
-  /** What was enqueued: the task's name, input and options. */
   readonly spec: SpecRecord;
-  /** Returns the position in its queue for the next child task. */
-  readonly nextSequence: IdSource;
   readonly commits: HostCommits;
   readonly slot: HostSlot;
   readonly policy: HostPolicy;
-  /** Every divergence pauses the workflow (rule 16), as with `replay: "strict"`. */
-  readonly isStrict: boolean;
-  /**
-   * Skipped sleeps and waits are no divergence. Set when a strict replay merely checks a workflow
-   * that is not strict itself.
-   */
-  readonly ignoresWaits?: boolean;
-  /** A dry run: the engine replays the history and looks for a divergence, but starts nothing. */
-  readonly isDry?: boolean;
+  readonly budgets?: HostBudgets | undefined;
+  /** Set once the task uses streams. */
+  readonly streams?: HostStreams | undefined;
   /** Encodes and decodes the user's values with the app's codec. */
   readonly coder?: Coder;
   /** The store without decoding, for the records of other tasks. */
   readonly encodedStore?: EncodedStore;
-  /** Aborts when the worker has lost its lease. */
-  readonly leaseLost?: AbortSignal;
-  /** Aborts when the store has lost writes; see `store/epochs.ts`. */
-  readonly epochEnded?: AbortSignal;
-  /** Set if the task has a budget. */
-  readonly budgets?: HostBudgets | undefined;
-  /** Set once the task uses streams. */
-  readonly streams?: HostStreams | undefined;
-  /** Why the attempt was told to stop. */
-  readonly aborted: AbortReason | undefined;
+  /** Returns the position in its queue for the next child task. */
+  readonly nextSequence: IdSource;
+  /** Returns the last successful state that this worker stored under `key`, which saves a read. */
+  ownSuccess?(key: string): StateSeen | undefined;
+
+  // How the history is replayed.
+  /** `replay: "strict"`: the workflow is paused whenever its code skips a recorded step. */
+  readonly isStrict: boolean;
+  /** Sleeps and waits may be skipped. Set for a strict check of a workflow that is not strict. */
+  readonly ignoresWaits?: boolean;
+  /** A dry run: the engine only checks whether the code fits the history, and starts nothing. */
+  readonly isDry?: boolean;
+
+  // The current call of the handler.
   /** When the handler was called, by the monotonic clock. */
   readonly calledAt: number;
   /** The handler has just been called and has not awaited anything yet. */
   readonly isCalling: boolean;
   /** The handler has just been called, and no timer or I/O can have run since. */
   readonly isBeforeIo?: boolean;
+
+  // Reasons to stop.
+  readonly aborted: AbortReason | undefined;
   /**
    * Set once the workflow is cancelled. `own` means that the worker got a cancel request for this
    * task. `found` means that a write ran into a cancel, which may be that of an ancestor.
@@ -232,32 +213,28 @@ export interface StepsHost extends StepsDeps {
   readonly cancel: "own" | "found" | undefined;
   /** The worker was told that a cancel without undos has ended the task. */
   readonly skipsUndos?: boolean;
-  /** The worker is stopping. */
+  /** Whether a cancel without undos has ended this task, or one of its ancestors. */
+  isTerminated?(): Promise<boolean>;
+  /** The worker is stopping. It still creates child tasks, unless it has lost its lease. */
   readonly isStopping: boolean;
-  /**
-   * The worker has lost its lease. A worker that merely stops still creates child tasks; this one
-   * does not.
-   */
   readonly hasLostLease?: boolean;
-  /** Returns the last successful state that this worker stored under `key`, which saves a read. */
-  ownSuccess?(key: string): StateSeen | undefined;
-  /** Called before the handler receives an event. */
+  readonly leaseLost?: AbortSignal;
+  /** Aborts when the store has lost writes; see `store/epochs.ts`. */
+  readonly epochEnded?: AbortSignal;
+
+  // What the engine tells its host.
+  /** Called before the handler receives the end of a step or race. */
   delivers(): void;
   /**
-   * Called before a step's event is delivered. Returns true if it must not be: `testApp` replays
-   * the handler instead, and a dry run ends.
+   * Called before the handler receives the end of a step. Returns true to prevent that: `testApp`
+   * replays the handler instead, and a dry run ends.
    */
   replays?(revision: Revision, isSafe: () => boolean): boolean;
-  /**
-   * Calls {@link HostStreams.shows}, creating the streams if needed. `prefix` is that of the keys
-   * of this call's steps.
-   */
+  /** Like {@link HostStreams.shows}, but creates the streams, for the steps with this `prefix`. */
   shows?(key: string, name: string, prefix: string): void;
   /** Awaited before the children of steps that a retry or `again()` has discarded are removed. */
   forgets?(steps: ReadonlyMap<string, unknown>): Promise<void>;
-  /** Whether a cancel without undos has ended this task, or one of its ancestors. */
-  isTerminated?(): Promise<boolean>;
-  /** Called when an error pauses the workflow. */
+  /** Called when an error pauses the workflow until its code is fixed. */
   pauses?(error: unknown): void;
   /** Ends the attempt, and abandons the handler where it waits. */
   leave(outcome: Outcome): void;

@@ -8,8 +8,7 @@
  * So every error that a handler gets from a step is remembered. When a rejection is unhandled,
  * etask looks up its error with `givenTo`, also through `cause`, and passes it to `forgotten`
  * instead of ending the process. The handler may still await the branch, and gets the failure then.
- * If it returns without doing so, `requireNone` fails its task with that error. The numbered rules
- * are in `worker/steps/engine/README.md`.
+ * If it returns without doing so, `requireNone` fails its task with that error.
  */
 import { systemClock } from "../../../base/time/clock.ts";
 import { causesOf } from "../../../base/values/causes.ts";
@@ -25,12 +24,12 @@ const ownersByPromise = new Map<Promise<unknown>, LooseFailures>();
 export class LooseFailures {
   /** The attempt that runs the handler; unknown in an isolated runner. */
   readonly attempt: Attempt | undefined;
+  /** Until the handler has received some error, no loose failure is possible. */
+  hasReceivedError = false;
   /** This handler's unhandled promises, each with its error. */
   readonly #unhandled = new Map<Promise<unknown>, unknown>();
-  #hasGivenError = false;
-  #closed = false;
-  /** Another attempt calls the handler again and gets the same failures. */
-  #willReplay = false;
+  /** Set when the attempt ends: whether another one calls the handler and gets these failures. */
+  #willReplay: boolean | undefined;
 
   constructor(attempt: Attempt | undefined) {
     this.attempt = attempt;
@@ -38,7 +37,7 @@ export class LooseFailures {
 
   /** Notes an error that the handler receives. */
   gives(error: unknown): void {
-    this.#hasGivenError = true;
+    this.hasReceivedError = true;
     if (typeof error === "object" && error !== null) ownersByError.set(error, this);
   }
 
@@ -46,9 +45,9 @@ export class LooseFailures {
   watch<Methods extends object>(methods: Methods): Methods {
     const watched = Object.entries(methods).map(([name, method]) => [
       name,
-      (...given: unknown[]) => {
+      (...args: unknown[]) => {
         try {
-          return method(...given);
+          return method(...args);
         } catch (error) {
           this.gives(error);
           throw error;
@@ -56,11 +55,6 @@ export class LooseFailures {
       },
     ]);
     return Object.fromEntries(watched);
-  }
-
-  /** Whether a loose failure is possible, because the handler has received some error. */
-  get mayExist(): boolean {
-    return this.#hasGivenError;
   }
 
   /** The failures of the branches that the handler has not awaited so far. */
@@ -73,12 +67,9 @@ export class LooseFailures {
     for (const reason of this.#unhandled.values()) throw reason;
   }
 
-  /**
-   * Called at the end of the attempt. `goesOn` says that another one will call the handler again.
-   */
-  close(goesOn: boolean): void {
-    this.#closed = true;
-    this.#willReplay = goesOn;
+  /** Called at the end of the attempt. */
+  close(willReplay: boolean): void {
+    this.#willReplay = willReplay;
     // Clean up in the next turn of the event loop, since Node reports the last rejections late.
     systemClock.nextTurn(() => {
       for (const promise of this.#unhandled.keys()) this.markHandled(promise);
@@ -90,9 +81,9 @@ export class LooseFailures {
    * ignored for now, because the handler or its replay may still await the promise.
    */
   forgotten(promise: Promise<unknown>, reason: unknown): boolean {
-    // Rule 7: the error of a branch that has lost its race counts as handled.
+    // The error of a branch that has lost its race counts as handled.
     if ([...causesOf(reason)].some((cause) => cause instanceof ScopeClosedError)) return true;
-    if (this.#closed) return this.#willReplay;
+    if (this.#willReplay !== undefined) return this.#willReplay;
     if (ownersByPromise.size === 0) process.on("rejectionHandled", onHandled);
     ownersByPromise.set(promise, this);
     this.#unhandled.set(promise, reason);

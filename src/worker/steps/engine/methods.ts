@@ -2,12 +2,9 @@
  * Builds the methods of `ctx` that a workflow's handler calls: `ctx.step`, `ctx.run`, `ctx.map`,
  * `ctx.sleep`, `ctx.waitFor` and so on.
  *
- * Each method checks its arguments and then "requests" a step: it registers the step with `flow`,
- * which stands for this call of the handler, and returns the step's promise. Nothing starts here;
- * the engine's loop does that later. A step's `work` is the object that implements its kind, such
- * as `FunctionWork` for `ctx.step` or `TaskWork` for `ctx.run`. Its `nature` is that kind, with the
- * name of its task or signal in `of`. A "chunk" is a task that runs several inputs of a map. The
- * numbered rules are in `worker/steps/engine/README.md`.
+ * Each method checks its arguments, registers a step with the `Workflow`, and returns the step's
+ * promise. Nothing starts here; the engine's loop does that later. A step's `work` is the object
+ * that implements its kind, such as `FunctionWork` for `ctx.step` or `TaskWork` for `ctx.run`.
  */
 
 import { InvalidOptionsError } from "../../../base/errors.ts";
@@ -61,17 +58,20 @@ import { MapWork } from "../map/map.ts";
 import { openerOf } from "../transaction/runner.ts";
 import { StepRow } from "../transaction/step-row.ts";
 import { requireFormerNames } from "./former-names.ts";
-import { callbackLost, notInChunk, type StepNature } from "./misuse.ts";
-import type { Step, StepWork } from "./step.ts";
+import { callbackLost, notInChunk, type StepType } from "./misuse.ts";
+import type { CreateWork, Step, StepWork } from "./step.ts";
 import type { Workflow } from "./workflow.ts";
 
-const RUN_OPTIONS = ["as", "formerly", ...optionsFor("step")];
+const CHILD_OPTIONS = ["as", "formerly", ...optionsFor("step")];
 const UNDO_OPTIONS = ["undo", "undoRetry", "undoIfUnsure"];
 const STEP_OPTIONS = ["retry", "timeout", "cost", "largeResult", "formerly", ...UNDO_OPTIONS];
-const MAP_OPTIONS = [...RUN_OPTIONS, "chunk", "open", "failures"];
+const RUN_OPTIONS = [...CHILD_OPTIONS, "streams", "largeResult", ...UNDO_OPTIONS];
+const MAP_OPTIONS = [...CHILD_OPTIONS, "chunk", "open", "failures"];
+const NO_MAP_STREAMS =
+  "ctx.map cannot show the streams of its tasks. Start each task with " +
+  "ctx.run(task, input, { as, streams: true }), and await them with ctx.all.";
 
-/** The options of a step, before they are checked. */
-type GivenOptions = Omit<StepOptions, "undoIfUnsure"> & { readonly undoIfUnsure?: boolean };
+type UncheckedOptions = Omit<StepOptions, "undoIfUnsure"> & { readonly undoIfUnsure?: boolean };
 
 /** What only some kinds of steps have. */
 interface RequestOptions {
@@ -86,58 +86,53 @@ export type Substitute = (step: Step, input: unknown, create: () => StepWork) =>
 /** Requests steps, and finds a step by its promise. */
 class Requester {
   readonly races: Races;
-  readonly #flow: Workflow;
+  readonly workflow: Workflow;
   readonly #substitute: Substitute | undefined;
-  readonly #steps = new WeakMap<object, Step>();
+  readonly #stepByPromise = new WeakMap<object, Step>();
   /** The child tasks behind each `ctx.all` that has only `ctx.run` steps, by its promise. */
-  readonly #joins = new WeakMap<object, StepSource>();
+  readonly #sourceByPromise = new WeakMap<object, StepSource>();
 
-  constructor(flow: Workflow, substitute: Substitute | undefined) {
-    this.#flow = flow;
+  constructor(workflow: Workflow, substitute: Substitute | undefined) {
+    this.workflow = workflow;
     this.#substitute = substitute;
-    this.races = new Races(flow, this.stepOf);
+    this.races = new Races(workflow, this.stepOf);
   }
 
   /** The step whose promise this value is, if any. */
   readonly stepOf = (part: unknown): Step | undefined =>
-    part instanceof Promise ? this.#steps.get(part) : undefined;
+    part instanceof Promise ? this.#stepByPromise.get(part) : undefined;
 
-  /** Requests a step and returns its promise. `create` builds the step's work. */
-  request(
-    name: string,
-    nature: StepNature,
-    create: (step: Step) => StepWork,
-    { input, undo, formerly }: RequestOptions = {},
-  ) {
-    if (undo && this.#flow.host.spec.chunk) throw notInChunk(`The undo of the step ${name}`);
+  /** Requests a step and returns its promise. */
+  request(name: string, type: StepType, create: CreateWork, options: RequestOptions = {}) {
+    const { input, undo, formerly } = options;
+    if (undo && this.workflow.host.spec.chunk) throw notInChunk(`The undo of the step ${name}`);
     const names = formerly === undefined ? undefined : requireFormerNames(name, formerly);
-    const accept = (step: Step) => {
+    const createWork = (step: Step) => {
       const createDefault = () => withStepNameInErrors(name, () => create(step));
       const work = this.#substitute?.(step, input, createDefault) ?? createDefault();
-      this.#steps.set(step.promise, step);
+      this.#stepByPromise.set(step.promise, step);
+      // A race has no name, so the step before it helps to identify it.
       this.races.saw(step);
-      this.#flow.onRequest?.(step, input);
-      if (undo) this.#flow.undos.add(step, undo);
+      this.workflow.onRequest?.(step, input);
+      if (undo) this.workflow.undos.add(step, undo);
       return work;
     };
-    return this.#flow.request(name, nature, accept, names) as Promise<never>;
+    return this.workflow.request(name, type, createWork, names) as Promise<never>;
   }
 
   /** Remembers a `ctx.all` of child tasks, so that its promise can be the input of a `ctx.run`. */
-  joined(promise: Promise<unknown>, parts: object): void {
+  noteCtxAll(promise: Promise<unknown>, parts: object): void {
     const steps = Object.values(parts).map((part) => this.stepOf(part)?.work);
     if (!steps.every((work) => work instanceof TaskWork)) return;
     const shape = Array.isArray(parts) ? { list: 1 as const } : { names: Object.keys(parts) };
-    this.#joins.set(promise, { steps, ...shape });
+    this.#sourceByPromise.set(promise, { steps, ...shape });
   }
 
-  /**
-   * If the input of a `ctx.run` is a promise, returns the child tasks whose results it stands for.
-   */
+  /** If the input of a `ctx.run` is a promise, returns the child tasks that it stands for. */
   sourceOf(input: unknown): StepSource | undefined {
     if (!(input instanceof Promise)) return undefined;
     const work = this.stepOf(input)?.work;
-    const source = work instanceof TaskWork ? { steps: [work] } : this.#joins.get(input);
+    const source = work instanceof TaskWork ? { steps: [work] } : this.#sourceByPromise.get(input);
     if (source) return source;
     throw new InvalidOptionsError(
       "The input of ctx.run is a promise that does not come from ctx.run or from a ctx.all of " +
@@ -147,12 +142,12 @@ class Requester {
 }
 
 /** The methods for one call of a handler. The test helper `runHandler` passes `substitute`. */
-export function stepMethods(flow: Workflow, substitute?: Substitute): TaskSteps {
-  const steps = new Requester(flow, substitute);
+export function stepMethods(workflow: Workflow, substitute?: Substitute): TaskSteps {
+  const requester = new Requester(workflow, substitute);
   // `watch` notes errors that the methods throw, so that an unawaited one cannot end the process.
-  return flow.looseFailures.watch({
-    now: () => flow.history.time,
-    step: (name: string, work: (step: StepContext) => unknown, options: GivenOptions = {}) => {
+  return workflow.looseFailures.watch({
+    now: () => workflow.history.time,
+    step: (name: string, work: (step: StepContext) => unknown, options: UncheckedOptions = {}) => {
       if (typeof name !== "string") {
         throw misused('ctx.step takes a name first, as in ctx.step("charge", () => …)', name);
       }
@@ -164,71 +159,71 @@ export function stepMethods(flow: Workflow, substitute?: Substitute): TaskSteps 
       const create = (step: Step) => new FunctionWork(step, work, options);
       const undo = parseUndo(name, options);
       const { formerly } = options;
-      return steps.request(name, { kind: "function" }, create, { undo, formerly });
+      return requester.request(name, { kind: "function" }, create, { undo, formerly });
     },
     transaction: (name, db, work, options = {}) =>
-      requestTransaction(steps, name, db, work, options),
-    run: (given: unknown, input?: unknown, all: RunOptions & GivenOptions = {}) => {
-      requireTask("ctx.run", given);
-      requireKnownKeys("ctx.run", all, [...RUN_OPTIONS, "streams", "largeResult", ...UNDO_OPTIONS]);
-      if (all.streams !== undefined) requireBoolean("streams", all.streams);
-      if (all.largeResult !== undefined) requireBoolean("largeResult", all.largeResult);
-      const { undo: _undo, undoRetry: _retry, undoIfUnsure: _unsure, formerly, ...options } = all;
-      const task = withOptions(given as RegisteredTask, options);
-      const { as = task.name, ...rest } = options;
-      // `timeout` limits the child task, so it must not apply to the undo.
-      const { timeout: _ofTask, ...policy } = all;
-      const create = (step: Step) => new TaskWork(step, task, input, rest, steps.sourceOf(input));
-      const undo = parseUndo(as, policy);
-      return steps.request(as, natureOf("task", task), create, { input, undo, formerly });
-    },
-    map: (given, inputs, options: MapOptions = {}) => {
-      const task = withOptions(requireTask("ctx.map", given), options);
+      requestTransaction(requester, name, db, work, options),
+    run: (task: unknown, input?: unknown, options: RunOptions & UncheckedOptions = {}) =>
+      requestRun(requester, requireTask("ctx.run", task), input, options),
+    map: (definition, inputs, options: MapOptions = {}) => {
+      const task = withOptions(requireTask("ctx.map", definition), options);
       if (!isSource(inputs)) throw misused("ctx.map takes a list or an iterable of inputs", inputs);
-      requireMapOptions(options);
+      if (Object(options).streams !== undefined) throw new InvalidOptionsError(NO_MAP_STREAMS);
+      requireKnownKeys("ctx.map", options, MAP_OPTIONS);
       // Steps among the inputs count as awaited, even in a replay that does not read the inputs.
-      for (const step of Array.isArray(inputs) ? inputs.map(steps.stepOf) : []) {
+      for (const step of Array.isArray(inputs) ? inputs.map(requester.stepOf) : []) {
         if (step) step.isInput = true;
       }
-      const { as = task.name, formerly, ...rest } = options;
-      const create = (step: Step) => new MapWork(step, task, inputs, rest);
-      const input = { inputs, ...rest };
-      return steps.request(as, natureOf("tasks", task), create, { input, formerly });
+      const { as = task.name, formerly, ...mapOptions } = options;
+      const create = (step: Step) => new MapWork(step, task, inputs, mapOptions);
+      const input = { inputs, ...mapOptions };
+      return requester.request(as, typeOf("tasks", task), create, { input, formerly });
     },
     all: (parts, ...extra) => {
       requireNoOptions("ctx.all", extra);
-      const promise = all(parts, steps.stepOf);
-      steps.joined(promise, parts);
+      const promise = combine(parts, requester.stepOf);
+      requester.noteCtxAll(promise, parts);
       return promise as Promise<never>;
     },
     race: (parts: unknown, extra?: unknown) => {
       if (extra !== undefined)
         throw misused("ctx.race takes one argument; make the timeout a branch", extra);
-      return steps.races.race(parts) as Promise<never>;
+      return requester.races.race(parts) as Promise<never>;
     },
-    ...waitingMethods(flow, steps),
-    callback: (name, options = {}) => openCallback(flow, steps, name, options) as Promise<never>,
-    since: (name) => flow.since(name),
+    ...waitingMethods(requester),
+    callback: (name, options = {}) => openCallback(requester, name, options) as Promise<never>,
+    since: (name) => workflow.since(name),
   } satisfies TaskSteps);
 }
 
-function requireMapOptions(options: MapOptions): void {
-  if (Object(options).streams !== undefined) {
-    throw new InvalidOptionsError(
-      "ctx.map cannot show the streams of its tasks. Start each task with " +
-        "ctx.run(task, input, { as, streams: true }), and await them with ctx.all.",
-    );
-  }
-  requireKnownKeys("ctx.map", options, MAP_OPTIONS);
+function requestRun(
+  requester: Requester,
+  definition: RegisteredTask,
+  input: unknown,
+  options: RunOptions & UncheckedOptions,
+): Promise<never> {
+  requireKnownKeys("ctx.run", options, RUN_OPTIONS);
+  if (options.streams !== undefined) requireBoolean("streams", options.streams);
+  if (options.largeResult !== undefined) requireBoolean("largeResult", options.largeResult);
+  // The options for the undo and the former names are of no concern to the task.
+  const { undo: _undo, undoRetry: _retry, undoIfUnsure: _unsure, formerly, ...ofTask } = options;
+  const task = withOptions(definition, ofTask);
+  const { as = task.name, ...ofChild } = ofTask;
+  // The undo gets all options but `timeout`, which limits the child task.
+  const { timeout: _timeout, ...ofUndo } = options;
+  const undo = parseUndo(as, ofUndo);
+  const create = (step: Step) =>
+    new TaskWork(step, task, input, ofChild, requester.sourceOf(input));
+  return requester.request(as, typeOf("task", task), create, { input, undo, formerly });
 }
 
 /** `ctx.transaction`: a function step whose result commits as a row in the user's transaction. */
 function requestTransaction(
-  steps: Requester,
+  requester: Requester,
   name: string,
   db: unknown,
   work: (tx: never, step: StepContext) => unknown,
-  options: GivenOptions,
+  options: UncheckedOptions,
 ): Promise<never> {
   const usage = 'as in ctx.transaction("book", db, (tx) => …)';
   // Only types are shown, because a database may hold a password.
@@ -242,17 +237,15 @@ function requestTransaction(
   const create = (step: Step) => new FunctionWork(step, call, options, new StepRow(step, open));
   // If the step has no recorded result, it may still have committed. So its undo is always
   // considered, and the row in the database decides whether there is something to undo.
-  const given = parseUndo(name, options);
-  const undo = given && { ...given, ifUnsure: true };
-  return steps.request(name, { kind: "function" }, create, { undo });
+  const parsed = parseUndo(name, options);
+  const undo = parsed && { ...parsed, ifUnsure: true };
+  return requester.request(name, { kind: "function" }, create, { undo });
 }
 
 /** The methods for timers and signals. */
-function waitingMethods(
-  flow: Workflow,
-  steps: Requester,
-): Pick<TaskSteps, "sleep" | "waitFor" | "answer"> {
-  const now = () => flow.host.runtime.clock.now();
+function waitingMethods(requester: Requester): Pick<TaskSteps, "sleep" | "waitFor" | "answer"> {
+  const { workflow } = requester;
+  const now = () => workflow.host.runtime.clock.now();
   return {
     sleep: (name, time, ...extra) => {
       requireNoOptions("ctx.sleep", extra);
@@ -260,42 +253,34 @@ function waitingMethods(
         throw misused('ctx.sleep takes a name and a time, as in ctx.sleep("wait", "1h")', name);
       }
       const create = (step: Step) => new WaitWork(step, undefined, () => dueOf(time, now()));
-      return steps.request(name, { kind: "time" }, create);
+      return requester.request(name, { kind: "time" }, create);
     },
     waitFor: (signal: Signal, options: SignalOptions = {}) => {
-      if (typeof options !== "object") {
-        throw misused(
-          'ctx.waitFor takes its options as an object, as in { timeout: "1h" }',
-          options,
-        );
-      }
+      const usage = 'ctx.waitFor takes its options as an object, as in { timeout: "1h" }';
+      if (typeof options !== "object") throw misused(usage, options);
       requireKnownKeys("ctx.waitFor", options, ["timeout", "as", "warnAfter"]);
       const of = signalName(signal);
       const { timeout, as = of } = options;
       const due = () => timeoutAt(now(), timeout);
       const warnMs = warnMsOf(options);
       const create = (step: Step) => new WaitWork(step, of, due, warnMs);
-      return steps.request(as, { kind: "signal", of }, create);
+      return requester.request(as, { kind: "signal", of }, create);
     },
     answer: (signal, answer, options = {}) => {
       requireKnownKeys("ctx.answer", options, ["as"]);
-      const as = options.as === undefined ? undefined : flow.prefix + options.as;
-      flow.answers.give(signalName(signal, "ctx.answer"), answer, as);
+      const as = options.as === undefined ? undefined : workflow.prefix + options.as;
+      workflow.answers.give(signalName(signal, "ctx.answer"), answer, as);
     },
   };
 }
 
 /**
- * `ctx.callback` (rule 15). A callback is two steps. The first records a random seed, from which
- * the token is derived. The second waits for the value that somebody sends with that token.
+ * `ctx.callback`. A callback is two steps. The first records a random seed, from which the token is
+ * derived. The second waits for the value that somebody sends with that token.
  */
-function openCallback(
-  flow: Workflow,
-  steps: Requester,
-  name: string,
-  options: CallbackOptions,
-): Promise<Callback> {
-  const { spec, attempt, runtime } = flow.host;
+function openCallback(requester: Requester, name: string, options: CallbackOptions) {
+  const { workflow } = requester;
+  const { spec, attempt, runtime } = workflow.host;
   if (typeof name !== "string") {
     throw misused('ctx.callback takes a name first, as in ctx.callback("approve")', name);
   }
@@ -306,13 +291,15 @@ function openCallback(
   const warnMs = warnMsOf(options);
   const key = currentKey(spec, keyOfStep(name, "signal"));
   const due = () => timeoutAt(runtime.clock.now(), timeout);
-  const draw = (step: Step) => new FunctionWork(step, () => secureBytes(32).toString("base64"), {});
-  const seeded = steps.request(seedStepOf(key), { kind: "function", of: CALLBACK_SEED }, draw);
-  const opened = async () => {
-    const token = callbackToken(attempt.id, key, await seeded);
-    const create = (step: Step) => new CallbackWork(step, due, schema, warnMs);
-    const wait = steps.request(name, { kind: "signal", of: callbackSignal(key) }, create);
-    const step = steps.stepOf(wait);
+  const randomSeed = () => secureBytes(32).toString("base64");
+  const createSeed = (step: Step) => new FunctionWork(step, randomSeed, {});
+  const createWait = (step: Step) => new CallbackWork(step, due, schema, warnMs);
+  const seedType = { kind: "function", of: CALLBACK_SEED } as const;
+  const seed = requester.request(seedStepOf(key), seedType, createSeed);
+  const open = async (): Promise<Callback> => {
+    const token = callbackToken(attempt.id, key, await seed);
+    const wait = requester.request(name, { kind: "signal", of: callbackSignal(key) }, createWait);
+    const step = requester.stepOf(wait);
     // Without a step the request was refused, and `wait` rejects.
     if (!step) return wait;
     step.isOptional = true;
@@ -320,26 +307,28 @@ function openCallback(
     const result = () => {
       if (step.work instanceof CallbackWork && step.work.isStopped) {
         const error = callbackLost(name);
-        flow.looseFailures.gives(error);
+        workflow.looseFailures.gives(error);
         return Promise.reject(error);
       }
       // The wait belongs to the race branch that first calls `result()`, and stops if that loses.
-      if (!wasResultCalled && !flow.call && !flow.scope.closed) step.joins(flow.scope);
+      // Code inside a step, or in a branch that has lost already, does not take it over.
+      const mayTakeOver = !wasResultCalled && !workflow.call && !workflow.scope.closed;
+      if (mayTakeOver) step.joins(workflow.scope);
       wasResultCalled = true;
       return wait;
     };
     return { token, result };
   };
-  return opened().catch((error) => {
-    flow.looseFailures.gives(error);
+  // As with errors that the methods throw, an unawaited rejection must not end the process.
+  return open().catch((error) => {
+    workflow.looseFailures.gives(error);
     throw error;
   });
 }
 
 function warnMsOf({ warnAfter }: Pick<SignalOptions, "warnAfter">): number | undefined {
-  return warnAfter === undefined
-    ? undefined
-    : durationMs("warnAfter", warnAfter, 1_000, TEN_YEARS_MS);
+  if (warnAfter === undefined) return undefined;
+  return durationMs("warnAfter", warnAfter, 1_000, TEN_YEARS_MS);
 }
 
 function timeoutAt(now: number, timeout: Duration | undefined): number | undefined {
@@ -347,18 +336,16 @@ function timeoutAt(now: number, timeout: Duration | undefined): number | undefin
 }
 
 /** A negative duration, as from `deadline - ctx.now()`, is due now. */
-function waitMs(option: string, given: Duration): number {
+function waitMs(option: string, duration: Duration): number {
   const isNegative =
-    typeof given === "string"
-      ? given.startsWith("-") && parseDuration(given.slice(1)) !== undefined
-      : Number.isFinite(given) && given < 0;
-  return isNegative ? 0 : durationMs(option, given, 0, TEN_YEARS_MS);
+    typeof duration === "string"
+      ? duration.startsWith("-") && parseDuration(duration.slice(1)) !== undefined
+      : Number.isFinite(duration) && duration < 0;
+  return isNegative ? 0 : durationMs(option, duration, 0, TEN_YEARS_MS);
 }
 
-/**
- * Checks a step's undo options and returns its undo, if any. A mistake shows now, not at the undo.
- */
-function parseUndo(name: string, options: GivenOptions): Undo | undefined {
+/** Checks a step's undo options and returns its undo. So a mistake shows now, not at the undo. */
+function parseUndo(name: string, options: UncheckedOptions): Undo | undefined {
   const { undo, undoRetry, undoIfUnsure: ifUnsure = false, retry, timeout } = options;
   if (typeof ifUnsure !== "boolean") {
     throw misused(`Step ${name}: undoIfUnsure must be true or false`, ifUnsure);
@@ -391,40 +378,39 @@ function withStepNameInErrors<Out>(name: string, create: () => Out): Out {
 }
 
 /** `kindOf` gives the name of the task that a worker must know, and `undefined` for a canvas. */
-function natureOf(kind: "task" | "tasks", { name }: RegisteredTask): StepNature {
+function typeOf(kind: "task" | "tasks", { name }: RegisteredTask): StepType {
   return { kind, of: kindOf(name) ?? name };
 }
 
-/**
- * `ctx.all`: like `Promise.all`, for a list or an object. The steps among the parts count as
- * awaited only once code awaits the combined promise. They then share one listener, `group`, which
- * tells the engine that the handler needs all of them before it can continue.
- */
-function all(parts: unknown, stepOf: (part: unknown) => Step | undefined): Promise<unknown> {
+/** `ctx.all`: like `Promise.all`, for a list or an object. */
+function combine(parts: unknown, stepOf: (part: unknown) => Step | undefined): Promise<unknown> {
   if (typeof parts !== "object" || parts === null || parts instanceof Promise) {
     throw misused("ctx.all takes a list or an object, as in ctx.all([one, two])", parts);
   }
-  const given = Object.values(parts);
+  const values = Object.values(parts);
   const names = Object.keys(parts);
-  const uncalled = names.find((_, index) => typeof given[index] === "function");
+  const uncalled = names.find((_, index) => typeof values[index] === "function");
   if (uncalled !== undefined) {
     throw new InvalidOptionsError(
       `Part ${uncalled} of ctx.all is a function, which ctx.all does not call. Call it and pass ` +
         "the promise.",
     );
   }
-  const values = Promise.all(given.map((part) => (stepOf(part) ? unobserved(part) : part)));
-  const named = (results: readonly unknown[]) =>
-    Object.fromEntries(names.map((name, index) => [name, results[index]]));
-  const group: Listeners = new Listeners(() => {
-    for (const part of given) stepOf(part)?.listeners.add(group);
+  // The engine tracks which steps are awaited. This `Promise.all` must not count as awaiting them.
+  const results = Promise.all(values.map((part) => (stepOf(part) ? unobserved(part) : part)));
+  const toObject = (list: readonly unknown[]) =>
+    Object.fromEntries(names.map((name, index) => [name, list[index]]));
+  // They count as awaited only once code awaits the combined promise. They then share its
+  // listeners, which tells the engine that the handler needs all of them to continue.
+  const listeners: Listeners = new Listeners(() => {
+    for (const part of values) stepOf(part)?.listeners.add(listeners);
   });
-  return observed(Array.isArray(parts) ? values : values.then(named), group);
+  return observed(Array.isArray(parts) ? results : results.then(toObject), listeners);
 }
 
-function requireTask(method: string, given: unknown): RegisteredTask {
-  if (isTask(given)) return given;
-  throw misused(`${method} takes a task first, then its input`, given);
+function requireTask(method: string, task: unknown): RegisteredTask {
+  if (isTask(task)) return task;
+  throw misused(`${method} takes a task first, then its input`, task);
 }
 
 /**

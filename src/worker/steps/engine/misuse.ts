@@ -1,15 +1,14 @@
 /**
  * The errors that a workflow gets for using steps wrongly, such as two steps with one name. Each
- * message says what to do about it. A "function" is a `ctx.step`, and a "chunk" is a task that runs
- * several inputs of a `ctx.map`.
+ * message says what to do about it.
  */
 import { firstFew } from "../../../base/text/first-few.ts";
 import { shown } from "../../../base/values/options.ts";
 import { ScopeClosedError, StepMisusedError } from "../../../task/define/steps.ts";
 import { STEPS_MAX, type StepKind, type StoredStep } from "../../../task/steps/step-record.ts";
 
-/** The kind of a step, and the name of its task or signal if it has one. */
-export interface StepNature {
+/** What a step does, apart from its name. */
+export interface StepType {
   readonly kind: StepKind;
   /** The name of the task or signal. */
   readonly of?: string | undefined;
@@ -30,42 +29,25 @@ export interface StepName {
   readonly key: string;
 }
 
-/**
- * Compares a step's record with what the code requests under that name now (`is`). Returns an error
- * if the kind, the task or the signal differs, and `undefined` if they match.
- */
-export function changed(
+/** Returns an error if a step's record has another kind, task or signal than the step has now. */
+export function typeMismatch(
   { name, key }: StepName,
   { record }: StoredStep,
-  is: StepNature,
+  now: StepType,
 ): StepMisusedError | undefined {
-  // A record omits `of` if it equals the key. In a record without `late`, a missing `of` is treated
-  // as unknown.
+  // A record omits `of` if it equals the key. Without `late`, a missing `of` counts as unknown.
   const { kind, late, of = late === undefined ? undefined : key } = record;
-  const isOther = of !== undefined && is.of !== undefined && of !== is.of;
-  if (kind === is.kind && !isOther) return undefined;
+  const hasOtherTarget = of !== undefined && now.of !== undefined && of !== now.of;
+  if (kind === now.kind && !hasOtherTarget) return undefined;
   return new StepMisusedError(
-    `The step ${name} was recorded as ${STEP_KIND_TEXTS[kind](of)} but is now ${STEP_KIND_TEXTS[is.kind](is.of)}. ` +
+    `The step ${name} was recorded as ${STEP_KIND_TEXTS[kind](of)} but is now ${STEP_KIND_TEXTS[now.kind](now.of)}. ` +
       "Roll back, or keep the old step for older workflows with ctx.since, then retry the task. " +
       "Under a new name alone, the step would run a second time.",
   );
 }
 
-/**
- * Returns an error if a step is requested inside the function of the step `around`, or if its key
- * is among those that the handler has already requested (`asked`).
- */
-export function misuseBy(
-  { name, key }: StepName,
-  around: string | undefined,
-  asked: ReadonlyMap<string, unknown>,
-): StepMisusedError | undefined {
-  if (around !== undefined) return withinAnother(around, name);
-  return asked.has(key) ? sameName(name) : undefined;
-}
-
 /** The error for two steps with the same name. */
-function sameName(name: string): StepMisusedError {
+export function sameName(name: string): StepMisusedError {
   return new StepMisusedError(
     `There are two steps named ${name}. Give each step its own name; for ctx.run, ctx.map and ` +
       'ctx.waitFor use the option "as", as in { as: "page-7" }. Keep the name of the first ' +
@@ -84,7 +66,7 @@ export function nameTaken(name: string, first: string, second: string): StepMisu
 }
 
 /** The error for a step within the function of another one. */
-function withinAnother(outer: string, name: string): StepMisusedError {
+export function withinAnother(outer: string, name: string): StepMisusedError {
   return new StepMisusedError(
     `The step ${name} was called inside the step ${outer}. Steps cannot be nested: call both ` +
       "from the handler.",
@@ -116,14 +98,14 @@ export function undoMissing(
   );
 }
 
-/** The error for an undo, a callback or `again` in the handler of a chunk. */
+/** The error for an undo, a callback or `again` in a task that runs several inputs of a map. */
 export function notInChunk(what: string): StepMisusedError {
   return new StepMisusedError(
     `${what} needs a task of its own, but this one runs in a chunk. Remove the chunk option.`,
   );
 }
 
-/** The error for `again` as the result of a function. */
+/** The error for `again` as the result of a `ctx.step`. */
 export function againWithin(name: string): StepMisusedError {
   return new StepMisusedError(
     `The step ${name} returned again(), which only a handler can. Return the next input from the ` +
@@ -162,11 +144,11 @@ export function callbackLost(name: string): ScopeClosedError {
   );
 }
 
-/** The error for one step too many. `passed` counts recorded steps that are no longer requested. */
-export function tooMany(name: string, passed: number): StepMisusedError {
-  const left = passed === 0 ? "" : `, and no longer calls ${passed} of the recorded steps`;
+/** The error for one step too many. `skipped` is a number of recorded steps. */
+export function tooMany(name: string, skipped: number): StepMisusedError {
+  const note = skipped === 0 ? "" : `, and no longer calls ${skipped} of the recorded steps`;
   return new StepMisusedError(
-    `A task can have at most ${STEPS_MAX} steps. The handler calls one more, ${name}${left}. ` +
+    `A task can have at most ${STEPS_MAX} steps. The handler calls one more, ${name}${note}. ` +
       "To go on, return again(input) in place of that step, with an input that says where to " +
       "continue. Returning it earlier would repeat the steps after that point.",
   );

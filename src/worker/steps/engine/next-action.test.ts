@@ -1,10 +1,12 @@
 import { expect, test } from "vitest";
 import { START } from "../../../task/steps/history-position.ts";
-import { nextAction, type RunStatus, type StepStatus } from "./next-action.ts";
+import { nextAction, type RunStatus } from "./next-action.ts";
+import type { Step } from "./step.ts";
 import type { StepState } from "./step-state.ts";
 
-type Named = StepStatus & { readonly name: string };
-type More = Partial<StepStatus>;
+/** What the decision reads of a step, and the name by which the cases refer to it. */
+type Named = Pick<Step, "name" | "key" | "kind" | "state" | "timer" | "interest" | "isLost">;
+type More = Partial<Named>;
 
 const NOW = 1_000;
 const RUN: RunStatus = {
@@ -18,8 +20,12 @@ const RUN: RunStatus = {
   isCancelled: false,
   undoReplay: undefined,
   isStopping: false,
-  restMs: () => 5_000,
+  msUntilSleep: () => 5_000,
   holdMs: () => 0,
+  hasLostLease: false,
+  isDry: false,
+  divergence: () => undefined,
+  hasUnusedSince: () => false,
 };
 
 function step(name: string, kind: Named["kind"], state: StepState, more: More = {}): Named {
@@ -65,7 +71,7 @@ const CASES: [what: string, steps: Named[], action: string, run?: Partial<RunSta
   ["a signal in time beats a due timer", [sleep("t", 600), signal("s", 20)], "record s"],
   ["a timer beats a late signal", [sleep("t", 400), signal("s", 20)], "record t"],
   ["an earlier signal beats a later request", [sleep("t", 400, 21), signal("s", 20)], "record s"],
-  ["a timer never ends early", [sleep("t", 1_500), signal("s", 20, 2_000)], "postpone t"],
+  ["a timer never ends early", [sleep("t", 1_500), signal("s", 20, 2_000)], "store timer again t"],
   [
     "a wait that has lost takes no signal",
     [signal("s", 20, 500, { interest: "no longer" }), sleep("t", 1_200)],
@@ -74,12 +80,12 @@ const CASES: [what: string, steps: Named[], action: string, run?: Partial<RunSta
   ["an event comes before a further try", [paused("f", 900), signal("s", 20)], "record s"],
   ["a further try starts when it is due", [paused("f", 900), open("s")], "start f"],
   ["a loser does not start", [ready("f", { isLost: true }), open("s")], "wait 5000"],
-  ["a handler sleeps when it has rested", [open("s")], "sleep", { restMs: () => 0 }],
+  ["a handler sleeps when it has rested", [open("s")], "sleep", { msUntilSleep: () => 0 }],
   [
     "a handler does not sleep on an event that is held",
     [ended("a", 20)],
     "wait 30",
-    { restMs: () => 0, holdMs: ([revision]) => (revision === 20 ? 30 : 0) },
+    { msUntilSleep: () => 0, holdMs: ([revision]) => (revision === 20 ? 30 : 0) },
   ],
   ["a stop gives the task back", [ready("f"), open("s")], "release", { isStopping: true }],
   ["a cancel starts nothing", [ready("f"), ended("task", 20, "task")], "cancel", CANCEL],
@@ -87,7 +93,7 @@ const CASES: [what: string, steps: Named[], action: string, run?: Partial<RunSta
 ];
 
 test.each(CASES)("next action: %s", (_, steps, expected, run) => {
-  const action = nextAction(steps, { ...RUN, ...run }, NOW);
+  const action = nextAction(steps as Step[], { ...RUN, ...run }, NOW);
   const about = [
     ...("step" in action ? [action.step.name] : []),
     ...("steps" in action ? action.steps.map(({ name }) => name) : []),

@@ -5,8 +5,8 @@
  * The first of these that applies is chosen:
  * 1. Check the inputs of new steps.
  * 2. Replay: deliver the next recorded event. Nothing starts meanwhile.
- * 3. Pause the workflow if its code has diverged from the history.
- * 4. Start new functions (`ctx.step`) and maps.
+ * 3. Pause the workflow if its code no longer fits the history.
+ * 4. Start new `ctx.step`s and maps.
  * 5. Choose one new event, record it, and deliver it.
  * 6. Start the retries of steps that are due.
  * 7. Create child tasks and wait. If nothing happens for long enough, put the task to sleep.
@@ -15,9 +15,7 @@
  *
  * An "event" is the end of a step, and to "deliver" it is to settle the step's promise. A step is
  * `open` while it waits for a task or signal, `arrived` once the store has that, and `ended` once
- * its event is recorded. A race is `decided` when a branch has settled. A step `isLost` if its
- * branch has lost a race. An event is "held" while a replay waits for a branch to finish its own
- * I/O. The numbered rules are in `worker/steps/engine/README.md`.
+ * its event is recorded. `step-state.ts` has all states, and this folder's README the rules.
  */
 
 import type { Revision } from "../../../store/store.ts";
@@ -29,22 +27,17 @@ import type { RecordedStep } from "./divergence-records.ts";
 import type { Step } from "./step.ts";
 import type { StepEvent, StepState } from "./step-state.ts";
 
-/** What the decision needs to know of a step. */
-export type StepStatus = Pick<Step, "key" | "kind" | "state" | "timer" | "interest" | "isLost">;
-
 /** What the decision needs to know of the attempt. */
 export interface RunStatus {
   /** The position of the last delivered event. */
   readonly last: Position;
   /** Events up to here were delivered by an earlier call, or have been recorded as the next one. */
   readonly historyEnd: Position;
-  /** The revision at which the attempt took the task. Lower revisions are from earlier attempts. */
+  /** Lower revisions are from earlier attempts. */
   readonly fence: Revision;
-  /**
-   * Whether all records are stored. `queued`: some wait for a write. `writing`: one is under way.
-   */
+  /** Whether all records are stored, some wait for a write, or a write is under way. */
   readonly journal: "saved" | "queued" | "writing";
-  /** A function runs, or other work in the background. */
+  /** A `ctx.step` runs, or other work in the background. */
   readonly isWorking: boolean;
   readonly isCancelled: boolean;
   /** Set while the handler is replayed for the undos of its steps. */
@@ -52,88 +45,73 @@ export interface RunStatus {
   /** The worker is stopping, or has to give the task back. */
   readonly isStopping: boolean;
   /** The worker has lost its lease, so not even child tasks may be created. */
-  readonly hasLostLease?: boolean;
+  readonly hasLostLease: boolean;
   /** When the handler last stopped waiting. */
   readonly wokeAt: number;
-  /** How much longer the handler may stay awake without any change. */
-  restMs(): number;
+  /** How much longer the handler may stay in memory without any change. */
+  msUntilSleep(): number;
   /**
-   * How much longer an event at `position` is held, because a branch has yet to request a step that
-   * came before this event in an earlier call. `END` stands for any new event.
+   * How much longer an event at `position` must be held back, for a branch that is doing I/O before
+   * a step that once came before this event. `END` stands for any new event.
    */
   holdMs(position: Position): number;
   /** The history is only replayed: nothing is written or started. */
-  readonly isDry?: boolean;
-  /** The divergence that pauses the workflow, unless the handler ends it within `holdMs`. */
-  divergence?(): (Divergence & { readonly holdMs: number }) | undefined;
+  readonly isDry: boolean;
+  /** The divergence that pauses the workflow, unless the handler ends it within `graceMs`. */
+  divergence(): (Divergence & { readonly graceMs: number }) | undefined;
   /** Whether a `ctx.since` is recorded as true, although this code has taken the other path. */
-  hasUnusedMarker?(): boolean;
+  hasUnusedSince(): boolean;
 }
 
-/** What the loop is to do. */
-export type Action<S> =
-  | { readonly do: "check" | "start"; readonly steps: readonly S[] }
-  /**
-   * With `rests`, the handler frees its slot first, so that one of these child tasks may get it.
-   */
-  | { readonly do: "start tasks"; readonly steps: readonly S[]; readonly rests: boolean }
-  | { readonly do: "read"; readonly steps: readonly S[] }
+/** What the loop is to do. With `freesSlot`, the handler first gives up its slot in the worker. */
+export type Action =
+  | { readonly do: "check" | "start" | "read"; readonly steps: readonly Step[] }
+  | { readonly do: "start tasks"; readonly steps: readonly Step[]; readonly freesSlot: boolean }
   /** Records the step's end: by its timer, or by the arrival of its signal or result. */
-  | { readonly do: "record"; readonly step: S; readonly cause: "timer" | "arrival" }
-  /** `postpone` stores the step's timer again, so that all events stored so far come before it. */
-  | { readonly do: "deliver" | "postpone"; readonly step: S }
-  /** Waits until something changes, at most for `ms`. With `rests`, the handler frees its slot. */
-  | { readonly do: "wait"; readonly ms: number; readonly rests: boolean }
-  /**
-   * Before a pause, waits at most `ms` for the handler to request the steps that it has skipped.
-   */
-  | { readonly do: "hold"; readonly ms: number }
+  | { readonly do: "record"; readonly step: Step; readonly cause: "timer" | "arrival" }
+  /** A timer that is stored again comes after all events that are stored so far. */
+  | { readonly do: "deliver" | "store timer again"; readonly step: Step }
+  /** Waits until something changes, at most for `ms`. */
+  | { readonly do: "wait"; readonly ms: number; readonly freesSlot: boolean }
+  /** Before a pause, waits at most `ms` for the handler to request the step that it skipped. */
+  | { readonly do: "wait for skipped"; readonly ms: number }
   /** Reads whether a signal has come for a recorded wait that the handler has skipped. */
   | { readonly do: "read signal"; readonly wait: RecordedStep }
-  | { readonly do: "pause"; readonly divergence: Divergence }
-  /** Releases the task without storing what the handler has requested. */
-  | { readonly do: "abandon" }
-  /**
-   * `withdraw markers` sets unused `ctx.since` answers to false. `flush` stores queued records.
-   * `release` requeues the task. `undo` ends the replay and begins the undos.
-   */
-  | { readonly do: "withdraw markers" | "flush" | "sleep" | "release" | "cancel" | "undo" };
+  | ({ readonly do: "pause" } & Divergence)
+  | { readonly do: "flush" | "set unused since to false" | "begin undos" }
+  /** These end the attempt. `discard` releases the task without storing the handler's requests. */
+  | { readonly do: "sleep" | "release" | "discard" | "cancel" };
 
-/** A step whose state is narrowed to `Is`. */
-type InState<S, Is extends StepState["is"]> = S & {
-  readonly state: StepState & { readonly is: Is };
-};
+type InState<Is extends StepState["is"]> = Step & { readonly state: { readonly is: Is } };
 
-const FLUSH = { do: "flush" } as const;
-const WAIT = { do: "wait", ms: Number.POSITIVE_INFINITY, rests: false } as const;
+const FLUSH: Action = { do: "flush" };
+const WAIT = waitFor(Number.POSITIVE_INFINITY);
 
 /** Returns the next action. `all` has the steps that are not closed, in the order of request. */
-export function nextAction<S extends StepStatus>(
-  all: readonly S[],
-  run: RunStatus,
-  now: number,
-): Action<S> {
+export function nextAction(all: readonly Step[], run: RunStatus, now: number): Action {
   if (run.isCancelled) return afterCancel(all, run);
   const unchecked = inState(all, "new");
   if (unchecked.length > 0) return { do: "check", steps: unchecked };
   if (run.undoReplay) return beforeUndo(all, run);
+  // A step `isLost` if its branch has lost a race. It still gets the events of the history.
   const steps = all.filter(({ isLost }) => !isLost);
-  const recorded = replay(all, steps, run);
-  if (recorded && recorded.do !== "record") return recorded;
+  const replayAction = replay(all, steps, run);
+  // A race's winner is new, so it is recorded only after the checks of the code.
+  if (replayAction && replayAction.do !== "record") return replayAction;
   return (
-    diverged(steps, run) ??
+    handleDivergence(steps, run) ??
     endDryRun(steps, run) ??
-    withdrawMarkers(run) ??
-    recorded ??
+    correctSince(run) ??
+    replayAction ??
     startNew(steps, run) ??
     nextEvent(steps, run, now) ??
-    startAgain(steps, run, now) ??
+    startRetries(steps, run, now) ??
     idle(steps, run, now)
   );
 }
 
 /** Whether the handler waits for a step. A race does not count: its branches may do anything. */
-export function waitsForSteps(steps: Iterable<StepStatus>): boolean {
+export function waitsForSteps(steps: Iterable<Step>): boolean {
   for (const { kind, interest, isLost } of steps) {
     if (interest === "awaited" && kind !== "race" && !isLost) return true;
   }
@@ -141,273 +119,241 @@ export function waitsForSteps(steps: Iterable<StepStatus>): boolean {
 }
 
 /**
- * Delivers the next recorded event, since these come before anything new (rule 1). Or records the
- * winner of a decided race: a race ends directly after the event that won it (rule 7), unless a
- * recorded event already has that position. `steps` is `all` without the losers of races.
+ * Delivers the next recorded event, since these come before anything new. Or records the winner of
+ * a race in which a branch has settled. If the last event has caused that (`isReaction`), the race
+ * ends directly after it, unless a recorded event already has that position.
  */
-function replay<S extends StepStatus>(
-  all: readonly S[],
-  steps: readonly S[],
-  run: RunStatus,
-): Action<S> | undefined {
+function replay(all: readonly Step[], steps: readonly Step[], run: RunStatus): Action | undefined {
   const decided = inState(steps, "decided");
   const race = decided.find(({ state }) => state.isReaction) ?? decided[0];
-  const record = race && ({ do: "record", step: race, cause: "arrival" } as const);
-  const step = earliest(inState(all, "ended"));
-  if (!step || compare(step.state.position, run.historyEnd) > 0) return record;
+  const recordRace = race && ({ do: "record", step: race, cause: "arrival" } as const);
+  const step = firstEnded(all);
+  if (!step || compare(step.state.position, run.historyEnd) > 0) return recordRace;
   const isNext = compare(step.state.position, following(run.last)) <= 0;
-  if (race?.state.isReaction && !isNext) return record;
+  if (race?.state.isReaction && !isNext) return recordRace;
   const ms = run.holdMs(step.state.position);
-  return ms === 0 ? { do: "deliver", step } : (record ?? { do: "wait", ms, rests: false });
+  return ms === 0 ? { do: "deliver", step } : (recordRace ?? waitFor(ms));
 }
 
 /**
- * Handles a divergence (rule 16). The workflow pauses only after the handler has got every stored
- * event and running functions have ended, since either may make it request the skipped step.
+ * The workflow pauses only after the handler has got every stored event and running steps have
+ * ended, since either may make it request the step that it has skipped.
  */
-function diverged<S extends StepStatus>(
-  steps: readonly S[],
-  run: RunStatus,
-): Action<S> | undefined {
-  const divergence = run.divergence?.();
+function handleDivergence(steps: readonly Step[], run: RunStatus): Action | undefined {
+  const divergence = run.divergence();
   if (!divergence) return undefined;
-  const stored = deliverStored(steps, run);
-  if (stored) return stored;
+  const ended = firstEnded(steps);
+  if (ended) return deliverOrWait(ended, run);
   if (run.isWorking) return WAIT;
-  if (run.isStopping) return { do: "abandon" };
-  const { inDoubt, holdMs } = divergence;
-  if (inDoubt) return { do: "read signal", wait: inDoubt };
-  return holdMs > 0 ? { do: "hold", ms: holdMs } : { do: "pause", divergence };
+  if (run.isStopping) return { do: "discard" };
+  const { timedOutWait, graceMs } = divergence;
+  if (timedOutWait) return { do: "read signal", wait: timedOutWait };
+  return graceMs > 0 ? { do: "wait for skipped", ms: graceMs } : { do: "pause", ...divergence };
 }
 
 /** A dry run ends when the handler has got every stored event, and waits for another one. */
-function endDryRun<S extends StepStatus>(
-  steps: readonly S[],
-  run: RunStatus,
-): Action<S> | undefined {
+function endDryRun(steps: readonly Step[], run: RunStatus): Action | undefined {
   if (!run.isDry) return undefined;
   // A dry run records no winner, and the race's losers would get no further event. So stop here.
-  if (inState(steps, "decided").length > 0) return { do: "abandon" };
-  const stored = deliverStored(steps, run);
-  if (stored) return stored;
+  if (inState(steps, "decided").length > 0) return { do: "discard" };
+  const ended = firstEnded(steps);
+  if (ended) return deliverOrWait(ended, run);
   const ms = run.holdMs(END);
-  if (ms > 0) return { do: "wait", ms, rests: false };
-  return waitsForSteps(steps) ? { do: "abandon" } : WAIT;
+  if (ms > 0) return waitFor(ms);
+  return waitsForSteps(steps) ? { do: "discard" } : WAIT;
 }
 
-function deliverStored<S extends StepStatus>(
-  steps: readonly S[],
-  run: RunStatus,
-): Action<S> | undefined {
-  const step = earliest(inState(steps, "ended"));
-  return step && deliverOrWait(step, run.holdMs(step.state.position));
-}
-
-function deliverOrWait<S extends StepStatus>(step: S, ms: number): Action<S> {
-  return ms === 0 ? { do: "deliver", step } : { do: "wait", ms, rests: false };
-}
-
-/** Corrects a `ctx.since` answer before the first step of the other path is stored (rule 13). */
-function withdrawMarkers(run: RunStatus): Action<never> | undefined {
-  return run.hasUnusedMarker?.() ? { do: "withdraw markers" } : undefined;
+/** Corrects the answer of a `ctx.since` before the first step of the other path is stored. */
+function correctSince(run: RunStatus): Action | undefined {
+  return run.hasUnusedSince() ? { do: "set unused since to false" } : undefined;
 }
 
 /**
- * Starts the functions and maps that are ready, before the next event is chosen. If a child task
- * was requested before one of them, the child tasks are created first (rule 2).
+ * Starts the `ctx.step`s and maps that are ready, before the next event is chosen. If a child task
+ * was requested before one of them, the child tasks are created first.
  */
-function startNew<S extends StepStatus>(
-  steps: readonly S[],
-  run: RunStatus,
-): Action<S> | undefined {
+function startNew(steps: readonly Step[], run: RunStatus): Action | undefined {
   const ready = inState(steps, "ready");
   const inProcess = ready.filter(({ kind }) => kind !== "task");
   const action = start(inProcess, run);
   const firstTask = ready.findIndex(({ kind }) => kind === "task");
   const lastInProcess = ready.findLastIndex(({ kind }) => kind !== "task");
   if (action?.do !== "start" || firstTask < 0 || firstTask > lastInProcess) return action;
-  return { do: "start tasks", steps: ready.filter(({ kind }) => kind === "task"), rests: false };
+  const tasks = ready.filter(({ kind }) => kind === "task");
+  return { do: "start tasks", steps: tasks, freesSlot: false };
 }
 
-/** Starts steps once all deadlines are stored (rule 2), unless the worker is stopping (rule 9). */
-function start<S>(steps: readonly S[], run: RunStatus): Action<S> | undefined {
+/** Starts steps once the deadlines of earlier ones are stored, unless the worker is stopping. */
+function start(steps: readonly Step[], run: RunStatus): Action | undefined {
   if (steps.length === 0 || run.isStopping) return undefined;
   return run.journal === "saved" ? { do: "start", steps } : FLUSH;
 }
 
 /**
- * Chooses the next new event, in the order in which things happened (rule 3): the result or signal
- * with the lowest revision, or a timer that was due before that.
+ * Chooses the next new event, in the order in which things happened: the result or signal with the
+ * lowest revision, or a timer that was due before that.
  */
-function nextEvent<S extends StepStatus>(
-  steps: readonly S[],
-  run: RunStatus,
-  now: number,
-): Action<S> | undefined {
+function nextEvent(steps: readonly Step[], run: RunStatus, now: number): Action | undefined {
   // A write under way may become the earliest event.
   if (run.journal === "writing") return FLUSH;
-  const ended = earliest(inState(steps, "ended"));
+  const ended = firstEnded(steps);
   // A result that a manual retry has kept is older than anything that could be recorded now. So
   // deliver it before any signal is consumed.
   const isKept = ended && compare(ended.state.position, run.last) < 0;
   if (isKept && run.holdMs(ended.state.position) === 0) return { do: "deliver", step: ended };
+
   const arrived = inState(steps, "arrived").filter(isWanted);
-  const first = least([...(ended ? [ended] : []), ...arrived], ({ state }) => state.revision);
-  const timed = timerBefore(first?.state, steps);
-  const due = timed?.timer?.due ?? Number.POSITIVE_INFINITY;
+  const candidates = ended ? [ended, ...arrived] : arrived;
+  const first = least(candidates, (one, other) => one.state.revision - other.state.revision);
+  const timerStep = timerBefore(first?.state, steps);
+  const due = timerStep?.timer?.due ?? Number.POSITIVE_INFINITY;
+  const isDue = due <= now;
   // First read the steps that were last seen before the candidate: one may have ended earlier.
-  const since = first?.state.revision ?? 1;
-  const read = readStale(steps, since, !first && due <= now ? due : 0);
+  const read = first
+    ? readStale(steps, { revision: first.state.revision })
+    : readStale(steps, { time: isDue ? due : 0 });
   if (read) return read;
   // The event's timestamp is after the timer's due time, but the timer is not due yet. So the
   // event's writer has a clock that is ahead. The event is already here, so it came first.
-  if (timed && first && due > now) return { do: "postpone", step: timed };
-  const step = timed && due <= now ? timed : first;
+  if (timerStep && first && !isDue) return { do: "store timer again", step: timerStep };
+
+  const step = isDue ? timerStep : first;
   if (!step) return undefined;
-  const isStored = step === ended;
-  if (run.holdMs(isStored ? ended.state.position : END) > 0) return undefined;
-  if (isStored) return { do: "deliver", step };
-  return { do: "record", step, cause: step === timed ? "timer" : "arrival" };
+  const isRecorded = step === ended;
+  if (run.holdMs(isRecorded ? ended.state.position : END) > 0) return undefined;
+  if (isRecorded) return { do: "deliver", step };
+  return { do: "record", step, cause: isDue ? "timer" : "arrival" };
 }
 
-/**
- * The step whose timer is due first, among the timers that were both stored and due before `event`.
- * Without an event, all timers count.
- */
-function timerBefore<S extends StepStatus>(
+/** The step whose timer is due first. With an event, it must be both stored and due before that. */
+function timerBefore(
   event: Pick<StepEvent, "revision" | "time"> | undefined,
-  steps: readonly S[],
-): S | undefined {
+  steps: readonly Step[],
+): Step | undefined {
   const before = steps.filter(
     ({ timer }) => timer && (!event || (timer.due < event.time && timer.storedAt < event.revision)),
   );
-  return least(before, ({ timer }) => timer?.due ?? 0);
+  return least(before, (one, other) => (one.timer?.due ?? 0) - (other.timer?.due ?? 0));
 }
 
-/**
- * Starts the paused steps that are due, such as the next try of a failed function. Open steps are
- * read first, because an event may make that try needless (rule 5).
- */
-function startAgain<S extends StepStatus>(steps: readonly S[], run: RunStatus, now: number) {
+/** Open steps are read first, because an event may make the next try of a step needless. */
+function startRetries(steps: readonly Step[], run: RunStatus, now: number): Action | undefined {
   const due = inState(steps, "paused").filter(({ state }) => state.until <= now);
-  const since = Math.max(0, ...due.map(({ state }) => state.until));
-  return readStale(steps, 1, since) ?? start(due, run);
+  const time = Math.max(0, ...due.map(({ state }) => state.until));
+  return readStale(steps, { time }) ?? start(due, run);
 }
 
 /**
  * Decides when no event can be delivered: creates child tasks, waits, requeues the task, or sleeps.
  * Child tasks are created only now, so that several of them, or the sleep, can share a commit.
  */
-function idle<S extends StepStatus>(steps: readonly S[], run: RunStatus, now: number): Action<S> {
-  const held = earliest(inState(steps, "ended"))?.state.position;
-  const holdMs = Math.max(run.holdMs(END), held ? run.holdMs(held) : 0);
+function idle(steps: readonly Step[], run: RunStatus, now: number): Action {
+  const heldBack = firstEnded(steps);
+  const holdMs = Math.max(run.holdMs(END), heldBack ? run.holdMs(heldBack.state.position) : 0);
   const isBusy = run.isWorking || holdMs > 0 || !waitsForSteps(steps);
   // A `deferred` step can start only in another attempt, so the task must be requeued.
   const mustRequeue = run.isStopping || inState(steps, "deferred").length > 0;
+  const maySleep = !isBusy && !mustRequeue;
   // If a step's database refuses it, sleep at once: `etask tasks why` and findings see that refusal
   // only in the state of a sleeping task.
-  const isBlocked = inState(steps, "paused").some(({ state }) => state.failing?.blocked);
-  const restMs = isBusy || mustRequeue || isBlocked ? 0 : run.restMs();
-  if (!isBusy && !mustRequeue && restMs === 0) {
+  const isRefused = inState(steps, "paused").some(({ state }) => state.failing?.blocked);
+  const msUntilSleep = maySleep && !isRefused ? run.msUntilSleep() : 0;
+  if (maySleep && msUntilSleep === 0) {
     // The store refuses the sleep unless the steps are as they were read.
-    return readStale(steps, 1, Math.min(run.wokeAt, now)) ?? { do: "sleep" };
+    return readStale(steps, { time: Math.min(run.wokeAt, now) }) ?? { do: "sleep" };
   }
+
   if (run.journal !== "saved") return FLUSH;
   const tasks = inState(steps, "ready").filter(({ kind }) => kind === "task");
   if (tasks.length > 0 && !run.hasLostLease) {
-    return { do: "start tasks", steps: tasks, rests: restMs > 0 };
+    // One of the children may get the slot.
+    return { do: "start tasks", steps: tasks, freesSlot: msUntilSleep > 0 };
   }
   if (!isBusy && mustRequeue) return { do: "release" };
-  const times = steps.map(({ state, timer }) => (state.is === "paused" ? state.until : timer?.due));
-  const waits = [holdMs, restMs, ...times.map((time = now) => time - now)];
-  return { do: "wait", ms: Math.min(...waits.filter((ms) => ms > 0)), rests: !isBusy };
+  const dues = steps.map(({ state, timer }) => (state.is === "paused" ? state.until : timer?.due));
+  const delays = [holdMs, msUntilSleep, ...dues.map((due = now) => due - now)];
+  return { do: "wait", ms: Math.min(...delays.filter((ms) => ms > 0)), freesSlot: !isBusy };
 }
 
 /**
- * Decides after a cancel (rule 8). Only the results of functions that ended in this attempt are
- * still delivered, and the races that they decide. When the handler waits for anything else, the
- * attempt ends.
+ * Decides after a cancel. Only the results of `ctx.step`s that ended in this attempt are still
+ * delivered, and the races that they decide. When the handler waits for anything else, the attempt
+ * ends.
  */
-function afterCancel<S extends StepStatus>(all: readonly S[], run: RunStatus): Action<S> {
+function afterCancel(all: readonly Step[], run: RunStatus): Action {
   const steps = all.filter(({ isLost }) => !isLost);
-  const step = earliest(
-    inState(steps, "ended").filter(({ kind, state: { revision, result } }) => {
-      const counts = kind === "race" || (kind === "function" && "value" in result);
-      return counts && revision > run.fence;
-    }),
-  );
+  const isDeliverable = ({ kind, state }: InState<"ended">) =>
+    state.revision > run.fence &&
+    (kind === "race" || (kind === "function" && "value" in state.result));
+  const step = firstEnded(inState(steps, "ended").filter(isDeliverable));
   const [race] = inState(steps, "decided");
   if (race && step?.kind !== "race") return { do: "record", step: race, cause: "arrival" };
-  if (step && !wouldPassHistory(step, steps, run)) {
-    return deliverOrWait(step, run.holdMs(step.state.position));
-  }
-  if (!run.isWorking && waitsForSteps(all.filter(isWanted))) return { do: "cancel" };
-  return WAIT;
+  if (step && !wouldOvertakeHistory(step, steps, run)) return deliverOrWait(step, run);
+  return !run.isWorking && waitsForSteps(all.filter(isWanted)) ? { do: "cancel" } : WAIT;
 }
 
-/**
- * Whether delivering `step` would overtake a recorded event. A cancel stops a replay halfway, and
- * no new event may take the position of a recorded one (rule 1).
- */
-function wouldPassHistory<S extends StepStatus>(step: S, steps: readonly S[], run: RunStatus) {
-  const first = earliest(inState(steps, "ended"));
+/** A cancel may stop a replay halfway, and no new event may take the position of a recorded one. */
+function wouldOvertakeHistory(step: Step, steps: readonly Step[], run: RunStatus): boolean {
+  const first = firstEnded(steps);
   if (!first || first === step) return false;
   return first.state.revision < run.fence && compare(first.state.position, run.historyEnd) <= 0;
 }
 
 /**
- * Decides in the replay that lets the handler register its undos (rule 11). Delivers the recorded
- * history, and then results that came after the failure or cancel. Before the undos begin, it waits
- * for branches that may still be on their way to a step.
+ * Decides in the replay that lets the handler register its undos. Delivers the recorded history,
+ * and then results that came after the failure or cancel. Before the undos begin, it waits for
+ * branches that may still be on their way to a step.
  */
-function beforeUndo<S extends StepStatus>(all: readonly S[], run: RunStatus): Action<S> {
+function beforeUndo(all: readonly Step[], run: RunStatus): Action {
   const ended = inState(all, "ended");
   const inTime = ended.filter(({ key, state }) => !run.undoReplay?.isLate(key, state));
-  const recorded = replay(inTime, [], run);
-  if (recorded) return recorded;
-  const isDelivered = ({ key, state, isLost }: InState<S, "ended">) =>
+  const replayAction = replay(inTime, [], run);
+  if (replayAction) return replayAction;
+  const isDeliverable = ({ key, state, isLost }: InState<"ended">) =>
     !isLost && run.undoReplay?.delivers(key, state);
-  const step = earliest(inTime.filter(isDelivered)) ?? earliest(ended.filter(isDelivered));
-  const holdMs = run.holdMs(step?.state.position ?? END);
-  if (step && holdMs === 0) return { do: "deliver", step };
-  const isBusy = run.undoReplay?.needsHandler && !waitsForSteps(all);
-  const ms = holdMs || (isBusy ? Number.POSITIVE_INFINITY : 0);
-  if (ms > 0) return { do: "wait", ms, rests: false };
-  return diverged<S>([], run) ?? { do: run.isDry ? "abandon" : "undo" };
+  const step = firstEnded(inTime.filter(isDeliverable)) ?? firstEnded(ended.filter(isDeliverable));
+  if (step) return deliverOrWait(step, run);
+  const holdMs = run.holdMs(END);
+  if (holdMs > 0) return waitFor(holdMs);
+  if (run.undoReplay?.needsHandler && !waitsForSteps(all)) return WAIT;
+  return handleDivergence([], run) ?? { do: run.isDry ? "discard" : "begin undos" };
 }
 
-/** Reads the open steps that were last read before revision `since` or before `time`, if any. */
-function readStale<S extends StepStatus>(
-  steps: readonly S[],
-  since: Revision,
-  time: number,
-): Action<S> | undefined {
+/** Reads the open steps that were last read before `revision` or `time`, or never (revision 0). */
+function readStale(steps: readonly Step[], { revision = 1, time = 0 }): Action | undefined {
   const stale = inState(steps, "open").filter(
-    (step) => isWanted(step) && (step.state.seenAt < since || step.state.seenTime < time),
+    (step) => isWanted(step) && (step.state.seenAt < revision || step.state.seenTime < time),
   );
   return stale.length > 0 ? { do: "read", steps: stale } : undefined;
 }
 
-/** False for a wait that has lost a race, which must not consume a signal (rule 4). */
-function isWanted({ kind, interest }: StepStatus): boolean {
+function deliverOrWait(step: InState<"ended">, run: RunStatus): Action {
+  const ms = run.holdMs(step.state.position);
+  return ms === 0 ? { do: "deliver", step } : waitFor(ms);
+}
+
+function waitFor(ms: number): Action {
+  return { do: "wait", ms, freesSlot: false };
+}
+
+/** False for a wait that has lost a race, which must not consume a signal. */
+function isWanted({ kind, interest }: Step): boolean {
   return kind !== "signal" || interest !== "no longer";
 }
 
-function inState<S extends StepStatus, Is extends StepState["is"]>(steps: readonly S[], is: Is) {
-  return steps.filter((step): step is InState<S, Is> => step.state.is === is);
+function inState<Is extends StepState["is"]>(steps: readonly Step[], is: Is): InState<Is>[] {
+  return steps.filter((step): step is InState<Is> => step.state.is === is);
 }
 
-function earliest<S extends InState<StepStatus, "ended">>(steps: readonly S[]): S | undefined {
-  let first: S | undefined;
-  for (const step of steps) {
-    if (!first || compare(step.state.position, first.state.position) < 0) first = step;
-  }
-  return first;
+/** Of the steps that have ended, the one whose event comes first in the history. */
+function firstEnded(steps: readonly Step[]): InState<"ended"> | undefined {
+  const ended = inState(steps, "ended");
+  return least(ended, (one, other) => compare(one.state.position, other.state.position));
 }
 
-/** The first of the items with the lowest rank. */
-function least<T>(items: readonly T[], rank: (item: T) => number): T | undefined {
+/** The item that a stable sort would put first. */
+function least<T>(items: readonly T[], order: (one: T, other: T) => number): T | undefined {
   let first: T | undefined;
-  for (const item of items) if (!first || rank(item) < rank(first)) first = item;
+  for (const item of items) if (!first || order(item, first) < 0) first = item;
   return first;
 }

@@ -1,12 +1,14 @@
 /**
- * Keeps replays deterministic while a workflow's handler reads the results of a `ctx.map`.
+ * Keeps replays deterministic while a workflow's handler reads the results of a `ctx.map`:
  *
- * Those results are fetched from the store as the handler iterates over them. If other steps'
- * events were delivered during such a fetch, the order of things would depend on the store's speed.
- * So the engine's loop waits for a pending fetch, unless there is a cancel (rule 3). The code after
- * the fetch counts as part of the handler's "reaction" to the last event, which is what it does at
- * once after that event. So it requests its next step at the same point of the history in every
- * replay. The numbered rules are in `worker/steps/engine/README.md`.
+ *     const results = await ctx.map(resize, images); // 1. the map's end is delivered
+ *     const sizes = await results.toArray(); // 2. etask fetches the results from the store
+ *     await ctx.step("report", …); // 3. the next step is requested
+ *
+ * If the end of another step were delivered during 2, the order of things would depend on the
+ * store's speed. So the engine's loop waits for the fetch, unless there is a cancel. And 3 counts
+ * as a direct reaction to 1, like code that has awaited no I/O. So every replay requests that step
+ * at the same position of the history.
  */
 import { currentMicrotasks, type MicrotaskRun } from "../../../base/async/microtasks.ts";
 import type { History } from "./history.ts";
@@ -14,7 +16,7 @@ import type { RunningTry } from "./scope.ts";
 
 interface ReadingWorkflow {
   readonly history: History;
-  /** Set if the running code is inside the function of a step. */
+  /** Set if the running code is inside a `ctx.step`. */
   readonly call: RunningTry | undefined;
   readonly isClosed: boolean;
   readonly loop: { onHandlerActivity(): void };
@@ -22,27 +24,25 @@ interface ReadingWorkflow {
 
 /** Tracks the reads that etask makes for one call of a handler, as opposed to the user's I/O. */
 export class OwnReads {
-  readonly #flow: ReadingWorkflow;
+  readonly #workflow: ReadingWorkflow;
   #pending = 0;
-  /** The run of microtasks in which the handler continued its reaction after a read. */
-  #resumedIn: MicrotaskRun | undefined;
+  /** The code that runs directly after a fetch in a reaction. It is over at the next I/O. */
+  #afterFetch: MicrotaskRun | undefined;
 
-  constructor(flow: ReadingWorkflow) {
-    this.#flow = flow;
+  constructor(workflow: ReadingWorkflow) {
+    this.#workflow = workflow;
   }
 
   get arePending(): boolean {
     return this.#pending > 0;
   }
 
-  /** Whether the handler has waited for nothing but these reads since the last event. */
+  /** Whether the handler has waited for nothing but these reads since the last delivery. */
   get continuesReaction(): boolean {
-    return this.#resumedIn?.isOver === false;
+    return this.#afterFetch?.isOver === false;
   }
 
-  /**
-   * Yields the items of `source`. Each fetch is tracked; the caller's work between items is not.
-   */
+  /** Yields the items of `source`. Each fetch is tracked, but not the caller's work between. */
   async *follow<Item>(source: AsyncIterator<Item, void>): AsyncGenerator<Item, void> {
     try {
       for (let next = await this.#next(source); !next.done; next = await this.#next(source)) {
@@ -54,7 +54,7 @@ export class OwnReads {
   }
 
   async #next<Item>(source: AsyncIterator<Item, void>): Promise<IteratorResult<Item, void>> {
-    const { history, call, isClosed, loop } = this.#flow;
+    const { history, call, isClosed, loop } = this.#workflow;
     // Code inside a step is never replayed, and runs beside the handler. So nothing waits for it.
     if (call || isClosed) return source.next();
     const isReacting = history.isReacting || this.continuesReaction;
@@ -63,8 +63,8 @@ export class OwnReads {
       return await source.next();
     } finally {
       this.#pending -= 1;
-      if (isReacting) this.#resumedIn = currentMicrotasks();
-      history.moved();
+      if (isReacting) this.#afterFetch = currentMicrotasks();
+      history.resetIdleTime();
       loop.onHandlerActivity();
     }
   }

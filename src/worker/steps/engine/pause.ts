@@ -1,13 +1,10 @@
 /**
- * Pauses a workflow whose handler throws because of a bad deploy, instead of failing it (rule 13).
+ * Pauses a workflow whose handler throws because of a bad deploy, instead of failing it.
  *
- * If a replay throws at a point that an earlier call of the handler got past, the code must have
- * changed: the same code would have thrown there before. The attempt then ends with a snooze, and
- * the workflow is replayed from time to time until the code is fixed.
- *
- * `flow` is the present call of the handler. A "reaction" is what the handler does at once after it
- * receives the result of a step. A "generation" is 1 plus the number of manual retries. The
- * numbered rules are in `worker/steps/engine/README.md`.
+ * Say the history has the steps `load` and `charge`, and a replay throws right after `load`. Then
+ * the code must have changed: the same code would have thrown there before, and never got to
+ * `charge`. So the attempt ends with a snooze, and the workflow is replayed from time to time until
+ * the code is fixed (rule 13 in this folder's README).
  */
 
 import { nextTurn } from "../../../base/time/clock.ts";
@@ -23,120 +20,115 @@ import {
   HANDLER_END,
   type StoredStep,
 } from "../../../task/steps/step-record.ts";
+import type { ReplayedWorkflow } from "./divergence.ts";
 import { mayLeaveOut } from "./divergence-accepted.ts";
 import { hiddenSteps } from "./divergence-approach.ts";
-import type { MissingRecords } from "./divergence-records.ts";
-import { changed } from "./misuse.ts";
 import type { Engine } from "./step.ts";
 
 /** The members of a workflow that are needed to pause it. */
-export interface PausableWorkflow extends Engine {
+export interface PausableWorkflow extends ReplayedWorkflow {
   /** The handler's first wrong use of steps, if any. */
   readonly misuse: Error | undefined;
-  /** The recorded steps that this call has not requested so far. */
-  readonly missing: MissingRecords;
+  /** While this is true, the loop does nothing. */
   hasReturned: boolean;
-  close(continues: boolean): void;
+  close(willReplay: boolean): void;
 }
 
 /**
  * Pauses the workflow if a deploy caused the error, and returns the attempt's outcome. Otherwise
- * returns `undefined`. Call it only between two reactions, when no branch is still running.
+ * returns `undefined`. Call it only when no branch of the handler is about to continue.
  */
-export function pauseFor(flow: PausableWorkflow, error: unknown): Outcome | undefined {
-  return comesFromDeploy(flow, error) ? pauseWorkflow(flow, error) : undefined;
+export function pauseFor(workflow: PausableWorkflow, error: unknown): Outcome | undefined {
+  return comesFromDeploy(workflow, error) ? pauseWorkflow(workflow, error) : undefined;
 }
 
 /** Abandons the handler, and returns the outcome that pauses its workflow. */
 export function pauseWorkflow(
-  flow: PausableWorkflow,
+  workflow: PausableWorkflow,
   error: unknown,
   divergence?: DivergenceFacts,
 ): Outcome {
-  const { attempt, runtime } = flow.host;
+  const { attempt, runtime } = workflow.host;
   const delayMs = pauseDelayMs(attempt.state, runtime, REPLAY_BACKOFF_MS_MAX);
   // Drop unsaved records, so that the sleeps and timeouts of the broken code are not stored.
-  flow.journal.discard(divergence);
-  flow.close(true);
-  flow.host.pauses?.(error);
+  workflow.journal.discard(divergence);
+  workflow.close(true);
+  workflow.host.pauses?.(error);
   return { kind: "snoozed", delayMs, pause: "code", pausedBy: failureOf(error) };
 }
 
 /** Like {@link pauseFor}, for an error that the handler has just thrown. */
 export async function pauseAfter(
-  flow: PausableWorkflow,
+  workflow: PausableWorkflow,
   thrown: unknown,
 ): Promise<Outcome | undefined> {
-  const error = flow.misuse ?? thrown;
-  if (!comesFromDeploy(flow, error)) return undefined;
-  // Other branches may still request steps in this reaction, as they did in the earlier call. So
-  // let it finish and check again. Meanwhile `hasReturned` stops the loop from acting.
-  const { hasReturned } = flow;
-  flow.hasReturned = true;
-  await nextTurn(flow.host.runtime.clock);
-  flow.hasReturned = hasReturned;
-  return pauseFor(flow, error);
+  const error = workflow.misuse ?? thrown;
+  if (!comesFromDeploy(workflow, error)) return undefined;
+  // Other branches may be about to request the steps that seem to be missing. So hold the loop
+  // while they run, and check again.
+  const { hasReturned } = workflow;
+  workflow.hasReturned = true;
+  await nextTurn(workflow.host.runtime.clock);
+  workflow.hasReturned = hasReturned;
+  return pauseFor(workflow, error);
 }
 
-function comesFromDeploy(flow: PausableWorkflow, error: unknown): boolean {
-  const { attempt, spec, aborted, cancel } = flow.host;
-  if (aborted || cancel || spec.chunk || flow.isClosed) return false;
-  // Misuse normally fails the workflow, and a retry resumes it after the fix. That is not safe if
-  // failing would run undos.
-  const pausesForMisuse = Boolean(attempt.state.undo) || flow.host.isStrict;
-  if (flow.misuse && error === flow.misuse) return pausesForMisuse && hadPassed(flow);
-  // The keys of the failed steps that caused the error. A step's own failure causes no pause.
-  const failures = flow.failuresIn(error);
-  if (failures.length === 0) return !hintsOf(error).final && hadPassed(flow);
-  // The exception is a step whose input was refused, which leaves no record. If an earlier call got
-  // past it, the refusal is new, and a strict replay pauses.
-  const isRefusal =
-    !(error instanceof FinalError) && !failures.some((key) => flow.journal.get(key));
-  return flow.host.isStrict && isRefusal && hadPassed(flow);
+function comesFromDeploy(workflow: PausableWorkflow, error: unknown): boolean {
+  const { attempt, spec, aborted, cancel, isStrict } = workflow.host;
+  if (aborted || cancel || spec.chunk || workflow.isClosed) return false;
+  if (workflow.misuse && error === workflow.misuse) {
+    // Misuse normally fails the workflow, and a retry resumes it after the fix. That is not safe if
+    // failing would run undos.
+    const hasUndos = Boolean(attempt.state.undo);
+    return (hasUndos || isStrict) && hadPassed(workflow);
+  }
+  const failedSteps = workflow.failuresIn(error);
+  if (failedSteps.length === 0) return !hintsOf(error).final && hadPassed(workflow);
+  // A step's own failure causes no pause. The exception is a step whose input was refused, which
+  // leaves no record. If an earlier call got past it, the refusal is new.
+  const isRecorded = failedSteps.some((key) => workflow.journal.get(key));
+  return isStrict && !isRecorded && !(error instanceof FinalError) && hadPassed(workflow);
 }
 
-/**
- * Whether an earlier call of the handler got further than this one: it received a later event, or
- * requested a step here that this call has not requested, or has requested as another kind.
- */
-export function hadPassed(flow: PausableWorkflow): boolean {
-  // Steps that an operator has allowed the code to skip are no evidence.
-  const counts = (key: string) => !mayLeaveOut(flow, stepOfRecord(key), HANDLER_END);
-  // Hidden steps are recorded ones that still lie ahead, although the last event is later.
-  if (flow.host.isStrict && hiddenSteps(flow).some(({ key }) => counts(key))) return true;
-  return comparableRecords(flow).some(([key, stored]) => {
-    if (!counts(key) || isOtherName(flow, stepOfRecord(key))) return false;
-    const order = compare(reachedBy(stored), flow.history.last);
-    const { position, askedAfter } = stored.record;
-    // compat(data): without these fields, as from older versions, the order is only an estimate.
-    if (order > 0 && (position ?? askedAfter)) return true;
-    const stepKey = stepOfRecord(key);
-    if (order < 0 || isRaceKey(stepKey)) return false;
-    const step = flow.steps.get(stepKey);
-    if (!step) return true;
-    const { kind, of = key } = step.facts;
-    return key === stepKey && changed(step, stored, { kind, of }) !== undefined;
-  });
+/** Whether the records prove that an earlier call of the handler got further than this one. */
+export function hadPassed(workflow: PausableWorkflow): boolean {
+  // Steps that an operator has allowed the code to skip prove nothing.
+  const isRequired = (key: string) => !mayLeaveOut(workflow, stepOfRecord(key), HANDLER_END);
+  // An added wait or an accepted step may have moved the position past unrequested steps.
+  const unrequestedBehind = workflow.host.isStrict ? hiddenSteps(workflow) : [];
+  if (unrequestedBehind.some(({ key }) => isRequired(key))) return true;
+  return comparableRecords(workflow).some(
+    ([key, stored]) => isRequired(key) && liesAhead(workflow, key, stored),
+  );
 }
 
-/**
- * Whether this key is an unused name of a requested step that has `formerly` (rule 18). The handler
- * gets no event for the record under that name, so the record shows nothing about its progress.
- */
-function isOtherName(flow: Engine, key: string): boolean {
-  return !isRaceKey(key) && !flow.steps.has(key) && flow.isRequested(key);
+/** Whether a record comes from a part of the handler that this call has not reached. */
+function liesAhead(engine: Engine, recordKey: string, stored: StoredStep): boolean {
+  const key = stepOfRecord(recordKey);
+  const step = engine.steps.get(key);
+  // With `formerly`, a step may have a record under another name, which the handler never gets.
+  const isUnusedName = !step && !isRaceKey(key) && engine.isRequested(key);
+  if (isUnusedName) return false;
+  const order = compare(reachedBy(stored), engine.history.last);
+  if (order < 0) return false;
+  // compat(data): without these fields, as from older versions, the order is only an estimate.
+  const isExact = Boolean(stored.record.position ?? stored.record.askedAfter);
+  if (order > 0 && isExact) return true;
+  // The record may be from this very position. It counts if this call has not matched its step.
+  if (isRaceKey(key)) return false;
+  return !step || (recordKey === key && step.hasChangedType);
 }
 
 /**
- * The records with which this call can be compared. Normally these are all. But once a manual retry
- * has run a step again, the same code may take another path. Then only the records of the present
- * generation count.
+ * The records with which this call can be compared. Normally these are all. But once a step has a
+ * new outcome after a manual retry, the same code may take another path. Then only the records
+ * since that retry count.
  */
-function comparableRecords(flow: PausableWorkflow): [string, StoredStep][] {
-  const { host, journal, history, open } = flow;
-  const { generation } = host.spec.ending ?? journal;
-  const isCurrent = ({ record }: StoredStep) => generationOf(record) >= generation;
-  const hasRerun = open.size > 0 || [...journal.recordsOf("").values()].some(isCurrent);
-  const mayDiffer = history.delivered > 0 && hasRerun;
-  return [...history.records].filter(([, stored]) => !mayDiffer || isCurrent(stored));
+function comparableRecords({ journal, history, open }: Engine): [string, StoredStep][] {
+  const generation = journal.replayedGeneration;
+  const isSinceRetry = ({ record }: StoredStep) => generationOf(record) >= generation;
+  // A step that runs again is either still open, or has been recorded anew.
+  const mayHaveRerun = open.size > 0 || [...journal.recordsOf("").values()].some(isSinceRetry);
+  const mayDiffer = mayHaveRerun && history.delivered > 0;
+  return [...history.records].filter(([, stored]) => !mayDiffer || isSinceRetry(stored));
 }

@@ -1,15 +1,10 @@
 /**
  * Deletes the records, child tasks and inputs of "forgotten" steps: those that `again()` or a
- * manual retry has discarded, so that they run anew (rule 12). This runs when an attempt loads its
- * history, and keeps a workflow that loops forever from growing.
+ * manual retry has discarded, so that they run anew. This runs when an attempt loads its history,
+ * and keeps a workflow that loops forever from growing.
  *
- * The child tasks go first. Then senders who wait for an answer to a forgotten signal get an error,
- * and the stored inputs of maps and the unread values of callbacks are deleted. A step's record
- * goes last, so that after a crash the next attempt still finds whatever is left.
- *
- * A step of kind `task` is a `ctx.run`, and one of kind `tasks` a `ctx.map`. A `Part` is one
- * conditional transaction. Each is guarded by `attemptHolds`, so it fails if the attempt has lost
- * its task. The numbered rules are in `worker/steps/engine/README.md`.
+ * A step's record goes last, so that after a crash the next attempt still finds whatever is left.
+ * Every delete is guarded by `attemptHolds`, so it fails if the attempt has lost its task.
  */
 
 import { cancelTask } from "../../../broker/moves/cancel.ts";
@@ -43,8 +38,8 @@ import { openAsksIn, refuseAsks } from "../../../task/steps/open-asks.ts";
 import type { StoredStep } from "../../../task/steps/step-record.ts";
 import type { StepsHost } from "./host.ts";
 
-/** A looping workflow keeps the ids and answers of this many signals, and as many receipts. */
-const SENT_KEPT = 1_000;
+/** A looping workflow keeps this many records in each range that detects repeated signals. */
+const SIGNAL_RECORDS_KEPT = 1_000;
 /** Older ones are deleted in every n-th round (run after `again()`), or after many signals. */
 const PRUNE_EVERY_ROUNDS = 64;
 const MANY_SIGNALS = 100;
@@ -53,6 +48,8 @@ const MANY_SIGNALS = 100;
  * Removes the forgotten steps, and returns whether nothing is left of them. A child task stays,
  * with its step's record, while an undo in its tree has failed. compat(data): if a release before
  * 0.5.0 began this run, children may not have ended. They are cancelled, and stay too.
+ *
+ * Never resolves if it has to postpone the attempt, because the handler must not be called then.
  */
 export async function removeForgotten(
   host: StepsHost,
@@ -61,19 +58,22 @@ export async function removeForgotten(
   const { store, attempt, spec } = host;
   const guards = [attemptHolds(attempt)];
   const kinds = [...forgotten.values()].map(({ record }) => record.kind);
-  const hasTasks = kinds.includes("task") || kinds.includes("tasks");
+  const hasChildren = kinds.includes("task") || kinds.includes("tasks");
+  // The streams that children have shown to the workflow's readers are retracted first.
   if (kinds.includes("task")) await host.forgets?.(forgotten);
-  const keptSteps = hasTasks ? await removeTasks(host, forgotten) : new Set<string>();
+  const keptSteps = hasChildren ? await removeChildren(host, forgotten) : new Set<string>();
+  // Senders who wait for the answer to a forgotten signal (`task.ask`) get an error.
   await refuseAsks(host, attempt, openAsksIn(forgotten));
   const keys = [];
   for (const [key, { record }] of forgotten) {
+    // A map has stored inputs, and a callback may have unread values.
     if (record.kind === "tasks") await deleteRange(store, inputsRange(attempt.id, key), guards);
     if (isCallbackWait(key, record))
       await deleteRange(store, mailRange(attempt.id, record.of), guards);
     if (!keptSteps.has(key)) keys.push(recordKey(attempt.id, key));
   }
-  const signals = kinds.filter((kind) => kind === "signal").length;
-  if (roundOf(spec) % PRUNE_EVERY_ROUNDS === 0 || signals >= MANY_SIGNALS) {
+  const signalCount = kinds.filter((kind) => kind === "signal").length;
+  if (roundOf(spec) % PRUNE_EVERY_ROUNDS === 0 || signalCount >= MANY_SIGNALS) {
     for (const range of [sentRange(attempt.id), receiptsRange(attempt.id)]) {
       for (const key of await oldKeysIn(store, range)) keys.push(key);
     }
@@ -83,55 +83,55 @@ export async function removeForgotten(
   return keptSteps.size === 0;
 }
 
-/** The keys of a range without its newest {@link SENT_KEPT}. */
+/** The keys of a range without its newest {@link SIGNAL_RECORDS_KEPT}. */
 async function oldKeysIn(store: Store, range: KeyRange): Promise<string[]> {
   const { entries } = await listAll(store, range);
   const newestFirst = entries.toSorted((one, other) => other.modRevision - one.modRevision);
-  return newestFirst.slice(SENT_KEPT).map(({ key }) => key);
+  return newestFirst.slice(SIGNAL_RECORDS_KEPT).map(({ key }) => key);
 }
 
 /** Removes the children of forgotten steps. Returns the keys of the steps whose children stay. */
-async function removeTasks(host: StepsHost, forgotten: ReadonlyMap<string, StoredStep>) {
+async function removeChildren(host: StepsHost, forgotten: ReadonlyMap<string, StoredStep>) {
   const { store, runtime, attempt } = host;
-  const keptSteps = new Set<string>();
+
+  // 1. Scan all descendants. A child is busy if it, or a task below it, is not done yet.
   const children: { readonly key: string; readonly task: StoredTask }[] = [];
-  const keptChildren = new Set<string>();
+  const busyChildIds = new Set<string>();
   let idWithOpenHook: string | undefined;
-  // Whether the new run is under way: it is being undone, or has child tasks that are open.
-  let hasRunBegun = isUndoing(attempt.state);
-  for await (const below of tasksBelow(store, attempt.id)) {
-    const { task } = below;
-    // `task` is a descendant at any depth. Find the direct child above it, and that child's step.
+  let isNewRunUnderWay = isUndoing(attempt.state);
+  for await (const descendant of tasksBelow(store, attempt.id)) {
+    const { task } = descendant;
+    const isOpen = !stepEnded(descendant);
     const [childId = task.id] = tasksBetween(attempt.id, task.id);
     const key = stepOfTask(childId.slice(attempt.id.length + 1), forgotten);
     if (!forgotten.has(key)) {
-      hasRunBegun ||= !stepEnded(below);
+      isNewRunUnderWay ||= isOpen;
       continue;
     }
-    if (!stepEnded(below) || isUndoing(task.state)) keptChildren.add(childId);
-    if (task.state?.hooks && !(await hooksEnded(host, task, key))) {
-      idWithOpenHook = task.id;
-      keptChildren.add(childId);
-    }
+    const hasOpenHook = task.state?.hooks && !(await tryToEndHooks(host, task, key));
+    if (hasOpenHook) idWithOpenHook = task.id;
+    if (isOpen || hasOpenHook || isUndoing(task.state)) busyChildIds.add(childId);
     if (childId !== task.id) continue;
     children.push({ key, task: outlineOf(task) });
     const reason = `Task ${attempt.id} has forgotten this step`;
-    if (!stepEnded(below)) await cancelTask(store, runtime, task.id, { reason });
+    if (isOpen) await cancelTask(store, runtime, task.id, { reason });
   }
-  // A forgotten task's `onFailed` hook is still open, so postpone the new run until it has ended. A
-  // run that is under way goes on, because postponing a workflow cancels its open children.
-  if (idWithOpenHook !== undefined && !hasRunBegun) {
+
+  // 2. Postpone the new run while an `onFailed` hook is open. A run that is under way goes on,
+  // because postponing a workflow cancels its open children.
+  if (idWithOpenHook !== undefined && !isNewRunUnderWay) {
     host.leave(deferredOutcome(untilHookEnded(idWithOpenHook)));
-    // The attempt is over, and its handler must not be called.
     await new Promise<never>(() => {});
   }
+
+  // 3. Remove the children that are not busy, each after the tasks below it.
+  const keptSteps = new Set<string>();
   const removals: { readonly key: string; readonly part: Part }[] = [];
   for (const { key, task } of children) {
-    const guards = [attemptHolds(attempt), ...taskAsRead(task)];
-    const ended = { id: task.id, guards };
-    const isEmpty = async () => !hasSteps(task.state) || (await removeTree(store, ended)).isEmpty;
-    if (!keptChildren.has(task.id) && (await isEmpty()))
-      removals.push({ key, part: removePart(task) });
+    const root = { id: task.id, guards: [attemptHolds(attempt), ...taskAsRead(task)] };
+    const emptyTree = async () => !hasSteps(task.state) || (await removeTree(store, root)).isEmpty;
+    const isRemovable = !busyChildIds.has(task.id) && (await emptyTree());
+    if (isRemovable) removals.push({ key, part: removePart(task) });
     else keptSteps.add(key);
   }
   const parts = removals.map(({ part }) => part);
@@ -141,12 +141,11 @@ async function removeTasks(host: StepsHost, forgotten: ReadonlyMap<string, Store
 }
 
 /**
- * Whether the `onFailed` hooks of a forgotten task have ended, so that none runs beside the
- * repeated step. Usually they have, because the new run was postponed until then. But a person may
- * have retried a failed hook since. If a manual retry has forgotten the step, its hooks are
- * cancelled here.
+ * Cancels the `onFailed` hooks of a task that a manual retry has forgotten. Returns whether the
+ * hooks have ended, so that none runs beside the repeated step. Usually they have, because the new
+ * run was postponed until then. But a person may have retried a failed hook since.
  */
-async function hooksEnded(host: StepsHost, task: StoredTask, key: string): Promise<boolean> {
+async function tryToEndHooks(host: StepsHost, task: StoredTask, key: string): Promise<boolean> {
   const { store, runtime, spec } = host;
   if (isForgottenByRetry(spec, key)) {
     const { guards, writes } = await stopHooks(store, task, runtime.clock.now(), undefined);
@@ -157,9 +156,6 @@ async function hooksEnded(host: StepsHost, task: StoredTask, key: string): Promi
 
 /** Commits each part if the attempt still holds its task. Returns which of them were applied. */
 function commitFenced({ store, attempt }: StepsHost, parts: readonly Part[]) {
-  const fenced = parts.map((part) => ({
-    ...part,
-    guards: [attemptHolds(attempt), ...part.guards],
-  }));
-  return commitEach(store, fenced);
+  const fenced = (part: Part) => ({ ...part, guards: [attemptHolds(attempt), ...part.guards] });
+  return commitEach(store, parts.map(fenced));
 }

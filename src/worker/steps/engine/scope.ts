@@ -1,7 +1,6 @@
 /**
- * A scope is a group of steps that stop together (rule 6). A workflow has a root scope, and each
- * named branch of a `ctx.race` has its own. When a branch loses, its scope is closed, and its steps
- * reject.
+ * A scope is a group of steps that stop together. A workflow has a root scope, and each named
+ * branch of a `ctx.race` has its own. When a branch loses, its scope closes, and its steps reject.
  *
  * A new step must know which branch requests it, also after an `await`. So an `AsyncLocalStorage`
  * holds the "context" of the running code: its scope and, inside a `ctx.step`, the "try", which is
@@ -9,7 +8,6 @@
  *
  * On Node 20, every promise of a process costs three times as much while such a storage is in use.
  * So it is enabled only while a step's function runs, or a handler that has raced named branches.
- * The numbered rules are in `worker/steps/engine/README.md`.
  */
 import { AsyncLocalStorage } from "node:async_hooks";
 
@@ -20,9 +18,7 @@ export interface RunningTry {
   readonly key: string;
   /** The number of this try, from 1. */
   readonly attempt: number;
-  /**
-   * How many of the step's tries have followed a failed one, counting those before manual retries.
-   */
+  /** How many of the step's tries have followed a failed one, also before manual retries. */
   readonly retries: number;
   readonly signal: AbortSignal;
   /** The try reads a map's iterable. Unlike a step's function, that code may request steps. */
@@ -92,9 +88,7 @@ const CONTEXT = new AsyncLocalStorage<Context | undefined>();
 /** The number of callers of `useContexts` that have not released it yet. */
 let users = 0;
 
-/**
- * Keeps the storage enabled until the returned function is called. Further calls of it do nothing.
- */
+/** Keeps the storage enabled until the returned function is first called. */
 export function useContexts(): () => void {
   let isReleased = false;
   users += 1;

@@ -2,8 +2,8 @@
  * Prepares to put a workflow to sleep, when its handler has nothing to do but wait for steps.
  *
  * A sleep ends the attempt with one commit. That commit stores what will wake the task, and may
- * also create a few child tasks and write a few step records. Its guards (conditions on keys) make
- * it fail if a step has ended since the engine last read it, so that no wake-up is lost.
+ * also create a few child tasks and write a few step records. Its guards make it fail if a step has
+ * ended since the engine last read it, so that no wake-up is lost.
  */
 import type { Sleep } from "../../../broker/moves/asleep.ts";
 import { partBytes, TOGETHER_BYTES_MAX } from "../../../store/limits.ts";
@@ -19,42 +19,46 @@ import { Waits } from "./waits.ts";
 const STARTS_MAX = 4;
 const RECORDS_MAX = 5;
 
-/**
- * Returns the outcome that puts the workflow to sleep. Returns `undefined` if something else had to
- * happen first, such as creating many children; the caller then decides anew.
- */
-export async function planSleep(engine: Engine): Promise<Sleep | undefined> {
+/** Returns the outcome that puts the workflow to sleep, unless something had to happen first. */
+export async function planSleep(engine: Engine): Promise<Sleep | "decide again"> {
   const { host, journal, open } = engine;
   const { attempt, runtime, store } = host;
-  // A few children are created in the sleep's commit. Many or large ones are created before it, and
-  // so are failed ones that run again.
   const tasks = [...open].flatMap(({ work }) => (work instanceof TaskWork ? [work] : []));
-  const unstarted = tasks.filter(({ step, hasStarted }) => !step.isLost && !hasStarted);
-  const ready = unstarted.filter(({ step }) => step.state.is === "ready");
-  if (ready.length > STARTS_MAX || ready.some(({ isRerun }) => isRerun)) {
-    return void (await startTasks(engine, ready));
+  // Of the children that do not exist yet, some can start now. The others wait for their input.
+  const uncreated = tasks.filter(({ step, hasStarted }) => !step.isLost && !hasStarted);
+  const startable = uncreated.filter(({ step }) => step.state.is === "ready");
+  // Many or large children are created before the sleep's commit, and so are those that run again.
+  if (startable.length > STARTS_MAX || startable.some(({ isRerun }) => isRerun)) {
+    await startTasks(engine, startable);
+    return "decide again";
   }
-  await Promise.all(unstarted.map((task) => task.prepare()));
-  if (unstarted.some(({ step }) => step.hasEnded)) return undefined;
-  // If the task has slept before, `Waits` picks at random which of several needed steps wakes it.
-  const waits = new Waits(open, true, hasYielded(attempt.state) ? runtime.random : undefined);
+  await Promise.all(uncreated.map((task) => task.prepare()));
+  if (uncreated.some(({ step }) => step.hasEnded)) return "decide again";
+  const isFirst = !hasYielded(attempt.state);
+  const waits = new Waits(open, { isSleep: true, isFirst, random: runtime.random });
   const bytes = [...waits.starts].reduce((sum, { part }) => sum + partBytes(part), 0);
-  if (bytes > TOGETHER_BYTES_MAX) return void (await startTasks(engine, ready));
-  if (journal.queued > RECORDS_MAX) await journal.flush();
+  if (bytes > TOGETHER_BYTES_MAX) {
+    await startTasks(engine, startable);
+    return "decide again";
+  }
+  if (journal.queue.length > RECORDS_MAX) await journal.flush();
   const sleep = waits.sleep(runtime.clock.now(), attempt.ready.since);
   const guards = [...sleep.guards];
-  // Signals and failed children write the task's "bell" key, to tell it that there is something to
-  // read. If the bell is newer than our reads, read again. Otherwise guard on it, to miss nothing.
+  // Signals and failed children write the task's notification key. If that is newer than our reads,
+  // read again. Otherwise guard on it, to miss nothing.
   if (waits.needsBell) {
     const key = bellKey(attempt.id);
     const notifiedAt = (await journal.withRetry(() => store.get(key)))?.modRevision ?? 0;
-    if (notifiedAt > waits.seenAt) return void readAgain(engine);
+    if (notifiedAt > waits.seenAt) {
+      markStepsUnread(engine);
+      return "decide again";
+    }
     guards.push(keyUnchanged(key, notifiedAt));
   }
   return { ...sleep, guards, ...(await host.slot.beforeSleep()) };
 }
 
-/** Marks all open steps as unread, because something may have happened to them. */
-export function readAgain({ open }: Engine): void {
+/** Has the loop read all open steps again, because something may have happened to them. */
+export function markStepsUnread({ open }: Engine): void {
   for (const step of open) if (step.state.is === "open") step.state = UNREAD;
 }

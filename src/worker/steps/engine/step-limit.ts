@@ -16,37 +16,29 @@ import type { Engine } from "./step.ts";
 const WARNING_STEP = 750;
 
 /** Called for each requested step. Returns an error if the step is new and exceeds the limit. */
-export function checkStepLimit(
-  flow: Engine,
-  { name, key }: StepName,
-): StepMisusedError | undefined {
-  const { steps, history, host } = flow;
+export function checkStepLimit(engine: Engine, step: StepName): StepMisusedError | undefined {
+  const { steps, history, host } = engine;
   // A cheap upper bound, which spares most workflows the exact count.
   const mayBeNear = steps.size + history.records.size + 1 >= WARNING_STEP;
-  if (!mayBeNear || history.records.has(key)) return undefined;
+  if (!mayBeNear || history.records.has(step.key)) return undefined;
   // Unrequested records count, or a handler with ever-changing step names could go on forever.
-  const unrequested = unrequestedNames(flow);
+  const unrequested = [...history.records]
+    .filter(([key]) => !steps.has(key) && !isRaceKey(key))
+    .map(([key, { record }]) => record.name ?? key);
   if (steps.size + unrequested.length + 1 < WARNING_STEP) return undefined;
-  const requested = Array.from(steps.values(), (step) => step.name);
+  const requested = Array.from(steps.values(), ({ name }) => name);
   const counts = countsAmong(new Set([...requested, ...unrequested]));
-  if (!counts(name)) return undefined;
+  if (!counts(step.name)) return undefined;
   const unrequestedCount = unrequested.filter(counts).length;
   const count = requested.filter(counts).length + unrequestedCount + 1;
-  if (count > STEPS_MAX) return tooMany(name, unrequestedCount);
+  if (count > STEPS_MAX) return tooMany(step.name, unrequestedCount);
   // A canvas (a chain or group of tasks) gets no warning: its number of steps is fixed, and it has
   // no handler that could return again().
-  if (count === WARNING_STEP && !flow.isClosed && host.spec.name !== CANVAS) {
+  if (count === WARNING_STEP && !engine.isClosed && host.spec.name !== CANVAS) {
     const task = { id: host.attempt.id, name: host.spec.name };
     publish("etask:task:many-steps", { ...task, steps: count, limit: STEPS_MAX });
   }
   return undefined;
-}
-
-/** The names of the recorded steps that this call of the handler has not requested. */
-function unrequestedNames({ steps, history }: Engine): string[] {
-  return [...history.records.keys()]
-    .filter((key) => !steps.has(key) && !isRaceKey(key))
-    .map((key) => history.records.get(key)?.record.name ?? key);
 }
 
 /**

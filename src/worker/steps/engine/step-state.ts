@@ -46,9 +46,7 @@ export type StepState =
   | { readonly is: "working" }
   /** It waits for its timer, for the steps that provide its input, or for its branches. */
   | { readonly is: "blocked" }
-  /**
-   * It waits for a child task or a signal. The last read, at `seenAt` and `seenTime`, found none.
-   */
+  /** It waits for a child task or signal. The last read, at `seenAt` and `seenTime`, had none. */
   | { readonly is: "open"; readonly seenAt: Revision; readonly seenTime: number }
   /** The store has its signal, or the end of its last task. Its event is not recorded yet. */
   | { readonly is: "arrived"; readonly revision: Revision; readonly time: number }
@@ -69,8 +67,5 @@ export interface Timer {
   readonly storedAt: Revision;
 }
 
-/**
- * Whether code waits for a step: `awaited` now, `not yet`, or `no longer` because the step has lost
- * a race.
- */
+/** Whether code waits for a step. `no longer` means that the step has lost a race. */
 export type Interest = "awaited" | "not yet" | "no longer";

@@ -1,14 +1,12 @@
 /**
- * The class `Step`, and the interfaces through which a step and the workflow engine use each other.
+ * A workflow's step in memory, and the interfaces through which it and the engine use each other.
  *
- * A `Step` is created when a handler "requests" it by calling `ctx.step`, `ctx.run`, `ctx.sleep`
- * and so on. It holds what all kinds of steps share: a state, the fields of its stored record
- * (`facts`), and the promise that the handler got. What differs by kind is in its `work`. When the
- * step ends, that end becomes an "event" in the workflow's history. The engine later "delivers" the
- * event by settling the promise.
+ * A `Step` is created when a handler requests it by calling `ctx.step`, `ctx.run`, `ctx.sleep` and
+ * so on. It holds what all kinds of steps share; what differs by kind is in its `work`.
  *
- * A "function" is a `ctx.step`. A "scope" is the workflow or a branch of a race; its steps stop
- * together. The numbered rules are in `worker/steps/engine/README.md`.
+ * A step finishes in two stages. First `end` or `refuse` fixes its result, as an event at a
+ * position in the workflow's history (state `ended`). When it is that event's turn, the engine
+ * delivers it: `settle` resolves or rejects the promise that the handler has (state `closed`).
  */
 
 import { createDeferred } from "../../../base/async/deferred.ts";
@@ -18,24 +16,20 @@ import type { Write } from "../../../store/part.ts";
 import { StepFailedError } from "../../../task/define/steps.ts";
 import type { AbortReason } from "../../../task/failure.ts";
 import { eventPosition, START } from "../../../task/steps/history-position.ts";
-import type {
-  Position,
-  StepKind,
-  StepRecord,
-  StoredStep,
-} from "../../../task/steps/step-record.ts";
+import type { Position, StepKind, StoredStep } from "../../../task/steps/step-record.ts";
 import { Listeners, observed } from "../heuristics/awaited.ts";
 import type { History } from "./history.ts";
 import type { StepsHost } from "./host.ts";
 import type { Journal, StepFacts } from "./journal.ts";
+import { type StepName, typeMismatch } from "./misuse.ts";
 import type { OwnReads } from "./own-reads.ts";
-import type { Scope } from "./scope.ts";
+import type { RunningTry, Scope } from "./scope.ts";
 import type { Interest, Result, StepState, Timer } from "./step-state.ts";
-import type { Waits } from "./waits.ts";
+import type { WaitingWork } from "./waits.ts";
 
 /** The members of the engine's loop that a step may use. */
 export interface StepLoop {
-  /** Set when a shutdown or preemption has interrupted a function. */
+  /** Set when a shutdown or preemption has interrupted a `ctx.step`. */
   hasCutOffFunction: boolean;
   /** Reports that the handler's own code has done something, and wakes the loop. */
   onHandlerActivity(): void;
@@ -43,7 +37,7 @@ export interface StepLoop {
   wake(): void;
   /** Runs `work` in the background. The task does not sleep until it has ended. */
   during(work: () => Promise<void>): void;
-  /** Notes a function that is still running although the workflow no longer waits for it. */
+  /** Notes a `ctx.step` that is still running although the workflow no longer waits for it. */
   trackTimedOut(call: Promise<unknown>): void;
 }
 
@@ -63,9 +57,7 @@ export interface StepUndos {
 export interface Engine {
   /** The attempt in which the handler runs. */
   readonly host: StepsHost;
-  /** Reads and writes the records of steps. */
   readonly journal: Journal;
-  /** Tracks which events the handler has received. */
   readonly history: History;
   readonly loop: StepLoop;
   /** Tracks the handler's reads of a map's results. */
@@ -79,14 +71,13 @@ export interface Engine {
   readonly steps: ReadonlyMap<string, Step>;
   /** The steps and races whose promises have not settled, in the order of request. */
   readonly open: ReadonlySet<Step>;
+  /** Set if the running code is inside a `ctx.step`, or inside the iterable of a map. */
+  readonly call: RunningTry | undefined;
   /** The handler has ended or was abandoned. */
   readonly isClosed: boolean;
   /** Whether the handler has requested this step by any name, or got to the end of this race. */
   isRequested(key: string): boolean;
-  /**
-   * Returns the record fields that say where in the history the handler is now. `late` is 0 if the
-   * code runs directly after an event, and positive if the handler has awaited something else.
-   */
+  /** The record fields that say where in the history the handler is; see `request-fields.ts`. */
   whereNow(): Omit<StepFacts, "kind">;
   /** The keys of the failed steps whose errors are `error` or among its causes. */
   failuresIn(error: unknown): string[];
@@ -94,7 +85,7 @@ export interface Engine {
   abandon(step: Step): void;
 }
 
-/** The names of a step that was renamed with the option `formerly` (rule 18). */
+/** The names of a step that was renamed with the option `formerly`. */
 export interface Renaming {
   /** The name that the handler has given it. */
   readonly name: string;
@@ -105,13 +96,9 @@ export interface Renaming {
 }
 
 /** What every step is created with. */
-export interface StepSeed {
+export interface StepSeed extends StepName {
   readonly engine: Engine;
   readonly scope: Scope<Step>;
-  /** Its name in messages. */
-  readonly name: string;
-  /** Its name in keys and ids. */
-  readonly key: string;
   /** Its record from before this call of the handler. */
   readonly stored: StoredStep | undefined;
   /** The fields that all of its records have. */
@@ -129,40 +116,42 @@ export interface Reading {
 
 /**
  * What one kind of step does. The loop calls the method that fits the step's state, and the method
- * sets the next state. In the comments below, "it" is the step.
+ * sets the next state (see `step-state.ts`). Each kind has only the members that it needs.
  */
-export interface StepWork {
+export interface StepWork extends WaitingWork {
   readonly kind: StepKind | "race";
-  readonly timer?: Timer | undefined;
-  /** For a wait: no code awaits it now, so its signal does not wake the handler. */
-  readonly isDeaf?: boolean;
-  /** For a sleep or wait: its time had passed when it was requested. */
-  readonly isDueAtOnce?: boolean;
-  /** In state `decided`: the result of the branch that is about to win. */
-  readonly winning?: Result | undefined;
-  /** In state `decided`: where the handler was when that branch settled. */
-  readonly decidedAt?: Position | undefined;
-  /** In state `new`: checks its input. Has no side effects. */
+  /** Checks the input of a `new` step, without side effects. */
   check?(): Promise<void>;
-  /** In states `ready` and `paused`: starts it in the background. */
+  /** Starts a step that is `ready`, or `paused` between two tries, in the background. */
   start?(): void;
-  /** In state `open`: reads what has happened to it. */
+  /** Reads whether the child task or signal of an `open` step has arrived in the store. */
   read?(reading: Reading): Promise<void>;
-  /** Records its end, caused by its timer or by an arrival, as the event at `position`. */
+  /** Records the step's end at `position`: its timer is due, or what it waits for has arrived. */
   record?(cause: "timer" | "arrival", position: Position): Promise<void>;
-  /** Stores its timer again, so that everything stored until now comes before it. */
-  postpone?(): void;
-  /** Called when its event is delivered. The step's promise waits for the returned one. */
+  /** Called when the step's end is delivered. The step's promise waits for the returned one. */
   delivering?(): Promise<void> | undefined;
-  /** Tells its running function to stop. */
+  /** Aborts the signal of a `ctx.step` that is running. */
   abort?(reason: AbortReason): void;
-  /** It has lost a race, so nothing more of it starts. */
+  /** Called when the step has lost a race, so that nothing more of it starts. */
   stop?(): void;
-  /** Adds what it waits for to `waits`. With `wakes`, its end must wake the handler. */
-  waitsOn?(waits: Waits, wakes: boolean): void;
+
+  // Sleeps and waits for signals.
+  readonly timer?: Timer | undefined;
+  /** The timer was due already when the step was requested. */
+  readonly isDueAtOnce?: boolean;
+  /** Rewrites the timer's record. A timer never overtakes what was stored before that record. */
+  postpone?(): void;
+
+  // A race whose first branch has settled: its result, and where the handler was then.
+  readonly winning?: Result | undefined;
+  readonly decidedAt?: Position | undefined;
+
   /** For a map: the number of its tasks, and of those that count as progress. */
   tally?(): { readonly known: number; readonly ended: number };
 }
+
+/** Builds the work of a new step. */
+export type CreateWork = (step: Step) => StepWork;
 
 /** What all kinds of steps share: a state, a record, and the promise that the handler has. */
 export class Step implements StepSeed {
@@ -188,7 +177,7 @@ export class Step implements StepSeed {
   readonly #result = createDeferred<unknown>();
   #state: StepState = { is: "blocked" };
 
-  constructor(seed: StepSeed, create: (step: Step) => StepWork) {
+  constructor(seed: StepSeed, create: CreateWork) {
     this.engine = seed.engine;
     this.scope = seed.scope;
     this.name = seed.name;
@@ -224,9 +213,20 @@ export class Step implements StepSeed {
     return this.listeners.interest;
   }
 
-  /** Whether its scope has lost a race. A replay knows that before it gets to the race's end. */
+  /** The position of the last event before the handler requested it. */
+  get requestedAt(): Position {
+    return this.facts.askedAfter ?? START;
+  }
+
+  /** Whether its branch has lost a race. A replay knows that before it gets to the race's end. */
   get isLost(): boolean {
     return this.scope.isLost;
+  }
+
+  /** Whether its record has another kind, task or signal than the handler has now requested. */
+  get hasChangedType(): boolean {
+    const { kind, of = this.key } = this.facts;
+    return this.stored !== undefined && typeMismatch(this, this.stored, { kind, of }) !== undefined;
   }
 
   get hasEnded(): boolean {
@@ -254,21 +254,22 @@ export class Step implements StepSeed {
   }
 
   /** Stores a record of this step. */
-  save(facts: Partial<StepFacts>, also?: readonly Write[]): Promise<StoredStep> {
-    return this.engine.journal.write(this.key, { ...this.facts, ...facts }, also);
+  save(fields: Partial<StepFacts>, also?: readonly Write[]): Promise<StoredStep> {
+    return this.engine.journal.write(this.key, { ...this.facts, ...fields }, also);
   }
 
-  /**
-   * Ends the step with a stored record: with the record's failure, if it has one, or else with
-   * `result`, which defaults to the recorded value.
-   */
+  /** Ends the step with its record's failure, or else with `result` or the recorded value. */
   end(stored: StoredStep, result?: Result): void {
     const { revision, record } = stored;
     const failure = record.error && {
       error: new StepFailedError(this.name, record.error, undefined, record.failedInput),
     };
-    // The "story" is what `etask worker --watch` prints. A replayed end is not told again.
-    if (isStoryFollowed() && revision > (this.stored?.revision ?? 0)) this.#tellEnd(record);
+    // For `etask worker --watch`. Waits and child tasks report their own ends.
+    const isReplayed = revision <= (this.stored?.revision ?? 0);
+    if (isStoryFollowed() && !isReplayed && (this.kind === "function" || this.kind === "tasks")) {
+      const step = record.failedInput ?? this.name;
+      tell(this.engine.host.attempt, { is: "step", step, failure: record.error });
+    }
     this.state = {
       is: "ended",
       position: eventPosition(this.key, stored),
@@ -276,12 +277,5 @@ export class Step implements StepSeed {
       time: record.time ?? record.at,
       result: failure ?? result ?? { value: copyJson(record.result) },
     };
-  }
-
-  /** Publishes the end of a function or map. Waits and child tasks publish their own. */
-  #tellEnd(record: StepRecord): void {
-    if (this.kind !== "function" && this.kind !== "tasks") return;
-    const step = record.failedInput ?? this.name;
-    tell(this.engine.host.attempt, { is: "step", step, failure: record.error });
   }
 }

@@ -25,7 +25,7 @@ export function neverAwaited({ steps }: Engine): Step[] {
 /** @throws StepMisusedError (`STEP_MISUSED`) unless all of these steps have succeeded. */
 export async function requireSucceeded({ journal }: Engine, steps: readonly Step[]): Promise<void> {
   // A result may be on its way to the store.
-  if (journal.state === "writing") await journal.flush();
+  if (journal.queue.state === "writing") await journal.flush();
   for (const { key, name, kind, state, hasResult } of steps) {
     if (hasResult) continue;
     const isUnread = kind === "task" && state.is === "open";

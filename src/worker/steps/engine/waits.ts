@@ -2,9 +2,9 @@
  * Works out what must wake a workflow's handler that waits for steps: the ends of which child
  * tasks, which signals, and what time.
  *
- * The engine builds a new `Waits` for each wait, and every open step adds to it in its `waitsOn`.
- * If the handler stays in memory ("awake"), the worker watches the collected keys. If the task goes
- * to sleep, `sleep` turns the same data into the attempt's outcome.
+ * The engine builds a new `Waits` for each wait. The constructor calls `waitsOn` of every open
+ * step, which fills in the public fields. If the handler stays in memory, the worker then watches
+ * the collected keys. Otherwise `sleep` turns the same data into the attempt's outcome.
  *
  * Two things keep wake-ups rare. If the handler needs all steps of a `ctx.all`, only one of them
  * wakes it, and so does any failure. And a child whose input is the result of other children can be
@@ -19,7 +19,6 @@ import type { Revision } from "../../../store/store.ts";
 import { taskKey } from "../../../task/keys/keyspace.ts";
 import type { AwakeRecord } from "../../../task/records/entry-records.ts";
 import type { FailingStep, NextStep } from "../../../task/records/records.ts";
-import type { StepKind } from "../../../task/steps/step-record.ts";
 import type { Interest, StepState } from "./step-state.ts";
 
 /** The most child tasks whose ends are watched. With more, the steps are also read periodically. */
@@ -33,22 +32,33 @@ const SUCCESSORS_MAX = 6;
 /** The most running steps that chained children may follow. The sleep has a guard for each. */
 const PREDECESSORS_MAX = 8;
 
+/** How a step of some kind takes part in a wait. */
+export interface WaitingWork {
+  /** No code awaits the step now, so its signal does not wake the handler. */
+  readonly isDeaf?: boolean;
+  /** Adds what the step waits for to `waits`. With `wakes`, its end must wake the handler. */
+  waitsOn?(waits: Waits, wakes: boolean): void;
+}
+
 /** The fields of a step that {@link Waits} reads. */
 interface WaitingStep {
   readonly name: string;
-  readonly kind: StepKind | "race";
   readonly state: StepState;
-  /** Whether code awaits the step. */
   readonly interest: Interest;
   /** The step's branch has lost a race. */
   readonly isLost: boolean;
-  /** `group` identifies the `ctx.all` that awaits the step, if nothing else does. */
-  readonly listeners: { readonly group: object | undefined };
-  /** `isDeaf` is true for a wait whose signal should not wake the handler now. */
-  readonly work: { readonly isDeaf?: boolean; waitsOn?(waits: Waits, wakes: boolean): void };
+  readonly listeners: { readonly soleCtxAll: object | undefined };
+  readonly work: WaitingWork;
 }
 
-/** A wait as readers see it while the handler is awake. */
+interface WaitsOptions {
+  readonly isSleep: boolean;
+  /** This is the first wait of the attempt, or the first sleep of the task. */
+  readonly isFirst: boolean;
+  readonly random: Random;
+}
+
+/** A wait as readers see it while the handler stays in memory. */
 export type AwakeWait = Omit<AwakeRecord, "takenAt">;
 
 /** Collects what the steps of a handler wait for. */
@@ -69,12 +79,11 @@ export class Waits {
   failures = false;
   /** The lowest revision as of which the steps were read. */
   seenAt: Revision = Number.POSITIVE_INFINITY;
-  /** The task is about to sleep. */
   readonly isSleep: boolean;
   /** When a long wait becomes a finding; see the option `warnAfter`. */
   #warning: { readonly warnAt: number; readonly warnMs: number } | undefined;
-  readonly #random: Random | undefined;
-  /** Sets of steps that are needed together, by whatever needs them. */
+  readonly #options: WaitsOptions;
+  /** Sets of steps that are needed together: by a `ctx.all`, or as the input of a child. */
   readonly #groups = new Map<object, Set<WaitingStep>>();
   readonly #chained = new Map<string, NextStep>();
   readonly #predecessors = new Map<string, Revision>();
@@ -85,26 +94,24 @@ export class Waits {
   /** The earliest time at which a timer or retry wakes the handler. */
   #until = Number.POSITIVE_INFINITY;
 
-  /** `random` is `undefined` the first time that a task waits; see {@link pick}. */
-  constructor(steps: Iterable<WaitingStep>, isSleep: boolean, random: Random | undefined) {
-    this.isSleep = isSleep;
-    this.#random = random;
+  constructor(steps: Iterable<WaitingStep>, options: WaitsOptions) {
+    this.isSleep = options.isSleep;
+    this.#options = options;
     for (const step of steps) {
       if (step.isLost) continue;
-      if (step.interest === "awaited") this.needs(step.listeners.group ?? step, step);
+      if (step.interest === "awaited") this.needs(step.listeners.soleCtxAll ?? step, step);
       else this.#add(step, false);
     }
-    // `#add` may call `needs`, which adds groups. A map's iterator visits those too.
+    // One step of each group wakes the handler. If a child still waits for its input, adding it
+    // appends the steps of that input as a further group, which this loop then visits too.
     for (const group of this.#groups.values()) {
-      const one = this.pick([...group]);
-      for (const step of group) this.#add(step, step === one);
+      const wakingStep = this.pick([...group]);
+      for (const step of group) this.#add(step, step === wakingStep);
       if (group.size > 1) this.failures = true;
     }
   }
 
-  /**
-   * Adds `step` to the steps that `by` needs. It can go on when all have ended, or one has failed.
-   */
+  /** Adds `step` to the steps that `by` needs. It can go on when all have ended or one fails. */
   needs(by: object, step: WaitingStep): void {
     this.#groups.set(by, (this.#groups.get(by) ?? new Set()).add(step));
   }
@@ -115,8 +122,8 @@ export class Waits {
    * wakes only a few times, however many there are.
    */
   pick<T>(all: readonly T[]): T | undefined {
-    const isRandom = this.#random && all.length > 1;
-    return all.at(isRandom ? Math.floor(this.#random.next() * all.length) : -1);
+    const { isFirst, random } = this.#options;
+    return all.at(isFirst || all.length <= 1 ? -1 : Math.floor(random.next() * all.length));
   }
 
   /** Wakes the handler at `until` at the latest, for the step `name`. */
@@ -143,7 +150,7 @@ export class Waits {
     return true;
   }
 
-  /** Whether to watch the task's "bell" key, which signals and failed children write. */
+  /** Whether to watch the task's notification key, which signals and failed children write. */
   get needsBell(): boolean {
     return (this.failures || this.signals.size > 0) && Number.isFinite(this.seenAt);
   }
@@ -155,16 +162,13 @@ export class Waits {
   }
 
   /** The handler waits only for the last tasks of maps that a failure has stopped. */
-  get #isStopping(): boolean {
+  get #areAllStopped(): boolean {
     return this.stopped.size > 0 && this.stopped.size === this.names.size;
   }
 
-  /**
-   * The wait as users see it while the handler is awake. `undefined` if it waits for a child task,
-   * because the workflow then looks like any running one.
-   */
+  /** The wait as users see it. A workflow that waits for a child looks like any running one. */
   get awake(): AwakeWait | undefined {
-    if (this.#isStopping) return { waitsFor: firstFew([...this.names], 5), stopping: 1 };
+    if (this.#areAllStopped) return { waitsFor: firstFew([...this.names], 5), stopping: 1 };
     if (this.tasks.size > 0 || this.names.size === 0) return undefined;
     return {
       waitsFor: firstFew([...this.names], 5),
@@ -181,15 +185,16 @@ export class Waits {
   sleep(now: number, wokenAt = 0): Sleep {
     const on = [...this.tasks].slice(0, TASKS_MAX);
     const due = Math.min(this.#until, this.tasks.size > TASKS_MAX ? now + READ_AGAIN_MS : Infinity);
-    // If this clock is behind the one that woke the task, `due` may have passed there already, and
-    // the task would be woken again and again. So the remaining time counts from then.
-    const until = due > now && due <= wokenAt ? wokenAt + due - now : due;
+    // If it is 100 here, but the task was woken at 108 by another clock, a sleep until 105 would be
+    // woken again and again. So the remaining 5 count from 108.
+    const hasPassedForWaker = now < due && due <= wokenAt;
+    const until = hasPassedForWaker ? wokenAt + due - now : due;
     return {
       kind: "asleep",
       waitsFor: firstFew([...this.names], 5),
       on: on.map(([id]) => id),
       ...(this.failures && { failures: 1 }),
-      ...(this.#isStopping && { stopping: 1 }),
+      ...(this.#areAllStopped && { stopping: 1 }),
       ...(this.signals.size > 0 && { signals: [...this.signals] }),
       ...(Number.isFinite(until) && { until }),
       ...(this.#chained.size > 0 && { next: [...this.#chained.values()] }),
@@ -205,18 +210,15 @@ export class Waits {
     };
   }
 
-  #add(step: WaitingStep, wakes: boolean): void {
-    const { state } = step;
-    const { isDeaf } = step.work;
-    if (state.is === "open" && !isDeaf) this.seenAt = Math.min(this.seenAt, state.seenAt);
-    if (state.is === "paused") this.time(state.reason ?? step.name, state.until);
+  #add({ name, state, work }: WaitingStep, wakes: boolean): void {
+    if (state.is === "open" && !work.isDeaf) this.seenAt = Math.min(this.seenAt, state.seenAt);
+    if (state.is === "paused") this.time(state.reason ?? name, state.until);
     if (state.is === "paused" && state.failing) {
       // An error with `noAlert` must not hide that of another step.
       const isMoreSerious = state.failing.blocked || this.#failing?.error.noAlert;
       if (!this.#failing || isMoreSerious) this.#failing = state.failing;
+      if (!state.isResumed) this.#retryAt = Math.max(this.#retryAt ?? 0, state.until);
     }
-    if (state.is === "paused" && state.failing && !state.isResumed)
-      this.#retryAt = Math.max(this.#retryAt ?? 0, state.until);
-    step.work.waitsOn?.(this, wakes);
+    work.waitsOn?.(this, wakes);
   }
 }

@@ -1,17 +1,15 @@
 /**
- * The state of one call of a workflow's handler. The methods of `ctx` register ("request") steps
- * here. The engine's loop runs them, and calls `deliver` with each "event", the end of a step, to
- * settle that step's promise. When the handler ends, the worker calls `judgeReturn` and `returned`,
- * or `fails`, and finally `close`.
+ * The state of one call of a workflow's handler. Every call starts at the handler's beginning, and
+ * gets the results of the recorded steps again (a replay). A call has three phases:
  *
- * Every call starts at the handler's beginning and gets the recorded events again (a replay). When
- * the task goes to sleep or is requeued, the handler is abandoned: its promises never settle, so no
- * `catch` sees that.
+ * 1. It runs. The methods of `ctx` register steps with `request`. The `loop` runs them, and passes
+ *    each step's end to `deliver`, which settles the step's promise.
+ * 2. The handler has ended (`hasReturned`), so the loop stops. For a result, the worker calls
+ *    `judgeReturn` and `returned`. For an error, it calls `fails` and `failedBy`.
+ * 3. It is closed (`isClosed`). If the task goes to sleep or is requeued, that follows phase 1
+ *    directly. The handler is then abandoned: its promises never settle, so no `catch` sees that.
  *
- * A step's "key" is its name in the store, and its `facts` are the fields of its record. A "scope"
- * is the workflow or a branch of a race, and is closed when that branch loses. A "divergence" is a
- * mismatch between the code and the recorded history. The "generation" is 1 plus the number of
- * manual retries. The numbered rules are in `worker/steps/engine/README.md`.
+ * The members that {@link Engine} declares are documented there.
  */
 
 import { nextTurn } from "../../../base/time/clock.ts";
@@ -22,7 +20,6 @@ import type { AbortReason } from "../../../task/failure.ts";
 import { RACE_MARKER } from "../../../task/keys/step-keys.ts";
 import { generationOf } from "../../../task/records/current.ts";
 import { currentKey } from "../../../task/steps/forgotten-steps.ts";
-import { latest, START } from "../../../task/steps/history-position.ts";
 import { keyOfStep } from "../../../task/steps/step-names.ts";
 import type { Position, StepKind, StepRecord } from "../../../task/steps/step-record.ts";
 import { countLap } from "../heuristics/laps.ts";
@@ -31,10 +28,10 @@ import { SignalAnswers } from "../kinds/answers.ts";
 import { cancelTasks } from "../kinds/cancel-tasks.ts";
 import { SinceMarkers } from "../kinds/since.ts";
 import { Undos } from "../kinds/undo.ts";
-import { begunAsOtherKind, findDivergence, kindDiverged } from "./divergence.ts";
-import { noteResumed } from "./divergence-accepted.ts";
+import { begunAsOtherType, changedTypeError, findDivergence } from "./divergence.ts";
+import { noteResumedSteps } from "./divergence-accepted.ts";
 import { MissingRecords } from "./divergence-records.ts";
-import { reportPassedBy } from "./divergence-report.ts";
+import { reportSkippedWork } from "./divergence-report.ts";
 import { FormerNames } from "./former-names.ts";
 import { History } from "./history.ts";
 import type { StepsHost } from "./host.ts";
@@ -42,17 +39,19 @@ import type { Journal, StepFacts } from "./journal.ts";
 import { Loop } from "./loop.ts";
 import { LooseFailures } from "./loose-failures.ts";
 import {
-  changed,
-  misuseBy,
   type StepName,
-  type StepNature,
+  type StepType,
+  sameName,
   scopeClosed,
   sinceWithin,
+  typeMismatch,
+  withinAnother,
   withinUndo,
 } from "./misuse.ts";
 import { OwnReads } from "./own-reads.ts";
+import { requestFields } from "./request-fields.ts";
 import { currentContext, type RunningTry, Scope, useContexts } from "./scope.ts";
-import { type Engine, Step, type StepSeed, type StepWork } from "./step.ts";
+import { type CreateWork, type Engine, Step, type StepSeed } from "./step.ts";
 import { checkStepLimit } from "./step-limit.ts";
 import type { StepEvent } from "./step-state.ts";
 import { neverAwaited, reportDropped, requireSucceeded } from "./unawaited.ts";
@@ -62,21 +61,12 @@ const REFUSALS_MAX = 10_000;
 
 /** The steps that one call of a handler has requested. */
 export class Workflow implements Engine {
-  /** The attempt in which the handler runs. */
   readonly host: StepsHost;
-  /** Reads and writes the records of steps. */
   readonly journal: Journal;
   readonly history: History;
-  /** The start of each step's key. Empty, unless the task runs a chunk of several inputs. */
   readonly prefix: string;
-  /** All requested steps by key, without races. */
   readonly steps: Map<string, Step> = new Map();
-  /** The steps and races whose promises have not settled. */
   readonly open: Set<Step> = new Set();
-  /** Catches unhandled rejections in branches that the handler has not awaited yet. */
-  readonly looseFailures: LooseFailures;
-  /** Delays events in a replay for branches that do I/O between two steps. */
-  readonly late: LateBranches;
   readonly undos: Undos;
   readonly answers: SignalAnswers = new SignalAnswers(this);
   /** The answers of `ctx.since`. */
@@ -84,17 +74,19 @@ export class Workflow implements Engine {
   /** The recorded steps that this call has not requested so far. */
   readonly missing: MissingRecords = new MissingRecords(this);
   readonly loop: Loop = new Loop(this);
-  /** Tracks the handler's reads of a map's results. */
   readonly reads: OwnReads = new OwnReads(this);
+  /** Catches unhandled rejections in branches that the handler has not awaited yet. */
+  readonly looseFailures: LooseFailures;
+  /** Delays events in a replay for branches that do I/O between two steps. */
+  readonly lateBranches: LateBranches;
   /** The first wrong use of steps. It fails the task even if the handler has caught it. */
   misuse: StepMisusedError | undefined;
   isClosed = false;
-  /** The handler has ended, and its last checks are under way. */
   hasReturned = false;
   /** The position at which the handler has returned, while that is checked for a divergence. */
   returnedAt: Position | undefined;
-  /** In a strict replay: the error for the first step whose record is of another kind. */
-  changedKind: ReplayDivergedError | undefined;
+  /** In a strict replay: the error for the first step whose record is of another type. */
+  changedTypeError: ReplayDivergedError | undefined;
   /** This call has been checked for step names that change with every replay (`countLap`). */
   hasCountedLap = false;
   /** The key of the last step or race whose event the handler has received. */
@@ -108,9 +100,9 @@ export class Workflow implements Engine {
   /** The keys of failed steps, by the errors that the handler has received for them. */
   readonly #stepKeyByError = new WeakMap<object, string>();
   /** Races that were delivered, and settle after the undos of their losers. */
-  readonly #undoing = new Set<Step>();
+  readonly #undoingRaces = new Set<Step>();
   /** The handler has returned its result, so no later call runs what it still requests. */
-  #isComplete = false;
+  #hasFinalResult = false;
   /** Created for the first step that has `formerly`. */
   #formerNames: FormerNames | undefined;
   #refusalCount = 0;
@@ -125,14 +117,13 @@ export class Workflow implements Engine {
     this.history = new History(clock, journal.recordsOf(prefix), takenAt);
     this.looseFailures = new LooseFailures(host.attempt);
     this.undos = new Undos(this);
-    this.late = new LateBranches(this.history, journal, (key) => this.isRequested(key));
+    this.lateBranches = new LateBranches(this.history, journal, (key) => this.isRequested(key));
   }
 
-  /** Whether the handler has requested this step by any name, or got to the end of this race. */
   isRequested(key: string): boolean {
     const race = this.#races.get(key);
     if (race) return race.state.is !== "blocked";
-    return this.steps.has(key) || this.#formerNames?.covers(key) === true;
+    return this.steps.has(key) || this.#formerNames?.isRecordedName(key) === true;
   }
 
   /** The scope of the running code. */
@@ -141,7 +132,6 @@ export class Workflow implements Engine {
     return scope?.root === this.#root ? (scope as Scope<Step>) : this.#root;
   }
 
-  /** Set if the running code is inside a step's function, or inside the iterable of a map. */
   get call(): RunningTry | undefined {
     const { scope, call } = currentContext() ?? {};
     return scope?.root === this.#root && !call?.isOver ? call : undefined;
@@ -154,63 +144,67 @@ export class Workflow implements Engine {
   }
 
   /**
-   * Registers the step with the name `given`, and returns its promise. `nature` is its kind, with
-   * the name of its task or signal in `of`. `create` builds the part that depends on the kind, and
-   * checks the arguments unless a record makes them needless.
+   * Registers a step, and returns its promise. `create` builds the part that depends on the step's
+   * kind, and checks the arguments unless a record makes them needless.
    *
    * @throws StepMisusedError (`STEP_MISUSED`), and what `create` throws.
    */
   request(
-    given: string,
-    nature: StepNature,
-    create: (step: Step) => StepWork,
+    presentName: string,
+    type: StepType,
+    create: CreateWork,
     formerly?: readonly string[],
   ): Promise<unknown> {
-    const { kind, of } = nature;
-    const present = this.#named(given, kind);
-    const names =
-      formerly && ([present, ...formerly.map((each) => this.#named(each, kind))] as const);
-    if (names) this.#formerNames ??= new FormerNames(this);
-    const choice = names && this.#formerNames?.choose(names, nature);
+    const { kind, of } = type;
+    const present = this.#named(presentName, kind);
+    const names = [present, ...(formerly ?? []).map((each) => this.#named(each, kind))] as const;
+    if (formerly) this.#formerNames ??= new FormerNames(this);
+    const choice = formerly && this.#formerNames?.choose(names, type);
     const { name, key } = choice?.chosen ?? present;
-    const { call, history } = this;
+    const { call } = this;
     if (call?.isUndo) throw withinUndo(call.step, name);
-    const refused = this.refusal(`The step ${name}`);
-    if (refused) return refused;
-    // Steps cannot be nested, except that the iterable of a map may request steps.
-    const enclosingStep = call && !call.isSource ? call.step : undefined;
+    const refusal = this.refusal(`The step ${name}`);
+    if (refusal) return refusal;
     const misuse =
-      this.#formerNames?.collision(names ?? [present]) ??
-      misuseBy(present, enclosingStep, this.steps) ??
+      this.#formerNames?.collision(names) ??
+      this.#nestedOrRepeated(present) ??
       checkStepLimit(this, { name, key });
     if (misuse) {
       this.misuse ??= misuse;
       this.loop.onHandlerActivity();
       throw misuse;
     }
-    if (names) this.#formerNames?.claim(names);
+    if (formerly) this.#formerNames?.claim(names);
     if (!this.isClosed) this.host.streams?.requests();
-    const stored = history.records.get(key);
+    const stored = this.history.records.get(key);
+    const retried = retriesBefore(stored?.record, this.journal.generation);
     const facts: StepFacts = {
       kind,
-      ...this.whereNow(stored?.record),
-      // Usually a step has the name of its task or signal.
+      ...requestFields(this, stored?.record),
+      // The name of the task or signal, and that of the step, usually equal the key.
       ...(of !== undefined && of !== key && { of }),
       ...(key !== name && { name }),
-      ...retriedBefore(stored?.record, this.journal.generation),
+      ...(retried > 0 && { retried }),
     };
     const renaming = choice?.renaming;
     const seed = { engine: this, scope: this.scope, name, key, stored, facts, renaming };
-    // A step whose record is of another kind does nothing. A strict replay pauses for it; otherwise
+    // A step whose record is of another type does nothing. A strict replay pauses for it; otherwise
     // the step fails.
-    const mismatch = stored && changed(seed, stored, nature);
+    const mismatch = stored && typeMismatch(seed, stored, type);
     const step = new Step(seed, mismatch ? () => ({ kind }) : create);
-    if (mismatch && this.#isStrict) this.changedKind ??= kindDiverged(step, stored);
+    if (mismatch && this.#isStrict) this.changedTypeError ??= changedTypeError(step, stored);
     else if (mismatch) step.refuse(mismatch);
-    else if (!stored && this.#isStrict) this.changedKind ??= begunAsOtherKind(step);
+    else if (!stored && this.#isStrict) this.changedTypeError ??= begunAsOtherType(step);
     this.steps.set(key, step);
-    if (this.#isComplete) reportDropped(this, [step]);
+    if (this.#hasFinalResult) reportDropped(this, [step]);
     return this.#add(step);
+  }
+
+  #nestedOrRepeated({ name, key }: StepName): StepMisusedError | undefined {
+    const { call } = this;
+    // Unlike the function of a step, the iterable of a map may request steps.
+    if (call && !call.isSource) return withinAnother(call.step, name);
+    return this.steps.has(key) ? sameName(name) : undefined;
   }
 
   /**
@@ -218,11 +212,7 @@ export class Workflow implements Engine {
    * is derived from its steps, plus a counter. `formerly` has the identities that the race would
    * have under each name of a renamed step; one of them is used if only it has a record.
    */
-  requestRace(
-    identity: string,
-    formerly: readonly string[],
-    create: (step: Step) => StepWork,
-  ): Promise<unknown> {
+  requestRace(identity: string, formerly: readonly string[], create: CreateWork): Promise<unknown> {
     const countOf = (each: string) => this.#raceCounts.get(each) ?? 0;
     const keyOf = (each: string) =>
       this.prefix + currentKey(this.host.spec, `${RACE_MARKER}${each}-${countOf(each)}`);
@@ -241,16 +231,13 @@ export class Workflow implements Engine {
   }
 
   /** Registers a step that the engine requests itself, such as an undo. It belongs to no branch. */
-  requestInternal(
-    seed: Omit<StepSeed, "engine" | "scope">,
-    create: (step: Step) => StepWork,
-  ): Step {
+  requestInternal(seed: Omit<StepSeed, "engine" | "scope">, create: CreateWork): Step {
     const step = new Step({ ...seed, engine: this, scope: this.#root }, create);
     this.#add(step);
     return step;
   }
 
-  /** Rule 13: whether the code that a deploy has added at this point applies to the workflow. */
+  /** `ctx.since`: whether the code that a deploy has added here applies to the workflow. */
   since(name: string): boolean {
     const { call } = this;
     if (call && !call.isSource) throw sinceWithin(call.step, name);
@@ -258,9 +245,8 @@ export class Workflow implements Engine {
   }
 
   /**
-   * Returns a rejected promise if the running code is in a branch that has lost its race, and so
-   * may request nothing (rule 7). Returns `undefined` if the request may go ahead. Once the undos
-   * run, the handler is abandoned, and gets a promise that never settles.
+   * Returns the promise for a request that must not go ahead. It is rejected in a branch that has
+   * lost its race, and never settles once the undos run.
    */
   refusal(what: string): Promise<never> | undefined {
     if (this.undos.phase === "undo") return new Promise(() => {});
@@ -274,76 +260,46 @@ export class Workflow implements Engine {
     return refused;
   }
 
-  /** Rejects and stops a step whose scope was closed. */
   abandon(step: Step): void {
-    if (!this.open.delete(step) && !this.#undoing.delete(step)) return;
+    if (!this.open.delete(step) && !this.#undoingRaces.delete(step)) return;
     const what = step.kind === "race" ? "This race" : `The step ${step.name}`;
     step.settle({ error: this.#closedError(what, step.scope.closed as Scope) });
     step.work.stop?.();
   }
 
-  /**
-   * Returns the record fields that say where in the history the handler is now:
-   * - `late`: 0 if the code runs directly after an event or the handler's start, and otherwise the
-   *   milliseconds since that start;
-   * - `after`: the revision of the last event, if I/O may have come in between, with `ownRead` if
-   *   that was only the reading of a map's results;
-   * - `askedAfter`: the position of the last event;
-   * - `handles`: the failed steps to which the code is responding.
-   *
-   * `before` is the step's earlier record. Its `late` is kept, because a replay may be quicker.
-   */
-  whereNow(before?: StepFacts): Omit<StepFacts, "kind"> {
-    const { history, host } = this;
-    const isLate = !history.isReacting && !host.isCalling;
-    const sinceCall = () => Math.max(1, Math.ceil(host.runtime.clock.monotonic() - host.calledAt));
-    const late = before?.late ?? (isLate ? sinceCall() : 0);
-    const followsIo = before?.late ? before.after !== undefined : late > 0 && !host.isBeforeIo;
-    const isOwnRead = before?.late ? before.ownRead === 1 : this.reads.continuesReaction;
-    // If a deploy has removed the steps before this one, it still follows them.
-    const isSameRun = generationOf(before) === this.journal.generation;
-    const earliest = (isSameRun && before?.askedAfter) || START;
-    return {
-      late,
-      ...(followsIo && { after: before?.after ?? history.revision }),
-      ...(followsIo && isOwnRead && { ownRead: 1 }),
-      askedAfter: (late > 0 && before?.askedAfter) || latest(history.last, earliest),
-      ...(this.call?.isSource && { source: 1 }),
-      began: history.began,
-      ...(history.failures.length > 0 && { handles: history.failures }),
-    };
+  whereNow(): Omit<StepFacts, "kind"> {
+    return requestFields(this, undefined);
   }
 
   failuresIn(error: unknown): string[] {
     return [...causesOf(error)].flatMap((cause) => this.#stepKeyByError.get(cause) ?? []);
   }
 
-  /** Tells all running functions to stop. */
+  /** Tells every running `ctx.step` to stop. */
   abort(reason: AbortReason): void {
     for (const step of this.open) step.work.abort?.(reason);
   }
 
   /**
-   * Called first when the handler has returned a result or `again`. Normally returns `undefined`.
-   * If the return looks like a divergence, returns a promise instead, which resolves if another
-   * branch still requests the missing steps. Otherwise the loop ends the attempt.
+   * Checks whether the handler's return has skipped recorded steps. If so, returns a promise that
+   * resolves if another branch still requests them. Otherwise the loop ends the attempt.
    */
   judgeReturn(): Promise<void> | undefined {
     if (this.isClosed || this.host.cancel) return undefined;
     this.returnedAt = this.history.last;
-    if (findDivergence(this)) return this.loop.untilConverged();
+    if (findDivergence(this)) return this.loop.untilReturnFits();
     this.returnedAt = undefined;
     return undefined;
   }
 
   /**
-   * Runs the last checks after the handler has returned. `continues` says that it has asked to be
-   * called again. The caller closes the workflow once it accepts the result.
+   * Runs the last checks after the handler has returned. The caller closes the workflow once it
+   * accepts the result.
    *
    * @throws StepMisusedError (`STEP_MISUSED`) if the handler has misused a step or did not await
    *   one, and the failure of a branch that it did not await.
    */
-  async returned(continues = false): Promise<void> {
+  async returned(willRunAgain = false): Promise<void> {
     const { losersUndone } = this.undos;
     if (losersUndone) {
       this.loop.wake();
@@ -351,17 +307,18 @@ export class Workflow implements Engine {
     }
     this.hasReturned = true;
     // Node reports unhandled rejections only when no code is running.
-    if (this.looseFailures.mayExist) await nextTurn(this.host.runtime.clock);
+    if (this.looseFailures.hasReceivedError) await nextTurn(this.host.runtime.clock);
     this.looseFailures.requireNone();
     if (this.misuse) throw this.misuse;
     const unawaited = neverAwaited(this);
     if (unawaited.length > 0) await requireSucceeded(this, unawaited);
+    // Only counts: at a return, ever-changing step names are no longer an error.
     countLap(this);
-    if (continues) return;
-    this.#isComplete = true;
+    if (willRunAgain) return;
+    this.#hasFinalResult = true;
     const awaited = [...this.open].filter(({ interest }) => interest === "awaited");
     reportDropped(this, awaited);
-    reportPassedBy(this, "returned");
+    reportSkippedWork(this, "returned");
   }
 
   /** Called before the workflow fails. Resolves when the results that need an undo are recorded. */
@@ -377,49 +334,40 @@ export class Workflow implements Engine {
   failedBy(error: unknown): void {
     const { journal } = this;
     for (const key of this.failuresIn(error)) {
-      const fatal = { ...journal.passed.fatal, [key]: journal.generation };
-      journal.passed = { ...journal.passed, fatal };
+      journal.updateNotes({ fatal: { ...journal.passed.fatal, [key]: journal.generation } });
     }
-    noteResumed(this);
-    reportPassedBy(this, "failed");
+    noteResumedSteps(this);
+    reportSkippedWork(this, "failed");
   }
 
-  /** Nothing more starts or is delivered. `continues`: the handler will be called again. */
-  close(continues: boolean): void {
+  /** Nothing more starts or is delivered. */
+  close(willReplay: boolean): void {
     if (this.isClosed) return;
     this.isClosed = true;
-    this.looseFailures.close(continues);
+    this.looseFailures.close(willReplay);
     this.abort(this.host.aborted ?? "cancelled");
     this.#releaseContexts?.();
     this.loop.wake();
   }
 
-  /**
-   * Before the task sleeps: checks for unstable step names, and notes steps that are no longer
-   * skipped.
-   */
-  review(): void {
+  /** Checks for ever-changing step names, and notes the steps that are no longer skipped. */
+  checkBeforeSleep(): void {
     if (this.undos.phase) return;
     this.misuse ??= countLap(this);
-    noteResumed(this);
+    noteResumedSteps(this);
   }
 
-  /** Delivers an event. Resolves when the handler has done all that follows from it. */
+  /** Gives the handler the end of a step. Resolves when it has done all that directly follows. */
   deliver(step: Step, event: StepEvent): Promise<void> {
     const { result } = event;
     const error = "error" in result ? result.error : undefined;
-    const isNew =
-      error instanceof Object && step.kind !== "race" && !this.#stepKeyByError.has(error);
-    if (isNew) this.#stepKeyByError.set(error, step.key);
-    // A `catch` compares `error.step` with the step's present name. The message keeps the old one.
-    if (isNew && step.renaming && error instanceof StepFailedError) {
-      Object.assign(error, { step: step.renaming.name });
-    }
-    // A race's end continues the event by which its winner settled. So the handler is still
-    // responding to the same failures.
+    if (error instanceof Object && step.kind !== "race") this.#noteStepError(step, error);
     const race = step.kind === "race" ? this.journal.get(step.key)?.record : undefined;
+    // A race that was won through a step's end only continues that event. So it leaves this flag
+    // as it is, and the handler is still responding to the failures that the race `handles`.
+    if (!race) this.history.followsNoStep = false;
+    else if (race.late) this.history.followsNoStep = true;
     const failures = [...new Set([...(race?.handles ?? []), ...this.failuresIn(error)])];
-    if (!race || race.late) this.history.followsNoStep = race !== undefined;
     return this.history.deliver(event, failures, () => {
       if (this.isClosed) return;
       if (error instanceof StepMisusedError) this.misuse ??= error;
@@ -432,30 +380,37 @@ export class Workflow implements Engine {
       const losersUndone = step.work.delivering?.();
       if (!losersUndone) return step.settle(result);
       step.state = { is: "closed" };
-      this.#undoing.add(step);
-      const resume = () => {
-        // What the handler requests next responds to the race, not to the last undo (rule 10).
-        if (this.history.isReacting) this.history.failures = failures;
+      this.#undoingRaces.add(step);
+      const onUndone = () => {
+        // What the handler requests next responds to the race, not to the last undo.
+        if (this.history.isReacting) this.history.failuresInReaction = failures;
         step.settle(result);
       };
-      losersUndone.then(resume, (failure) => step.settle({ error: failure }));
+      losersUndone.then(onUndone, (failure) => step.settle({ error: failure }));
     });
+  }
+
+  #noteStepError({ key, renaming }: Step, error: object): void {
+    if (this.#stepKeyByError.has(error)) return;
+    this.#stepKeyByError.set(error, key);
+    // A `catch` compares `error.step` with the step's present name. The message keeps the old one.
+    if (renaming && error instanceof StepFailedError) Object.assign(error, { step: renaming.name });
   }
 
   get #isStrict(): boolean {
     return this.host.isStrict && !this.host.spec.chunk && !this.undos.phase;
   }
 
-  #named(given: string, kind: StepKind): StepName {
-    const own = currentKey(this.host.spec, keyOfStep(given, kind));
-    return { name: this.prefix + given, key: this.prefix + own };
+  #named(name: string, kind: StepKind): StepName {
+    const key = currentKey(this.host.spec, keyOfStep(name, kind));
+    return { name: this.prefix + name, key: this.prefix + key };
   }
 
   #add(step: Step): Promise<unknown> {
     if (step.scope !== this.#root) step.scope.add(step);
     this.open.add(step);
     this.loop.onHandlerActivity();
-    this.history.moved();
+    this.history.resetIdleTime();
     return step.promise;
   }
 
@@ -470,11 +425,7 @@ export class Workflow implements Engine {
  * Counts a step's retries in earlier generations, for its record. Tries count from 1 again after a
  * manual retry, but `ctx.attempt` must keep growing, so it adds this number.
  */
-function retriedBefore(
-  record: StepRecord | undefined,
-  current: number,
-): Pick<StepRecord, "retried"> {
-  const { retried: before = 0, tries = 1 } = record ?? {};
-  const retried = before + (generationOf(record) < current ? Math.max(0, tries - 1) : 0);
-  return retried > 0 ? { retried } : {};
+function retriesBefore(record: StepRecord | undefined, generation: number): number {
+  const { retried = 0, tries = 1 } = record ?? {};
+  return retried + (generationOf(record) < generation ? Math.max(0, tries - 1) : 0);
 }

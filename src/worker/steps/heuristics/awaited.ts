@@ -3,14 +3,14 @@
  * when a workflow may sleep, and to keep a `ctx.waitFor` that has lost a `Promise.race` from
  * consuming a signal. JavaScript offers no such hook, so this is a heuristic.
  *
- * An "observed" promise gets a prototype that intercepts two things:
- * - `await` reads a promise's `constructor`. That read adds a listener.
- * - `Promise.race` and `Promise.all` read `constructor` too, and then call `then`. That call
- *   replaces the listener by one that can tell when it has stopped waiting.
+ * An "observed" promise has a prototype that intercepts `constructor`, which `await` reads, and
+ * `then`. For `Promise.race([a, b])`, this happens to each of the two:
+ * 1. The race reads `constructor`. That looks like an `await`, so `noteAwait` adds a listener.
+ * 2. The race calls `then(resolve, reject)`. `noteThen` replaces that listener by one that stops
+ *    waiting once `resolve` or `reject` has been called.
  *
- * A race passes the same resolve function to all of its promises. Once one of them has called it,
- * the race no longer waits for the others, though other code may. Promises that are derived with
- * `then` are observed in the same way.
+ * Both got the same `resolve`. So when `a` calls it, the listener of `b` stops waiting too, though
+ * other code may still wait for `b`. Promises that are derived with `then` are observed as well.
  *
  * Only steps are observed. If another kind of promise wins a race, the steps in it still count as
  * awaited.
@@ -20,7 +20,7 @@ import type { Interest, Result } from "../engine/step-state.ts";
 
 type Handler<T> = ((value: T) => unknown) | null | undefined;
 
-/** One piece of code that has waited for a promise. `isGone` is true once it has stopped. */
+/** One piece of code that waits for a promise, or has waited for it. */
 interface Listener {
   readonly isGone: boolean;
 }
@@ -29,20 +29,20 @@ interface Listener {
 const calledResolvers = new WeakSet<object>();
 const listenersOf = new WeakMap<object, Listeners>();
 /** Set while the engine itself uses a promise, which does not count as waiting for it. */
-let isQuiet = false;
+let isEngineUse = false;
 
 /**
- * The listeners of one promise. It is a listener itself, so that a `ctx.all` can wait for steps.
+ * The listeners of one promise. Those of a `ctx.all` also act as one listener of each of its steps,
+ * which are thus awaited as long as the `ctx.all` is.
  */
 export class Listeners implements Listener {
-  /** The listener that has just read the `constructor`, and may go on to call `then`. */
-  asking: Listener | undefined;
-  readonly #joined: () => void;
+  /** The listener from step 1 of the example above, until the next microtask. */
+  provisional: Listener | undefined;
+  readonly #onAdd: () => void;
   #listeners: readonly Listener[] = [];
 
-  /** `joined` is called whenever code starts to wait. */
-  constructor(joined: () => void) {
-    this.#joined = joined;
+  constructor(onAdd: () => void) {
+    this.#onAdd = onAdd;
   }
 
   /** Whether code has waited for the promise and none does any more. */
@@ -56,20 +56,16 @@ export class Listeners implements Listener {
   }
 
   /** The listeners of a `ctx.all`, if nothing else waits for the promise. */
-  get group(): Listeners | undefined {
+  get soleCtxAll(): Listeners | undefined {
     const [only, other] = this.#listeners.filter(({ isGone }) => !isGone);
     return only instanceof Listeners && !other ? only : undefined;
   }
 
-  /**
-   * Adds a listener, and drops those that are gone. It replaces the listener `instead`, if given.
-   */
-  add(listener: Listener, instead: Listener | undefined = listener): void {
-    this.#listeners = [
-      ...this.#listeners.filter((each) => !each.isGone && each !== instead),
-      listener,
-    ];
-    this.#joined();
+  /** Adds a listener, in place of `replaced` if given. Drops those that have stopped waiting. */
+  add(listener: Listener, replaced?: Listener): void {
+    const stays = (each: Listener) => !each.isGone && each !== listener && each !== replaced;
+    this.#listeners = [...this.#listeners.filter(stays), listener];
+    this.#onAdd();
   }
 }
 
@@ -81,37 +77,38 @@ export function observed<T>(promise: Promise<T>, listeners: Listeners): Promise<
 
 /** A promise of the same result. Waiting for it does not count as waiting for `promise`. */
 export function unobserved(promise: unknown): Promise<unknown> {
-  return quietly(() => Promise.prototype.then.call(promise));
+  return asEngine(() => Promise.prototype.then.call(promise));
 }
 
 /**
- * Calls `settled` with the result of `part`, a promise or plain value. That counts as waiting for
- * the promise until `isOver` returns true.
+ * Calls `onSettled` with the result of `part`, a promise or plain value. That counts as waiting for
+ * the promise until `isDoneWaiting` returns true.
  */
 export function listenTo(
   part: unknown,
-  isOver: () => boolean,
-  settled: (result: Result) => void,
+  isDoneWaiting: () => boolean,
+  onSettled: (result: Result) => void,
 ): void {
   const listeners = part instanceof Promise ? listenersOf.get(part) : undefined;
-  listeners?.add(new CodeListener(isOver));
+  listeners?.add(new CodeListener(isDoneWaiting));
   const promise = listeners ? part : Promise.resolve(part);
-  const onFulfilled = (value: unknown) => settled({ value });
-  quietly(() => Promise.prototype.then.call(promise, onFulfilled, (error) => settled({ error })));
+  const onFulfilled = (value: unknown) => onSettled({ value });
+  const onRejected = (error: unknown) => onSettled({ error });
+  asEngine(() => Promise.prototype.then.call(promise, onFulfilled, onRejected));
 }
 
 /** A listener for the running code. It stops waiting when that code's scope loses a race. */
 class CodeListener implements Listener {
   readonly #scope = currentContext()?.scope;
-  readonly #isOver: (() => boolean) | undefined;
+  readonly #isDoneWaiting: (() => boolean) | undefined;
 
-  /** Nothing shows that an `await` is over, so it has no `isOver`. */
-  constructor(isOver?: () => boolean) {
-    this.#isOver = isOver;
+  /** An `await` passes nothing, because it waits until the promise settles. */
+  constructor(isDoneWaiting?: () => boolean) {
+    this.#isDoneWaiting = isDoneWaiting;
   }
 
   get isGone(): boolean {
-    return this.#isOver?.() === true || this.#scope?.isLost === true;
+    return this.#isDoneWaiting?.() === true || this.#scope?.isLost === true;
   }
 }
 
@@ -132,60 +129,57 @@ function withObserver<T>(promise: Promise<T>, listeners: Listeners): Promise<T> 
 
 /** The getter of `constructor`: adds a listener for the code that reads it. */
 function noteAwait(this: object): PromiseConstructor {
-  const listeners = isQuiet ? undefined : listenersOf.get(this);
+  const listeners = isEngineUse ? undefined : listenersOf.get(this);
   if (!listeners) return Promise;
   const listener = new CodeListener();
-  listeners.asking = listener;
+  listeners.provisional = listener;
   listeners.add(listener);
   // Code that also calls `then` does so synchronously.
   queueMicrotask(() => {
-    if (listeners.asking === listener) listeners.asking = undefined;
+    if (listeners.provisional === listener) listeners.provisional = undefined;
   });
   return Promise;
 }
 
 /**
- * `then` of an observed promise. Its listener is gone once a race has called one of the two
+ * `then` of an observed promise. Its listener stops waiting once a race has called one of the two
  * handlers through another promise, or once code has stopped waiting for the derived promise.
  */
 function noteThen<T>(this: Promise<T>, onFulfilled: Handler<T>, onRejected: Handler<unknown>) {
-  const derived = quietly(() =>
+  const derived = asEngine(() =>
     Promise.prototype.then.call(this, trackingCalls(onFulfilled), trackingCalls(onRejected)),
   );
   const derivedListeners = new Listeners(() => {});
-  const isOver = () =>
+  const isRaceOver = () =>
     [onFulfilled, onRejected].some((handler) => handler && calledResolvers.has(handler));
   const listeners = listenersOf.get(this);
-  const listener = new CodeListener(() => isOver() || derivedListeners.isGone);
-  listeners?.add(listener, isBuiltIn(onFulfilled) ? listeners.asking : undefined);
+  const listener = new CodeListener(() => isRaceOver() || derivedListeners.isGone);
+  listeners?.add(listener, isBuiltInResolver(onFulfilled) ? listeners.provisional : undefined);
   return withObserver(derived, derivedListeners);
 }
 
 /** Runs `work` without counting its use of promises as waiting. */
-function quietly<Out>(work: () => Out): Out {
-  const before = isQuiet;
-  isQuiet = true;
+function asEngine<Out>(work: () => Out): Out {
+  const before = isEngineUse;
+  isEngineUse = true;
   try {
     return work();
   } finally {
-    isQuiet = before;
+    isEngineUse = before;
   }
 }
 
 /** Wraps a built-in resolve function so that its call is noted. Other handlers stay as they are. */
 function trackingCalls<T>(handler: Handler<T>): Handler<T> {
-  if (!handler || !isBuiltIn(handler)) return handler;
+  if (!handler || !isBuiltInResolver(handler)) return handler;
   return (value) => {
     calledResolvers.add(handler);
     return handler(value);
   };
 }
 
-/**
- * Whether it is a built-in function that settles another promise; users' functions have a name or a
- * source text.
- */
-function isBuiltIn(handler: unknown): boolean {
+/** Unlike a built-in `resolve` or `reject`, a user's function has a name or a source text. */
+function isBuiltInResolver(handler: unknown): boolean {
   if (typeof handler !== "function" || handler.name !== "") return false;
   return Function.prototype.toString.call(handler).includes("[native code]");
 }

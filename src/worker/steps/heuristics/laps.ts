@@ -5,8 +5,7 @@
  *
  * A "lap" is a call of the handler that starts new steps while it skips steps that the previous
  * call recorded. A deploy that renames a step causes one lap. So as a heuristic, only several laps
- * in a row fail the workflow. The count is kept in `journal.passed`, which is stored with the
- * outcome of each attempt.
+ * in a row fail the workflow. The journal stores the count with each attempt's outcome.
  */
 import type { StepMisusedError } from "../../../task/define/steps.ts";
 import { isRaceKey } from "../../../task/keys/step-keys.ts";
@@ -26,11 +25,11 @@ interface CountedWorkflow extends Engine {
  * Updates the count of laps, and returns an error if it has reached {@link LAPS_MAX}. Called before
  * the task sleeps, and after the handler's return, where the error is ignored.
  */
-export function countLap(flow: CountedWorkflow): StepMisusedError | undefined {
-  const { journal, history, steps } = flow;
+export function countLap(workflow: CountedWorkflow): StepMisusedError | undefined {
+  const { journal, history, steps } = workflow;
   const newSteps = [...steps.keys()].filter((key) => !history.records.has(key));
-  if (newSteps.length === 0 || flow.hasCountedLap) return undefined;
-  flow.hasCountedLap = true;
+  if (newSteps.length === 0 || workflow.hasCountedLap) return undefined;
+  workflow.hasCountedLap = true;
   const lost = losersIn(history);
   // A record's `fence` identifies the attempt that wrote it, and grows with each attempt.
   const lastFence = Math.max(0, ...[...history.records.values()].map(({ record }) => record.fence));
@@ -42,6 +41,6 @@ export function countLap(flow: CountedWorkflow): StepMisusedError | undefined {
   const { laps: before = 0 } = journal.passed;
   // The count wraps to 0 at the limit, so that a manual retry starts afresh.
   const laps = skipped.length === 0 ? 0 : (before + 1) % LAPS_MAX;
-  if (laps !== before) journal.passed = { ...journal.passed, laps };
+  if (laps !== before) journal.updateNotes({ laps });
   return skipped.length > 0 && laps === 0 ? otherEachTime(skipped, newSteps) : undefined;
 }
