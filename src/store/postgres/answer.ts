@@ -4,7 +4,7 @@
  * matched against a pattern for their type. Without this check, a misread column could report a
  * refused commit as applied.
  */
-import type { Row } from "./connection.ts";
+import type { Row } from "./execution.ts";
 
 type ColumnType = "integer" | "integers" | "boolean" | "hex" | "text";
 

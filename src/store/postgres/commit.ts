@@ -1,26 +1,25 @@
 /**
- * Translates a commit into a call of the stored procedure `commit`, and the procedure's answer into
- * results. A commit is a list of parts. A `Part` is one conditional transaction: writes that are
- * applied only if its guards (conditions on keys) hold.
+ * Translates a commit into a call of the SQL procedure `commit` (`sql/commit-procedure.ts`), and
+ * its answer into results. The parts are flattened into parallel arrays. For one part that puts `v`
+ * at the key `a` if that is absent, and otherwise reads it, they are:
  *
- * The guards, reads and writes of all parts are flattened into parallel arrays. In each of the
- * three groups, one array holds the index of the part that an element belongs to. Reads with
- * reserved part numbers carry further arguments: the expected server, and the *hint*, which tells
- * the watches of other processes which keys have changed (`hints.ts`).
+ *     $1 to $4    guards   parts [0]      keys [a]          kinds [0]    revisions [null]
+ *     $5 and $6   reads    parts [0, -2]  keys [a, server]
+ *     $7 to $10   writes   parts [0]      keys [a]          values [v]   leases [null]
  *
- * A *request* is an operation, such as a cancel, that a user's own database transaction has left
- * for etask to carry out (`../inbox.ts`).
+ * Reads with a negative part number carry further arguments: the expected server, and the *hint*,
+ * an encrypted list of the written keys for the watches of other processes (`hints.ts`).
  */
 import { REQUEST_PREFIX } from "../inbox.ts";
 import { type Guard, guardRevision, keyAbsent, type Part } from "../part.ts";
 import type { LeaseId, PartResult } from "../store.ts";
-import type { Procedure } from "./database.ts";
 import type { Parameter, Row } from "./execution.ts";
 import { arrangeGuards } from "./guard-order.ts";
 import { type Hint, hintedKeys, type SealedHint } from "./hints.ts";
-import { SERVER_PART } from "./sql/common.ts";
+import type { Procedure } from "./procedures.ts";
+import { SERVER_PART } from "./sql/commit-procedure.ts";
 import { HINT_PART, VERSIONS_PART } from "./sql/hints.ts";
-import { isUsedSql } from "./sql/waiting-requests.ts";
+import { hasHadRowsSql } from "./sql/waiting-requests.ts";
 import { bigints, byteArrays, entriesIn, ints, keyArray, membersIn } from "./wire.ts";
 
 /** The numbers by which the procedure knows the kinds of guard. */
@@ -31,35 +30,28 @@ const KINDS: Readonly<Record<Guard["is"], number>> = {
   created: 3,
 };
 /**
- * The placeholder kind of a guard on the key `request/`, which requires that the store has never
- * had a request. {@link withRequests} replaces it in SQL: by `absent`, which holds, or, once there
- * has been a request, by `present`, which fails.
+ * A commit must not overtake a *request*, an operation that a user's transaction has left for later
+ * (`../inbox.ts`). To save the search for requests, it can guard the key `request/`. That guard is
+ * sent with this kind, and holds only while the store has never had a request.
  */
-const NO_REQUESTS = 4;
-/**
- * The number of a dummy part whose only guard is the one on `request/`. If the answer lists this
- * part as refused, the store has had a request.
- */
-const PROBE = 1_000;
+const NO_REQUESTS_KIND = 4;
+/** The number of an added part with only that guard. Its refusal shows that this guard failed. */
+const NO_REQUESTS_PART = 1_000;
 const NONE: readonly never[] = [];
 
-const PLAIN: Procedure = {
+const COMMIT: Procedure = {
   name: "commit",
   parameters: 10,
   columns: ["integer", "integer", "integers?", "hex?"],
   isCommit: true,
 };
-/**
- * Variants of the call. `asking` is for commits with a guard on `request/`, and `twice` for a
- * single part whose first two values are the same. `computed` wraps the argument at an index in
- * SQL.
- */
-const PROCEDURES = {
-  plain: { once: PLAIN, twice: { ...PLAIN, computed: { 8: withFirstTwice } } },
-  asking: {
-    once: { ...PLAIN, computed: { 2: withRequests } },
-    twice: { ...PLAIN, computed: { 2: withRequests, 8: withFirstTwice } },
-  },
+const PLAIN_CALLS = {
+  usual: COMMIT,
+  repeatingValue: { ...COMMIT, computed: { $9: repeatFirstValueSql } },
+};
+const NO_REQUESTS_CALLS = {
+  usual: { ...COMMIT, computed: { $3: resolveKindsSql } },
+  repeatingValue: { ...COMMIT, computed: { $3: resolveKindsSql, $9: repeatFirstValueSql } },
 };
 
 /** The number of a lease; for text that cannot be one of ours, a number that no lease has. */
@@ -69,91 +61,90 @@ export function leaseNumber(lease: LeaseId): number {
 
 /**
  * The procedure and the arguments that commit `parts`. Any server other than `server` refuses the
- * call, so that nothing is written after an unnoticed failover. `sealed` is the hint to send.
+ * call, so that nothing is written after an unnoticed failover.
  */
 export function commitCall(
   parts: readonly Part[],
   server: string,
-  sealed?: SealedHint,
+  hint?: SealedHint,
 ): { readonly procedure: Procedure; readonly values: Parameter[] } {
-  const readParts = sealed ? [HINT_PART, sealed.hasValues ? VERSIONS_PART : HINT_PART] : [];
-  const readKeys = sealed ? [sealed.hint, sealed.seal] : [];
-  const writeParts: number[] = [];
-  const writeKeys: string[] = [];
-  const values: (Uint8Array | undefined)[] = [];
-  const leases: (number | undefined)[] = [];
-  for (const [index, { writes, otherwise = NONE }] of parts.entries()) {
-    for (const key of otherwise) {
-      readParts.push(index);
-      readKeys.push(key);
-    }
-    for (const write of writes) {
-      const { value, lease } = write.op === "put" ? write : { value: undefined, lease: undefined };
-      writeParts.push(index);
-      writeKeys.push(write.key);
-      values.push(value);
-      leases.push(lease === undefined ? undefined : leaseNumber(lease));
-    }
-  }
-  readParts.push(SERVER_PART);
-  readKeys.push(server);
+  const guards = guardArrays(parts);
+  const writes = writeArrays(parts);
+  const calls = guards.guardsRequests ? NO_REQUESTS_CALLS : PLAIN_CALLS;
+  return {
+    procedure: writes.repeatsValue ? calls.repeatingValue : calls.usual,
+    values: [...guards.arrays, ...readArrays(parts, server, hint), ...writes.arrays],
+  };
+}
+
+function guardArrays(parts: readonly Part[]) {
   const { repeats, distinct } = arrangeGuards(parts);
   const guardsRequests = distinct.some(({ guard }) => guard?.key === REQUEST_PREFIX);
-  if (guardsRequests) distinct.push({ part: PROBE, guard: keyAbsent(REQUEST_PREFIX) });
-  const guardParts: number[] = [];
+  if (guardsRequests) distinct.push({ part: NO_REQUESTS_PART, guard: keyAbsent(REQUEST_PREFIX) });
+  const owners: number[] = [];
   const keys: (string | undefined)[] = [];
   const kinds: number[] = [];
   const revisions: (number | undefined)[] = [];
   for (const { part, guard } of repeats.length > 0 ? repeats.concat(distinct) : distinct) {
-    guardParts.push(part);
+    owners.push(part);
     keys.push(guard?.key);
-    kinds.push(kindOf(guard));
+    kinds.push(guard?.key === REQUEST_PREFIX ? NO_REQUESTS_KIND : KINDS[guard?.is ?? "absent"]);
     revisions.push(guard && guardRevision(guard));
   }
-  // The lower bound of the SQL arrays. It puts the repeated guards at indexes up to 0, and the
-  // distinct ones from 1 on.
+  // Repeated guards get subscripts below 1, which the server skips unless a guard fails.
   const first = 1 - repeats.length;
-  // An enqueue writes the task's spec under two keys. The value is sent once and duplicated in SQL.
-  const isTwice = parts.length === 1 && values[0] !== undefined && values[0] === values[1];
-  const { once, twice } = guardsRequests ? PROCEDURES.asking : PROCEDURES.plain;
-  return {
-    procedure: isTwice ? twice : once,
-    values: [
-      ints(guardParts),
-      keyArray(keys, first),
-      ints(kinds, first),
-      bigints(revisions, first),
-      ints(readParts),
-      byteArrays(readKeys),
-      ints(writeParts),
-      keyArray(writeKeys),
-      byteArrays(isTwice ? values.slice(1) : values),
-      bigints(leases),
-    ],
-  };
+  const conditions = [keyArray(keys, first), ints(kinds, first), bigints(revisions, first)];
+  return { arrays: [ints(owners), ...conditions], guardsRequests };
 }
 
-/** The SQL that resolves {@link NO_REQUESTS} in the array `kinds`. `s` is the quoted schema. */
-function withRequests(kinds: string, s: string): string {
-  return `array_replace(${kinds}::int[], ${NO_REQUESTS}, ((${isUsedSql(s)}) is true)::int)`;
+function readArrays(parts: readonly Part[], server: string, hint: SealedHint | undefined) {
+  const owners = hint ? [HINT_PART, hint.hasValues ? VERSIONS_PART : HINT_PART] : [];
+  const keys = hint ? [hint.hint, hint.seal] : [];
+  for (const [index, { otherwise = NONE }] of parts.entries()) {
+    for (const key of otherwise) {
+      owners.push(index);
+      keys.push(key);
+    }
+  }
+  owners.push(SERVER_PART);
+  keys.push(server);
+  return [ints(owners), byteArrays(keys)];
 }
 
-/** The SQL that repeats the first element of the array `values`. */
-function withFirstTwice(values: string): string {
+function writeArrays(parts: readonly Part[]) {
+  const owners: number[] = [];
+  const keys: string[] = [];
+  const values: (Uint8Array | undefined)[] = [];
+  const leases: (number | undefined)[] = [];
+  for (const [index, { writes }] of parts.entries()) {
+    for (const write of writes) {
+      const put = write.op === "put" ? write : undefined;
+      owners.push(index);
+      keys.push(write.key);
+      values.push(put?.value);
+      leases.push(put?.lease === undefined ? undefined : leaseNumber(put.lease));
+    }
+  }
+  // An enqueue writes the task's spec under two keys. The value is sent once, and repeated in SQL.
+  const repeatsValue = parts.length === 1 && values[0] !== undefined && values[0] === values[1];
+  if (repeatsValue) values.shift();
+  const arrays = [ints(owners), keyArray(keys), byteArrays(values), bigints(leases)];
+  return { arrays, repeatsValue };
+}
+
+/** Turns {@link NO_REQUESTS_KIND} into `absent`, which holds, or after a request into `present`. */
+function resolveKindsSql(kinds: string, s: string): string {
+  const kind = `((${hasHadRowsSql(s)}) is true)::int`;
+  return `array_replace(${kinds}::int[], ${NO_REQUESTS_KIND}, ${kind})`;
+}
+
+function repeatFirstValueSql(values: string): string {
   return `(${values}::bytea[])[1:1] || ${values}::bytea[]`;
 }
 
-function kindOf(guard: Guard | undefined): number {
-  return guard?.key === REQUEST_PREFIX ? NO_REQUESTS : KINDS[guard?.is ?? "absent"];
-}
-
-/**
- * The results of `parts` in the answer to {@link commitCall}. Its columns are the revision at which
- * the guards were evaluated, the revision of the writes, the indexes of the parts whose guards
- * failed, and the entries that those parts have read.
- */
+/** The results of `parts` in the answer to {@link commitCall}. */
 export function resultsIn(
-  [judged, revision, refused, reads]: Row,
+  [checkedAt, revision, refused, reads]: Row,
   parts: readonly Part[],
 ): PartResult[] {
   const applied: PartResult = { applied: true, revision: Number(revision), reads: NONE };
@@ -163,7 +154,7 @@ export function resultsIn(
   return parts.map(({ otherwise = NONE }, index) => {
     if (!failed.has(index)) return applied;
     const found = otherwise.map((key) => entries.get(key));
-    return { applied: false, revision: Number(judged), reads: found };
+    return { applied: false, revision: Number(checkedAt), reads: found };
   });
 }
 
@@ -171,17 +162,17 @@ export function resultsIn(
 export function ownHintIn(
   [, revision, refused, versions]: Row,
   applied: readonly Part[],
-  sealed: SealedHint | undefined,
+  sentHint: SealedHint | undefined,
 ): Hint | undefined {
-  if (!sealed || refused) {
+  if (!sentHint || refused) {
     const keys = hintedKeys(applied);
     return keys && { keys, versions: undefined };
   }
-  const { keys, seal } = sealed;
+  const { keys, seal } = sentHint;
   return { keys, versions: versions ? { seal, revision: Number(revision), versions } : undefined };
 }
 
 /** Whether the answer to {@link commitCall} says that the store has had a request. */
-export function showsRequests([, , refused]: Row): boolean {
-  return refused !== null && membersIn(refused).includes(String(PROBE));
+export function reportsRequests([, , refused]: Row): boolean {
+  return refused !== null && membersIn(refused).includes(String(NO_REQUESTS_PART));
 }

@@ -105,8 +105,8 @@ export function postgresStore(config: PostgresConfig = {}): StoreConfig {
   const base = parsePostgresUrl(config.connectionString || "postgres://");
   if (typeof base === "string") throw invalid(`connectionString is malformed: ${base}`);
   const names = Object.keys({ ...(!config.connectionString && ADDRESS_TYPES), ...SETTING_TYPES });
-  const given = names.map((name) => [name, Reflect.get(config, name) ?? undefined]);
-  const settings: ClientSettings = { ...Object.fromEntries(given), ...base.settings };
+  const entries = names.map((name) => [name, Reflect.get(config, name) ?? undefined]);
+  const settings: ClientSettings = { ...Object.fromEntries(entries), ...base.settings };
   const location: PostgresLocation = {
     ...base,
     settings,

@@ -21,9 +21,7 @@ import { Execution, type Parameter, type PreparedStatement, type Row } from "./e
 import { sqlStateOf } from "./failure.ts";
 import { PINS } from "./sql/common.ts";
 
-export type { Row };
-
-/** A connection that owes an answer and is silent for this long may be dead. */
+/** A connection that is silent for this long during a statement may be dead. */
 export const OVERDUE_MS = 3_000;
 /** Longest wait for the server to confirm that a connection has ended. */
 const CLOSE_MS = 1_000;
@@ -84,7 +82,7 @@ const OTHER_SESSION: readonly unknown[] = ["26000", "42P05"];
  */
 const SHOWN_LENGTH = 900;
 
-/** A statement with its parameters. */
+/** An SQL text with its parameters. */
 export interface Statement {
   readonly text: string;
   readonly values?: Parameter[];
@@ -92,12 +90,14 @@ export interface Statement {
   readonly prepared?: string | undefined;
 }
 
-/** A query that is added to a connection's first statement. It must neither fail nor write. */
-export interface Greeting {
-  /** Statements that prepare the answer. */
-  readonly before: string;
-  /** The expression for the answer. */
-  readonly value: string;
+/**
+ * A query that shares a new connection's first round trip. It must neither fail nor write. It is
+ * sent as `{setup} select count(set_config), {expression} from ({our settings})`.
+ */
+export interface StartupQuery {
+  readonly setup: string;
+  readonly expression: string;
+  /** The value of the expression, which `open` stores here. */
   answer?: string | null | undefined;
 }
 
@@ -156,9 +156,10 @@ function pgVersion(): string | undefined {
 
 /**
  * One connection, which runs one statement at a time and keeps the process alive only meanwhile.
- * It relies on session state only if it is direct, so a pooler may stand in between. The `etask.*`
- * settings that our functions leave in a session are hints, which hold for any client.
  * Its methods throw what `pg` throws.
+ *
+ * Behind a pooler, other clients inherit the `etask.*` settings in which our SQL functions cache
+ * what they have learned. That is harmless, because those values are true for any client.
  */
 export class Connection {
   isOpen = false;
@@ -174,8 +175,7 @@ export class Connection {
   readonly #clock: Clock;
   /** The prepared statements of this connection, by their text without the tag. */
   readonly #prepared = new Map<string, Prepared>();
-  /** Rejects the call under way. */
-  #reject: ((error: Error) => void) | undefined;
+  #rejectPendingCall: ((error: Error) => void) | undefined;
   #closed: Promise<void> | undefined;
   /** How many more statements first try to reset the settings left on a pooler's backend. */
   #resetTries = 0;
@@ -217,27 +217,24 @@ export class Connection {
     return this.isDirect ? this.#client.processID : undefined;
   }
 
-  /**
-   * Resolves when the server itself has answered: a pooler accepts clients while it is asleep.
-   * `greeting` shares that round trip.
-   */
-  async open(greeting?: Greeting): Promise<void> {
+  /** Resolves when the server itself has answered. A pooler accepts logins even without one. */
+  async open(startup?: StartupQuery): Promise<void> {
     const client = this.#client;
     try {
       await new Promise((resolve, reject) => {
-        this.#reject = reject;
+        this.#rejectPendingCall = reject;
         // A socket keeps the async context in which it connects, and passes it to its listeners.
         outside(() => client.connect()).then(resolve, reject);
       });
       client.connection.stream.on("data", () => {
         this.heardAt = this.#clock.monotonic();
       });
-      const { before = "", value = "null" } = greeting ?? {};
-      const set = setIfDirectSql(client.processID);
-      const text = `${before} select count(set_config), ${value} from (${set}) settings`;
-      const [[count, answer] = []] = await this.run({ text });
-      this.isDirect = Number(count) > 0;
-      if (greeting) greeting.answer = answer;
+      const { setup = "", expression = "null" } = startup ?? {};
+      const apply = setIfDirectSql(client.processID);
+      const text = `${setup} select count(set_config), ${expression} from (${apply}) settings`;
+      const [[settingCount, answer] = []] = await this.run({ text });
+      this.isDirect = Number(settingCount) > 0;
+      if (startup) startup.answer = answer;
       this.isOpen = this.#closed === undefined;
     } catch (error) {
       void this.close();
@@ -252,10 +249,8 @@ export class Connection {
 
   /**
    * Runs a statement and returns its rows. A text without values may contain several statements,
-   * and then the rows of the last are returned.
-   *
-   * `tag` is added as an SQL comment, by which `probe.ts` finds the running statement on the
-   * server. It must be the same for all statements of a connection.
+   * and then the rows of the last are returned. `tag` is added as an SQL comment, by which
+   * `probe.ts` finds the statement. It must be the same for all statements of a connection.
    */
   run(statement: Statement, tag?: string): Promise<Row[]> {
     if (!this.isDirect) return this.#runPooled(statement, tag);
@@ -282,13 +277,12 @@ export class Connection {
     const prepared = typeof statement === "string" ? undefined : statement;
     this.skippedReplicas = false;
     return new Promise((resolve, reject) => {
-      this.#reject = reject;
+      this.#rejectPendingCall = reject;
       client.ref();
-      // Once the server has parsed a prepared statement, `Execution` runs it more cheaply than
-      // `pg`.
+      // Once the server has parsed a statement, `Execution` runs it more cheaply than `pg`.
       const query = prepared?.hasRun ? new Execution(prepared, values) : queryOf(statement, values);
       client.query(query as Pg.QueryArrayConfig, (error, result) => {
-        this.#reject = undefined;
+        this.#rejectPendingCall = undefined;
         client.unref();
         if (error) return reject(error);
         if (prepared) prepared.hasRun = true;
@@ -317,8 +311,8 @@ export class Connection {
   }
 
   /**
-   * Fails the call under way with `reason`. Resolves when the server has closed its end, or is
-   * taken to be away. That wait does not keep the process alive.
+   * Fails the call under way with `reason`. Resolves when the server has closed its end, or after
+   * {@link CLOSE_MS}. That wait does not keep the process alive.
    */
   close(reason: Error = new Error("the connection was closed")): Promise<void> {
     if (this.#closed) return this.#closed;
@@ -331,8 +325,9 @@ export class Connection {
     this.isOpen = false;
     this.#client.end().then(resolve, resolve);
     this.#client.unref();
-    if (this.#reject) resolve();
-    this.#reject?.(reason);
+    // A server that is busy with a call would not confirm the end, so there is nothing to wait for.
+    if (this.#rejectPendingCall) resolve();
+    this.#rejectPendingCall?.(reason);
     return this.#closed;
   }
 
@@ -341,8 +336,8 @@ export class Connection {
    * backend it can never refer to a different statement of another client.
    */
   #prepare(untagged: string, tag: string | undefined): Prepared {
-    const known = this.#prepared.get(untagged);
-    if (known) return known;
+    const cached = this.#prepared.get(untagged);
+    if (cached) return cached;
     const text = tagged(untagged, tag);
     const name = `etask_${createHash("sha224").update(text).digest("hex")}`;
     const prepared = { name, text, hasRun: false };
@@ -351,8 +346,8 @@ export class Connection {
   }
 
   #within<T>(ms: number, call: Promise<T>): Promise<T> {
-    const late = () => void this.close(new Error(`no answer within ${ms} ms`));
-    return call.finally(limitSilence(this.#clock, { ms, heardAt: () => this.heardAt }, late));
+    const onSilence = () => void this.close(new Error(`no answer within ${ms} ms`));
+    return call.finally(limitSilence(this.#clock, { ms, heardAt: () => this.heardAt }, onSilence));
   }
 }
 

@@ -10,10 +10,11 @@
 import { createHash } from "node:crypto";
 import type { Runtime } from "../../base/async/loop.ts";
 import type { Entry, KeyRange, Revision } from "../store.ts";
-import { StoreDeniedError, StoreRefusedError } from "../store-errors.ts";
-import { loadPg, type Row } from "./connection.ts";
+import { StoreRefusedError } from "../store-errors.ts";
+import { loadPg } from "./connection.ts";
+import type { Row } from "./execution.ts";
 import { sqlStateOf } from "./failure.ts";
-import { checkServer, explained, type Run, runnerFor } from "./install.ts";
+import { type Run, runnerFor, withCheckedServer } from "./install.ts";
 import {
   type CopyRun,
   claimSql,
@@ -27,7 +28,7 @@ import {
 import { installSql } from "./sql/install.ts";
 import { COPY_VERSION, TABLES_VERSION } from "./sql/tables.ts";
 import { type SqlRequest, Statements } from "./statements.ts";
-import type { PostgresLocation } from "./url.ts";
+import { type PostgresLocation, quoted } from "./url.ts";
 import { bigints, byteArrays } from "./wire.ts";
 
 /** One connection for the statements, and one to check on a statement that is slow to answer. */
@@ -39,14 +40,12 @@ export type TargetState =
   | { readonly is: "unfinished"; readonly copyId: string }
   | { readonly is: "used"; readonly value: Uint8Array | undefined };
 
-/**
- * A schema that receives entries with their revisions; `sql/copy-target.ts` has the rules. All
- * methods throw StoreError.
- */
+/** A schema that receives a copy, by the rules in `sql/copy-target.ts`. @throws StoreError */
 export class CopyTarget implements AsyncDisposable {
   /** Names the store, without credentials. */
   readonly url: string;
   readonly #location: PostgresLocation;
+  readonly #quotedSchema: string;
   readonly #statements: Statements;
   readonly #run: Run;
 
@@ -54,15 +53,16 @@ export class CopyTarget implements AsyncDisposable {
     loadPg();
     this.url = `postgres://${location.address}?schema=${location.schema}`;
     this.#location = location;
+    this.#quotedSchema = quoted(location.schema);
     this.#statements = new Statements(location, POOL, runtime);
     this.#run = runnerFor(this.#statements, location);
   }
 
   /** Reports what the schema holds, with the value at `key` if it is in use. Changes nothing. */
   state(key: string): Promise<TargetState> {
-    return this.#withServerCheck(async (isInstalled) => {
+    return withCheckedServer(this.#run, this.#location, async ({ isInstalled }) => {
       if (!isInstalled) return { is: "empty" };
-      const sql = targetStateSql(this.#location.schema, key);
+      const sql = targetStateSql(this.#quotedSchema, key);
       const row = await this.#run(sql, "integer?", "text?", "boolean", "text?");
       const [version, copyId, hasData, hex] = row;
       if (Number(version) === COPY_VERSION) return { is: "unfinished", copyId: String(copyId) };
@@ -80,20 +80,18 @@ export class CopyTarget implements AsyncDisposable {
     key: string,
     { dryRun = false }: { readonly dryRun?: boolean } = {},
   ): Promise<void> {
-    const { schema } = this.#location;
-    return this.#withServerCheck(async (isInstalled) => {
-      const install = isInstalled ? "" : installSql(schema);
-      await this.#run(`${install}${claimSql(schema, run, key)}${dryRun ? "rollback;" : ""}`).catch(
-        (error: Error) => {
-          throw sqlStateOf(error.cause) === NOT_OURS ? this.notEmpty() : error;
-        },
-      );
+    return withCheckedServer(this.#run, this.#location, async ({ isInstalled }) => {
+      const install = isInstalled ? "" : installSql(this.#location.schema);
+      const claim = claimSql(this.#quotedSchema, run, key);
+      await this.#run(`${install}${claim}${dryRun ? "rollback;" : ""}`).catch((error: Error) => {
+        throw sqlStateOf(error.cause) === NOT_OURS ? this.notEmpty() : error;
+      });
     });
   }
 
   /** Deletes all entries, in batches. Each batch returns the key at which the next one starts. */
   async clear(run: CopyRun): Promise<void> {
-    const text = clearSql(this.#location.schema, run);
+    const text = clearSql(this.#quotedSchema, run);
     for (let from: string | null | undefined = ""; typeof from === "string"; ) {
       const values: Buffer[] = [Buffer.from(from, "hex")];
       [, from] = await this.#runAsOwner({ text, values, columns: ["boolean", "hex?"] });
@@ -109,14 +107,14 @@ export class CopyTarget implements AsyncDisposable {
       bigints(entries.map(({ modRevision }) => modRevision)),
       bigints(entries.map(({ version }) => version)),
     ];
-    const text = insertSql(this.#location.schema, run);
+    const text = insertSql(this.#quotedSchema, run);
     await this.#runAsOwner({ text, values, columns: ["boolean"] });
   }
 
   /** Whether the range has exactly these entries, with the same revisions and versions. */
   async has(run: CopyRun, { start, end }: KeyRange, entries: readonly Entry[]): Promise<boolean> {
     const [, digest] = await this.#runAsOwner({
-      text: digestSql(this.#location.schema, run),
+      text: digestSql(this.#quotedSchema, run),
       values: [Buffer.from(start), Buffer.from(end)],
       columns: ["boolean", "hex"],
     });
@@ -126,7 +124,7 @@ export class CopyTarget implements AsyncDisposable {
   /** Opens the store. All of its new revisions are above `revision`. */
   async open(run: CopyRun, revision: Revision): Promise<void> {
     const text = `set transaction isolation level read committed;
-      ${openSql(this.#location.schema, run, revision)}`;
+      ${openSql(this.#quotedSchema, run, revision)}`;
     await this.#statements
       .row({ text, columns: [], purpose: "write", isCommit: true, isSlow: true })
       .catch((error: Error) => {
@@ -146,23 +144,7 @@ export class CopyTarget implements AsyncDisposable {
     return this.#statements.close();
   }
 
-  /** Checks the server and the role's privileges, runs `act`, and adds advice to its errors. */
-  async #withServerCheck<T>(act: (isInstalled: boolean) => Promise<T>): Promise<T> {
-    const { user, isInstalled, lackedRights } = await checkServer(this.#run, this.#location);
-    try {
-      if (isInstalled && lackedRights) {
-        throw new StoreDeniedError(`It lacks ${lackedRights}.`, { cause: { code: "42501" } });
-      }
-      return await act(isInstalled);
-    } catch (error) {
-      throw explained(error, this.#location, user, isInstalled);
-    }
-  }
-
-  /**
-   * Runs a statement whose first column says whether this run still owns the schema, and throws if
-   * it does not.
-   */
+  /** Runs a statement, and throws unless its first column says that this run owns the schema. */
   async #runAsOwner(request: SqlRequest): Promise<Row> {
     const row = await this.#statements.row({ ...request, purpose: "write", isSlow: true });
     if (row[0] !== "t") throw this.#takenOver();

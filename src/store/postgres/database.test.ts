@@ -1,25 +1,25 @@
-import { expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import { createDeferred } from "../../base/async/deferred.ts";
-import type { Proof } from "./continuity.ts";
 import { Database } from "./database.ts";
 
 test("an answer of a new server is not admitted by a proof that began before it", async () => {
-  const statements = { row: async () => [null], renewConnections() {} };
-  const database = new Database(statements as never, '"etask"', { missing: [] } as never);
-  Object.assign(database, { server: "old", seen: 10 });
-  const [asked, answer] = [createDeferred<void>(), createDeferred<Proof>()];
-  vi.spyOn(database.continuity, "prove")
-    .mockImplementationOnce(() => {
-      asked.resolve();
-      return answer.promise;
-    })
-    .mockResolvedValue({ verdict: "lost", server: "new", revision: 5 });
+  const [asked, answer] = [createDeferred<void>(), createDeferred<string[]>()];
+  // A proof selects the server, its newest revision, and its newest one up to ours.
+  const proofs = [answer.promise, ["new", "5", "5"]];
+  const row = async ({ text }: { text: string }) => {
+    if (!text.includes("readable(null)")) return [null];
+    asked.resolve();
+    return proofs.shift();
+  };
+  const statements = { row, renewConnections() {} };
+  const database = new Database(statements as never, { schema: "etask" } as never, {} as never);
+  Object.assign(database, { server: "old", highestRevision: 10 });
   const { ended } = database.epochs.current;
 
-  void database.admit(9, 10);
+  void database.noteOrProve(9, 10);
   await asked.promise;
-  const admitted = database.admit(5, 10);
-  answer.resolve({ verdict: "kept", server: "old", revision: 10 });
+  const admitted = database.noteOrProve(5, 10);
+  answer.resolve(["old", "10", "10"]);
   await admitted;
   expect([ended.aborted, database.server]).toEqual([true, "new"]);
 });

@@ -7,7 +7,7 @@
  *
  * Therefore the session's process checks its key each time that it renews the lease
  * (`renewWithKey`). If the key is gone, the process adds the deletion to the log (`logDeletion`),
- * so that all other processes see it. In the SQL, `s` is the quoted name of the schema.
+ * so that all other processes see it.
  */
 import type { LeaseId, Revision } from "../store.ts";
 import { leaseNumber } from "./commit.ts";
@@ -23,7 +23,7 @@ import { SET_TRANSACTION } from "./install.ts";
  * @throws StoreError
  */
 export async function renewWithKey(
-  { statements, s }: Database,
+  { statements, quotedSchema: s }: Database,
   lease: LeaseId,
   keyCreatedAt: Revision,
 ): Promise<boolean | undefined> {
@@ -50,14 +50,11 @@ from set_config('lock_timeout', '10ms', true) a, set_config('enable_seqscan', 'o
 }
 
 /**
- * Adds a revision to the log that deletes `key`, provided that the key is missing although its
- * lease exists. Watches see that revision once the next write or periodic poll has marked it as
- * durable.
- *
- * @throws StoreError
+ * Logs a deletion of `key`, provided that the key is missing although its lease exists. Watches
+ * see that revision once the next write or periodic poll has made it durable. @throws StoreError
  */
 export async function logDeletion(database: Database, lease: LeaseId, key: string): Promise<void> {
-  const { s } = database;
+  const s = database.quotedSchema;
   // The writers' lock is taken in a statement of its own, before the insert. So the insert's
   // snapshot shows the key if another process has just created it again.
   const text = `${SET_TRANSACTION} set local synchronous_commit = off; select ${s}.lock();

@@ -4,8 +4,8 @@
  * which the store moves to its keys after the transaction has committed. A *request* is a deposit
  * that a process must still carry out, such as a cancel.
  *
- * A *server* is a string that names one run of a PostgreSQL server and its database, so it changes
- * with every restart, failover or restore. In the SQL, `s` is the quoted name of the schema.
+ * A `server` is an identity that changes with every restart, failover or restore:
+ * `{start time}/{database}/{file number of a table}`.
  */
 import { within } from "../../base/async/within.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -17,7 +17,7 @@ import { StoreRefusedError, StoreUnavailableError } from "../store-errors.ts";
 import { newestUpToSql, verdictOn } from "./continuity.ts";
 import type { Database } from "./database.ts";
 import { hasSqlState } from "./failure.ts";
-import { mendAdvice, renamedText } from "./schema-warnings.ts";
+import { renamedText, upgradeAdvice } from "./schema-warnings.ts";
 import { formerNameSql } from "./sql/install.ts";
 import { hasRequestedSql } from "./sql/requests.ts";
 import { isRequestedSql } from "./sql/waiting-requests.ts";
@@ -25,17 +25,19 @@ import type { CallerTransaction } from "./transaction.ts";
 
 /** The SQLSTATEs for a missing schema, table and function. */
 const NOT_INSTALLED = ["3F000", "42P01", "42883"];
-/** Maximum number of tries in one call if the server keeps restarting. */
+/** Limits one call if the server keeps restarting. */
 const TRIES_MAX = 3;
 /** How long a call that would otherwise be refused waits for the store to name its server. */
 const IDENTIFY_MS = 5_000;
 
-/**
- * What `#identify` learns about the transaction's database: its server; the schema's former name,
- * if it was renamed; its newest revision up to the highest that this process has seen; and whether
- * its table `log` has the same OID as the store's.
- */
-type Identity = [server: string, formerName: string | null, newest: unknown, isSameTable: boolean];
+/** The SQL's answer if it runs on another server than expected. */
+const ELSEWHERE = "elsewhere";
+/** Its answer if it cannot tell whether a transaction is open. The next call can. */
+const CALL_AGAIN = "again";
+/** Its answer if the transaction has already left a request, which a deposit must not overtake. */
+const FOLLOWS = "follows";
+
+type Identity = [server: string, formerName: string | null, newest: unknown, isSameLog: boolean];
 
 /** The caller's transaction, after an insert. */
 export interface Inserted {
@@ -50,29 +52,19 @@ export interface Inserted {
  * Reads and inserts deposits through the caller's transaction. Normally this needs no other
  * connection, which matters behind a pooler, where such transactions may hold all connections.
  *
- * Each statement checks that it runs on the server that the store has last reached, and normally it
- * does. If not, either the store's server has restarted, or the user has passed a transaction of
- * another database. A second statement in the transaction decides:
- *
- * - The database has another name: the call fails with `InvalidOptionsError`.
- * - It has the same name, and the highest revision that this process has seen (`continuity.ts`):
- *   the statement is repeated there. If compaction has removed that revision, the same table `log`
- *   suffices, because a deposit depends on no history. A physical copy of the database passes this
- *   test too; the store's next poll reveals it, and a warning is published.
- * - It has the same name, but fails this test: it is another database, or the store's after a
- *   failover or restore that lost writes. Only the store's own connection can tell, so the call
- *   waits briefly for it. Without an answer, it fails with an error that callers retry.
+ * Each statement checks that it runs on the server that the store has last reached. If not, that
+ * server has restarted, or `tx` belongs to another database; see {@link compareServers}.
  */
 export class Deposits {
   readonly #database: Database;
   readonly #address: string;
   readonly #clock: Clock;
   /** A server that was mistaken for the store's, but turned out to be a copy. */
-  #copy: string | undefined;
+  #copyServer: string | undefined;
 
-  constructor(database: Database, address: string, clock: Clock) {
+  constructor(database: Database, clock: Clock) {
     this.#database = database;
-    this.#address = address;
+    this.#address = database.location.address;
     this.#clock = clock;
   }
 
@@ -80,26 +72,9 @@ export class Deposits {
    * Returns the values at `keys` that the transaction sees: durable entries, or else deposits that
    * will become entries. The special key `request/` has an empty value if a new deposit would
    * overtake an earlier request.
-   *
-   * Above "read committed", the transaction's snapshot may show a row that was deleted since, so
-   * there only rows that no transaction has marked as deleted (`xmax`) count. A serializable
-   * transaction skips the inbox, because two transactions that read and write it would conflict.
    */
   async read(tx: CallerTransaction, keys: readonly string[]): Promise<NewValue[]> {
-    const { s } = this.#database;
-    const isolation = "current_setting('transaction_isolation')";
-    const isCurrent = `(xmax = '0' or ${isolation} = 'read committed')`;
-    // The condition that a committed request waits for one of the tasks whose keys are read.
-    const follows = this.#database.hasRequests ? isRequestedSql(s, "$2::text::json") : "false";
-    const text = `select case when ${s}.server() <> $1::text then 'elsewhere' else (
-      select json_agg(encode(coalesce(
-        case when name = '${REQUEST_PREFIX}' and (${hasRequestedSql(s)} or ${follows}) then ''::bytea end,
-        (select value from ${s}.entries where key = wanted and ${isCurrent}
-          and created <= ${s}.durable_revision()),
-        (select value from ${s}.inbox where key = wanted and ${isCurrent}
-          and ${isolation} <> 'serializable' order by refused_key limit 1)), 'hex') order by n)::text
-      from json_array_elements_text($2::text::json) with ordinality k(name, n),
-        convert_to(name, 'UTF8') wanted) end as answer`;
+    const text = readSql(this.#database);
     const { answer } = await this.#runInStore(tx, () => text, JSON.stringify(keys));
     const values = JSON.parse(answer) as (string | null)[];
     return keys.flatMap((key, index) => {
@@ -109,87 +84,84 @@ export class Deposits {
   }
 
   /**
-   * Inserts the deposits, which are all requests or all ordinary ones. `isTicking` says that this
-   * process is polling the store frequently. The highest revision that it has seen is then recent
-   * enough for the result; otherwise the statement also selects the current revision.
+   * Inserts the deposits, which are all requests or all ordinary ones. `isPolling` says that the
+   * highest revision known to this process is recent; otherwise the statement selects one.
    */
   async insert(
     tx: CallerTransaction,
     deposits: readonly Deposit[],
-    isTicking: boolean,
+    isPolling: boolean,
   ): Promise<Inserted> {
-    const { s } = this.#database;
-    let seen: Revision = 0;
+    const { location, quotedSchema: s, installed } = this.#database;
     const rows = JSON.stringify(deposits.map(rowOf));
     const isRequest = deposits[0]?.key.startsWith(REQUEST_PREFIX);
-    if (isRequest && !this.#database.hasRequests) throw needsUpgrade(s.slice(1, -1));
-    const text = () => {
-      // Read again for each try, because a failover may have lost the previous try's revision.
-      seen = this.#database.seen;
-      const given = `($1::text, $2::text, ${tx.isSurelyOpen()})`;
+    if (isRequest && !installed.hasRequestTable) throw needsUpgrade(location.schema);
+    const buildText = () => {
+      const args = `($1::text, $2::text, ${tx.isSurelyOpen()})`;
       const call = isRequest
-        ? `${s}.deposit_requests${given}`
-        : `case when ${hasRequestedSql(s)} then 'follows' else ${s}.deposit${given} end`;
-      const answer = isTicking ? call : `concat_ws(' ', ${call}, ${s}.durable_revision())`;
+        ? `${s}.deposit_requests${args}`
+        : `case when ${hasRequestedSql(s)} then '${FOLLOWS}' else ${s}.deposit${args} end`;
+      const answer = isPolling ? call : `concat_ws(' ', ${call}, ${s}.durable_revision())`;
       return `select ${answer} as answer`;
     };
-    let found = await this.#runInStore(tx, text, rows);
-    // "again": the SQL function could not tell whether a transaction is open, and has only taken a
-    // transaction id. If the second call still has that id, it inserts the rows.
-    if (found.answer.startsWith("again")) found = await this.#runInStore(tx, text, rows);
-    // "follows": the transaction has already left a request, which a deposit must not overtake.
-    if (found.answer.startsWith("follows")) throw FOLLOWS_REQUEST;
+    let result = await this.#runInStore(tx, buildText, rows);
+    if (result.answer.startsWith(CALL_AGAIN)) result = await this.#runInStore(tx, buildText, rows);
+    const { answer, server, highestRevision } = result;
+    if (answer.startsWith(FOLLOWS)) throw FOLLOWS_REQUEST;
     // On success, the answer is "{transaction id}" or "{transaction id} {revision}".
-    const [, id, revision = seen] = /^(\d+)(?: (\d+))?$/.exec(found.answer) ?? [];
+    const [, id, revision = highestRevision] = /^(\d+)(?: (\d+))?$/.exec(answer) ?? [];
     if (id === undefined) throw tx.notOpen();
-    return { id, server: found.server, revision: Number(revision) };
+    return { id, server, revision: Number(revision) };
   }
 
-  /**
-   * Runs a statement with the expected server as `$1` and `value` as `$2`. On any other server the
-   * statement answers "elsewhere"; it is then repeated if that server turns out to be the store's.
-   */
-  async #runInStore(tx: CallerTransaction, text: () => string, value: string) {
+  /** Runs a statement with the store's server as `$1` and `value` as `$2`, also after a restart. */
+  async #runInStore(tx: CallerTransaction, buildText: () => string, value: string) {
     let { server } = this.#database;
     for (let tries = 0; tries < TRIES_MAX; tries += 1) {
-      const answer = await this.#run(tx, text(), [server, value]);
-      if (!answer.startsWith("elsewhere")) return { answer, server };
-      server = await this.#identify(tx);
+      // Read for each try, because a failover may have lost the previous try's revision.
+      const { highestRevision } = this.#database;
+      const answer = await this.#run(tx, buildText(), [server, value]);
+      if (!answer.startsWith(ELSEWHERE)) return { answer, server, highestRevision };
+      server = await this.#requireStoreServer(tx);
     }
-    throw this.#unconfirmed();
+    throw this.#unconfirmedError();
   }
 
-  /** Returns the transaction's server if it holds this store's data, as after a restart. */
-  async #identify(tx: CallerTransaction): Promise<string> {
-    const { s, seen, server: known, logOid } = this.#database;
-    const schema = s.slice(1, -1);
-    const text = `select json_build_array(${s}.server(), ${formerNameSql(schema)},
-      ${newestUpToSql(s, String(seen))}, '${s}.log'::regclass::oid = ${logOid})::text as answer`;
-    const answer: Identity = JSON.parse(await this.#run(tx, text, []));
-    const [server, formerName, newest, isSameTable] = answer;
-    const verdict = verdictOn(seen, newest);
-    const mayBeStore = verdict === "kept" || (verdict === "unknown" && isSameTable);
-    if (formerName) throw new StoreRefusedError(renamedText(schema, formerName));
-    const [theirs, ours] = [parseServer(server), parseServer(known)];
-    const isSameRun = theirs.startedAt === ours.startedAt;
-    const hasSameName = theirs.database === ours.database;
-    const isStore = hasSameName && (isSameRun || mayBeStore) && server !== this.#copy;
-    // This also updates `database.server` for the next call.
-    const identified = this.#database.identify();
-    void identified.then((actual) => {
-      if (isStore && !isSameRun && actual === known) this.#reportCopy(server);
-    });
-    if (isStore || server === this.#database.server) return server;
-    if (!hasSameName) throw this.#elsewhere();
-    const actual = await within(identified, { ms: IDENTIFY_MS, clock: this.#clock });
-    if (server === this.#database.server) return server;
-    throw actual === undefined ? this.#unconfirmed() : this.#elsewhere();
+  /** Returns the transaction's server if it holds this store's data, and throws otherwise. */
+  async #requireStoreServer(tx: CallerTransaction): Promise<string> {
+    const database = this.#database;
+    const { location, quotedSchema: s, highestRevision, server: lastServer } = database;
+    const isSameLogSql = `'${s}.log'::regclass::oid = ${database.installed.logOid}`;
+    const text = `select json_build_array(${s}.server(), ${formerNameSql(location.schema)},
+      ${newestUpToSql(s, String(highestRevision))}, ${isSameLogSql})::text as answer`;
+    const identity: Identity = JSON.parse(await this.#run(tx, text, []));
+    const [txServer, formerName, newest, isSameLog] = identity;
+    if (formerName) throw new StoreRefusedError(renamedText(location.schema, formerName));
+    const verdict = verdictOn(highestRevision, newest);
+    // After a compaction the same table `log` suffices, because a deposit depends on no history.
+    const hasOurHistory = verdict === "kept" || (verdict === "unknown" && isSameLog);
+    const match = compareServers(txServer, lastServer, hasOurHistory);
+
+    // Meanwhile the store's own connection finds its server, and updates `database.server`.
+    const identifying = database.identifyServer();
+    if ((match === "same-run" || match === "restarted") && txServer !== this.#copyServer) {
+      void identifying.then((storeServer) => {
+        if (match === "restarted" && storeServer === lastServer) this.#reportCopy(txServer);
+      });
+      return txServer;
+    }
+    if (txServer === database.server) return txServer;
+    if (match === "other-database") throw this.#otherDatabaseError();
+    const storeServer = await within(identifying, { ms: IDENTIFY_MS, clock: this.#clock });
+    // The wait may have changed `database.server`.
+    if (txServer === database.server) return txServer;
+    throw storeServer === undefined ? this.#unconfirmedError() : this.#otherDatabaseError();
   }
 
   /** Warns once that deposits went to `server`, which only holds a copy of the store. */
   #reportCopy(server: string): void {
-    if (server === this.#copy) return;
-    this.#copy = server;
+    if (server === this.#copyServer) return;
+    this.#copyServer = server;
     publish("etask:store:misconfigured", {
       problem: `tx was a transaction in a copy of ${this.#address}, and its tasks are in that copy`,
       advice: "Give the store and your transactions the same database.",
@@ -200,11 +172,11 @@ export class Deposits {
     try {
       return String(await tx.run(text, values));
     } catch (error) {
-      throw hasSqlState(error, ...NOT_INSTALLED) ? this.#elsewhere(error) : error;
+      throw hasSqlState(error, ...NOT_INSTALLED) ? this.#otherDatabaseError(error) : error;
     }
   }
 
-  #unconfirmed(): StoreUnavailableError {
+  #unconfirmedError(): StoreUnavailableError {
     return new StoreUnavailableError(
       `tx is a transaction on a different server, as after a failover, and ${this.#address} ` +
         "has not confirmed that it is the store's. Roll back, and repeat the transaction.",
@@ -212,8 +184,7 @@ export class Deposits {
     );
   }
 
-  /** The error for a transaction that belongs to another database. */
-  #elsewhere(cause?: unknown): InvalidOptionsError {
+  #otherDatabaseError(cause?: unknown): InvalidOptionsError {
     return new InvalidOptionsError(
       `tx is a transaction of another database than the store's, ${this.#address}. No task was ` +
         "enqueued. Put the store into the database of your transactions, or remove tx. If the " +
@@ -226,14 +197,42 @@ export class Deposits {
 function needsUpgrade(schema: string): InvalidOptionsError {
   return new InvalidOptionsError(
     `With tx, signals, cancels, unique, throttle and debounce need an upgrade of schema ${schema}. ` +
-      mendAdvice(schema),
+      upgradeAdvice(schema),
   );
 }
 
-/** Splits a server's name, which is `{start time}/{database}/{file number of a table}`. */
-function parseServer(server: string): { readonly startedAt: unknown; readonly database: string } {
-  const [startedAt, ...rest] = server.split("/");
-  return { startedAt, database: rest.slice(0, -1).join("/") };
+/**
+ * Says what the transaction's server is, compared with the one that the store has last reached. A
+ * physical copy of the database looks "restarted" too, until the store finds its server unchanged.
+ * "unclear" is another database of the same name, or the store's after it has lost writes.
+ */
+function compareServers(txServer: string, lastServer: string, hasOurHistory: boolean) {
+  const databaseOf = (server: string) => server.split("/").slice(1, -1).join("/");
+  const startOf = (server: string) => server.split("/")[0];
+  if (databaseOf(txServer) !== databaseOf(lastServer)) return "other-database";
+  if (startOf(txServer) === startOf(lastServer)) return "same-run";
+  return hasOurHistory ? "restarted" : "unclear";
+}
+
+/** Selects, on the server `$1`, the values of the keys in the JSON list `$2`: `["6869", null]`. */
+function readSql({ quotedSchema: s, installed }: Database): string {
+  const isolation = "current_setting('transaction_isolation')";
+  // Above "read committed", the snapshot may show a row that was deleted since, which sets `xmax`.
+  const isCurrent = `(xmax = '0' or ${isolation} = 'read committed')`;
+  const requestWaits = installed.hasRequestTable ? isRequestedSql(s, "$2::text::json") : "false";
+  const followsRequest = `(${hasRequestedSql(s)} or ${requestWaits})`;
+  const entryValue = `select value from ${s}.entries where key = wanted and ${isCurrent}
+          and created <= ${s}.durable_revision()`;
+  // Two serializable transactions that read and write the inbox would conflict.
+  const depositValue = `select value from ${s}.inbox where key = wanted and ${isCurrent}
+          and ${isolation} <> 'serializable' order by refused_key limit 1`;
+  return `select case when ${s}.server() <> $1::text then '${ELSEWHERE}' else (
+      select json_agg(encode(coalesce(
+        case when name = '${REQUEST_PREFIX}' and ${followsRequest} then ''::bytea end,
+        (${entryValue}),
+        (${depositValue})), 'hex') order by n)::text
+      from json_array_elements_text($2::text::json) with ordinality k(name, n),
+        convert_to(name, 'UTF8') wanted) end as answer`;
 }
 
 function rowOf({ key, refusedKey, value, others }: Deposit): object {

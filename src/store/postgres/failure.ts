@@ -60,6 +60,8 @@ const DENIALS: readonly (readonly [RegExp, string])[] = [
 ];
 /** A schema, table, function or row of ours is missing, as during a restore. */
 const TABLES_MISSING = ["3F000", "42P01", "42883", "P0002"];
+/** The role lacks a privilege. */
+export const NO_PRIVILEGE = "42501";
 /** The server is a replica, or was made read-only. */
 export const READ_ONLY = "25006";
 /** What to do about {@link READ_ONLY}. */
@@ -68,15 +70,11 @@ export const READ_ONLY_ADVICE: string =
   "default_transaction_read_only off.";
 /** The server, the role or the database has reached its limit of connections. */
 export const TOO_MANY_CONNECTIONS = "53300";
-/**
- * What to do about too many connections. Against a leak, a higher limit would help only for
- * minutes.
- */
+/** What to do about too many connections. A higher limit would not help against a leak. */
 export const CONNECTIONS_ADVICE: string =
   "Fix a program that leaks connections, or connect many processes through PgBouncer. To see " +
   "who holds them, run as a superuser: SELECT usename, application_name, client_addr, state, " +
   "count(*) FROM pg_stat_activity WHERE datname IS NOT NULL GROUP BY 1, 2, 3, 4 ORDER BY 5 DESC";
-/** What to do if a proxy sends some statements to a replica. */
 const BALANCING_ADVICE =
   "If a proxy balances reads over replicas, send all of etask's statements to the primary. In " +
   "pgpool.conf, set: app_name_redirect_preference_list = 'etask:primary'";
@@ -111,10 +109,7 @@ export function lacksConnection(error: unknown): boolean {
   return hasSqlState(error, TOO_MANY_CONNECTIONS) || [...causesOf(error)].some(isPoolerFull);
 }
 
-/**
- * Whether the connection must be closed after this error: it broke, or its server is read-only or
- * has interrupted the session.
- */
+/** Whether the connection has broken, or its server is read-only or has interrupted the session. */
 export function endsConnection(error: unknown): boolean {
   const state = sqlStateOf(error);
   return state === undefined || state === READ_ONLY || /^(08|57)/.test(state);
@@ -133,17 +128,6 @@ export function isTemporary(error: unknown): boolean {
   return TEMPORARY_STATES.test(state) || state === READ_ONLY || TABLES_MISSING.includes(state);
 }
 
-/**
- * The error for a default isolation level other than "read committed". Only the SQL functions of an
- * earlier release depend on that default, and only behind a pooler; compat(data).
- */
-function wrongIsolation(address: string, level: string): StoreRefusedError {
-  return new StoreRefusedError(
-    `PostgreSQL at ${address} uses the isolation level ${level}, for which the SQL functions of ` +
-      "etask need an upgrade. Let the schema's owner run the output of: npx etask postgres sql",
-  );
-}
-
 /** The error for a failed statement or connection. `mayHaveWritten`: a write had been sent. */
 export function postgresError(
   address: string,
@@ -154,43 +138,44 @@ export function postgresError(
   const { detail = "", code = "" } = Object(error) as { detail?: string; code?: string };
   const description =
     messageOf(error).replace(/^SASL.*password must be.*/, "no password was given") || code;
-  const text = `PostgreSQL at ${address}: ${description}.`;
+  const server = `PostgreSQL at ${address}`;
+  const text = `${server}: ${description}.`;
   const cause = { cause: error };
-  if (state === RAISED.isolation) return wrongIsolation(address, description);
+  // compat(data): only an earlier release's SQL functions depend on the default, behind a pooler.
+  if (state === RAISED.isolation) {
+    return new StoreRefusedError(
+      `${server} uses the isolation level ${description}, for which the SQL functions of ` +
+        "etask need an upgrade. Let the schema's owner run the output of: npx etask postgres sql",
+    );
+  }
   if (state === RAISED.leaseLost) return new LeaseLostError(detail);
   // This error has no `cause`, which makes bulk calls split the commit and try again.
   if (state === RAISED.readsTooMuch) return new InvalidCommitError(`${text} Send fewer parts.`);
   if (state === RAISED.historyLost) return new HistoryLostError(description, Number(detail));
   if (state === RAISED.ahead) return new StoreUnavailableError(description, "no", error);
-  // 42501: insufficient privilege. Below, 3D000: unknown database; 53100: disk full.
-  if (state === "42501") return new StoreDeniedError(text, cause);
+  if (state === NO_PRIVILEGE) return new StoreDeniedError(text, cause);
   const denial = adviceForDenial(String(code), description);
   if (denial !== undefined) return new StoreDeniedError(`${text} ${denial}`, cause);
+  // 3D000: unknown database. Below, 53100: disk full.
   if (state === "3D000" || description.startsWith("no such database")) {
     return new StoreRefusedError(`${text} Create the database, or correct the URL.`, cause);
   }
   const applied =
     mayHaveWritten && state !== READ_ONLY && state !== RAISED.otherServer ? "unknown" : "no";
+  const unavailable = (message: string) => new StoreUnavailableError(message, applied, error);
   if (TABLES_MISSING.includes(state)) {
     const advice = "The tables of etask are missing. Restore them, or restart to create new ones.";
-    return new StoreUnavailableError(`${text} ${advice}`, applied, error);
+    return unavailable(`${text} ${advice}`);
   }
-  if (state === READ_ONLY) {
-    const message = `PostgreSQL at ${address} is read-only. ${READ_ONLY_ADVICE}`;
-    return new StoreUnavailableError(message, applied, error);
-  }
+  if (state === READ_ONLY) return unavailable(`${server} is read-only. ${READ_ONLY_ADVICE}`);
   if (state === RAISED.otherServer) {
-    const message =
-      `PostgreSQL at ${address} answered from a replica, or from a server that has just started. ` +
-      BALANCING_ADVICE;
-    return new StoreUnavailableError(message, applied, error);
+    const problem = "answered from a replica, or from a server that has just started.";
+    return unavailable(`${server} ${problem} ${BALANCING_ADVICE}`);
   }
-  if (lacksConnection(error)) {
-    const message = `PostgreSQL at ${address} has no free connection: ${description}.`;
-    return new StoreUnavailableError(message, applied, error);
-  }
+  if (lacksConnection(error))
+    return unavailable(`${server} has no free connection: ${description}.`);
   if (state === "53100") return new StoreFullError(`${text} Free up disk space.`, applied, error);
-  return new StoreUnavailableError(text, applied, error);
+  return unavailable(text);
 }
 
 /** What to do about an error, if it means that the login or TLS was refused. */

@@ -1,31 +1,25 @@
 /**
  * Orders the guards of a commit before it is sent to PostgreSQL, to save the server look-ups.
  *
- * A commit consists of *parts*. Each part is one conditional transaction: guards (conditions on
- * keys) and writes. The server gets all guards as one array and all writes as another. If a guard
- * and a write at the same index have the same key, it looks that key up only once. For example,
- * with the writes `[a, b]`, the guards `[b, c]` are sent as `[c, b]`.
+ * The server gets all guards as one array and all writes as another. If a guard and a write at the
+ * same index have the same key, it looks that key up only once. For example, with the writes
+ * `[a, b]`, the guards `[b, c]` are sent as `[c, b]`.
  *
  * The order affects only speed. Every part keeps all of its guards, so the SQL functions of any
  * release come to the same result.
  */
 import { type Guard, isSameGuard, type Part } from "../part.ts";
 
-/** A guard and the number of its part. */
 interface PartGuard {
   readonly part: number;
   /** `undefined` is padding. It is sent as "the key NULL is absent", which always holds. */
   readonly guard: Guard | undefined;
 }
 
-/** All guards of a commit. */
 interface Arranged {
   /** Each guard is at the index of the write of its key, if its part has such a write. */
   readonly distinct: PartGuard[];
-  /**
-   * Guards that equal one in `distinct`. For example, when a worker takes several tasks in one
-   * commit, each part guards the worker's key.
-   */
+  /** Guards that equal one in `distinct`, as when each take of a commit guards the worker's key. */
   readonly repeats: readonly PartGuard[];
 }
 
@@ -36,7 +30,7 @@ export function arrangeGuards(parts: readonly Part[]): Arranged {
   const guardByWriteIndex: (PartGuard | undefined)[] = [];
   const others: PartGuard[] = [];
   const repeats: PartGuard[] = [];
-  const seen = new Map<string, Guard>();
+  const otherByKey = new Map<string, Guard>();
   for (const [part, { guards, writes }] of parts.entries()) {
     const first = guardByWriteIndex.length;
     for (const _write of writes) guardByWriteIndex.push(undefined);
@@ -44,9 +38,9 @@ export function arrangeGuards(parts: readonly Part[]): Arranged {
       const at = writes.findIndex(({ key }) => key === guard.key);
       if (at !== -1 && !guardByWriteIndex[first + at])
         guardByWriteIndex[first + at] = { part, guard };
-      else if (isSameGuard(guard, seen.get(guard.key))) repeats.push({ part, guard });
+      else if (isSameGuard(guard, otherByKey.get(guard.key))) repeats.push({ part, guard });
       else {
-        seen.set(guard.key, guard);
+        otherByKey.set(guard.key, guard);
         others.push({ part, guard });
       }
     }

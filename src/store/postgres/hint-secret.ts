@@ -1,6 +1,6 @@
 import { HintCipher } from "./hints.ts";
 import { secretSql } from "./sql/hints.ts";
-import type { SqlRequest, Statements } from "./statements.ts";
+import type { Statements, TryLimits } from "./statements.ts";
 
 /**
  * Caches the secret with which *hints* are encrypted and signed. A hint is the list of changed keys
@@ -12,23 +12,18 @@ import type { SqlRequest, Statements } from "./statements.ts";
  */
 export class HintSecret {
   readonly #statements: Statements;
-  /** The query that selects the secret. */
   readonly #text: string;
   #cipher: HintCipher | undefined;
   /** Set by `forget`: the secret must be read again, even if a read is under way. */
   #isOutdated = false;
   #isLoading = false;
 
-  /** `s` is the quoted name of the schema. */
-  constructor(statements: Statements, s: string) {
+  constructor(statements: Statements, quotedSchema: string) {
     this.#statements = statements;
-    this.#text = secretSql(s);
+    this.#text = secretSql(quotedSchema);
   }
 
-  /**
-   * The cipher for the current secret. `undefined` while an outdated secret is being read again,
-   * and if the schema has no secret because it was not upgraded.
-   */
+  /** `undefined` while the secret is being read again, and if an outdated schema has none. */
   cipher(): HintCipher | undefined {
     if (this.#isOutdated && !this.#isLoading) {
       this.load({ isOnce: true }).catch(() => this.forget());
@@ -36,7 +31,6 @@ export class HintSecret {
     return this.#cipher;
   }
 
-  /** Discards the secret. It is read again when it is next needed. */
   forget(): void {
     this.#cipher = undefined;
     this.#isOutdated = true;
@@ -49,7 +43,7 @@ export class HintSecret {
   }
 
   /** Reads the secret. @throws StoreError */
-  async load(tries: Pick<SqlRequest, "isOnce" | "budgetMs">): Promise<void> {
+  async load(tries: TryLimits): Promise<void> {
     this.#isOutdated = false;
     this.#isLoading = true;
     try {

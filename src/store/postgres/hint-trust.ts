@@ -1,12 +1,11 @@
 import type { Clock } from "../../base/time/clock.ts";
-import { sqlStateOf } from "./failure.ts";
+import { NO_PRIVILEGE, sqlStateOf } from "./failure.ts";
 import { RAISED } from "./sql/common.ts";
 
 /** How long a check is valid, and so how soon a new grant is noticed. */
 const VALID_MS = 60_000;
 /** The pause after a denied check, because each one leaves an error in the server's log. */
 const DENIED_MS = 3_600_000;
-const NO_PRIVILEGE = "42501";
 /** SQLSTATEs for a failed connection, and for a server that is starting or shutting down. */
 const SERVER_UNAVAILABLE = /^(08|57P)/;
 
@@ -18,9 +17,8 @@ const SERVER_UNAVAILABLE = /^(08|57P)/;
  * So a role that may only read could sign a hint too, and invent a task's input or result. Values
  * are therefore trusted only while every role that can read the secret may also write entries.
  *
- * When `isDue`, the next read of the log also queries the roles, and reports to `checked` or
- * `failed`. Values are not trusted without a recent check, or if it fails, as when `pg_roles` is
- * hidden.
+ * When `isDue`, the next read of the log also queries the roles. Values are not trusted without a
+ * recent check, or if it fails, as when `pg_roles` is hidden.
  */
 export class HintTrust {
   readonly #clock: Clock;
@@ -37,13 +35,12 @@ export class HintTrust {
     return this.#onlyWritersSign && this.#ageMs < VALID_MS;
   }
 
-  /** Whether the next read of the log should check the roles. */
   get isDue(): boolean {
     return this.#ageMs >= (this.#isDenied ? DENIED_MS : VALID_MS / 2);
   }
 
   /** Records the result of a check: whether every role that can sign a hint may also write. */
-  checked(onlyWritersSign: boolean): void {
+  recordCheck(onlyWritersSign: boolean): void {
     this.#onlyWritersSign = onlyWritersSign;
     this.#checkedAt = this.#clock.monotonic();
     this.#isDenied = false;
@@ -53,11 +50,11 @@ export class HintTrust {
    * Call this when a read of the log that included the check has failed. Returns whether the check
    * may be the cause; it then counts as negative, and the caller repeats the read without it.
    */
-  failed({ cause }: Error): boolean {
+  recordFailure({ cause }: Error): boolean {
     const state = sqlStateOf(cause);
     if (!state || SERVER_UNAVAILABLE.test(state) || Object.values<string>(RAISED).includes(state))
       return false;
-    this.checked(false);
+    this.recordCheck(false);
     this.#isDenied = state === NO_PRIVILEGE;
     return true;
   }

@@ -28,8 +28,6 @@ const AWAITED_KEYS = /^(ready|permit)\/|#state$/;
 const VALUE_BYTES_MAX = 1_024;
 /** The hex digits of a block, and of the signature. */
 const BLOCK_LENGTH = 32;
-/** The weight of the upper half of a 64-bit number. */
-const HIGH = 2 ** 32;
 
 /** A key that a revision may have changed. */
 export interface HintedKey {
@@ -74,15 +72,12 @@ export function addEntries(keys: readonly HintedKey[], hinted: HintedVersions): 
 }
 
 /** Compares two signatures in a time that does not depend on their digits. */
-export function isSameSignature(given: string, right: string): boolean {
-  const bytes = Buffer.from(given);
-  return bytes.length === right.length && timingSafeEqual(bytes, Buffer.from(right));
+export function isSameSignature(received: string, expected: string): boolean {
+  const bytes = Buffer.from(received);
+  return bytes.length === expected.length && timingSafeEqual(bytes, Buffer.from(expected));
 }
 
-/**
- * Decodes the blocks into a sparse array, indexed by the position of their put. Returns `undefined`
- * if the signature is wrong.
- */
+/** The blocks, indexed by the position of their put; `undefined` if the signature is wrong. */
 function decodeVersions({ seal, revision, versions }: HintedVersions) {
   if (versions.length % BLOCK_LENGTH !== 0) return undefined;
   const digest = (text: string) => hash("sha256", `${seal}${revision} ${text}`);
@@ -94,7 +89,7 @@ function decodeVersions({ seal, revision, versions }: HintedVersions) {
     const mask = digest(`mask ${at / 2}`);
     const word = (index: number) =>
       (wordAt(blocks, at + 8 * index) ^ wordAt(mask, 8 * index)) >>> 0;
-    const createRevision = word(0) * HIGH + word(1);
+    const createRevision = word(0) * 2 ** 32 + word(1);
     // The last word has the low 24 bits of the version, and then the position.
     const last = word(3);
     replaced[last & 0xff] = { createRevision, version: word(2) * 2 ** 24 + (last >>> 8) };

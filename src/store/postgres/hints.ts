@@ -19,9 +19,8 @@
  * 4. A listener computes the seal again, checks the signature, and decrypts the list. A hint with a
  *    wrong signature counts as absent, so an outdated secret only costs reads.
  *
- * A commit consists of *parts*, each with guards (conditions on keys) and writes. The list marks a
- * key as deleted if a guard proves that it existed, so a watch needs no read for that deletion. If
- * any part was refused, the server signs `{revision}?` instead, and listeners ignore these markers.
+ * The list marks a key as deleted if a guard proves that it existed, so a watch needs no read for
+ * that. If a part was refused, the server signs `{revision}?`, and listeners ignore these markers.
  *
  * The list also has some small values. For those, the server appends ` {versions}` to the payload:
  * the revision numbers that make a value a whole entry (`hinted-entries.ts`).
@@ -37,10 +36,7 @@ import {
   isSameSignature,
 } from "./hinted-entries.ts";
 
-/**
- * A larger commit gets no hint: it concerns most processes anyway, and a notification holds less
- * than 8,000 bytes.
- */
+/** A larger commit concerns most processes anyway, and a notification holds under 8,000 bytes. */
 const LIST_MAX = { keys: 32, bytes: 4_096 };
 /** Lists are padded to a multiple of this, to hide the lengths of their keys. */
 const PADDED_BYTES = 128;
@@ -61,7 +57,6 @@ export interface SealedHint {
   readonly hint: string;
   readonly seal: string;
   readonly hasValues: boolean;
-  /** What the hint lists. */
   readonly keys: readonly HintedKey[];
 }
 
@@ -76,10 +71,7 @@ export interface Hint {
 export interface Announcement {
   /** Infinity if the payload does not begin with a number. */
   readonly revision: Revision;
-  /**
-   * The hint's signature. Without a hint, it is empty, or the stamp by which a process announces
-   * its periodic poll (`shared-ticks.ts`).
-   */
+  /** The hint's signature. Without a hint, it is empty or a stamp (`shared-ticks.ts`). */
   readonly signature: string;
   /** Empty if there is none. */
   readonly hint: string;

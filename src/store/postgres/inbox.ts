@@ -2,9 +2,8 @@
  * The inbox of the PostgreSQL store, and the timer that empties it.
  *
  * A call with the option `tx` inserts a *deposit* into the table `inbox`, in the application's own
- * transaction. After that has committed, the store *takes the deposit in*: it moves the row to its
- * keys. This is done by the *tick*, a periodic call of the SQL procedure `tend`, which also ends
- * expired leases. A *request* is a deposit that a process must still carry out, such as a cancel.
+ * transaction. After that has committed, a *tick* moves the row to its keys. A tick is a periodic
+ * call of `Database.tend`, which also ends expired leases.
  */
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import { within } from "../../base/async/within.ts";
@@ -24,14 +23,12 @@ import type { Database } from "./database.ts";
 import { Deposits } from "./deposits.ts";
 import { RequestIntake } from "./request-intake.ts";
 import { TickStamps } from "./shared-ticks.ts";
-import { TICK_MS } from "./sql/writing.ts";
+import { TICK_MS } from "./sql/maintenance.ts";
 import { transactionOf } from "./transaction.ts";
 
-/** The interval of a process that ticks for others: a little shorter, so that it precedes them. */
+/** A little shorter than the pause of the other processes, so that the tick precedes theirs. */
 const SHARED_TICK_MS = TICK_MS - 100;
-/** Longest pause while a transaction with deposits is open, or after a failure. */
 const SHORT_TICK_MS = 500;
-/** The pause between a deposit and the next tick. It doubles while the transaction stays open. */
 const SOON_MS = 10;
 /** Deposits are inserted in batches; a batch ends once it has this many bytes. */
 const STATEMENT_BYTES = 1_048_576;
@@ -51,25 +48,22 @@ interface OpenTransaction {
 
 /** What the tick needs to know of its store. */
 export interface TickOwner {
-  /** Whether to tick regularly. While false, the process ticks only for its own deposits. */
-  isTending(): boolean;
+  /** While false, the process ticks only for its own deposits. */
+  needsRegularTicks(): boolean;
   /** Whether the process receives PostgreSQL's notifications. */
   isListening(): boolean;
 }
 
 /**
- * Makes deposits, and schedules the ticks.
+ * Makes deposits, and schedules the ticks. The next tick comes at the earliest of these times:
  *
- * A process that uses the store ticks at least every two seconds, and when a lease is about to
- * expire; an idle one does not tick. A tick's answer also reveals revisions whose notification was
- * missed.
- *
- * The application's transaction sends no notification, because NOTIFY would make all commits of the
- * application wait for each other. Instead, the process that made a deposit ticks more often until
- * the transaction has ended. If that process dies, any other's tick takes the deposit in.
- *
- * Of the processes that receive notifications, only one makes the regular tick. It announces each
- * tick with a *stamp*, a signed number, and the others postpone theirs (`shared-ticks.ts`).
+ * - At once, if the last one has left rows in the inbox, and when a lease is about to expire.
+ * - 10 ms after a deposit of this process. The pause then doubles, up to 500 ms, until the
+ *   transaction has ended. That transaction sends no notification, because NOTIFY would make all
+ *   commits of the application wait for each other. If this process dies, any other's tick serves.
+ * - 500 ms after a failed tick.
+ * - After two seconds, unless the store is idle. Of the processes that receive notifications, only
+ *   one makes this regular tick, and announces it with a signed *stamp* (`shared-ticks.ts`).
  */
 export class TickingInbox implements StoreInbox {
   readonly requests: RequestIntake;
@@ -80,16 +74,16 @@ export class TickingInbox implements StoreInbox {
   readonly #stamps: TickStamps;
   /** The transactions with deposits that may still be open, by their PostgreSQL id. */
   readonly #open = new Map<string, OpenTransaction>();
+  /** The pause that the open transactions call for. */
   #pauseMs = TICK_MS;
-  /** Cancels the timer of the next tick; `undefined` while a tick is running. */
-  #cancelTick: CancelTimer | undefined;
-  /** Whether the last tick left rows in the inbox. */
-  #hasMore = false;
+  /** Cancels the timer of the next tick. There is none while a tick is running. */
+  #cancelTimer: CancelTimer | undefined;
+  #inboxHasMore = false;
   #isClosed = false;
 
-  constructor(database: Database, address: string, clock: Clock, owner: TickOwner) {
+  constructor(database: Database, clock: Clock, owner: TickOwner) {
     this.#database = database;
-    this.#deposits = new Deposits(database, address, clock);
+    this.#deposits = new Deposits(database, clock);
     this.requests = new RequestIntake(database);
     this.#clock = clock;
     this.#owner = owner;
@@ -97,29 +91,28 @@ export class TickingInbox implements StoreInbox {
     this.#tickAfter(SHORT_TICK_MS);
   }
 
-  /** Returns the entries and deposits at `keys` that the transaction `tx` sees. */
   async read(tx: unknown, keys: readonly string[]): Promise<NewValue[]> {
     if (this.#isClosed) throw new StoreClosedError();
     const transaction = transactionOf(tx);
     const found: NewValue[] = [];
-    // Every statement reads `request/`, because its value depends on the other keys read with it.
+    // `request/` is no real key. It asks whether a request, such as a cancel, waits for a task that
+    // the same statement reads. So every batch gets it, and it may be a batch by itself.
     const requestKeys = keys.filter((key) => key === REQUEST_PREFIX);
-    const others = keys.filter((key) => key !== REQUEST_PREFIX);
-    for (let from = 0; from < Math.max(others.length, requestKeys.length); from += READ_KEYS) {
-      const batch = [...others.slice(from, from + READ_KEYS), ...requestKeys];
+    const realKeys = keys.filter((key) => key !== REQUEST_PREFIX);
+    for (let from = 0; from < Math.max(realKeys.length, requestKeys.length); from += READ_KEYS) {
+      const batch = [...realKeys.slice(from, from + READ_KEYS), ...requestKeys];
       found.push(...(await this.#deposits.read(transaction, batch)));
     }
     return found;
   }
 
-  /** Inserts the deposits in `tx`, and ticks soon. Returns a revision from before their writes. */
   async put(tx: unknown, deposits: readonly Deposit[]): Promise<Revision> {
     if (this.#isClosed) throw new StoreClosedError();
     let before: Revision | undefined;
     const transaction = transactionOf(tx);
     for (const batch of batchesOf(deposits)) {
-      const isTicking = this.#open.size > 0;
-      const { id, server, revision } = await this.#deposits.insert(transaction, batch, isTicking);
+      const isPolling = this.#open.size > 0;
+      const { id, server, revision } = await this.#deposits.insert(transaction, batch, isPolling);
       before ??= revision;
       const open = this.#open.get(id) ?? {
         server,
@@ -131,22 +124,18 @@ export class TickingInbox implements StoreInbox {
       for (const { key, value } of batch) open.deposits.set(key, value);
     }
     // A tick that is already due soon is left alone, so that many deposits cannot postpone it.
-    const isSlow = this.#pauseMs > 2 * SOON_MS;
+    const isDueSoon = this.#pauseMs <= 2 * SOON_MS;
     this.#pauseMs = SOON_MS;
-    if (isSlow && this.#cancelTick) this.#tickAfter(SOON_MS);
-    return before ?? this.#database.seen;
+    if (!isDueSoon && !this.#isTickRunning()) this.#tickAfter(SOON_MS);
+    return before ?? this.#database.highestRevision;
   }
 
-  /**
-   * This process's deposit for `key`, if its transaction may still be open. With `tx`, the last one
-   * that was made with that object.
-   */
   pending(key: string, tx?: unknown): PendingDeposit | undefined {
-    const own = () => [...this.#open].filter(([, open]) => open.tx === tx).reverse();
-    for (const [id, { deposits, ended }] of tx === undefined ? this.#open : own()) {
+    const latestOfTx = () => [...this.#open].filter(([, open]) => open.tx === tx).reverse();
+    for (const [id, { deposits, ended }] of tx === undefined ? this.#open : latestOfTx()) {
       const value = deposits.get(key);
       if (!value || this.#isClosed) continue;
-      const isOpen = () => this.#tick(false).then(() => this.#open.has(id));
+      const isOpen = () => this.#tick({ isOnce: false }).then(() => this.#open.has(id));
       return { value, isOpen, ended: ended.promise };
     }
     return undefined;
@@ -154,61 +143,61 @@ export class TickingInbox implements StoreInbox {
 
   /** Postpones the regular tick, if the stamp shows that another process has just made it. */
   heardTick(stamp: string): void {
-    if (!this.#stamps.accept(stamp) || !this.#cancelTick || this.#isClosed) return;
-    if (this.#open.size > 0 || this.#hasMore || !this.#owner.isTending()) return;
+    if (!this.#stamps.accept(stamp) || this.#isTickRunning() || this.#isClosed) return;
+    if (this.#hasOwnWork() || !this.#owner.needsRegularTicks()) return;
     // Without ticks the idle connection would close, and the next task would wait for a login.
     this.#database.statements.keepConnected();
     this.#tickAfter(TICK_MS);
   }
 
-  /**
-   * Stops ticking. A last tick takes in this process's deposits that were committed just before, so
-   * that they do not wait for another process.
-   */
+  /** A last tick keeps this process's deposits from having to wait for another process. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    this.#cancelTick?.();
+    this.#cancelTimer?.();
     if (this.#open.size > 0) {
-      await within(this.#tick(true), { ms: OVERDUE_MS, clock: this.#clock }).catch(() => {});
+      await within(this.#tick(), { ms: OVERDUE_MS, clock: this.#clock }).catch(() => {});
     }
     for (const { ended } of this.#open.values()) ended.resolve();
     this.#open.clear();
   }
 
+  #isTickRunning(): boolean {
+    return this.#cancelTimer === undefined;
+  }
+
+  #hasOwnWork(): boolean {
+    return this.#open.size > 0 || this.#inboxHasMore;
+  }
+
   #tickAfter(ms: number): void {
-    this.#cancelTick?.();
-    this.#cancelTick = this.#clock.after(ms, async () => {
-      this.#cancelTick = undefined;
+    this.#cancelTimer?.();
+    this.#cancelTimer = this.#clock.after(ms, async () => {
+      this.#cancelTimer = undefined;
       const nextMs = await this.#tickIfNeeded().catch(() => SHORT_TICK_MS);
       this.#pauseMs = this.#open.size > 0 ? Math.min(SHORT_TICK_MS, 2 * this.#pauseMs) : TICK_MS;
       if (!this.#isClosed) this.#tickAfter(Math.min(nextMs, this.#pauseMs));
     });
   }
 
-  /**
-   * Ticks unless the store is idle. Returns the longest allowed pause before the next tick, in ms.
-   */
+  /** Ticks unless the store is idle. Returns the longest pause before the next tick, in ms. */
   async #tickIfNeeded(): Promise<number> {
     this.#stamps.advance();
-    if (this.#open.size > 0 || this.#hasMore) return this.#tick(true);
-    if (!this.#owner.isTending()) return TICK_MS;
-    if (!this.#owner.isListening()) return this.#tick(true);
+    if (this.#hasOwnWork()) return this.#tick();
+    if (!this.#owner.needsRegularTicks()) return TICK_MS;
+    if (!this.#owner.isListening()) return this.#tick();
     const nextAt = this.#clock.monotonic() + SHARED_TICK_MS;
-    const dueMs = await this.#tick(true, this.#stamps.current());
+    const dueMs = await this.#tick({ stamp: this.#stamps.current() });
     return Math.min(dueMs, Math.max(SHORT_TICK_MS, nextAt - this.#clock.monotonic()));
   }
 
-  /**
-   * Ticks, and drops the transactions that have ended. Returns the ms until there is more to do.
-   * `isOnce`: a failed statement is not retried.
-   */
-  async #tick(isOnce: boolean, stamp = ""): Promise<number> {
+  /** Ticks, and drops ended transactions. Returns the ms until there is more to do. */
+  async #tick({ isOnce = true, stamp = "" } = {}): Promise<number> {
     const transactions = [...this.#open];
     const ids = transactions.map(([id]) => id);
     // The procedure has no parameter for the stamp, so it is appended to the end of the range.
     const range = { ...EVERYTHING, end: EVERYTHING.end + stamp };
     const { more, open, server, expiryMs } = await this.#database.tend(range, ids, { isOnce });
-    this.#hasMore = more;
+    this.#inboxHasMore = more;
     const stillOpen = new Set(open);
     for (const [id, transaction] of transactions) {
       if (stillOpen.has(id) && transaction.server === server) continue;

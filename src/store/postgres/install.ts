@@ -5,23 +5,20 @@
  * create the schema if it is missing; check the role's privileges and the version of the tables;
  * upgrade outdated SQL functions; publish warnings. Every refusal tells the user what to change.
  * `requireInstalled` is the variant that changes nothing. The SQL itself is in `sql/install.ts`.
- *
- * The *marker table* identifies a schema as ours, and holds the version of its tables. SQLSTATE
- * 42501 means "insufficient privilege".
  */
 import { publish } from "../../base/events/events.ts";
 import { shellOption } from "../../base/text/shell-word.ts";
 import { type AllLimits, LARGE_LIMITS, POSTGRES_LIMITS } from "../limits.ts";
 import { StoreDeniedError, StoreRefusedError } from "../store-errors.ts";
 import type { Column } from "./answer.ts";
-import type { Row } from "./connection.ts";
-import { isTemporary, READ_ONLY, sqlStateOf } from "./failure.ts";
+import type { Row } from "./execution.ts";
+import { isTemporary, NO_PRIVILEGE, READ_ONLY, sqlStateOf } from "./failure.ts";
 import {
-  mendAdvice,
   renamedText,
-  type SchemaFacts,
-  schemaFactsSql,
+  type SchemaState,
+  schemaStateSql,
   schemaWarnings,
+  upgradeAdvice,
 } from "./schema-warnings.ts";
 import { secretSql } from "./sql/hints.ts";
 import {
@@ -29,11 +26,11 @@ import {
   hasTablesSql,
   installSql,
   LARGE_COMMITS_VERSION,
-  needsFunctionsSql,
+  missingRightsSql,
+  needsUpgradeSql,
   UNTIMED_VERSION,
 } from "./sql/install.ts";
 import { COPY_VERSION, firstRowsSql, MARKER_TABLE, TABLES, TABLES_VERSION } from "./sql/tables.ts";
-import { hasOldViewSql } from "./sql/views.ts";
 import type { Statements } from "./statements.ts";
 import { type PostgresLocation, quoted } from "./url.ts";
 
@@ -53,22 +50,21 @@ const REQUIRE_WRITABLE = `do $$ begin if current_setting('transaction_read_only'
 
 /** A schema that is ready for use. */
 export interface Installed {
-  /** False if it still has the functions of 0.3.0; compat(data). */
-  readonly isUpgraded: boolean;
+  /** The type that lifts a role's timeout. compat(data): the functions of 0.3.0 lack it. */
+  readonly hasUntimedType: boolean;
   /** The sizes of commits that its SQL functions allow. */
   readonly limits: AllLimits;
-  /** The optional groups of objects that it lacks: "views", "requests" (`sql/additions.ts`). */
-  readonly missing: readonly string[];
+  /** Whether it has the optional table and functions for requests (`sql/requests.ts`). */
+  readonly hasRequestTable: boolean;
+  /** Set if the role is only to read. */
+  readonly isReader?: boolean;
   /** The OID of its table `log`, which survives a restart and a failover. */
   readonly logOid: number;
   /** The secret that signs notifications (`hints.ts`), and the server run for which it is valid. */
   readonly secret?: { readonly hex: string; readonly server: string } | undefined;
 }
 
-interface Inspected extends Pick<Installed, "secret"> {
-  readonly facts: SchemaFacts;
-  readonly logOid: number;
-}
+type SchemaReading = Pick<Installed, "logOid" | "secret"> & { readonly state: SchemaState };
 
 /** Runs statements as one transaction, and returns the row of the last one. */
 export type Run = (text: string, ...columns: Column[]) => Promise<Row>;
@@ -85,32 +81,24 @@ export async function ensureInstalled(
 ): Promise<Installed> {
   const { schema } = location;
   const run = runnerFor(statements, location);
-  const { user, isInstalled, needsUpgrade, lackedRights } = await checkServer(run, location);
-  try {
-    if (!isInstalled) await run(installSql(schema));
-    const [lacked] = isInstalled
-      ? [lackedRights]
-      : await run(`select ${lackedRightsSql(schema)}`, "text?");
-    if (lacked) throw new StoreDeniedError(`It lacks ${lacked}.`, { cause: { code: "42501" } });
-    let found = await inspect(run, location);
+  return withCheckedServer(run, location, async ({ isInstalled, needsUpgrade }) => {
+    if (!isInstalled) {
+      await run(installSql(schema));
+      requireRights((await run(`select ${missingRightsSql(schema)}`, "text?"))[0]);
+    }
+    let reading = await readOrSeedSchema(run, location);
     if (isInstalled && needsUpgrade) {
       await run(installSql(schema)).catch((error: unknown) => {
         // The role may not upgrade. The old functions work, and a warning follows.
         if (isTemporary(error)) throw error;
       });
-      found = await inspect(run, location);
+      reading = await readOrSeedSchema(run, location);
     }
-    return { ...accepted(schema, found), secret: found.secret };
-  } catch (error) {
-    throw explained(error, location, user, isInstalled);
-  }
+    return acceptSchema(schema, reading);
+  });
 }
 
-/**
- * Like {@link ensureInstalled}, for a role that may only read: it creates and upgrades nothing.
- *
- * @throws StoreRefusedError, StoreDeniedError saying what to change.
- */
+/** Like {@link ensureInstalled}, for a role that may only read: it creates and upgrades nothing. */
 export async function requireInstalled(
   statements: Statements,
   location: PostgresLocation,
@@ -123,7 +111,6 @@ export async function requireInstalled(
     `select quote_ident(current_user), ${hasTablesSql(schema)}, ${formerNameSql(schema)}`,
     ...(["text", "boolean", "text?"] as const),
   );
-  // The schema was renamed, and its functions still use the former name.
   if (formerName) throw new StoreRefusedError(renamedText(schema, formerName));
   if (hasTables !== "t") {
     throw new StoreRefusedError(
@@ -132,11 +119,10 @@ export async function requireInstalled(
     );
   }
   try {
-    const found = await inspect(run, location);
-    return { ...accepted(schema, found), secret: found.secret };
+    return { ...acceptSchema(schema, await readOrSeedSchema(run, location)), isReader: true };
   } catch (error) {
     const { cause } = error as Error;
-    if (sqlStateOf(cause) !== "42501") throw error;
+    if (sqlStateOf(cause) !== NO_PRIVILEGE) throw error;
     const s = quoted(schema);
     throw new StoreDeniedError(
       `The role ${role} may not read the tables in schema ${schema} at ${address}. Let their ` +
@@ -154,25 +140,21 @@ export function runnerFor(statements: Statements, location: PostgresLocation): R
     statements.row({ text: `${SET_TRANSACTION} ${text}`, columns, budgetMs });
 }
 
-/** What a server that can hold a store says of the schema and the role. */
-export interface CheckedServer {
-  readonly user: string;
-  readonly isInstalled: boolean;
-  readonly needsUpgrade: boolean;
-  readonly lackedRights: string | null | undefined;
-}
-
 /**
- * Asks the server about itself, the schema and the role. Changes nothing.
+ * Checks the server and the role's privileges, runs `act`, and adds advice to its errors.
  *
  * @throws StoreRefusedError if the server is read-only or too old, or the schema was renamed.
  */
-export async function checkServer(run: Run, location: PostgresLocation): Promise<CheckedServer> {
+export async function withCheckedServer<T>(
+  run: Run,
+  location: PostgresLocation,
+  act: (schema: { readonly isInstalled: boolean; readonly needsUpgrade: boolean }) => Promise<T>,
+): Promise<T> {
   const { schema, address } = location;
-  const [version, user, hasTables, formerName, needsUpgrade, lackedRights] = await run(
+  const [version, user, hasTables, formerName, needsUpgrade, missingRights] = await run(
     `${REQUIRE_WRITABLE} select current_setting('server_version_num'), current_user,
       ${hasTablesSql(schema)}, ${formerNameSql(schema)},
-      ${needsUpgradeSql(schema)}, ${lackedRightsSql(schema)}`,
+      ${needsUpgradeSql(schema)}, ${missingRightsSql(schema)}`,
     ...(["integer", "text", "boolean", "text?", "boolean", "text?"] as const),
   ).catch((error: Error) => {
     if (sqlStateOf(error.cause) !== READ_ONLY) throw error;
@@ -185,54 +167,47 @@ export async function checkServer(run: Run, location: PostgresLocation): Promise
     const major = Math.floor(Number(version) / 10_000);
     throw new StoreRefusedError(`${address} runs PostgreSQL ${major}. etask needs 14 or newer.`);
   }
-  // Not mended here: a mended schema could no longer be renamed back under running processes.
+  // An upgrade would rewrite the functions for the new name. That is left to the user, who may
+  // instead rename the schema back for the processes that still use the former name.
   if (formerName) throw new StoreRefusedError(renamedText(schema, formerName));
   const isInstalled = hasTables === "t";
-  return { user: String(user), isInstalled, needsUpgrade: needsUpgrade === "t", lackedRights };
+  try {
+    if (isInstalled) requireRights(missingRights);
+    return await act({ isInstalled, needsUpgrade: needsUpgrade === "t" });
+  } catch (error) {
+    throw withRemedy(error, location, String(user), isInstalled);
+  }
 }
 
-/** The condition that a function or view of the schema is outdated or lost. */
-export function needsUpgradeSql(schema: string): string {
-  return `(${needsFunctionsSql(schema)} or ${hasOldViewSql(quoted(schema))})`;
-}
-
-/**
- * The expression for the table privileges that the role lacks, such as "INSERT on log". It is null
- * if none is lacking, and also if the role may not use the schema at all: in that case the next
- * statement fails.
- */
-export function lackedRightsSql(schema: string): string {
-  const s = quoted(schema);
-  return `case when has_schema_privilege(to_regnamespace('${s}'), 'usage') then (
-    select string_agg(upper(p) || ' on ' || t, ', ') from unnest('{${TABLES.join()}}'::text[]) t,
-      unnest(array['select', 'insert', 'update', 'delete']) p
-      where not has_table_privilege(to_regclass('${s}.' || t), p)) end`;
+/** Throws if rights are missing, with the SQLSTATE for which {@link withRemedy} adds its advice. */
+function requireRights(rights: string | null | undefined): void {
+  if (rights) throw new StoreDeniedError(`It lacks ${rights}.`, { cause: { code: NO_PRIVILEGE } });
 }
 
 /**
- * Reads the tables' version, the schema's catalog data and the secret. Tables that are all empty,
- * as after TRUNCATE, get their first rows.
+ * Reads the tables' version, the schema's state and the secret, normally with one query. Tables
+ * that are all empty, as after TRUNCATE, get their first rows.
  *
  * @throws StoreRefusedError unless the tables are complete and have our version.
  */
-async function inspect(run: Run, { schema, address }: PostgresLocation): Promise<Inspected> {
+async function readOrSeedSchema(run: Run, location: PostgresLocation): Promise<SchemaReading> {
+  const { schema, address } = location;
   const s = quoted(schema);
   // The cast through `text` delays the look-up of `log`, which another version may not have.
-  const select = `select version, ${schemaFactsSql(schema)},
+  const select = `select version, ${schemaStateSql(schema)},
       case version when ${TABLES_VERSION} then '${s}.log'::text::regclass::oid end
     from (select max(version) as version from ${s}.${MARKER_TABLE}) marker`;
   const columns = ["integer?", "text", "integer?"] as const;
-  // Reading the secret here saves a round trip at each start. If the tables have another layout,
-  // the query fails with an error of class 42, and is repeated without the secret.
   const withSecret = `select *, (${secretSql(s)}), (select max(server::text) from ${s}.${MARKER_TABLE})
     from (${select}) inspected`;
   let row = await run(withSecret, ...columns, "hex?", "text?").catch((error: Error) => {
+    // Class 42: the tables have another layout. Their version can still be read.
     if (!sqlStateOf(error.cause)?.startsWith("42")) throw error;
     return run(select, ...columns);
   });
-  if (row[0] === null) {
-    // The marker table is empty. If it stays so, this raises `no_data_found` (P0002), which is
-    // retried for a while, because a dump may still be loading into the tables.
+  const hasMarkerRow = row[0] !== null;
+  if (!hasMarkerRow) {
+    // `no_data_found` (P0002) is retried for a while, because a dump may still be loading.
     const seed = `do $$ begin ${firstRowsSql(s)}
       if not exists (select from ${s}.${MARKER_TABLE}) then raise no_data_found; end if; end $$;`;
     row = await run(`${seed} ${select}`, ...columns).catch((error: Error) => {
@@ -258,31 +233,29 @@ async function inspect(run: Run, { schema, address }: PostgresLocation): Promise
     );
   }
   const secret = hex && server ? { hex, server } : undefined;
-  return { facts: JSON.parse(String(json)) as SchemaFacts, logOid: Number(logOid), secret };
+  return { state: JSON.parse(String(json)) as SchemaState, logOid: Number(logOid), secret };
 }
 
-/**
- * Turns what was read about a schema into an {@link Installed}, and publishes its warnings.
- *
- * @throws StoreRefusedError if required SQL functions are missing.
- */
-export function accepted(schema: string, { facts, logOid }: Inspected): Installed {
-  if (facts.lacksFunctions) {
+/** Publishes a schema's warnings. @throws StoreRefusedError if it lacks required functions. */
+export function acceptSchema(schema: string, { state, logOid, secret }: SchemaReading): Installed {
+  if (state.lacksFunctions) {
     throw new StoreRefusedError(
       `The schema ${schema} has lost SQL functions of etask, which this role could not create. ` +
-        mendAdvice(schema),
+        upgradeAdvice(schema),
     );
   }
-  for (const warning of schemaWarnings(schema, facts)) {
+  for (const warning of schemaWarnings(schema, state)) {
     publish("etask:store:misconfigured", warning);
   }
-  const { functionsVersion, missing } = facts;
-  const limits = functionsVersion >= LARGE_COMMITS_VERSION ? POSTGRES_LIMITS : LARGE_LIMITS;
-  return { isUpgraded: functionsVersion >= UNTIMED_VERSION, limits, missing, logOid };
+  const hasUntimedType = state.functionsVersion >= UNTIMED_VERSION;
+  const hasRequestTable = !state.missing.includes("requests");
+  // The two sets of limits differ only in that `POSTGRES_LIMITS` allows more parts in a commit.
+  const limits = state.functionsVersion >= LARGE_COMMITS_VERSION ? POSTGRES_LIMITS : LARGE_LIMITS;
+  return { hasUntimedType, hasRequestTable, limits, logOid, secret };
 }
 
 /** Adds the remedy to an error about a missing privilege or a taken name; returns others as is. */
-export function explained(
+function withRemedy(
   error: unknown,
   { schema, address }: PostgresLocation,
   user: string,
@@ -296,7 +269,7 @@ export function explained(
         "Nothing was changed. Give etask a schema of its own, with ?schema=NAME in the URL.",
     );
   }
-  if (state !== "42501") return error;
+  if (state !== NO_PRIVILEGE) return error;
   const sql = `npx etask postgres sql --schema ${schema} ${shellOption("--role", user)}`;
   const why = cause instanceof Error ? `${cause.message}.` : (error as Error).message;
   const text = isInstalled

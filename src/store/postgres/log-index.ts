@@ -11,7 +11,6 @@ import type { KeyRange } from "../range.ts";
 import type { Revision } from "../store.ts";
 import type { Database } from "./database.ts";
 
-/** The most that one read of the log covers. */
 const SEGMENT_READ_MAX = { revisions: 1_000, bytes: 2_097_152 };
 /** The index stops growing at this size, which is about a million replaced entries. */
 const BYTES_MAX = 134_217_728;
@@ -82,7 +81,8 @@ export class LogIndex {
 
   /** Reads the log up to `target` at least, unless the index is full or the log ends before. */
   async extend(target: Revision): Promise<void> {
-    while (this.to < target && this.#bytes() < BYTES_MAX) {
+    const bytes = () => this.#segments.reduce((sum, segment) => sum + segment.bytes, 0);
+    while (this.to < target && bytes() < BYTES_MAX) {
       const before = this.to;
       this.#extending ??= this.#readSegment().finally(() => {
         this.#extending = undefined;
@@ -92,12 +92,8 @@ export class LogIndex {
     }
   }
 
-  #bytes(): number {
-    return this.#segments.reduce((sum, { bytes }) => sum + bytes, 0);
-  }
-
   async #readSegment(): Promise<void> {
-    const text = segmentSql(this.#database.s);
+    const text = segmentSql(this.#database.quotedSchema);
     const [row] = await this.#database.read({
       text,
       values: [this.to],

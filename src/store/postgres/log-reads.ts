@@ -3,24 +3,23 @@
  *
  * A watch's *position* is the revision up to which it has all changes of its key range. One
  * statement reads the changes after one revision for several ranges. Watches at the same position
- * always share a statement. A watch at a later position joins an earlier one if that fetches few
- * changes which it already has.
+ * always share a statement. A watch at 120 joins a read after 100 only if that fetches few changes
+ * which it already has: for example, if its last change was at 103.
  */
 import { afterKey } from "../range.ts";
 import type { Revision } from "../store.ts";
 import type { Subscription } from "../watch-subscription.ts";
 
 /**
- * Different positions share a read only within this distance of the newest revision. The server
- * checks only that the lowest position exists, and further back a higher one may have been lost in
- * a restore.
+ * The server checks only that it still has the lowest position of a read. An old position may have
+ * been lost in a restore, so a watch joins an earlier read only this close to the newest revision.
  */
 const RECENT_REVISIONS = 1_000;
 /** Most revisions whose changes are fetched for a range although its watch does not need them. */
 const OVERLAP_REVISIONS_MAX = 8;
 
 /** A watch that may lack changes after `position`. */
-export interface Behind {
+export interface LaggingWatch {
   readonly watch: Subscription;
   readonly position: Revision;
 }
@@ -32,22 +31,21 @@ export interface LogRead {
 }
 
 /** The reads that serve these watches. `newest` is the highest revision known to exist. */
-export function logReadsFor(behind: readonly Behind[], newest: Revision): LogRead[] {
+export function logReadsFor(watches: readonly LaggingWatch[], newest: Revision): LogRead[] {
   const reads: LogRead[] = [];
-  for (const one of behind.toSorted((a, b) => a.position - b.position)) {
+  for (const lagging of watches.toSorted((a, b) => a.position - b.position)) {
     const last = reads.at(-1);
-    if (last && mayReadFrom(last.after, one, newest)) last.watches.push(one.watch);
-    else reads.push({ after: one.position, watches: [one.watch] });
+    if (last && mayJoin(lagging, last, newest)) last.watches.push(lagging.watch);
+    else reads.push({ after: lagging.position, watches: [lagging.watch] });
   }
   return reads;
 }
 
-/** Whether a watch may join the read that begins after the revision `after`. */
-function mayReadFrom(after: Revision, { watch, position }: Behind, newest: Revision): boolean {
+function mayJoin({ watch, position }: LaggingWatch, { after }: LogRead, newest: Revision): boolean {
   if (position === after) return true;
   if (position > newest || newest - after > RECENT_REVISIONS) return false;
-  const { range, feed } = watch;
-  // A range of a single key always joins. For others, the changes that would be fetched twice end
-  // at `feed.position`: between that and `position`, the range is known to have none.
-  return range.end === afterKey(range.start) || feed.position - after <= OVERLAP_REVISIONS_MAX;
+  const isSingleKey = watch.range.end === afterKey(watch.range.start);
+  // The feed is the watch's buffer. From its position to the watch's, the range has no changes.
+  const lastChangeAtMost = watch.feed.position;
+  return isSingleKey || lastChangeAtMost - after <= OVERLAP_REVISIONS_MAX;
 }

@@ -4,7 +4,7 @@ import { HistoryLostError } from "../store-errors.ts";
 import type { Database } from "./database.ts";
 import { sqlStateOf } from "./failure.ts";
 import { LogIndex } from "./log-index.ts";
-import { type PageSource, startsOfPages, type Wanted } from "./reader.ts";
+import { type PageQuery, type PageSource, startsOfPages } from "./reader.ts";
 import { packed, RAISED } from "./sql/common.ts";
 import { columnsWith, resolvedColumns } from "./sql/large-values.ts";
 import { bigints, boundsOf, byteArrays, entriesIn, ints } from "./wire.ts";
@@ -51,12 +51,12 @@ export class PastReader {
     this.#clock = clock;
   }
 
-  /** Reads any page, with the same result as `PageSource.read`. */
-  read(wanted: Wanted): Promise<RangePage> {
-    const { revision, limit, count } = wanted;
-    const isOld = revision !== undefined && revision < this.#database.seen - RECENT_REVISIONS;
+  read(query: PageQuery): Promise<RangePage> {
+    const { revision, limit, count } = query;
+    const isOld =
+      revision !== undefined && revision < this.#database.highestRevision - RECENT_REVISIONS;
     const isSmall = !count && limit <= LIMIT_MAX;
-    return isOld && isSmall ? this.#readOld(wanted, revision) : this.#pages.read(wanted);
+    return isOld && isSmall ? this.#readOld(query, revision) : this.#pages.read(query);
   }
 
   close(): void {
@@ -64,7 +64,7 @@ export class PastReader {
     this.#index = undefined;
   }
 
-  async #readOld(wanted: Wanted, revision: Revision): Promise<RangePage> {
+  async #readOld(query: PageQuery, revision: Revision): Promise<RangePage> {
     this.#oldest = Math.min(this.#oldest ?? revision, revision);
     this.#cancelTrim ??= this.#clock.after(TRIM_MS, this.#trim);
     if (this.#scans >= SCANS_MAX && !this.#index?.covers(revision)) {
@@ -72,7 +72,7 @@ export class PastReader {
       this.#scans = 0;
     }
     try {
-      const page = await this.#readIndexed(wanted, revision);
+      const page = await this.#readIndexed(query, revision);
       if (page) return page;
     } catch (error) {
       const isAhead = sqlStateOf((error as Error).cause) === RAISED.ahead;
@@ -80,40 +80,37 @@ export class PastReader {
       // A failover may have lost the end of the index, but not `revision`.
       this.#index = undefined;
     }
-    const page = await this.#pages.read(wanted);
+    const page = await this.#pages.read(query);
+    // The index answers only reads that fit into one page, so others are no reason to build it.
     if (!page.more) this.#scans += 1;
     return page;
   }
 
   /** `undefined` if the index lacks the revision, or the range does not fit into one page. */
-  async #readIndexed(wanted: Wanted, revision: Revision): Promise<RangePage | undefined> {
-    const { range, limit, keysOnly = false } = wanted;
+  async #readIndexed(query: PageQuery, revision: Revision): Promise<RangePage | undefined> {
+    const { range, limit, keysOnly = false } = query;
     const index = this.#index;
     if (!index || revision < index.from) return undefined;
-    await index.extend(this.#database.seen - RECENT_REVISIONS);
+    await index.extend(this.#database.highestRevision - RECENT_REVISIONS);
     const versions = index.find(range, revision, limit + 1);
     if (!index.covers(revision) || versions.length > limit) return undefined;
+    const [starts, stops] = [startsOfPages([query]), byteArrays([range.end])];
+    const page = [starts, stops, ints([limit]), boundsOf([range])];
+    const logRows = bigints(versions.map(({ replacedAt }) => replacedAt));
+    const positions = ints(versions.map(({ position }) => position));
     const [row] = await this.#database.read({
-      text: indexedSql(this.#database.s, keysOnly),
-      values: [
-        startsOfPages([wanted]),
-        byteArrays([range.end]),
-        ints([limit]),
-        boundsOf([range]),
-        index.to,
-        bigints(versions.map(({ replacedAt }) => replacedAt)),
-        ints(versions.map(({ position }) => position)),
-        revision,
-      ],
+      text: indexedSql(this.#database.quotedSchema, keysOnly),
+      values: [...page, index.to, logRows, positions, revision],
       columns: ["integer", "boolean", "hex?", "hex?"],
       isSlow: true,
     });
-    const [newest, more, later, replaced] = row ?? [];
+    const [newest, more, atIndexEnd, replaced] = row ?? [];
     // If the answer may come from a new server, this first checks that no writes were lost.
-    await this.#database.admit(Number(newest), 0);
-    const unchanged = entriesIn(later).filter(({ modRevision }) => modRevision <= revision);
+    await this.#database.noteOrProve(Number(newest), 0);
+    const unchanged = entriesIn(atIndexEnd).filter(({ modRevision }) => modRevision <= revision);
     const entries = [...unchanged, ...entriesIn(replaced)];
-    if (more !== "f" || entries.length > limit) return undefined;
+    const fitsOnePage = more === "f" && entries.length <= limit;
+    if (!fitsOnePage) return undefined;
     entries.sort((a, b) => Buffer.compare(Buffer.from(a.key), Buffer.from(b.key)));
     return { entries, revision, more: false };
   }
@@ -129,9 +126,9 @@ export class PastReader {
 }
 
 /**
- * Selects the newest revision, whether the page is incomplete, the page at the index's end (`$1` to
- * `$5`), and the replaced entries at the revisions `$6` and array positions `$7`. `$8` is the
- * wanted revision. "materialized" unpacks a row of the log once, not for each field of the entry.
+ * Selects the newest revision, the page `$1` to `$4` as of the index's end `$5`, and the entries in
+ * the log's rows `$6` at the positions `$7`. It fails if the server lacks the revision `$8`.
+ * "materialized" unpacks a row of the log once, not for each field of the entry.
  */
 function indexedSql(s: string, keysOnly: boolean): string {
   const columns = keysOnly ? columnsWith("''::bytea", "(entry)") : resolvedColumns(s, "(entry)");

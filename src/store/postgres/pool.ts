@@ -3,7 +3,7 @@ import { holdProcess, releaseProcess } from "../../base/async/hold-process.ts";
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
 import { limitSilence } from "../../base/time/silence.ts";
 import { clientConfig } from "./client-config.ts";
-import { Connection, type Greeting, OVERDUE_MS } from "./connection.ts";
+import { Connection, OVERDUE_MS, type StartupQuery } from "./connection.ts";
 import { sqlStateOf, TOO_MANY_CONNECTIONS } from "./failure.ts";
 import type { PostgresLocation } from "./url.ts";
 
@@ -58,8 +58,8 @@ interface Waiter extends Deferred<Connection> {
  *   a connection whose server reports that it is read-only is replaced after a short time.
  */
 export class Pool {
-  /** While this is set, new connections send this SQL along with their first statement. */
-  greeting: Greeting | undefined;
+  /** While this is set, new connections send it along with their first statement. */
+  startupQuery: StartupQuery | undefined;
   readonly #location: PostgresLocation;
   readonly #size: PoolSize;
   readonly #clock: Clock;
@@ -75,7 +75,6 @@ export class Pool {
   readonly #succeededAt = byPurpose(() => 0);
   /** The number of statements in the one-second window that began at `from`. */
   #rate = { from: 0, statements: 0 };
-  /** How long the last successful attempt to connect took. */
   #lastConnectMs = 0;
   /** Until this time no connection is opened, because the server had too many. */
   #fullUntil = 0;
@@ -115,7 +114,7 @@ export class Pool {
   }
 
   /** Restarts the idle time of the connection that was used last. */
-  keepLast(): void {
+  keepLastOpen(): void {
     const last = this.#idle.pop();
     if (last) this.#addIdle(last.connection);
   }
@@ -251,7 +250,7 @@ export class Pool {
     this.#connecting.set(connection, beganAt);
     const cancel = limitSilence(this.#clock, { ms }, () => this.#discard(connection));
     try {
-      await connection.open(this.greeting);
+      await connection.open(this.startupQuery);
     } catch (error) {
       // If the pool itself has ended the attempt, nobody fails: each waiter has its own time limit.
       if (this.#connecting.delete(connection)) throw error;

@@ -1,17 +1,10 @@
 /**
  * The `Store` on PostgreSQL: an ordered key-value store with revisions, guarded commits, leases and
- * watches. `../store.ts` documents each method. This file checks arguments and delegates: reads go
- * to `PastReader`, watches to `Watches`, and writes to SQL procedures through `Database`.
+ * watches. `../store.ts` and `../upkeep.ts` document the methods. This file checks arguments and
+ * delegates: reads go to `PastReader`, watches to `Watches`, and writes to `Database`.
  *
- * Terms used here:
- *
- * - A *part* is one conditional transaction within a commit: guards and writes.
- * - A *tick* is the periodic statement that ends expired leases, and moves *deposits*, the rows
- *   that the application's transactions have left, into the store.
- * - `database.server` names one run of the server. When it changes, as in a failover, the process
- *   checks whether writes were lost. Such a loss ends the current *epoch*.
- * - A *step's row* is the record that a transactional workflow step commits outside of the store,
- *   in the table `etask_transactions.steps`.
+ * A *tick* is the periodic statement that ends expired leases, and moves what users' transactions
+ * have left in the inbox to its keys (`inbox.ts`).
  */
 import type { Runtime } from "../../base/async/loop.ts";
 import { systemClock } from "../../base/time/clock.ts";
@@ -42,26 +35,25 @@ import type {
 } from "../store.ts";
 import { asUnknown, LeaseLostError, StoreClosedError } from "../store-errors.ts";
 import type { StoreUpkeep } from "../upkeep.ts";
-import { commitCall, leaseNumber, ownHintIn, resultsIn, showsRequests } from "./commit.ts";
-import { loadPg, type Row } from "./connection.ts";
-import type { Database, Procedure } from "./database.ts";
+import { commitCall, leaseNumber, ownHintIn, reportsRequests, resultsIn } from "./commit.ts";
+import { loadPg } from "./connection.ts";
+import type { Database } from "./database.ts";
 import { logDeletion, renewWithKey } from "./deleted-keys.ts";
+import type { Row } from "./execution.ts";
 import { sqlStateOf } from "./failure.ts";
 import { TickingInbox } from "./inbox.ts";
 import { openDatabase } from "./open-database.ts";
 import { PastReader } from "./past-reader.ts";
+import type { Procedure } from "./procedures.ts";
 import { PageSource } from "./reader.ts";
 import { type PostgresState, STATE_SQL } from "./report.ts";
 import { RAISED } from "./sql/common.ts";
-import { mayHaveCopySql } from "./sql/copies.ts";
 import { type SqlRequest, Statements } from "./statements.ts";
+import { updateStepRows } from "./update-step-rows.ts";
 import type { PostgresLocation } from "./url.ts";
 import { Watches } from "./watches.ts";
 
-/**
- * The pool of the thread that only renews leases: one connection that stays open, and one to check
- * on a silent statement (`probe.ts`).
- */
+/** One connection that stays open, and one to check on a silent statement (`probe.ts`). */
 const LEASE_POOL = { min: 1, max: 2 };
 /** A store counts as in use for this long after a call, so that a tick follows every call. */
 const IN_USE_MS = 2_500;
@@ -72,7 +64,7 @@ const REVOKE: Procedure = { name: "revoke", parameters: 1, columns: [] };
 export interface PostgresStoreOptions extends Partial<Runtime> {
   /** The URL that opens it again. */
   readonly url?: string;
-  /** Whether to end expired leases and take in deposits. Default true. */
+  /** Whether to tick regularly. Default true. */
   readonly tend?: boolean;
   /** Whether the store only keeps leases alive, and needs fewer connections. Default false. */
   readonly isLeaseThread?: boolean;
@@ -88,15 +80,10 @@ export interface PostgresStoreOptions extends Partial<Runtime> {
  */
 export async function openPostgresStore(
   location: PostgresLocation,
-  {
-    clock = systemClock,
-    random = systemRandom,
-    url,
-    tend = true,
-    isLeaseThread = false,
-    isReader = false,
-  }: PostgresStoreOptions = {},
+  options: PostgresStoreOptions = {},
 ): Promise<PostgresStore> {
+  const { clock = systemClock, random = systemRandom } = options;
+  const { isLeaseThread = false, isReader = false } = options;
   loadPg();
   const runtime = { clock, random };
   // One of the allowed connections is kept for LISTEN, outside of the pool.
@@ -104,7 +91,7 @@ export async function openPostgresStore(
   const statements = new Statements(location, size, runtime);
   try {
     const database = await openDatabase(statements, location, { isReader, isLeaseThread });
-    return new PostgresStore(database, location, runtime, { url, tend });
+    return new PostgresStore(database, runtime, options);
   } catch (error) {
     await statements.close();
     throw error;
@@ -123,32 +110,25 @@ export class PostgresStore implements Store, StoreUpkeep {
   /** @internal */
   readonly leaseTimes: LeaseTimes = { read: (lease) => this.#leaseTime(lease) };
   readonly #database: Database;
-  readonly #schema: string;
   readonly #runtime: Runtime;
   readonly #pages: PastReader;
   readonly #watches: Watches;
   #inUseUntil = 0;
   #closing: Promise<void> | undefined;
 
-  constructor(
-    database: Database,
-    location: PostgresLocation,
-    runtime: Runtime,
-    { url, tend }: { readonly url: string | undefined; readonly tend: boolean },
-  ) {
+  constructor(database: Database, runtime: Runtime, { url, tend = true }: PostgresStoreOptions) {
     this.url = url;
     this.hasLosslessWatches = tend;
-    this.limits = database.limits;
+    this.limits = database.installed.limits;
     const isInUse = () => this.#watches.count > 0 || runtime.clock.monotonic() < this.#inUseUntil;
-    this.inbox = new TickingInbox(database, location.address, runtime.clock, {
-      isTending: () => tend && isInUse(),
+    this.inbox = new TickingInbox(database, runtime.clock, {
+      needsRegularTicks: () => tend && isInUse(),
       isListening: () => this.#watches.isListening,
     });
     this.#database = database;
-    this.#schema = location.schema;
     this.#runtime = runtime;
     this.#pages = new PastReader(database, new PageSource(database, runtime.clock), runtime.clock);
-    this.#watches = new Watches(database, location, runtime.clock);
+    this.#watches = new Watches(database, runtime.clock);
     this.#watches.onTick = (stamp) => this.inbox.heardTick(stamp);
   }
 
@@ -174,21 +154,18 @@ export class PostgresStore implements Store, StoreUpkeep {
   }
 
   /**
-   * Sends the parts as one call of the SQL procedure `commit`, with an encrypted list of their keys
-   * for the notification (`sealed`). Normally it then notes the new revision, and passes the writes
-   * to this process's own watches.
-   *
+   * Sends the parts as one call, with a `hint` that tells other processes which keys it writes.
    * The call names the server that this process knows, and any other server refuses it. The commit
-   * is then sent again only if a check shows that the new server has lost nothing.
+   * is then sent again only if the new server is proven to have lost nothing (`continuity.ts`).
    */
   async commit(parts: readonly Part[]): Promise<PartResult[]> {
     const database = this.#use();
     checkCommit(parts, this.limits);
-    const { server, epochs, continuity } = database;
-    const { current: epoch } = epochs;
-    const { uncoveredRows: stepRows, doubts } = continuity;
-    const sealed = database.secret.cipher()?.write(parts);
-    const { procedure, values } = commitCall(parts, server, sealed);
+    const { server, epochs, stepRows } = database;
+    const epoch = epochs.current;
+    const { trackedIds: earlierStepRows, doubtCount } = stepRows;
+    const hint = database.secret.cipher()?.write(parts);
+    const { procedure, values } = commitCall(parts, server, hint);
     let row: Row;
     try {
       row = await database.call(procedure, values);
@@ -196,32 +173,36 @@ export class PostgresStore implements Store, StoreUpkeep {
       if (sqlStateOf((error as Error).cause) !== RAISED.otherServer) throw error;
       await epochs.prove();
       requireEpoch(epoch);
-      // If a step's row may be lost, `resolving-store.ts` must refuse the parts that depend on it.
-      if (database.server === server || continuity.doubts !== doubts) throw error;
+      // `resolving-store.ts` must refuse the parts that depend on a row of a transactional step.
+      const mayLackStepRow = stepRows.doubtCount !== doubtCount;
+      if (database.server === server || mayLackStepRow) throw error;
       return this.commit(parts);
     }
-    if (showsRequests(row)) database.hasHadRequests = true;
-    // The guards were evaluated at `judged`. If nothing was written, `revision` is the same.
-    const judged = Number(row[0]);
-    const revision = Number(row[1]);
+
+    if (reportsRequests(row)) database.hasHadRequests = true;
+    const [revisionBefore, revision] = [Number(row[0]), Number(row[1])];
+    const hasWritten = revision !== revisionBefore;
     const results = resultsIn(row, parts);
-    if (revision === judged) await database.awaitReplicas(judged);
+    if (!hasWritten) await database.awaitReplicas(revision);
+
     if (database.server !== server) {
       // The server has changed while the answer was on its way; the new one may lack this commit.
-      if (!epoch.ended.aborted) await database.admitLate(server, revision).catch(throwAsUnknown);
-    } else if (database.isJump(revision)) {
-      // The revision has jumped ahead, as on a new server. Only outdated SQL functions let a commit
-      // through there, so the check for lost writes comes afterwards.
-      await database.admit(revision, 0)?.catch(throwAsUnknown);
-    } else {
-      if (revision !== judged && this.#watches.hasListener) {
-        const applied = parts.filter((_, index) => results[index]?.applied);
-        this.#watches.committed(applied, revision, ownHintIn(row, applied, sealed));
-      }
-      // Any server that has this revision also has the steps' rows that were committed before it.
-      if (revision !== judged && stepRows) continuity.covered(stepRows);
-      database.note(revision);
+      if (epoch.ended.aborted) return results;
+      await database.proveLateAnswer(server, revision).catch(throwAsUnknown);
+      return results;
     }
+    if (database.isJump(revision)) {
+      // Outdated SQL functions may have let the commit through on a new server.
+      await database.noteOrProve(revision, 0)?.catch(throwAsUnknown);
+      return results;
+    }
+    if (hasWritten && this.#watches.hasListener) {
+      const applied = parts.filter((_, index) => results[index]?.applied);
+      this.#watches.addOwnCommit(applied, revision, ownHintIn(row, applied, hint));
+    }
+    // Any server that has this revision also has the steps' rows that were committed before it.
+    if (hasWritten && earlierStepRows) stepRows.untrack(earlierStepRows);
+    database.noteRevision(revision);
     return results;
   }
 
@@ -246,7 +227,7 @@ export class PostgresStore implements Store, StoreUpkeep {
   }
 
   async #leaseTime(lease: LeaseId): Promise<LeaseTime | undefined> {
-    const { statements, s } = this.#use();
+    const { statements, quotedSchema: s } = this.#use();
     const [json] = await statements.row({
       text: `select coalesce((select json_build_object('ttlMs', extract(epoch from ttl) * 1000,
         'leftMs', ceil(extract(epoch from expires - clock_timestamp()) * 1000))
@@ -264,7 +245,7 @@ export class PostgresStore implements Store, StoreUpkeep {
 
   async compact(revision: Revision): Promise<void> {
     requireInteger("revision", revision, 0, Number.MAX_SAFE_INTEGER);
-    const { statements, s } = this.#use();
+    const { statements, quotedSchema: s } = this.#use();
     const request: SqlRequest = {
       text: `select ${s}.compact($1)`,
       values: [revision],
@@ -274,7 +255,7 @@ export class PostgresStore implements Store, StoreUpkeep {
     };
     // Each call deletes one batch of history, and returns true while there may be more.
     while ((await statements.row(request))[0] === "t");
-    this.#watches.compacted(revision);
+    this.#watches.forgetHintsUpTo(revision);
   }
 
   /** PostgreSQL has no quota other than the disk. */
@@ -283,7 +264,7 @@ export class PostgresStore implements Store, StoreUpkeep {
   }
 
   serverState(): Promise<PostgresState> {
-    return this.#database.statements.inspect(STATE_SQL, [this.#database.s]);
+    return this.#database.statements.inspect(STATE_SQL, [this.#database.quotedSchema]);
   }
 
   async isReadOnly(): Promise<boolean> {
@@ -295,29 +276,13 @@ export class PostgresStore implements Store, StoreUpkeep {
     return this.#database.requireOwnName();
   }
 
-  /**
-   * Runs `update` on the steps' rows, and returns the tasks of the changed rows. Does nothing if
-   * their schema is missing, or if another schema may be a copy of this store (it has the same
-   * value at `identityKey`), because the copy's tasks may need the rows.
-   */
-  async updateSteps(update: string, identityKey: string): Promise<string[]> {
-    const ask = async (text: string) => {
-      const request = { text, columns: ["text"], purpose: "write", isOnce: true } as const;
-      return JSON.parse(String(await this.#database.statements.row({ ...request, isSlow: true })));
-    };
-    const exists = `select to_json(exists (select from pg_namespace
-      where nspname = 'etask_transactions' and has_schema_privilege(oid, 'usage')))::text`;
-    if (!(await ask(exists))) return [];
-    if (await ask(mayHaveCopySql(this.#schema, identityKey))) return [];
-    // Our sessions turn scans off, but no index finds a task's rows, so this turns them on again.
-    return ask(`set local enable_seqscan = on; set local enable_bitmapscan = on;
-      with changed as (${update} returning task)
-      select coalesce(json_agg(distinct task), '[]')::text from changed`);
+  updateSteps(update: string, identityKey: string): Promise<string[]> {
+    return updateStepRows(this.#database, update, identityKey);
   }
 
-  /** @internal Notes a step's committed row, so that a check for lost writes looks for it. */
+  /** @internal */
   sawStepRow(location: string, id: string, onDoubt: () => void = () => {}): boolean {
-    return this.#database.continuity.sawStepRow(this.#database.server, location, id, onDoubt);
+    return this.#database.stepRows.track(this.#database.server, location, id, onDoubt);
   }
 
   close(): Promise<void> {
@@ -338,7 +303,7 @@ export class PostgresStore implements Store, StoreUpkeep {
 
   /** Grants a lease of `ms`, or renews it if `ms` is null. Returns whether the lease exists. */
   async #extend(lease: LeaseId, ms: number | null): Promise<boolean> {
-    const { statements, s } = this.#use();
+    const { statements, quotedSchema: s } = this.#use();
     const values = [leaseNumber(lease), ms];
     const text = `select ${s}.lease($1, $2)`;
     const [exists] = await statements.row({ text, values, columns: ["boolean"], purpose: "lease" });

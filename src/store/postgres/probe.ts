@@ -23,9 +23,7 @@ const ACTIVE = `set local role none;
 /** What the server does with a statement. It is also `absent` if it was sent to another server. */
 export type Activity = "running" | "receiving" | "absent";
 
-/**
- * Returns a function that gives the activity for a tag. The query takes no lock, so never waits.
- */
+/** Returns a function that gives the activity for a tag. The query takes no lock. */
 export async function probe(connection: Connection): Promise<(tag: string) => Activity> {
   const rows = await connection.runWithin({ text: ACTIVE }, OVERDUE_MS);
   const found = new Map<unknown, Activity>();

@@ -3,19 +3,20 @@ import { systemClock } from "../../base/time/clock.ts";
 import { STALE_ANSWERS_MAX } from "../fresh-reads.ts";
 import { prefixRange } from "../range.ts";
 import type { Revision } from "../store.ts";
-import type { Proof } from "./continuity.ts";
 import { Database } from "./database.ts";
 import { PageSource } from "./reader.ts";
 
-const KEPT: Proof = { verdict: "kept", server: "primary", revision: 10 };
+/** A proof selects the server, its newest revision, and its newest one up to ours. */
+const KEPT = ["primary", "10", "10"];
 
 /** A process that has seen revision 10. Its reads are answered at these revisions, in turn. */
 function setup(answers: Revision[], proof = KEPT) {
   const rows = vi.fn(async () => [[String(answers.shift()), "f", "f", null, null, "f"]]);
-  const statements = { rows, row: async () => [null], renewConnections() {} };
-  const database = new Database(statements as never, '"etask"', { missing: [] } as never);
-  Object.assign(database, { server: "primary", seen: 10 });
-  vi.spyOn(database.continuity, "prove").mockResolvedValue(proof);
+  const row = async ({ text }: { text: string }) =>
+    text.includes("readable(null)") ? proof : [null];
+  const statements = { rows, row, renewConnections() {} };
+  const database = new Database(statements as never, { schema: "etask" } as never, {} as never);
+  Object.assign(database, { server: "primary", highestRevision: 10 });
   const source = new PageSource(database, systemClock);
   const read = (revision?: Revision) =>
     source.read({ range: prefixRange("k"), limit: 1, revision, count: false });
@@ -39,6 +40,6 @@ test("a read fails if its answers stay old", async () => {
 });
 
 test("a read may be older after a loss", async () => {
-  const { read } = setup([5, 5], { verdict: "lost", server: "restored", revision: 5 });
+  const { read } = setup([5, 5], ["restored", "5", "5"]);
   expect(await read()).toMatchObject({ revision: 5 });
 });

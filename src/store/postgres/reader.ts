@@ -5,26 +5,22 @@ import { PAGE_BYTES } from "../limits.ts";
 import { afterKey, type KeyRange, prefixRange, sizeOf } from "../range.ts";
 import type { Entry, RangePage, Revision } from "../store.ts";
 import { staleRead } from "../store-errors.ts";
-import type { Row } from "./connection.ts";
 import type { Database } from "./database.ts";
+import type { Row } from "./execution.ts";
 import { needsSmallerRead } from "./failure.ts";
-import { showsUseSql } from "./sql/waiting-requests.ts";
+import { hasHadRequestsSql } from "./sql/waiting-requests.ts";
 import { asBase64, boundsOf, byteArrays, entriesIn, ints } from "./wire.ts";
 
-/** Most pages in one statement. */
 const BATCH_PAGES_MAX = 64;
 /** After a page was too large for the server, each read asks for this many times fewer entries. */
 const LIMIT_DIVISOR = 8;
-/**
- * Most statements with which a read moves deposits into the store, if they keep coming: first the
- * deposits of `all` keys, then those of its `own` range.
- */
-const INTAKES_MAX = { all: 40, own: 500 };
+/** Most statements with which a read empties the inbox: first for all keys, then for its range. */
+const INTAKES_MAX = { allKeys: 40, range: 500 };
 /** Matches the keys of a task's records and of its log. */
 const TASK_KEY = /^(task|log)\//;
 
 /** A page to read: a key range, with the `RangeOptions` of `../store.ts`. */
-export interface Wanted {
+export interface PageQuery {
   readonly range: KeyRange;
   readonly limit: number;
   readonly revision: Revision | undefined;
@@ -33,30 +29,28 @@ export interface Wanted {
   readonly keysOnly?: boolean | undefined;
 }
 
-interface Waiting {
-  readonly wanted: Wanted;
+interface QueuedRead {
+  readonly query: PageQuery;
   readonly answer: Deferred<Row>;
 }
 
 /**
- * Runs the range reads of the PostgreSQL store, through the SQL function `pages`.
+ * Runs the range reads of the PostgreSQL store, through the SQL function `pages`. A read passes
+ * through these layers, each of which repeats the one below for a reason of its own:
  *
- * A statement costs more than a key, so the reads of one turn of the event loop are batched into
- * one statement. Counts and reads at past revisions may take long, so each gets its own.
- *
- * The server builds a whole answer in memory before it sends a byte. So the pages of a batch share
- * {@link PAGE_BYTES}, and the server withholds any page that exceeds its share. The withheld pages
- * are split into two batches, which are read one after the other. The same happens to all pages of
- * a statement that fails because it was too large for the server.
- *
- * A *deposit* is a write that an application's transaction has left in the table `inbox`. If a
- * range has committed deposits, the read first *takes them in*: it moves them to their keys.
+ * 1. `read` asks for fewer entries at a time if the server runs out of resources.
+ * 2. `#fillPage` continues an answer that has ended early.
+ * 3. `#readFresh` reads again if the range has *deposits*, committed writes of users' transactions
+ *    that are still in the inbox, or if the answer is older than what this process has seen.
+ * 4. `#sendBatch` sends the reads of one turn of the event loop as one statement, which costs more
+ *    than a key. The server builds its whole answer in memory, so the pages share {@link
+ *    PAGE_BYTES}. Those that do not fit are sent again, in two halves.
  */
 export class PageSource {
   readonly #database: Database;
   readonly #clock: Clock;
-  #waiting: Waiting[] = [];
-  /** The statements under way that take all deposits in. */
+  readonly #queue: QueuedRead[] = [];
+  /** Reads share this work, because the handles of all tasks of a transaction read at once. */
   #intake: Promise<void> | undefined;
 
   constructor(database: Database, clock: Clock) {
@@ -64,33 +58,31 @@ export class PageSource {
     this.#clock = clock;
   }
 
-  /** Reads a page. If that exceeds the server's resources, reads it in ever smaller steps. */
-  async read(wanted: Wanted): Promise<RangePage> {
-    for (let most = wanted.limit; ; most = Math.ceil(most / LIMIT_DIVISOR)) {
+  async read(query: PageQuery): Promise<RangePage> {
+    for (let stepLimit = query.limit; ; stepLimit = Math.ceil(stepLimit / LIMIT_DIVISOR)) {
       try {
-        return await this.#readInSteps(wanted, most);
+        return await this.#fillPage(query, stepLimit);
       } catch (error) {
-        if (most === 1 || !needsSmallerRead(error)) throw error;
+        if (stepLimit === 1 || !needsSmallerRead(error)) throw error;
       }
     }
   }
 
   /**
-   * Fills a page with several reads at one revision, each of up to `most` entries. The server ends
-   * each answer at 8 MiB, even amid the records of one task, but a page may end only at {@link
-   * PAGE_BYTES}.
+   * Fills a page with several reads at one revision. The server ends each answer at 8 MiB, even
+   * amid the records of one task, but a page may end only at {@link PAGE_BYTES}.
    */
-  async #readInSteps(wanted: Wanted, most: number): Promise<RangePage> {
-    const page = await this.#readOnce({ ...wanted, limit: most });
+  async #fillPage(query: PageQuery, stepLimit: number): Promise<RangePage> {
+    const page = await this.#readFresh({ ...query, limit: stepLimit });
     if (!page.more || page.entries.length === 0) return page;
     const entries = [...page.entries];
     let bytes = sizeOf(entries);
     let more = true;
-    const further = { revision: page.revision, count: false, keysOnly: wanted.keysOnly };
-    while (more && entries.length < wanted.limit && bytes < PAGE_BYTES) {
-      const range = { ...wanted.range, start: afterKey((entries.at(-1) as Entry).key) };
-      const limit = Math.min(most, wanted.limit - entries.length);
-      const rest = await this.#readOnce({ ...further, range, limit });
+    const further = { revision: page.revision, count: false, keysOnly: query.keysOnly };
+    while (more && entries.length < query.limit && bytes < PAGE_BYTES) {
+      const range = { ...query.range, start: afterKey((entries.at(-1) as Entry).key) };
+      const limit = Math.min(stepLimit, query.limit - entries.length);
+      const rest = await this.#readFresh({ ...further, range, limit });
       more = rest.more;
       for (const entry of rest.entries) {
         if (bytes < PAGE_BYTES) entries.push(entry);
@@ -101,112 +93,104 @@ export class PageSource {
     return { ...page, entries, more };
   }
 
-  /**
-   * Reads one answer, after taking in the range's deposits. If the answer is older than a revision
-   * that this process has seen, it reads again, because a pooler may still have used the server
-   * from before a failover. `answers` counts these tries.
-   */
-  async #readOnce(wanted: Wanted, answers = 1): Promise<RangePage> {
-    const minRevision = wanted.revision === undefined ? this.#database.seen : 0;
-    let row = await this.#enqueueRead(wanted);
-    if (isDeposited(row)) {
-      // Reads share this work, because the handles of all tasks of a transaction read at once.
-      this.#intake ??= this.#takeIn(prefixRange(""), INTAKES_MAX.all).finally(() => {
+  async #readFresh(query: PageQuery, tries = 1): Promise<RangePage> {
+    const minRevision = query.revision === undefined ? this.#database.highestRevision : 0;
+    let row = await this.#enqueueRead(query);
+    if (hasDeposits(row)) {
+      this.#intake ??= this.#moveDeposits(prefixRange(""), INTAKES_MAX.allKeys).finally(() => {
         this.#intake = undefined;
       });
-      row = await this.#intake.then(() => this.#enqueueRead(wanted));
+      row = await this.#intake.then(() => this.#enqueueRead(query));
     }
-    if (isDeposited(row)) {
-      await this.#takeIn(wanted.range, INTAKES_MAX.own);
-      row = await this.#enqueueRead(wanted);
+    if (hasDeposits(row)) {
+      await this.#moveDeposits(query.range, INTAKES_MAX.range);
+      row = await this.#enqueueRead(query);
     }
     const [asOf, , more, count, entries] = row;
     const revision = Number(asOf);
-    // If the answer may come from a new server, wait for the check that no writes were lost.
-    const proof = this.#database.admit(revision, minRevision);
-    if (proof) await proof;
+    const checkForLostWrites = this.#database.noteOrProve(revision, minRevision);
+    if (checkForLostWrites) await checkForLostWrites;
+    // A pooler may still have used the server from before a failover.
     if (revision < minRevision) {
-      if (answers === STALE_ANSWERS_MAX) throw staleRead(revision, minRevision);
-      return this.#readOnce(wanted, answers + 1);
+      if (tries === STALE_ANSWERS_MAX) throw staleRead(revision, minRevision);
+      return this.#readFresh(query, tries + 1);
     }
     const page = { entries: entriesIn(entries, "base64"), revision, more: more === "t" };
-    return wanted.count ? { ...page, count: Number(count) } : page;
+    return query.count ? { ...page, count: Number(count) } : page;
   }
 
-  async #takeIn(range: KeyRange, rounds: number): Promise<void> {
+  async #moveDeposits(range: KeyRange, rounds: number): Promise<void> {
     for (let round = 0; round < rounds; round += 1) {
       if (!(await this.#database.tend(range)).more) return;
     }
   }
 
-  /** Adds a read to the next batch, or sends it alone. Resolves to its row of the answer. */
-  #enqueueRead(wanted: Wanted): Promise<Row> {
-    const waiting = { wanted, answer: createDeferred<Row>() };
-    if (wanted.count || wanted.revision !== undefined) void this.#send([waiting]);
-    else if (this.#waiting.push(waiting) === 1) this.#clock.nextTurn(this.#flush);
-    else if (this.#waiting.length === BATCH_PAGES_MAX) this.#flush();
-    return waiting.answer.promise;
+  /** Resolves to the read's row of the answer. A read that may take long is sent alone. */
+  #enqueueRead(query: PageQuery): Promise<Row> {
+    const read = { query, answer: createDeferred<Row>() };
+    if (query.count || query.revision !== undefined) void this.#sendBatch([read]);
+    else if (this.#queue.push(read) === 1) this.#clock.nextTurn(this.#flush);
+    else if (this.#queue.length === BATCH_PAGES_MAX) this.#flush();
+    return read.answer.promise;
   }
 
   readonly #flush = (): void => {
-    const waiting = this.#waiting;
-    this.#waiting = [];
-    if (waiting.length > 0) void this.#send(waiting);
+    if (this.#queue.length > 0) void this.#sendBatch(this.#queue.splice(0));
   };
 
-  /** Reads the pages, and settles each one's promise. */
-  async #send(all: readonly Waiting[]): Promise<void> {
+  async #sendBatch(batch: readonly QueuedRead[]): Promise<void> {
     // The statement takes the pages without values first.
-    const groups: (readonly Waiting[])[] = [
-      all.toSorted((a, b) => Number(!a.wanted.keysOnly) - Number(!b.wanted.keysOnly)),
-    ];
+    const sorted = batch.toSorted((a, b) => Number(!a.query.keysOnly) - Number(!b.query.keysOnly));
+    const groups: (readonly QueuedRead[])[] = [sorted];
     try {
       for (let group = groups.shift(); group; group = groups.shift()) {
-        const left = await this.#answer(group);
-        const half = Math.ceil(left.length / 2);
-        groups.unshift(...[left.slice(0, half), left.slice(half)].filter(({ length }) => length));
+        const unfit = await this.#answerWhatFits(group);
+        const half = Math.ceil(unfit.length / 2);
+        groups.unshift(...[unfit.slice(0, half), unfit.slice(half)].filter(({ length }) => length));
       }
     } catch (error) {
       // This has no effect on the reads that are already resolved.
-      for (const { answer } of all) answer.reject(error);
+      for (const { answer } of batch) answer.reject(error);
     }
   }
 
   /** Answers with one statement, and returns the reads that did not fit into it. */
-  async #answer(group: readonly Waiting[]): Promise<readonly Waiting[]> {
-    const pages = group.map(({ wanted }) => wanted);
+  async #answerWhatFits(group: readonly QueuedRead[]): Promise<readonly QueuedRead[]> {
+    const pages = group.map(({ query }) => query);
     const share = pages.length > 1 ? Math.floor(PAGE_BYTES / pages.length) : Infinity;
     const bytesMax = Math.min(share, ...pages.map((page) => page.bytesMax ?? Infinity));
     let rows: Row[];
     try {
-      rows = await this.#query(pages, bytesMax);
+      rows = await this.#selectPages(pages, bytesMax);
     } catch (error) {
       if (!needsSmallerRead(error)) throw error;
       if (group.length > 1) return group;
       group[0]?.answer.reject(error);
       return [];
     }
-    const left: Waiting[] = [];
-    for (const [index, waiting] of group.entries()) {
+    const unfit: QueuedRead[] = [];
+    for (const [index, read] of group.entries()) {
       const row = rows[index] as Row;
       // A withheld page is the result if a smaller batch would not raise its byte limit.
-      const isFinal = group.length === 1 || waiting.wanted.bytesMax === bytesMax;
-      if (isFinal || !isWithheld(row)) waiting.answer.resolve(row);
-      else left.push(waiting);
+      const isFinal = group.length === 1 || read.query.bytesMax === bytesMax;
+      if (isFinal || !isWithheld(row)) read.answer.resolve(row);
+      else unfit.push(read);
     }
-    return left;
+    return unfit;
   }
 
-  async #query(pages: readonly Wanted[], bytesMax: number): Promise<Row[]> {
+  /** The server withholds the entries of any page with more than `bytesMax`. */
+  async #selectPages(pages: readonly PageQuery[], bytesMax: number): Promise<Row[]> {
     const ranges = pages.map(({ range }) => range);
     const limits = pages.map(({ limit }) => limit);
-    const { revision, count, limit } = pages[0] as Wanted;
-    const { s, hasRequests, hasHadRequests } = this.#database;
+    const { revision, count, limit } = pages[0] as PageQuery;
+    const { quotedSchema: s, installed, hasHadRequests } = this.#database;
     // Whoever reads a task must know whether to look for requests: calls such as a cancel that a
     // transaction has left. So the statement also selects whether the store has ever had one.
-    const asks = hasRequests && !hasHadRequests && ranges.some(({ start }) => TASK_KEY.test(start));
-    const used = asks ? `(select (${showsUseSql(s)}) is true)` : "false";
-    const text = `select as_of, deposited, more, total, ${asBase64("page")}, ${used}
+    const mayLearn = installed.hasRequestTable && !hasHadRequests;
+    const asksForRequests = mayLearn && ranges.some(({ start }) => TASK_KEY.test(start));
+    const requestsColumn = asksForRequests ? `(select (${hasHadRequestsSql(s)}) is true)` : "false";
+    const text = `select as_of, deposited, more, total, ${asBase64("page")}, ${requestsColumn}
       from ${s}.pages($1, $2, $3, $4, $5, $6)`;
     const rows = await this.#database.read({
       text,
@@ -214,6 +198,7 @@ export class PageSource {
       values: [
         startsOfPages(pages),
         byteArrays(ranges.map(({ end }) => end)),
+        // The array's first subscript carries the byte limit; 1 stands for none.
         ints(limits, Number.isFinite(bytesMax) ? bytesMax : 1),
         boundsOf(ranges),
         revision ?? null,
@@ -224,7 +209,8 @@ export class PageSource {
       isSlow: count || revision !== undefined,
       canShrink: pages.length > 1 || limit > 1,
     });
-    if (rows[0]?.[5] === "t") this.#database.hasHadRequests = true;
+    const hadRequests = rows[0]?.at(-1);
+    if (hadRequests === "t") this.#database.hasHadRequests = true;
     return rows;
   }
 }
@@ -233,12 +219,12 @@ export class PageSource {
  * Encodes the parameter `starts` of the SQL function `pages`. That function omits the values of
  * pages whose array subscript is below 1, so the pages with `keysOnly` must come first.
  */
-export function startsOfPages(pages: readonly Wanted[]): Buffer {
+export function startsOfPages(pages: readonly PageQuery[]): Buffer {
   const starts = pages.map(({ range }) => range.start);
   return byteArrays(starts, 1 - pages.filter(({ keysOnly }) => keysOnly).length);
 }
 
-function isDeposited([, deposited]: Row): boolean {
+function hasDeposits([, deposited]: Row): boolean {
   return deposited === "t";
 }
 

@@ -30,7 +30,7 @@ export class RecentKeys {
   /** A ring buffer, indexed by the revision modulo its size. */
   #slots: (RecentRevision | undefined)[] = [];
 
-  /** The values in hints are used only while `trust.holds`: while only writers can sign them. */
+  /** The values in hints are used only while `trust.holds`. */
   constructor(trust: Pick<HintTrust, "holds">) {
     this.#trust = trust;
   }

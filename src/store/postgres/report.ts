@@ -6,14 +6,14 @@
 import { systemClock } from "../../base/time/clock.ts";
 import { clientConfig } from "./client-config.ts";
 import { Connection } from "./connection.ts";
-import { postgresError, sqlStateOf } from "./failure.ts";
-import { type SchemaFacts, schemaFactsSql, writersSql } from "./schema-warnings.ts";
+import { NO_PRIVILEGE, postgresError, sqlStateOf } from "./failure.ts";
+import { type SchemaState, schemaStateSql, writersSql } from "./schema-warnings.ts";
 import { secretReadersSql } from "./sql/hints.ts";
 import { ALL_TABLES } from "./sql/tables.ts";
 import { type PostgresLocation, quoted } from "./url.ts";
 
 /** What a server says about itself and the store's tables, for people. */
-export interface PostgresReport extends SchemaFacts {
+export interface PostgresReport extends SchemaState {
   readonly version: string;
   /** `undefined` if the server denies access to its list of roles. */
   readonly roles: StoreRoles | undefined;
@@ -55,9 +55,9 @@ export interface StoreRoles {
 }
 
 /** The part of a report that needs no lock and no further connection. */
-export type PostgresState = Omit<PostgresReport, keyof SchemaFacts | "bytes" | "listens" | "roles">;
+export type PostgresState = Omit<PostgresReport, keyof SchemaState | "bytes" | "listens" | "roles">;
 
-/** The connections of one program. Every role may read these facts. */
+/** The connections of one program. Every role may read this. */
 export interface ConnectionHolder {
   readonly user: string;
   readonly application: string;
@@ -127,7 +127,7 @@ export async function reportPostgres(location: PostgresLocation): Promise<Postgr
     const connection = await open("statements");
     // Without this comment, Pgpool would let a replica answer, which is read-only.
     const text = `/*NO LOAD BALANCE*/ select ${STATE_SQL}::jsonb || ${SIZE}::jsonb
-      || ${schemaFactsSql(schema)}::jsonb`;
+      || ${schemaStateSql(schema)}::jsonb`;
     const [row] = await connection.runWithin({ text, values: [schema] }, connectTimeoutMs);
     const roles = await readRoles(connection, location);
     // With a separate address for LISTEN, try it. Otherwise LISTEN works unless there is a pooler.
@@ -152,7 +152,7 @@ async function readRoles(
     const [row] = await connection.runWithin({ text }, connectTimeoutMs);
     return JSON.parse(String(row?.[0])) as StoreRoles;
   } catch (error) {
-    if (sqlStateOf(error) === "42501") return undefined;
+    if (sqlStateOf(error) === NO_PRIVILEGE) return undefined;
     throw error;
   }
 }

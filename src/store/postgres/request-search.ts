@@ -6,9 +6,8 @@
  * task's name with its key for `unique`, `throttle` or `debounce`. A search can also ask for the
  * requests that precede a given one in the same transaction.
  *
- * The database has no index for this, so a search scans all waiting requests. To save scans, a
- * search is skipped if `RequestedSubjects` knows that no request has its subjects, and concurrent
- * searches share one scan, whose rows are then divided among them.
+ * The database has no index for this, so a search scans all waiting requests. It is skipped if a
+ * cache knows that no request has its subjects, and concurrent searches share one scan.
  */
 import { shared } from "../../base/async/shared.ts";
 import type { FoundRequests, RequestFilter, WaitingRequest } from "../inbox.ts";
@@ -18,10 +17,8 @@ import { subjectsIn } from "./sql/request-subjects.ts";
 import { behindLargeSql, FOUND_MAX, searchSql } from "./sql/waiting-requests.ts";
 import { byteArrays } from "./wire.ts";
 
-/**
- * A request as the SQL returns it. The members after `hex` are only in the answer to `searchSql`.
- */
-interface Found {
+/** A request as the SQL returns it. Only `searchSql` selects the members after `hex`. */
+interface FoundRow {
   /** Its sequence number. */
   readonly number: string;
   /** The id of its transaction. */
@@ -32,13 +29,12 @@ interface Found {
   /** Its value; null if the answer had already reached its size limit. */
   readonly hex: string | null;
   readonly subjects: readonly string[];
-  /** The scan has selected the requests of this transaction whose numbers are below this one. */
+  /** The scan has selected all requests of this transaction with a lower number than this. */
   readonly reach: string | null;
   /** The highest number of all waiting requests. */
   readonly newest: string;
 }
 
-/** What one caller looks for. */
 interface Search {
   readonly subjects: ReadonlySet<string>;
   /** Whether any subject is a name with a key, which the server must parse requests for. */
@@ -49,47 +45,45 @@ interface Search {
 
 /** The searches of one store. */
 export class RequestSearch {
+  readonly subjectCache: RequestedSubjects;
   readonly #database: Database;
-  readonly #requested: RequestedSubjects;
   readonly #searches: Search[] = [];
 
   constructor(database: Database) {
     this.#database = database;
-    this.#requested = new RequestedSubjects(database);
+    this.subjectCache = new RequestedSubjects(database);
   }
 
-  /** The first waiting requests that match the filter, in order. */
   async search(filter: RequestFilter): Promise<FoundRequests> {
-    if (!this.#database.hasRequests) return [];
-    const { texts, before = [] } = filter;
+    if (!this.#database.installed.hasRequestTable) return [];
+    const { texts: keys, before = [] } = filter;
     const subjects = subjectsIn(filter);
-    if (before.length === 0 && !(await this.#requested.mayHave(subjects))) return [];
+    if (before.length === 0 && !(await this.subjectCache.mayHave(subjects))) return [];
     const search: Search = {
       subjects: new Set(subjects),
-      hasKeys: texts.length > 0,
+      hasKeys: keys.length > 0,
       before: new Map(before.map(({ transaction, number }) => [transaction, number])),
     };
     this.#searches.push(search);
     return (await this.#scanTogether()).get(search) as FoundRequests;
   }
 
-  /** The first requests of the transactions behind a large one, except for those `skipped`. */
+  /**
+   * The first requests of the transactions that are queued behind one with very many requests, so
+   * that they can go ahead of it. `skipped` lists transactions to leave out.
+   */
   async behindLarge(skipped: readonly string[]): Promise<WaitingRequest[]> {
-    if (!this.#database.hasRequests) return [];
-    const found = await this.#find(behindLargeSql(this.#database.s), [byteArrays(skipped)]);
+    const { quotedSchema, installed } = this.#database;
+    if (!installed.hasRequestTable) return [];
+    const found = await this.#find(behindLargeSql(quotedSchema), [byteArrays(skipped)]);
     return found.filter(({ hex }) => hex !== null).map(requestIn);
-  }
-
-  /** Frees the cached subjects. Call this when no request waits. */
-  forget(): void {
-    this.#requested.forget();
   }
 
   /** One scan for all searches that were queued when it began. */
   readonly #scanTogether = shared(async () => new Map(await this.#scan(this.#searches.splice(0))));
 
   async #scan(searches: readonly Search[]): Promise<[Search, FoundRequests][]> {
-    const found = await this.#find(searchSql(this.#database.s), parametersOf(searches));
+    const found = await this.#find(searchSql(this.#database.quotedSchema), parametersOf(searches));
     const rows = found.slice(0, FOUND_MAX).filter(({ hex }) => hex !== null);
     const isCut = rows.length < found.length;
     if (isCut && searches.length > 1) {
@@ -100,19 +94,17 @@ export class RequestSearch {
     }
     const requests = rows.map(requestIn);
     return searches.map((search) => {
-      const own = requests.filter((_, index) => selects(search, rows[index] as Found));
-      return [search, Object.assign(own, { isCut, newest: rows[0]?.newest })];
+      const matches = requests.filter((_, index) => isMatch(search, rows[index] as FoundRow));
+      // `FoundRequests` is an array with two further members.
+      return [search, Object.assign(matches, { isCut, newest: rows[0]?.newest })];
     });
   }
 
-  /**
-   * Runs a query for requests. It may see revisions that are not durable yet (`isAhead`). Ordinary
-   * reads do not show those, so `tend` makes them durable before the result is returned.
-   */
-  async #find(text: string, values: (string | boolean | Buffer)[]): Promise<Found[]> {
-    const { statements } = this.#database;
-    const [json, isAhead] = await statements.row({ text, values, columns: ["text?", "boolean"] });
-    if (isAhead === "t") await this.#database.tend();
+  async #find(text: string, values: (string | boolean | Buffer)[]): Promise<FoundRow[]> {
+    const columns = ["text?", "boolean"] as const;
+    const [json, awaitsFlush] = await this.#database.statements.row({ text, values, columns });
+    // The query has seen revisions that ordinary reads show only once this has made them durable.
+    if (awaitsFlush === "t") await this.#database.tend();
     return JSON.parse(json ?? "[]");
   }
 }
@@ -132,15 +124,18 @@ function parametersOf(searches: readonly Search[]): (string | boolean)[] {
   ];
 }
 
-/** Whether a row of a shared scan belongs to this search. */
-function selects(search: Search, { subjects, xid, number, reach }: Found): boolean {
+/**
+ * Whether a row of a shared scan belongs to this search. A search for what precedes request 12 gets
+ * request 10 if the `reach` is at least 12. Below that, the scan has only some of the predecessors.
+ */
+function isMatch(search: Search, { subjects, xid, number, reach }: FoundRow): boolean {
   if (subjects.some((subject) => search.subjects.has(subject))) return true;
-  const later = search.before.get(xid);
-  if (later === undefined || reach === null) return false;
-  return BigInt(number) < BigInt(later) && BigInt(later) <= BigInt(reach);
+  const successor = search.before.get(xid);
+  if (successor === undefined || reach === null) return false;
+  return BigInt(number) < BigInt(successor) && BigInt(successor) <= BigInt(reach);
 }
 
-function requestIn({ number, xid, key, revision, hex }: Found): WaitingRequest {
+function requestIn({ number, xid, key, revision, hex }: FoundRow): WaitingRequest {
   const value = Buffer.from(hex ?? "", "hex");
   return { number, transaction: xid, value, stored: key === null ? undefined : { key, revision } };
 }

@@ -21,7 +21,7 @@ import { allSubjectsSql, NEW_REQUESTS_MAX, newSubjectsSql } from "./sql/waiting-
 const SUBJECTS_MAX = 3 * NEW_REQUESTS_MAX;
 
 /** The subjects of all requests that waited at a snapshot and a revision of one server. */
-interface Known {
+interface SubjectSet {
   readonly subjects: Set<string>;
   readonly server: string;
   readonly snapshot: string;
@@ -31,7 +31,7 @@ interface Known {
 /** This process's set of subjects, which is updated before each answer. */
 export class RequestedSubjects {
   readonly #database: Database;
-  #known: Known | undefined;
+  #cached: SubjectSet | undefined;
 
   constructor(database: Database) {
     this.#database = database;
@@ -42,30 +42,30 @@ export class RequestedSubjects {
    * store show the effects of all earlier requests for them.
    */
   async mayHave(subjects: readonly string[]): Promise<boolean> {
-    const known = await this.#update();
-    return !known || subjects.some((subject) => known.subjects.has(subject));
+    const cached = await this.#update();
+    return !cached || subjects.some((subject) => cached.subjects.has(subject));
   }
 
-  /** Frees the memory. */
+  /** Frees the memory. Call this when no request waits. */
   forget(): void {
-    this.#known = undefined;
+    this.#cached = undefined;
   }
 
   /** Brings the set up to date; `undefined` if too many requests wait to keep their subjects. */
   readonly #update = shared(async () => {
-    const before = this.#known;
+    const before = this.#cached;
     const updated = before && before.subjects.size <= SUBJECTS_MAX && (await this.#read(before));
-    this.#known = updated || (await this.#read());
-    return this.#known;
+    this.#cached = updated || (await this.#read());
+    return this.#cached;
   });
 
   /**
    * Reads all subjects, or adds those that are new since `before`. Returns `undefined` if there are
    * too many, or if the server has changed or lost revisions since `before`.
    */
-  async #read(before?: Known): Promise<Known | undefined> {
-    const { s, statements } = this.#database;
-    const [json, isAhead, server, snapshot, revision] = await statements.row({
+  async #read(before?: SubjectSet): Promise<SubjectSet | undefined> {
+    const { quotedSchema: s, statements } = this.#database;
+    const [json, awaitsFlush, server, snapshot, revision] = await statements.row({
       text: before ? newSubjectsSql(s) : allSubjectsSql(s),
       values: before ? [before.snapshot, String(before.revision)] : [],
       columns: ["text?", "boolean", "text", "text", "text"],
@@ -74,7 +74,7 @@ export class RequestedSubjects {
     if (!json) return undefined;
     if (before && (at.server !== before.server || at.revision < before.revision)) return undefined;
     // The query saw revisions that are not durable yet; `tend` makes them visible to reads.
-    if (isAhead === "t") await this.#database.tend();
+    if (awaitsFlush === "t") await this.#database.tend();
     const subjects = before?.subjects ?? new Set<string>();
     for (const subject of (JSON.parse(json) as string[][]).flat()) subjects.add(subject);
     return { ...at, subjects };

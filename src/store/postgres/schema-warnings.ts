@@ -1,6 +1,6 @@
 /**
  * Finds problems with a store's schema that do not keep it from working, such as outdated SQL
- * functions or missing indexes. `schemaFactsSql` reads PostgreSQL's catalog, and `schemaWarnings`
+ * functions or missing indexes. `schemaStateSql` reads PostgreSQL's catalog, and `schemaWarnings`
  * turns the result into warnings, for the log when a store opens and for `etask doctor`.
  */
 import { firstFew } from "../../base/text/first-few.ts";
@@ -11,12 +11,12 @@ import {
   lacksFunctionsSql,
   UNTIMED_VERSION,
 } from "./sql/install.ts";
-import { DEFINERS, hasOldRequestFunctionsSql } from "./sql/request-functions.ts";
+import { hasOldRequestFunctionsSql, USER_FUNCTIONS } from "./sql/request-functions.ts";
 import { ALL_TABLES } from "./sql/tables.ts";
 import { DEFAULT_SCHEMA, quoted } from "./url.ts";
 
 /** What the catalog says about the schema of a store. */
-export interface SchemaFacts {
+export interface SchemaState {
   readonly functionsVersion: number;
   /** Whether a function is missing that the store cannot work without. */
   readonly lacksFunctions: boolean;
@@ -36,8 +36,8 @@ export interface SchemaWarning {
   readonly advice: string;
 }
 
-/** The expression for the {@link SchemaFacts} of `schema`, as JSON. */
-export function schemaFactsSql(schema: string): string {
+/** The expression for the {@link SchemaState} of `schema`, as JSON. */
+export function schemaStateSql(schema: string): string {
   return `json_build_object('functionsVersion', ${functionsVersionSql(schema)},
     'lacksFunctions', ${lacksFunctionsSql(schema)},
     'openFunctions', array(select proname from ${definersSql(schema)}
@@ -52,20 +52,25 @@ export function schemaFactsSql(schema: string): string {
 }
 
 /**
- * The expression for the roles that may change tasks, also as members of another, as `text[]`. It
- * leaves out superusers. A role that may only call functions has their names in parentheses.
+ * The expression for the roles other than superusers that may change tasks, also as members of
+ * another. In `{app, "web (cancel, enqueue)"}`, app may write the tables, and web may only call
+ * those two functions. The grantee 0 is PUBLIC.
  */
 export function writersSql(schema: string): string {
-  return `array(select coalesce(r.rolname, 'PUBLIC') || case when bool_or(g.name is null) then ''
-      else ' (' || string_agg(distinct g.name, ', ' order by g.name) || ')' end
-    from (select grantee, null as name
+  const tableWriters = `select grantee, null as name
       from (select coalesce(relacl, acldefault('r', relowner)) acl from ${tablesSql(schema)}) t,
         aclexplode(acl) where privilege_type in ('INSERT', 'UPDATE', 'DELETE', 'TRUNCATE')
-      union select 'pg_write_all_data'::regrole::oid, null
-      union select grantee, proname::text
+      union select 'pg_write_all_data'::regrole::oid, null`;
+  // Only outdated functions accept a caller who has nothing but a grant to PUBLIC.
+  const functionCallers = `select grantee, proname::text
       from (select proname, coalesce(proacl, acldefault('f', proowner)) acl
         from ${definersSql(schema)}) f, aclexplode(acl)
-      where grantee <> 0 or ${hasOldRequestFunctionsSql(quoted(schema))}
+      where grantee <> 0 or ${hasOldRequestFunctionsSql(quoted(schema))}`;
+  const functionList = `case when bool_or(g.name is null) then ''
+      else ' (' || string_agg(distinct g.name, ', ' order by g.name) || ')' end`;
+  return `array(select coalesce(r.rolname, 'PUBLIC') || ${functionList}
+    from (${tableWriters}
+      union ${functionCallers}
     ) g left join pg_roles r on g.grantee <> 0 and pg_has_role(r.oid, g.grantee, 'member')
     where r.oid is null or not r.rolsuper and r.rolname !~ '^pg_' group by r.rolname order by 1)`;
 }
@@ -79,22 +84,22 @@ function tablesSql(schema: string): string {
 /** A FROM and WHERE clause for our SECURITY DEFINER functions, such as `enqueue`. */
 function definersSql(schema: string): string {
   return `pg_proc where pronamespace = to_regnamespace('${quoted(schema)}')
-    and prosecdef and proname = any('{${DEFINERS}}')`;
+    and prosecdef and proname = any('{${USER_FUNCTIONS}}')`;
 }
 
-/** How to upgrade or mend a schema. */
-export function mendAdvice(schema: string): string {
+/** How to upgrade or repair a schema. */
+export function upgradeAdvice(schema: string): string {
   return (
     "Restart etask after the schema's owner has run the output of: " +
     `npx etask postgres sql --schema ${schema}`
   );
 }
 
-/** Why a schema that was renamed cannot be used, and how to mend it. */
+/** Why a schema that was renamed cannot be used, and how to repair it. */
 export function renamedText(schema: string, formerName: string): string {
   return (
     `The schema ${schema} was renamed, and its SQL functions would read and change schema ` +
-    `${formerName}. ${mendAdvice(schema)}`
+    `${formerName}. ${upgradeAdvice(schema)}`
   );
 }
 
@@ -102,22 +107,22 @@ export function renamedText(schema: string, formerName: string): string {
  * A notice that the SQL functions are outdated but harmless. `undefined` if they are current, or if
  * {@link schemaWarnings} already has a warning about them.
  */
-export function outdatedText(schema: string, facts: SchemaFacts): string | undefined {
-  const { functionsVersion: version, missing } = facts;
+export function outdatedText(schema: string, state: SchemaState): string | undefined {
+  const { functionsVersion: version, missing } = state;
   const hasWarning = version < UNTIMED_VERSION || missing.length > 0;
   if (version >= FUNCTIONS_VERSION || hasWarning) return undefined;
   return (
     `the SQL functions in schema ${schema} have version ${version}, and this role could not ` +
-    `upgrade them to ${FUNCTIONS_VERSION}. They work, but may be slower. ${mendAdvice(schema)}`
+    `upgrade them to ${FUNCTIONS_VERSION}. They work, but may be slower. ${upgradeAdvice(schema)}`
   );
 }
 
-/** The warnings for a schema with these facts. */
-export function schemaWarnings(schema: string, facts: SchemaFacts): SchemaWarning[] {
+/** The warnings for a schema. Below `UNTIMED_VERSION`, its functions obey a role's timeouts. */
+export function schemaWarnings(schema: string, state: SchemaState): SchemaWarning[] {
   const warnings: SchemaWarning[] = [];
-  const advice = mendAdvice(schema);
-  const lacks = `schema ${schema} lacks the SQL for ${facts.missing.join(" and ")}`;
-  if (facts.functionsVersion < UNTIMED_VERSION) {
+  const advice = upgradeAdvice(schema);
+  const lacks = `schema ${schema} lacks the SQL for ${state.missing.join(" and ")}`;
+  if (state.functionsVersion < UNTIMED_VERSION) {
     warnings.push({
       problem:
         `the SQL functions in schema ${schema} need an upgrade that this role could not make. ` +
@@ -126,31 +131,31 @@ export function schemaWarnings(schema: string, facts: SchemaFacts): SchemaWarnin
         `failover can lose tasks. Also, ${lacks}`,
       advice,
     });
-  } else if (facts.missing.length > 0) {
+  } else if (state.missing.length > 0) {
     const why =
-      facts.functionsVersion < FUNCTIONS_VERSION
+      state.functionsVersion < FUNCTIONS_VERSION
         ? "this role could not upgrade it"
         : "a part was dropped, or another object has one of its names and must be renamed first";
     warnings.push({ problem: `${lacks}: ${why}`, advice });
   }
-  if (facts.openFunctions.length > 0) {
-    const names = facts.openFunctions.map((name) => `${quoted(schema)}.${name}`).join(", ");
+  if (state.openFunctions.length > 0) {
+    const names = state.openFunctions.map((name) => `${quoted(schema)}.${name}`).join(", ");
     warnings.push({
       problem: `every role that may use schema ${schema} can change tasks: PUBLIC may execute ${names}`,
       advice,
     });
   }
-  if (facts.unindexed.length > 0) {
+  if (state.unindexed.length > 0) {
     warnings.push({
-      problem: `tables in schema ${schema} have no indexes (${firstFew(facts.unindexed)})`,
+      problem: `tables in schema ${schema} have no indexes (${firstFew(state.unindexed)})`,
       advice: "Finish the restore of the schema: pg_restore --section=post-data creates them.",
     });
   }
-  if (facts.otherTables.length > 0) {
+  if (state.otherTables.length > 0) {
     const own = schema === DEFAULT_SCHEMA ? "etask_tasks" : DEFAULT_SCHEMA;
     warnings.push({
       problem:
-        `schema ${schema} also has other tables (${firstFew(facts.otherTables)}): a migration ` +
+        `schema ${schema} also has other tables (${firstFew(state.otherTables)}): a migration ` +
         "tool that resets this schema deletes all tasks",
       advice:
         `Give etask a schema of its own: set schema=${own} in the URL that etask gets. That is ` +

@@ -12,13 +12,8 @@ import {
   StoreUnavailableError,
 } from "../store-errors.ts";
 import { mismatchOf, type Shape } from "./answer.ts";
-import {
-  type Connection,
-  type Greeting,
-  OVERDUE_MS,
-  type Row,
-  type Statement,
-} from "./connection.ts";
+import { type Connection, OVERDUE_MS, type StartupQuery, type Statement } from "./connection.ts";
+import type { Row } from "./execution.ts";
 import {
   endsConnection,
   isTemporary,
@@ -37,7 +32,6 @@ import type { PostgresLocation } from "./url.ts";
  * commit, so that layer does not start a second series of tries.
  */
 const BUDGET_MS = 9_500;
-/** The time limit of a statement with `isSlow`. */
 const SLOW_MS = 30_000;
 /**
  * Large parameters extend a statement's two time limits, by 1 ms for this many bytes, because the
@@ -51,7 +45,7 @@ const PROBE_PAUSE_MS = 250;
  * How long a statement must be missing on the server before it counts as lost. One that has just
  * ended is missing too, and its answer may be on its way.
  */
-const ANSWER_MS = 700;
+const LOST_AFTER_MS = 700;
 /** The text of a request that only needs a connection. */
 const NO_STATEMENT = "";
 
@@ -75,6 +69,9 @@ export interface SqlRequest extends Statement, Shape {
   /** For how long it is tried. Default {@link BUDGET_MS}. */
   readonly budgetMs?: number;
 }
+
+/** The options that limit retries. */
+export type TryLimits = Pick<SqlRequest, "isOnce" | "budgetMs">;
 
 /** A statement that the server may be running. */
 interface Sent {
@@ -121,10 +118,10 @@ export class Statements {
   #hasConnected = false;
   #usedAt = 0;
   /**
-   * A server may suspend itself while this process is idle. So after a pause, statements may wait
-   * and retry until this time, beyond their budget, until one of them gets a connection.
+   * A serverless PostgreSQL may suspend itself while this process is idle, and is slow to wake. So
+   * after a pause, statements may exceed their budget until this time, or until one has connected.
    */
-  #wakesUntil = 0;
+  #serverWakeDeadline = 0;
   #isProbing = false;
   #readOnlyAt = Number.NEGATIVE_INFINITY;
 
@@ -141,8 +138,8 @@ export class Statements {
     if (this.#closing.signal.aborted) throw new StoreClosedError();
     const now = this.#runtime.clock.monotonic();
     const wasIdle = this.#requests.size === 0 && now - this.#usedAt >= CONNECTION_IDLE_MS;
-    if (wasIdle) this.#wakesUntil = now + this.#connectTimeoutMs;
-    const answer = this.#repeat(request);
+    if (wasIdle) this.#serverWakeDeadline = now + this.#connectTimeoutMs;
+    const answer = this.#runWithRetries(request);
     this.#requests.add(answer);
     this.#startProbing();
     try {
@@ -160,13 +157,13 @@ export class Statements {
     }
   }
 
-  /** Opens the first connection, which sends the SQL of `greeting` at once. @throws StoreError */
-  async connect(greeting: Greeting): Promise<void> {
-    this.#pool.greeting = greeting;
+  /** Opens the first connection, which sends `query` at once. @throws StoreError */
+  async connect(query: StartupQuery): Promise<void> {
+    this.#pool.startupQuery = query;
     try {
       await this.rows({ text: NO_STATEMENT, columns: [], budgetMs: this.#connectTimeoutMs });
     } finally {
-      this.#pool.greeting = undefined;
+      this.#pool.startupQuery = undefined;
     }
   }
 
@@ -185,10 +182,10 @@ export class Statements {
     let isReusable = false;
     try {
       const [row] = await connection.runWithin({ text: `select ${json}`, values }, OVERDUE_MS);
-      const facts: T = JSON.parse(String(row?.[0]));
+      const state: T = JSON.parse(String(row?.[0]));
       // A session stays read-only after the database's setting, or the primary, has changed.
-      isReusable = !facts.readOnly;
-      return facts;
+      isReusable = !state.readOnly;
+      return state;
     } finally {
       if (!isReusable || this.#closing.signal.aborted) void connection.close();
       this.#pool.release("probe", connection);
@@ -198,7 +195,7 @@ export class Statements {
   /** Counts as a use, so that one open connection stays open. */
   keepConnected(): void {
     this.#usedAt = this.#runtime.clock.monotonic();
-    this.#pool.keepLast();
+    this.#pool.keepLastOpen();
   }
 
   /** Replaces all connections, because some may lead to a former server that is still up. */
@@ -226,18 +223,15 @@ export class Statements {
     await ended;
   }
 
-  async #repeat(request: SqlRequest): Promise<Row[]> {
+  async #runWithRetries(request: SqlRequest): Promise<Row[]> {
     const { clock, random } = this.#runtime;
     const endsAt = clock.monotonic() + (request.budgetMs ?? BUDGET_MS);
     for (let tries = 0; ; tries += 1) {
       try {
         return await this.#try(request, Math.max(OVERDUE_MS, endsAt - clock.monotonic()));
       } catch (error) {
-        const again = isTemporary(error) && (error as StoreError).applied === "no";
-        const isLate = clock.monotonic() >= Math.max(endsAt, this.#wakesUntil);
-        if (!again || request.isOnce || isLate) throw error;
-        if (request.canShrink && needsSmallerRead(error)) throw error;
-        if (request.hasFallback && sqlStateOf((error as Error).cause)) throw error;
+        const isLate = clock.monotonic() >= Math.max(endsAt, this.#serverWakeDeadline);
+        if (isLate || !mayRetry(request, error)) throw error;
         await pause(this.#runtime, backoffMs(tries, 25, 500, random), this.#closing.signal);
         if (this.#closing.signal.aborted) throw new StoreClosedError();
       }
@@ -248,12 +242,12 @@ export class Statements {
     const { purpose = "read", isCommit = false } = request;
     let connection: Connection;
     try {
-      const wakeMs = this.#wakesUntil - this.#runtime.clock.monotonic();
+      const wakeMs = this.#serverWakeDeadline - this.#runtime.clock.monotonic();
       connection = await this.#pool.take(purpose, Math.max(ms, wakeMs));
     } catch (error) {
       throw this.#connectError(error);
     }
-    this.#wakesUntil = 0;
+    this.#serverWakeDeadline = 0;
     this.#hasConnected = true;
     if (request.text === NO_STATEMENT) {
       this.#pool.release(purpose, connection);
@@ -293,10 +287,7 @@ export class Statements {
     return mayBeTemporary ? new StoreUnavailableError(error.message, "no", error) : error;
   }
 
-  /**
-   * Starts a statement's timers: it becomes overdue after a short silence, and its connection is
-   * closed after a long one. Returns the function that stops the timers.
-   */
+  /** A short silence makes a statement overdue, and a long one closes its connection. */
   #startTimeouts(sent: Sent, { isSlow, values = [] }: SqlRequest, ms: number): CancelTimer {
     const { clock } = this.#runtime;
     const { connection } = sent;
@@ -307,15 +298,18 @@ export class Statements {
     const giveUp = () => {
       void connection.close(new Error(`no answer within ${Math.round(totalMs / 1_000)} s`));
     };
-    let cancel = this.#silences.limit({ ms: overdueMs, heardAt: () => connection.heardAt }, () => {
+    const onOverdue = () => {
+      // This waits for the rest of `totalMs`. If bytes arrive, all of `totalMs` begins again.
       const heardAt = () => connection.heardAt + overdueMs;
-      cancel = limitSilence(clock, { ms: totalMs - overdueMs, heardAt }, giveUp);
+      cancelCurrent = limitSilence(clock, { ms: totalMs - overdueMs, heardAt }, giveUp);
       sent.state = "overdue";
       // Idle connections that have not answered since may be dead too, and each would cost a try.
       this.#pool.closeIdle(OVERDUE_MS / 2);
       this.#startProbing();
-    });
-    return () => cancel();
+    };
+    const firstLimit = { ms: overdueMs, heardAt: () => connection.heardAt };
+    let cancelCurrent = this.#silences.limit(firstLimit, onOverdue);
+    return () => cancelCurrent();
   }
 
   #failed(sent: Sent, error: unknown): void {
@@ -384,9 +378,15 @@ export class Statements {
       if (state === "abandoned" && activity !== "running") this.#ended(sent);
       const isSilent = this.#sent.has(sent) && sent.connection.heardAt <= now - OVERDUE_MS;
       sent.absentSince = activity === "absent" ? (sent.absentSince ?? now) : undefined;
-      if (state === "overdue" && isSilent && now - (sent.absentSince ?? now) >= ANSWER_MS) {
+      if (state === "overdue" && isSilent && now - (sent.absentSince ?? now) >= LOST_AFTER_MS) {
         void sent.connection.close(new Error("the connection has fallen silent"));
       }
     }
   }
+}
+
+function mayRetry({ isOnce, canShrink, hasFallback }: SqlRequest, error: unknown): boolean {
+  if (isOnce || !isTemporary(error) || (error as StoreError).applied !== "no") return false;
+  if (canShrink && needsSmallerRead(error)) return false;
+  return !(hasFallback && sqlStateOf((error as Error).cause));
 }

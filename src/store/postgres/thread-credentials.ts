@@ -69,8 +69,8 @@ async function keepSending(
   const closed = new AbortController();
   const asked = new Wakeup();
   let login: PostgresLogin | undefined;
-  port.on("message", (given: PostgresLogin | undefined) => {
-    login ??= given;
+  port.on("message", (sentLogin: PostgresLogin | undefined) => {
+    login ??= sentLogin;
     asked.wake();
   });
   port.on("close", () => closed.abort()).unref();
@@ -112,10 +112,10 @@ export function receiveLocation(sent: SentLocation, clock: Clock): PostgresLocat
     // An older `pg` passes nothing.
     const { host, port: serverPort, user, database } = login ?? location.settings;
     port.postMessage({ host, port: serverPort, user, database });
-    const known = latest.password;
+    const lastPassword = latest.password;
     // There is no password yet, so wait for the first. The time limit for connecting bounds this.
-    if (known === undefined) return nextPassword.promise;
-    return (await within(nextPassword.promise, { ms: ANSWER_MS, clock })) ?? known;
+    if (lastPassword === undefined) return nextPassword.promise;
+    return (await within(nextPassword.promise, { ms: ANSWER_MS, clock })) ?? lastPassword;
   };
   const checkServerIdentity: ConnectionOptions["checkServerIdentity"] = (_host, certificate) => {
     if (latest.accepted?.includes(certificate.fingerprint256)) return undefined;

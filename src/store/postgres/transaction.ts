@@ -28,7 +28,7 @@ export interface CallerTransaction {
   notOpen(): InvalidOptionsError;
 }
 
-type Method = (...given: unknown[]) => Promise<unknown>;
+type Method = (...args: unknown[]) => Promise<unknown>;
 
 /** The fields that are used of any of the libraries. */
 interface LibraryObject {
@@ -131,13 +131,13 @@ const LIBRARIES: readonly Library[] = [
   },
 ];
 
-/** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `given` is of a library or an adapter. */
-export function transactionOf(given: unknown): CallerTransaction {
-  const tx = Object(given) as LibraryObject;
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `value` is of a library or an adapter. */
+export function transactionOf(value: unknown): CallerTransaction {
+  const tx = Object(value) as LibraryObject;
   requirePostgres("tx", tx);
   const isMethod = (name: string) => typeof Reflect.get(tx, name) === "function";
   const library = LIBRARIES.find(({ has }) => has.every(isMethod));
-  if (!library) throw unrecognized(given);
+  if (!library) throw unrecognized(value);
   const { run, advice } = library;
   const notOpen = () =>
     new InvalidOptionsError(
@@ -162,10 +162,10 @@ export function transactionOf(given: unknown): CallerTransaction {
 /**
  * Checks the dialect that each library reports. An unknown dialect passes.
  *
- * @throws InvalidOptionsError (`INVALID_OPTIONS`) if `given` belongs to MySQL, SQLite or the like.
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) if `value` belongs to MySQL, SQLite or the like.
  */
-export function requirePostgres(field: string, given: object): void {
-  const db = Object(given);
+export function requirePostgres(field: string, value: object): void {
+  const db = Object(value);
   const names: unknown[] = [
     db.dialect?.constructor?.[Symbol.for("drizzle:entityKind")],
     db.client?.dialect, // Knex
@@ -183,14 +183,14 @@ export function requirePostgres(field: string, given: object): void {
 }
 
 /** The value is not shown, because it may hold a password. */
-function unrecognized(given: unknown): InvalidOptionsError {
+function unrecognized(value: unknown): InvalidOptionsError {
   const rule =
     "tx must be a transaction of pg, postgres.js, Drizzle, Kysely, Knex, MikroORM, Prisma, " +
     "Sequelize or TypeORM";
-  if (given instanceof Promise) return new InvalidOptionsError(`${rule}; got a promise: await it.`);
-  if (given === null) return new InvalidOptionsError(`${rule}; got null.`);
+  if (value instanceof Promise) return new InvalidOptionsError(`${rule}; got a promise: await it.`);
+  if (value === null) return new InvalidOptionsError(`${rule}; got null.`);
   return new InvalidOptionsError(
-    `${rule}; got another ${typeof given}. For any other library, pass the adapter ${ADAPTER}.`,
+    `${rule}; got another ${typeof value}. For any other library, pass the adapter ${ADAPTER}.`,
   );
 }
 

@@ -95,16 +95,16 @@ export function parsePostgresUrl(text: string): PostgresLocation | string {
     );
   }
   // As in `pg`, the last value of a parameter counts, and an empty one is none.
-  const given = Object.entries(Object.fromEntries(url.searchParams)).filter(([, value]) => value);
-  const parameters: UrlParameters = Object.fromEntries(given);
+  const entries = Object.entries(Object.fromEntries(url.searchParams)).filter(([, value]) => value);
+  const parameters: UrlParameters = Object.fromEntries(entries);
   const schema = schemaOf(parameters.schema);
-  const wrong = wrongIn(parameters) ?? wrongTls(parameters) ?? wrongSchema(schema);
+  const wrong = wrongParameters(parameters) ?? wrongTls(parameters) ?? wrongSchema(schema);
   if (wrong !== undefined) return wrong;
   const settings = settingsOf(url, parameters);
   return {
     driver: "postgres",
     settings,
-    tls: Object.fromEntries(given.filter(([name]) => TLS_PARAMETERS.includes(name))),
+    tls: Object.fromEntries(entries.filter(([name]) => TLS_PARAMETERS.includes(name))),
     listener: parameters.listen,
     schema,
     address: addressOf(settings),
@@ -124,8 +124,8 @@ export function redactPostgresUrl(text: string): string {
 }
 
 /** The schema of the store. `public` means the default, because Prisma writes it into every URL. */
-export function schemaOf(given: string | undefined): string {
-  return given === undefined || given === "public" ? DEFAULT_SCHEMA : given;
+export function schemaOf(name: string | undefined): string {
+  return name === undefined || name === "public" ? DEFAULT_SCHEMA : name;
 }
 
 /** The time limit for connecting. Other clients take 0 for no limit; here it is the default. */
@@ -151,7 +151,7 @@ export function listenAddress(listen: string): { host: string; port: number } {
 /** Says why `listen` is not an address, if so. */
 export function wrongListen(listen: string | undefined): string | undefined {
   if (listen === undefined) return undefined;
-  const isHost = HOST.test(listen) && isEncoded(listen) && URL.canParse(`postgres://${listen}`);
+  const isHost = HOST.test(listen) && isDecodable(listen) && URL.canParse(`postgres://${listen}`);
   if (isHost) return undefined;
   return `listen must be HOST:PORT; got ${shownValue(listen)}`;
 }
@@ -177,8 +177,8 @@ export function channelOf(schema: string): string {
 
 /** Parses the text as a `URL`; `undefined` if it is malformed, ambiguous or has several hosts. */
 function readUrl(text: string): URL | undefined {
-  // Like `pg`, take a space or a stray % as a sign that the URL was not encoded, and escape its
-  // percent signs.
+  // Like `pg`, take a space or a lone % as a sign that the URL was not encoded. `pg` then decodes
+  // only escapes with two decimal digits: in "a b%20%2F", the %2F stays as it is written.
   const encode = (part: string) =>
     / |%(?![0-9a-f]{2})/i.test(part) ? part.replace(/%(?!\d\d)/g, "%25") : part;
   const encoded = text.trimEnd().replace(/^[^?]*/, encode);
@@ -186,23 +186,26 @@ function readUrl(text: string): URL | undefined {
   if (valid === undefined) return undefined;
   const url = new URL(valid);
   if (/^[^/]/.test(url.pathname) || url.host.includes(",") || splitsPassword(url)) return undefined;
-  return [url.username, url.password, url.host, url.pathname].every(isEncoded) ? url : undefined;
+  return [url.username, url.password, url.host, url.pathname].every(isDecodable) ? url : undefined;
 }
 
 /**
  * Whether the password seems to contain an unencoded /, ? or #. In `postgres://me:12/34@host/db`,
- * `URL` takes `me:12` for the host and port, and the rest of the password for the path. The sign of
- * this is an `@` in the path, the fragment or an unusual place of the query.
+ * `URL` takes `me:12` for the host and port, and the rest of the password for the path.
  */
 function splitsPassword({ username, password, port, pathname, hash, searchParams }: URL): boolean {
-  const hasColon = password !== "" || port !== "";
-  const isComplete = username !== "" && port !== "";
-  if (!hasColon && pathname !== "" && !/@.*[:/]/.test(pathname)) return false;
-  if (isComplete) return false;
-  const unexpected = [...searchParams].flatMap(([name, value]) =>
-    pathname !== "" || name === "user" || name === "password" ? [name] : [name, value],
-  );
-  return [pathname, hash, ...unexpected].some((part) => part.includes("@"));
+  const hasPath = pathname !== "";
+  // As in `postgres://db/a@b`, but not in `postgres://me:/34@host/db`, whose port is empty.
+  const hasNoPassword = password === "" && port === "" && hasPath && !/@.*[:/]/.test(pathname);
+  // As in `postgres://me:pw@db:5432/a@b`, where the real host has been found.
+  const hasUserAndPort = username !== "" && port !== "";
+  if (hasNoPassword || hasUserAndPort) return false;
+  // An @ is normal in `/db?application_name=a@b` and `?user=a@b`, but not in `me:12?x=y@host`.
+  const hasStrangeParameter = [...searchParams].some(([name, value]) => {
+    const mayHaveAt = hasPath || name === "user" || name === "password";
+    return name.includes("@") || (!mayHaveAt && value.includes("@"));
+  });
+  return pathname.includes("@") || hash.includes("@") || hasStrangeParameter;
 }
 
 function settingsOf(url: URL, parameters: UrlParameters): ClientSettings {
@@ -226,7 +229,7 @@ function hostOf({ hostname }: URL): string {
   return hostname === NO_HOST ? "" : decodeURIComponent(hostname.replace(/^\[|\]$/g, ""));
 }
 
-function wrongIn(parameters: UrlParameters): string | undefined {
+function wrongParameters(parameters: UrlParameters): string | undefined {
   // Ignoring these typos would open another store, or connect without TLS.
   for (const meant of ["schema", "sslmode"]) {
     const typo = Object.keys(parameters).find((name) => isTypo(name, meant));
@@ -254,7 +257,7 @@ function isTypo(name: string, meant: string): boolean {
   return variants(name.toLowerCase()).some((variant) => variants(meant).includes(variant));
 }
 
-function isEncoded(text: string): boolean {
+function isDecodable(text: string): boolean {
   try {
     decodeURIComponent(text);
     return true;

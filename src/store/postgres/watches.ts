@@ -16,12 +16,11 @@ import { sqlStateOf } from "./failure.ts";
 import { HintTrust } from "./hint-trust.ts";
 import { announcementIn, type Hint } from "./hints.ts";
 import { Listener, type Notification } from "./listener.ts";
-import { type Behind, type LogRead, logReadsFor } from "./log-reads.ts";
+import { type LaggingWatch, type LogRead, logReadsFor } from "./log-reads.ts";
 import { type OwnCommit, ownEvents } from "./own-events.ts";
 import { RecentKeys } from "./recent-keys.ts";
 import { RAISED } from "./sql/common.ts";
 import { secretReadersSql } from "./sql/hints.ts";
-import type { PostgresLocation } from "./url.ts";
 import { asBase64, boundsOf, eventsIn } from "./wire.ts";
 
 /** After this many revisions without a change of its range, a watch reports its position. */
@@ -35,16 +34,18 @@ const KEEP_IDLE_MS = 10_000;
  * revisions it may fall behind meanwhile.
  */
 const LATE_MAX = { ms: 100, revisions: 32 };
-/** Stands for the server's newest revision, whichever that is. */
+/** Special targets of a catch-up: to force no read, and to read to the end of the log. */
+const NO_FORCED_READ = 0;
 const NEWEST = Number.POSITIVE_INFINITY;
-const NO_EVENTS: readonly WatchEvent[] = [];
+const NO_EVENTS: Events = [];
+
+type Events = readonly WatchEvent[];
 
 interface WatchState {
   /** All changes of its range up to this revision were put into the watch's buffer. */
   position: Revision;
   /** It is catching up, and its consumer has not asked for the next batch yet. */
   awaitsConsumer: boolean;
-  /** Whether the watch keeps the Node process alive. */
   readonly holdsProcess: boolean;
 }
 
@@ -65,27 +66,21 @@ interface WatchState {
  *   exists: it is usually on its way, so the log is read only after {@link LATE_MAX}.
  *
  * All triggers call `#scheduleCatchUp`. That runs *passes* over the watches until none is behind:
- * `#nextPass` follows the hints, and `#advance` reads the log for the rest.
- *
- * A lost notification only causes a delay. Every two seconds a *tick*, a periodic statement of this
- * or another process (`shared-ticks.ts`), reveals the newest revision. It also makes visible a
- * revision whose writer died before announcing it.
+ * `#nextPass` follows the hints, and `#readLog` serves the rest. A lost notification only causes a
+ * delay, because a periodic statement, the *tick*, reveals the newest revision (`inbox.ts`).
  *
  * Watches that keep up share one statement, in which the server selects their ranges
  * (`log-reads.ts`). A watch whose buffer is full stays behind until that has drained. A watch that
  * is far behind reads each batch only when its consumer asks, because a polling consumer leaves
  * after the first.
  *
- * - **The server restarts**: watches go on without a gap.
- * - **Revisions were lost** in a failover or restore: if this process had seen one of them, in any
- *   answer, all of its watches end with `HistoryLostError` (`continuity.ts`).
- * - **The server is unreachable**: watches wait without limit.
+ * Watches wait for an unreachable server without limit, and go on without a gap. If a failover has
+ * lost a revision that this process had seen, all end with `HistoryLostError` (`continuity.ts`).
  */
 export class Watches implements SubscriptionOwner {
   /** Called with the unverified stamp of a tick that has found the newest known revision. */
   onTick: (stamp: string) => void = () => {};
   readonly #database: Database;
-  readonly #location: PostgresLocation;
   readonly #clock: Clock;
   readonly #states = new Map<Subscription, WatchState>();
   readonly #trust: HintTrust;
@@ -95,20 +90,14 @@ export class Watches implements SubscriptionOwner {
   #listener: Listener | undefined;
   #cancelIdleTimer: CancelTimer = () => {};
   #cancelLateTimer: CancelTimer | undefined;
-  /**
-   * Watches below this revision read the log without waiting for a hint. The revision need not
-   * exist. A pass resets this to 0, but only if some watch is able to read in it, because the value
-   * may be the only trace of a commit without a hint.
-   */
-  #readUpTo: Revision = 0;
+  /** In the next pass, watches below this revision read the log without waiting for a hint. */
+  #forcedReadUpTo: Revision = NO_FORCED_READ;
   #isCatchingUp = false;
-  /** A read of the log has no answer yet. */
-  #isQueryPending = false;
+  #isReadingLog = false;
   #isClosed = false;
 
-  constructor(database: Database, location: PostgresLocation, clock: Clock) {
+  constructor(database: Database, clock: Clock) {
     this.#database = database;
-    this.#location = location;
     this.#clock = clock;
     this.#trust = new HintTrust(clock);
     this.#recent = new RecentKeys(this.#trust);
@@ -116,7 +105,7 @@ export class Watches implements SubscriptionOwner {
     database.epochs.onLoss(({ error }) => {
       for (const watch of [...this.#states.keys()]) watch.fail(error);
     });
-    database.onServer = () => {
+    database.onServerChange = () => {
       this.#listener?.renew();
       this.#recent.clear();
       this.#ownCommit = undefined;
@@ -124,7 +113,7 @@ export class Watches implements SubscriptionOwner {
     };
     database.onRevision = (revision) => {
       const expectsHint = this.isListening && database.secret.cipher() !== undefined;
-      this.#scheduleCatchUp(expectsHint ? 0 : revision);
+      this.#scheduleCatchUp(expectsHint ? NO_FORCED_READ : revision);
     };
   }
 
@@ -148,31 +137,30 @@ export class Watches implements SubscriptionOwner {
     this.#states.set(watch, { position: after, awaitsConsumer: false, holdsProcess: !background });
     if (!background) holdProcess();
     this.#cancelIdleTimer();
-    this.#listener ??= new Listener(this.#location, this.#clock, (notification) => {
-      if (notification) this.#notified(notification);
+    this.#listener ??= new Listener(this.#database.location, this.#clock, (notification) => {
+      if (notification) this.#onNotification(notification);
       else this.#scheduleCatchUp(NEWEST);
     });
     this.#followDuringRead([watch]);
-    const { seen } = this.#database;
-    this.#scheduleCatchUp(after > seen ? NEWEST : seen);
+    const { highestRevision } = this.#database;
+    this.#scheduleCatchUp(after > highestRevision ? NEWEST : highestRevision);
     return watch;
   }
 
   /** Saves reading a durable revision that this process has written, where possible. */
-  committed(applied: readonly Part[], revision: Revision, hint: Hint | undefined): void {
+  addOwnCommit(applied: readonly Part[], revision: Revision, hint: Hint | undefined): void {
     if (this.#states.size > 0) this.#ownCommit = { revision, parts: applied };
-    this.#noteRevision(revision, hint);
+    this.#onRevision(revision, hint);
   }
 
-  /** Called after this process has compacted the log: drops the hints of the removed revisions. */
-  compacted(revision: Revision): void {
+  forgetHintsUpTo(revision: Revision): void {
     this.#recent.forgetUpTo(revision);
   }
 
   /** Called when the consumer has made space in a buffer that was full. */
   drained(watch: Subscription): void {
     watch.paused = false;
-    this.#scheduleCatchUp(this.#database.seen);
+    this.#scheduleCatchUp(this.#database.highestRevision);
   }
 
   /** Called when the consumer has taken everything, and asks for more. */
@@ -180,7 +168,7 @@ export class Watches implements SubscriptionOwner {
     const state = this.#states.get(watch);
     if (!state?.awaitsConsumer) return;
     state.awaitsConsumer = false;
-    this.#scheduleCatchUp(this.#database.seen);
+    this.#scheduleCatchUp(this.#database.highestRevision);
   }
 
   /** Called when a watch has ended. */
@@ -204,34 +192,36 @@ export class Watches implements SubscriptionOwner {
     this.#recent.clear();
   }
 
-  #notified({ payload, backend }: Notification): void {
+  #onNotification({ payload, backend }: Notification): void {
     const announced = announcementIn(payload);
-    const { revision, signature, hint } = announced;
+    const { revision, signature } = announced;
+    const hasHint = announced.hint !== "";
     if (this.#database.statements.awaitsCommitFrom(backend)) {
-      // This is our own commit. Its answer is about to arrive, and may save the read (`committed`).
-      if (hint === "") this.#readUpTo = Math.max(this.#readUpTo, revision);
+      // This is our own commit. Its answer is about to arrive, and may save the read.
+      if (!hasHint) this.#forcedReadUpTo = Math.max(this.#forcedReadUpTo, revision);
       return;
     }
-    if (hint === "" && revision >= this.#database.seen) this.onTick(signature);
-    if (hint !== "" && this.#recent.has(revision)) return;
+    // The notification of a tick has no hint, and its stamp in the place of the signature.
+    if (!hasHint && revision >= this.#database.highestRevision) this.onTick(signature);
+    if (hasHint && this.#recent.has(revision)) return;
     const verified = this.#database.secret.cipher()?.read(announced);
     // A valid signature shows that the revision comes from the server that this process knows.
-    if (verified) this.#database.note(revision);
-    this.#noteRevision(revision, verified);
+    if (verified) this.#database.noteRevision(revision);
+    this.#onRevision(revision, verified);
   }
 
-  #noteRevision(revision: Revision, hint: Hint | undefined): void {
+  #onRevision(revision: Revision, hint: Hint | undefined): void {
     if (hint) this.#recent.add(revision, hint);
-    if (this.#isQueryPending) this.#followDuringRead(this.#states.keys());
-    this.#scheduleCatchUp(hint ? 0 : revision);
+    if (this.#isReadingLog) this.#followDuringRead(this.#states.keys());
+    this.#scheduleCatchUp(hint ? NO_FORCED_READ : revision);
   }
 
   /**
    * Schedules a pass in a microtask, so that several calls share it. Watches that hints cannot move
-   * up to `wanted` then read the log at once; pass 0 to force no read.
+   * up to `target` then read the log at once.
    */
-  #scheduleCatchUp(wanted: Revision): void {
-    this.#readUpTo = Math.max(this.#readUpTo, wanted);
+  #scheduleCatchUp(target: Revision): void {
+    this.#forcedReadUpTo = Math.max(this.#forcedReadUpTo, target);
     if (this.#isCatchingUp || this.#states.size === 0) return;
     this.#isCatchingUp = true;
     inMicrotask(this.#catchUp);
@@ -240,44 +230,46 @@ export class Watches implements SubscriptionOwner {
   readonly #catchUp = async (): Promise<void> => {
     try {
       for (let reads = this.#nextPass(); reads.length > 0; reads = this.#nextPass()) {
-        for (const read of reads) await this.#advance(read);
+        for (const read of reads) await this.#readLog(read);
       }
       this.#isCatchingUp = false;
     } catch {
-      this.#isQueryPending = false;
-      this.#readUpTo = NEWEST;
+      this.#isReadingLog = false;
+      this.#forcedReadUpTo = NEWEST;
       this.#clock.after(AGAIN_MS, this.#catchUp);
     }
   };
 
   /** Moves the watches as far as hints allow, and returns the reads that are due. */
   #nextPass(): LogRead[] {
-    const { seen } = this.#database;
-    const wanted = this.#readUpTo;
-    const behind: Behind[] = [];
+    const { highestRevision } = this.#database;
+    const forcedUpTo = this.#forcedReadUpTo;
+    const lagging: LaggingWatch[] = [];
     for (const [watch, state] of this.#states) {
       if (watch.paused || state.awaitsConsumer) continue;
       this.#followHints(watch, state);
       const { position } = state;
       if (watch.paused) continue;
-      this.#readUpTo = 0;
-      if (position < Math.max(seen, wanted)) behind.push({ watch, position });
+      // Only a watch that can read uses up the target, which may be the only trace of a commit.
+      this.#forcedReadUpTo = NO_FORCED_READ;
+      if (position < Math.max(highestRevision, forcedUpTo)) lagging.push({ watch, position });
     }
     this.#ownCommit = undefined;
-    if (behind.length === 0) return [];
-    const isDue = ({ watch, position }: Behind) =>
-      position < Math.max(wanted, seen - LATE_MAX.revisions) ||
-      this.#recent.needsRead(watch.range, position, seen);
-    if (behind.some(isDue)) return logReadsFor(behind, seen);
-    this.#awaitNotifications(seen);
+    if (lagging.length === 0) return [];
+    const mustRead = ({ watch, position }: LaggingWatch) =>
+      position < Math.max(forcedUpTo, highestRevision - LATE_MAX.revisions) ||
+      this.#recent.needsRead(watch.range, position, highestRevision);
+    if (lagging.some(mustRead)) return logReadsFor(lagging, highestRevision);
+    this.#cancelLateTimer ??= this.#clock.after(LATE_MAX.ms, () => {
+      this.#cancelLateTimer = undefined;
+      this.#scheduleCatchUp(highestRevision);
+    });
     return [];
   }
 
-  /**
-   * While a read of the log is pending, moves watches on by hints, so that they do not wait for it.
-   */
+  /** Moves watches on by hints, so that they do not wait for a pending read of the log. */
   #followDuringRead(watches: Iterable<Subscription>): void {
-    if (!this.#isQueryPending) return;
+    if (!this.#isReadingLog) return;
     for (const watch of watches) {
       const state = this.#states.get(watch);
       if (state && !state.awaitsConsumer) this.#followHints(watch, state);
@@ -295,58 +287,41 @@ export class Watches implements SubscriptionOwner {
     if (position > state.position) moveTo(position, watch, state, NO_EVENTS);
   }
 
-  #knownEvents(range: KeyRange, revision: Revision): readonly WatchEvent[] | undefined {
+  #knownEvents(range: KeyRange, revision: Revision): Events | undefined {
     const own = this.#ownCommit;
     const hinted = this.#recent.eventsAt(range, revision);
     return hinted ?? (own?.revision === revision ? ownEvents(own, range) : undefined);
   }
 
-  #awaitNotifications(until: Revision): void {
-    this.#cancelLateTimer ??= this.#clock.after(LATE_MAX.ms, () => {
-      this.#cancelLateTimer = undefined;
-      this.#scheduleCatchUp(until);
-    });
-  }
-
-  /**
-   * Reads the log once for a group of watches, and delivers the changes. From time to time, the
-   * statement also checks that no read-only role could forge hints (`hint-trust.ts`).
-   */
-  async #advance({ after, watches }: LogRead): Promise<void> {
-    const { s, seen } = this.#database;
+  /** Reads the log once for a group of watches, and delivers the changes. */
+  async #readLog({ after, watches }: LogRead): Promise<void> {
+    const { quotedSchema, highestRevision } = this.#database;
     const checksRoles = this.#trust.isDue;
-    const roles = checksRoles ? `not exists (${secretReadersSql(s)})` : "null";
-    const text = `select reached, newest, ${asBase64("events")}, ${roles}
-      from ${s}.changes($1, $2)`;
+    const text = readLogSql(quotedSchema, checksRoles);
     const values = [after, boundsOf(watches.map(({ range }) => range))];
     const columns = ["integer", "integer", "text?", "boolean?"] as const;
     const read = this.#database.read({ text, prepared: text, values, columns, isOnce: true });
-    // The server checks only the position `after`, so an error ends only the watches that are
-    // there.
-    const first = () => watches.filter((watch) => this.#states.get(watch)?.position === after);
-    const failed = (error: StoreError) =>
-      checksRoles && this.#trust.failed(error) ? undefined : this.#fail(first(), error);
-    this.#isQueryPending = true;
-    const [row] = (await read.catch(failed)) ?? [];
-    this.#isQueryPending = false;
+    const onError = (error: StoreError): undefined => {
+      if (checksRoles && this.#trust.recordFailure(error)) return;
+      // The server checks only the position `after`, so only the watches that are there end.
+      const atStart = watches.filter((watch) => this.#states.get(watch)?.position === after);
+      failOrRetry(atStart, error);
+    };
+    this.#isReadingLog = true;
+    const [row] = (await read.catch(onError)) ?? [];
+    this.#isReadingLog = false;
     // A read may still succeed without the check, or for the watches at later positions.
     if (!row) return this.#scheduleCatchUp(NEWEST);
     const [reached, newest, changes, onlyWritersSign] = row;
-    if (onlyWritersSign) this.#trust.checked(onlyWritersSign === "t");
-    // If the answer may come from a new server, wait for the check that no writes were lost.
-    const proof = this.#database.admit(Number(newest), seen);
-    if (proof) await proof;
+    if (onlyWritersSign) this.#trust.recordCheck(onlyWritersSign === "t");
+    const checkForLostWrites = this.#database.noteOrProve(Number(newest), highestRevision);
+    if (checkForLostWrites) await checkForLostWrites;
     const events = eventsIn(changes, "base64");
     for (const watch of watches) this.#deliver(watch, events, Number(reached), Number(newest));
     if (reached !== newest) this.#scheduleCatchUp(Number(newest));
   }
 
-  #deliver(
-    watch: Subscription,
-    all: readonly WatchEvent[],
-    reached: Revision,
-    newest: Revision,
-  ): void {
+  #deliver(watch: Subscription, all: Events, reached: Revision, newest: Revision): void {
     const state = this.#states.get(watch);
     if (!state || reached <= state.position) return;
     const events = all.filter(
@@ -355,26 +330,28 @@ export class Watches implements SubscriptionOwner {
     moveTo(reached, watch, state, events);
     if (events.length > 0) state.awaitsConsumer = reached < newest;
   }
+}
 
-  /** Handles a failed read. Rethrows a temporary error, for a retry; any other ends the watches. */
-  #fail(watches: readonly Subscription[], error: StoreError): undefined {
-    const isAhead = sqlStateOf(error.cause) === RAISED.ahead;
-    if (isUnavailable(error) && !isAhead) throw error;
-    const final = isAhead ? new HistoryLostError(`${error.message} Was it restored?`, 0) : error;
-    for (const watch of watches) watch.fail(final);
-  }
+/** `checksRoles` adds the check that no read-only role could forge hints (`hint-trust.ts`). */
+function readLogSql(s: string, checksRoles: boolean): string {
+  const onlyWritersSign = checksRoles ? `not exists (${secretReadersSql(s)})` : "null";
+  return `select reached, newest, ${asBase64("events")}, ${onlyWritersSign}
+      from ${s}.changes($1, $2)`;
+}
+
+/** Rethrows a temporary error, so that the pass is repeated. Any other ends the watches. */
+function failOrRetry(watches: readonly Subscription[], error: StoreError): void {
+  const isAhead = sqlStateOf(error.cause) === RAISED.ahead;
+  if (isUnavailable(error) && !isAhead) throw error;
+  const final = isAhead ? new HistoryLostError(`${error.message} Was it restored?`, 0) : error;
+  for (const watch of watches) watch.fail(final);
 }
 
 /**
  * Moves a watch to `position`, and buffers `events`, the changes of its range up to there. Without
  * events, the consumer is told of the progress only every {@link SILENT_REVISIONS_MAX} revisions.
  */
-function moveTo(
-  position: Revision,
-  watch: Subscription,
-  state: WatchState,
-  events: readonly WatchEvent[],
-): void {
+function moveTo(position: Revision, watch: Subscription, state: WatchState, events: Events): void {
   const { feed } = watch;
   state.position = position;
   if (events.length > 0) feed.accept({ events, fragment: false });

@@ -49,32 +49,26 @@ export function replaceRoutinesSql(schema: string): string {
 
 /** The condition that an installed addition has lost a function. */
 export function lacksRoutinesSql(schema: string): string {
-  return additionsOf(schema)
-    .map(({ names, isOurs }) => `${isOurs} and not ${hasAllSql(schema, names)}`)
-    .join(" or ");
+  const conditions = additionsOf(schema).map(({ isOurs, hasAll }) => `${isOurs} and not ${hasAll}`);
+  return conditions.join(" or ");
 }
 
 /** The expression for the names of the additions that `schema` lacks, as `text[]`. */
 export function missingAdditionsSql(schema: string): string {
-  const cases = additionsOf(schema).map(
-    ({ name, names }) => `case when not ${hasAllSql(schema, names)} then '${name}' end`,
-  );
+  const cases = additionsOf(schema).map((it) => `case when not ${it.hasAll} then '${it.name}' end`);
   return `array_remove(array[${cases}]::text[], null)`;
 }
 
 /** The expression for the names of the tables or views of the installed additions, as `text[]`. */
 export function addedSql(schema: string, kind: "table" | "view"): string {
   const cases = additionsOf(schema).map(
-    ({ sql, names }) => ` || case when ${hasAllSql(schema, names)}
+    ({ sql, hasAll }) => ` || case when ${hasAll}
       then '{${createdBy(sql, kind)}}'::text[] end`,
   );
   return `('{}'::text[]${cases.join("")})`;
 }
 
-/**
- * Each addition with its SQL, its objects' names, and the condition that it is installed
- * (`isOurs`).
- */
+/** Each addition, with the conditions that it is installed (`isOurs`) and complete (`hasAll`). */
 function additionsOf(schema: string) {
   return Object.entries(ADDITIONS).map(([name, { all, routines, marker }]) => {
     const s = quoted(schema);
@@ -84,7 +78,7 @@ function additionsOf(schema: string) {
   where c.relnamespace = ${namespaceSql(schema)}
     and c.relname = '${marker.table}' and a.attname = '${marker.column}')`;
     const names = createdBy(sql, "table|view|function|procedure");
-    return { name, sql, names, isOurs, routines: routines(s) };
+    return { name, sql, names, isOurs, hasAll: hasAllSql(schema, names), routines: routines(s) };
   });
 }
 

@@ -1,12 +1,10 @@
 /**
- * SQL fragments for checking guards and applying writes. The server has two code paths for a
- * commit, a fast one for small commits (`small-commit.ts`) and a general one (`writing.ts`). Both
- * are built from these fragments, so that they behave alike.
+ * SQL fragments for checking guards and applying writes. The fast path of a commit
+ * (`small-commit.ts`) and the general one are both built from them, so that they behave alike.
  *
  * All parameters are SQL text: `s` is the quoted schema, `e` a row of the table `entries`, and
- * `head` the newest revision before the commit. A *guard* is a condition on one key. A *reference*
- * stands for an entry with a large value; it has no value, and a negated version
- * (`large-values.ts`).
+ * `head` the newest revision before the commit. An entry with a large value is logged without it,
+ * and with a negated version (`large-values.ts`).
  */
 import { RAISED } from "./common.ts";
 import { loggedAs } from "./large-values.ts";
@@ -16,20 +14,16 @@ import { loggedAs } from "./large-values.ts";
  * is 0 (the key is absent), 1 (present), 2 (last modified at `revision`) or 3 (created at
  * `revision`).
  */
-export function holds(kind: string, revision: string, e: string): string {
+export function holdsSql(kind: string, revision: string, e: string): string {
   return `(case ${kind} when 0 then ${e}.created is null when 1 then ${e}.created is not null
       when 2 then ${e}.modified = ${revision} else ${e}.created = ${revision} end is true)`;
 }
 
 /** The expressions for a write. Without a value, it is a deletion. */
-export interface WriteSql {
-  readonly key: string;
-  readonly value: string;
-  readonly lease: string;
-}
+type WriteSql = Readonly<Record<"key" | "value" | "lease", string>>;
 
 /** The condition that a write has an effect: all do, except the deletion of an absent key. */
-export function changes({ value }: WriteSql, e: string): string {
+export function hasEffect({ value }: WriteSql, e: string): string {
   return `(${value} is not null or ${e}.key is not null)`;
 }
 

@@ -1,7 +1,5 @@
-/**
- * SQL fragments and constants that the other files of this folder share. A parameter `s` is the
- * quoted name of the schema.
- */
+/** SQL fragments and constants that this folder shares. `s` is the quoted schema. */
+
 /** The SQLSTATE codes that our functions raise, always before anything is committed. */
 export const RAISED = {
   isolation: "ET001",
@@ -18,9 +16,9 @@ export const RAISED = {
 } as const;
 
 /**
- * The settings that are fixed ("pinned") for our statements. They force index scans and cached
- * plans, because statistics are always out of date for tables that grow and shrink within seconds.
- * A wait for a locked table times out. Each value is spelled as `current_setting` returns it.
+ * The settings for our statements. They force index scans and cached plans, because statistics are
+ * always out of date for tables that grow and shrink within seconds. A wait for a locked table
+ * times out. Each value is spelled as `current_setting` returns it.
  */
 export const PINS = {
   enable_seqscan: "off",
@@ -30,7 +28,7 @@ export const PINS = {
   lock_timeout: "2500ms",
 } as const;
 
-function eachPin(sql: (name: string, value: string) => string, separator: string): string {
+function joined(sql: (name: string, value: string) => string, separator: string): string {
   return Object.entries(PINS)
     .map(([name, value]) => sql(name, value))
     .join(separator);
@@ -40,17 +38,23 @@ function eachPin(sql: (name: string, value: string) => string, separator: string
  * The SET clauses that give a function the {@link PINS}. Every function that a client or a
  * procedure calls needs them; the functions that it calls in turn inherit them.
  */
-export const PINNED: string = eachPin((name, value) => `set ${name} = '${value}'`, " ");
+export const FUNCTION_SETTINGS: string = joined((name, value) => `set ${name} = '${value}'`, " ");
 
-const LACKS_PIN = eachPin((name, value) => `current_setting('${name}') <> '${value}'`, " or ");
-const SET_PINS = eachPin((name, value) => `set_config('${name}', '${value}', true)`, " || ");
+const LACKS_SETTING = joined((name, value) => `current_setting('${name}') <> '${value}'`, " or ");
+const SET_ALL = joined((name, value) => `set_config('${name}', '${value}', true)`, " || ");
 
 /**
- * PL/pgSQL that sets the {@link PINS} until the transaction ends. Procedures use it, because they
- * cannot have `PINNED`. It checks first: a connection without a pooler has the settings already,
- * and a transaction that changes no setting is cheaper.
+ * PL/pgSQL that sets them until the transaction ends, for procedures, which cannot have SET
+ * clauses. It checks first: a connection without a pooler has the settings already, and a
+ * transaction that changes no setting is cheaper. It needs a variable `unused`.
  */
-export const PIN_TRANSACTION: string = `if ${LACKS_PIN} then unused := ${SET_PINS}; end if;`;
+export const TRANSACTION_SETTINGS: string = `if ${LACKS_SETTING} then unused := ${SET_ALL}; end if;`;
+
+/** The start of a procedure that writes. Only a new transaction can choose its isolation level. */
+export const READ_COMMITTED = `if current_setting('transaction_isolation') <> 'read committed' then
+    commit;
+    set transaction isolation level read committed;
+  end if;`;
 
 /** The first of the two numbers that identify our advisory locks: "etas" in ASCII. */
 export const LOCK_CLASS = 0x65746173;
@@ -63,13 +67,6 @@ export function lockKey(s: string): string {
 /** The expression for `{server's start time}/{database name}`. It needs no privilege. */
 export const LOCATION_SQL =
   "extract(epoch from pg_postmaster_start_time())::text || '/' || current_database()::text";
-
-/**
- * A client tells the procedure `commit` which server it expects by appending the server's name to
- * `read_keys`, with this dummy number in `read_parts`. compat(data): this way `commit` keeps its
- * parameters, and its older versions ignore the server.
- */
-export const SERVER_PART = -2;
 
 /** The expression for the highest revision in a table. It starts faster than max(). */
 export function newestIn(table: string): string {

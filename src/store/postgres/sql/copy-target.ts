@@ -20,9 +20,8 @@
  * store. So a command that has only looked at the target does not spoil it.
  *
  * Rows that the application's transactions leave in the inbox meanwhile are never deleted. They
- * enter the store once it is open.
+ * enter the store once it is open. `s` is the quoted schema.
  */
-import { quoted } from "../url.ts";
 import { lockKey, packed } from "./common.ts";
 import { KEYS_END } from "./large-values.ts";
 import { COPY_VERSION, MARKER_TABLE } from "./tables.ts";
@@ -40,8 +39,7 @@ export interface CopyRun {
 }
 
 /** Selects the version, the id of an unfinished copy, whether it has data, and the entry `key`. */
-export function targetStateSql(schema: string, key: string): string {
-  const s = quoted(schema);
+export function targetStateSql(s: string, key: string): string {
   return `select (select max(version) from ${s}.${MARKER_TABLE}),
     (select split_part(server, ' ', 1) from ${s}.${MARKER_TABLE} where version = ${COPY_VERSION}),
     ${hasDataSql(s)},
@@ -57,8 +55,7 @@ function hasDataSql(s: string, ignoredKey = ""): string {
  * Reserves the schema for a run: closes a store that has no entry but `key`, or takes it over from
  * an earlier run of the same copy. Otherwise raises {@link NOT_OURS}.
  */
-export function claimSql(schema: string, run: CopyRun, key: string): string {
-  const s = quoted(schema);
+export function claimSql(s: string, run: CopyRun, key: string): string {
   const marker = `${s}.${MARKER_TABLE}`;
   return `set local synchronous_commit = on;
 do $$ begin
@@ -92,8 +89,7 @@ function heldSql(s: string, run: CopyRun): string {
  * Deletes a batch of entries from the key $1 on. Selects whether the run still holds the schema,
  * and the last deleted key.
  */
-export function clearSql(schema: string, run: CopyRun): string {
-  const s = quoted(schema);
+export function clearSql(s: string, run: CopyRun): string {
   return `with ${heldSql(s, run)}, deleted as (
     delete from ${s}.entries where exists (select from held) and key = any(array(
       select key from ${s}.entries where key >= $1 and key < ${KEYS_END}
@@ -106,8 +102,7 @@ export function clearSql(schema: string, run: CopyRun): string {
  * Inserts entries, given as five arrays, and selects whether the run still holds the schema. It is
  * safe to repeat.
  */
-export function insertSql(schema: string, run: CopyRun): string {
-  const s = quoted(schema);
+export function insertSql(s: string, run: CopyRun): string {
   return `with ${heldSql(s, run)}, inserted as (
     insert into ${s}.entries (key, value, created, modified, version)
     select * from unnest($1::bytea[], $2::bytea[], $3::bigint[], $4::bigint[], $5::bigint[])
@@ -119,8 +114,7 @@ export function insertSql(schema: string, run: CopyRun): string {
  * Selects whether the run still holds the schema, and a digest of the entries with keys from $1 up
  * to, but excluding, $2.
  */
-export function digestSql(schema: string, run: CopyRun): string {
-  const s = quoted(schema);
+export function digestSql(s: string, run: CopyRun): string {
   return `with ${heldSql(s, run)} select exists (select from held),
     encode(sha256(coalesce(string_agg(sha256(${packed("e")}), '' order by key), '')), 'hex')
   from ${s}.entries e where key >= $1 and key < $2`;
@@ -130,8 +124,7 @@ export function digestSql(schema: string, run: CopyRun): string {
  * Opens the store at a revision of at least `revision`, without history. Its first write then jumps
  * ahead, as on any new server.
  */
-export function openSql(schema: string, run: CopyRun, revision: number): string {
-  const s = quoted(schema);
+export function openSql(s: string, run: CopyRun, revision: number): string {
   return `set local synchronous_commit = on;
 do $$ declare head bigint; begin
   perform pg_advisory_xact_lock(${lockKey(s)});

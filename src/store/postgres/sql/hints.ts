@@ -1,24 +1,22 @@
 /**
- * The server's SQL for *hints*. A hint is an encrypted list of the keys that a commit writes, which
- * goes into the commit's notification so that most watches need not read the log (`../hints.ts`).
+ * The server's side of *hints*. A hint is an encrypted list of the keys that a commit writes. It
+ * goes into the commit's notification, so that most watches need not read the log (`../hints.ts`).
  *
- * Clients encrypt hints with a *secret*, which this file creates and reads. A client sends its hint
- * with a *seal*, a keyed hash of the hint, and the server signs the new revision with that seal. If
- * the hint also has values, the server appends their *versions*: the `created` and `version` of
- * each overwritten entry, masked and signed (`../hinted-entries.ts`).
+ * Any role can read and send notifications, so what the server adds must be protected:
+ *
+ * 1. Clients encrypt hints with a *secret*, a row of `entries` that this file creates.
+ * 2. With its hint, a client sends a *seal*, a hash of the hint and the secret. The server uses it
+ *    as the key for this one commit, so it need not read the secret.
+ * 3. The server signs the new revision with the seal, so that nobody can replay the hint.
  *
  * Parameters are SQL text; `s` is the quoted schema.
  */
 
-import { PINNED } from "./common.ts";
+import { FUNCTION_SETTINGS } from "./common.ts";
 import { KEYS_END } from "./large-values.ts";
 import { MARKER_TABLE } from "./tables.ts";
 
-/**
- * A client passes the hint and its seal as the first two `read_keys` of the procedure `commit`,
- * with this dummy number in `read_parts`. compat(data): this way `commit` keeps its parameters, and
- * its older versions ignore them.
- */
+/** Marks the hint and its seal among a commit's reads (`commit-procedure.ts`); compat(data). */
 export const HINT_PART = -1;
 
 /** Replaces {@link HINT_PART} for the seal if the hint has values, to request their versions. */
@@ -38,7 +36,10 @@ export function secretSql(s: string): string {
   return `select (select encode(value, 'hex') from ${s}.entries where key = ${SECRET_KEY})`;
 }
 
-/** PL/pgSQL that creates a missing secret, unless a dump may still be loaded into the tables. */
+/**
+ * PL/pgSQL that creates a missing secret. A dump brings its own secret, and creates primary keys
+ * last. So nothing is inserted while the primary key, or the row of the marker table, is missing.
+ */
 export function createSecretSql(s: string): string {
   return `
   if exists (select from ${s}.${MARKER_TABLE})
@@ -55,43 +56,41 @@ export function replaceSecretSql(s: string): string {
   delete from ${s}.entries where key = ${SECRET_KEY};${createSecretSql(s)}`;
 }
 
+const HINT = "read_keys[1]";
+/** The expression, in the procedure `commit`, for the seal of its hint. */
+export const HINT_SEAL = "read_keys[2]";
+/** What the server signs: the revision, with a `?` if a part was refused. */
+const SIGNED = "revision::text || case when cardinality(refused) > 0 then '?' else '' end";
+
+/** The expression, in the procedure `commit`, for the payload `{revision} {signature} {hint}`. */
+export const HINTED_PAYLOAD: string = `revision::text || ' '
+      || encode(sha256(${HINT_SEAL} || decode(${SIGNED}, 'escape')), 'hex')
+      || ' ' || encode(${HINT}, 'escape')`;
+
 /**
- * The expression for the payload `{revision} {signature} {hint}`. `hint` and `seal` are `bytea`.
- * `refused` is the array of the commit's refused parts; if there are any, a `?` is signed too.
+ * PL/pgSQL that sets the variable `into` to the *versions* of the revision `head`: the numbers
+ * that a watch needs to turn a hint's values into entries (`../hinted-entries.ts`). In hex, there
+ * is a block for each entry in `written` that has overwritten another, and then a signature:
+ *
+ *     | created (64 bits) | version (56) | position in `keys` (8) |  XOR  mask (128)
+ *
+ * The mask hides the numbers from listeners without the secret. It needs an entry variable `e`.
  */
-export function hintedPayloadSql(
-  revision: string,
-  refused: string,
-  hint: string,
-  seal: string,
+export function versionsSql(
+  into: string,
+  { head, written, keys, seal }: Readonly<Record<"head" | "written" | "keys" | "seal", string>>,
 ): string {
-  const signed = `${revision}::text || case when cardinality(${refused}) > 0 then '?' else '' end`;
-  return `${revision}::text || ' '
-      || encode(sha256(${seal} || decode(${signed}, 'escape')), 'hex')
-      || ' ' || encode(${hint}, 'escape')`;
-}
-
-/** The expressions for a revision, its entries, the keys of its writes, and its hint's seal. */
-interface VersionedSql {
-  readonly head: string;
-  readonly written: string;
-  readonly keys: string;
-  readonly seal: string;
-}
-
-/**
- * PL/pgSQL that sets the variable `into` to the versions: a masked 128-bit block for each put that
- * has overwritten an entry, then a signature. It needs a loop variable `e` of type `entries`.
- */
-export function versionsSql(into: string, { head, written, keys, seal }: VersionedSql): string {
   const digest = (text: string) =>
     `left(encode(sha256(${seal} || decode(${head}::text || ${text}, 'escape')), 'hex'), 32)`;
+  const position = `array_position(${keys}, e.key)`;
+  const mask = `('x' || ${digest(`' mask ' || (length(${into}) / 2)::text`)})::bit(128)`;
+  // `varbit_send` turns bits into bytes, after a length of 4 bytes, which `substr` drops.
   return `${into} := '';
   foreach e in array ${written} loop
     continue when e.value is null or e.version <= 1;
     ${into} := ${into} || encode(substr(varbit_send(
-      (e.created::bit(64) || e.version::bit(56) || array_position(${keys}, e.key)::bit(8))
-      # ('x' || ${digest(`' mask ' || (length(${into}) / 2)::text`)})::bit(128)), 5), 'hex');
+      (e.created::bit(64) || e.version::bit(56) || ${position}::bit(8))
+      # ${mask}), 5), 'hex');
   end loop;
   ${into} := ${into} || ${digest(`' sign ' || ${into}`)};`;
 }
@@ -101,7 +100,7 @@ export function hintedVersionsSql(s: string): string {
   const written = `(select written from ${s}.log where revision = head)`;
   return `
 create or replace function ${s}.hinted_versions(head bigint, keys bytea[], seal bytea)
-returns text language plpgsql ${PINNED} as $$
+returns text language plpgsql ${FUNCTION_SETTINGS} as $$
 declare e ${s}.entries; versions text;
 begin
   ${versionsSql("versions", { head: "head", written, keys: "keys", seal: "seal" })}

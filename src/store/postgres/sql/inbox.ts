@@ -2,10 +2,8 @@
  * # The SQL for deposits
  *
  * A *deposit* is a row of the table `inbox` with entries that the application's transaction wants
- * to write, as for an enqueue with `tx`. The function `deposit` inserts it. After the commit,
- * `take_in` moves it into the store's entries. If its key already exists, its value goes to its
- * unique `refused_key` instead, and its other keys are dropped. A periodic poll, the *tick*, looks
- * for deposits with `has_deposits`.
+ * to write, as for an enqueue with `tx`. The function `deposit` inserts it. A periodic poll finds
+ * it after the commit with `has_deposits`, and *takes it in*: `take_in` moves it to the entries.
  *
  * That search must stay cheap. While any transaction stays open, PostgreSQL keeps the deleted rows
  * of the inbox, and a search of the whole table steps over all of them. So a deposit records its
@@ -16,17 +14,13 @@
  * `inbox`. Statements on `inbox` cover both. A role without rights on that table uses `inbox`
  * itself.
  */
-import { BUSY, INDEXED_INBOX } from "./tables.ts";
+import { KEY_BYTES_MAX } from "../../limits.ts";
+import { EAGER_VACUUM, INDEXED_INBOX } from "./tables.ts";
 
 /** Most deposits or requests in one revision, and the bytes after which no more are added. */
 export const INTAKE = { rows: 256, bytes: 1_048_576 };
 /** One call of `take_in` writes up to this many revisions, because each call sorts the inbox. */
 const INTAKE_BATCHES = 8;
-
-/** The table and the functions for deposits in the schema `s`, a quoted name. */
-export function inboxSql(s: string): string {
-  return indexedInboxSql(s) + intakeSql(s);
-}
 
 /**
  * A query for the rows of `table` whose transaction has committed since a snapshot, which must be
@@ -40,8 +34,11 @@ export function committedSince(table: string, columns = ""): string {
       where pg_visible_in_snapshot(x, pg_current_snapshot())))`;
 }
 
-/** The inheriting table, and the functions that find the deposits which are not taken in yet. */
-function indexedInboxSql(s: string): string {
+/**
+ * The inheriting table in the quoted schema `s`, and the functions that find its deposits. The
+ * condition `key >= ''` always holds; it lets a query use the index.
+ */
+export function indexedInboxSql(s: string): string {
   const table = `${s}.${INDEXED_INBOX}`;
   const setting = `'etask.taken_in_' || '${s}.inbox'::regclass::oid::text`;
   const columns = "tableoid, ctid, length(value), refused_key";
@@ -51,7 +48,7 @@ if not exists (select from pg_inherits where inhparent = '${s}.inbox'::regclass)
   create table ${table} (
     xid xid8 not null default pg_current_xact_id(),
     primary key (key, refused_key)
-  ) inherits (${s}.inbox) ${BUSY};
+  ) inherits (${s}.inbox) ${EAGER_VACUUM};
   create index on ${table} ((other_keys[1]));
   create index on ${table} (xid);
 end if;
@@ -87,9 +84,24 @@ end $$;
 `;
 }
 
-/** The functions `deposit` and `take_in`. */
-function intakeSql(s: string): string {
+/**
+ * The functions `deposit`, whose `is_open` says that the caller is surely in a transaction, and
+ * `take_in`. For each batch of the oldest deposits, `take_in` does this:
+ *
+ * 1. It deletes their rows (`taken`).
+ * 2. It decides which of them apply (`holds`). Of two deposits for `task/a#spec`, only the one with
+ *    the lower `refused_key` does. That key is unique, and also gives the order of deposits.
+ * 3. It writes one revision. A deposit that applies writes `key` and `other_keys`; any other writes
+ *    its value to `refused_key`.
+ */
+export function intakeSql(s: string): string {
   const rows = `select * from json_populate_recordset(null::${s}.inbox, deposits::json)`;
+  const batchNumber = `(row_number() over sorted - 1) / ${INTAKE.rows}
+      + (sum(bytes) over sorted - bytes) / ${INTAKE.bytes}`;
+  const isFirstForKey = "row_number() over (partition by t.key order by t.refused_key) = 1";
+  const isKeyAbsent = `(select true from ${s}.entries e where e.key = t.key) is null`;
+  const hasInvalidEntry = `exists (select from unnest(t.other_keys, t.other_values) o(key, value)
+          where (length(o.key) <= ${KEY_BYTES_MAX} and o.value is not null) is not true)`;
   return `
 -- Runs in a transaction of the application: takes no lock of ours, and notifies nobody. Returns the
 -- transaction's id, or 'elsewhere' if it does not run on "expected". A statement outside of any
@@ -121,8 +133,7 @@ declare batch record; keys bytea[]; vals bytea[];
 begin
   more := false;
   for batch in select number, array_agg(relation) as relations, array_agg(place) as places from (
-    select relation, place, (row_number() over sorted - 1) / ${INTAKE.rows}
-      + (sum(bytes) over sorted - bytes) / ${INTAKE.bytes} as number
+    select relation, place, ${batchNumber} as number
     from ${s}.oldest_deposits(case when start = '' then ${s}.taken_in() end)
     window sorted as (order by rank rows unbounded preceding)
   ) numbered group by number order by number loop
@@ -135,10 +146,9 @@ begin
       delete from ${s}.inbox i using unnest(batch.relations, batch.places) p(relation, place)
       where i.ctid = p.place and i.tableoid = p.relation returning i.*
     ), judged as materialized (
-      select t.*, row_number() over (partition by t.key order by t.refused_key) = 1
-        and (select true from ${s}.entries e where e.key = t.key) is null
-        and not exists (select from unnest(t.other_keys, t.other_values) o(key, value)
-          where (length(o.key) <= 1024 and o.value is not null) is not true) as holds
+      select t.*, ${isFirstForKey}
+        and ${isKeyAbsent}
+        and not ${hasInvalidEntry} as holds
       from taken t
     )
     select array_agg(key), array_agg(value) into keys, vals from (

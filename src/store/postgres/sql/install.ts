@@ -1,7 +1,7 @@
 /**
  * # How a schema is installed and upgraded
  *
- * One statement does whatever is missing, so all or nothing, and under a lock, so once.
+ * One statement creates whatever is missing. It is atomic, and holds a lock against other installs.
  * compat(live, 0.8): an upgrade runs beside processes of the previous release, and beside open
  * transactions of the application:
  *
@@ -13,9 +13,8 @@
  *
  * The same statement restores lost functions, and repairs those of a schema that was renamed.
  *
- * The *marker table* identifies a schema as ours; its one row has the version of the tables. The
- * *additions* are the optional views and request functions (`additions.ts`). `schema` is a plain
- * name, and `s` the same name quoted.
+ * "Functions" are those that the store needs. The optional views and request functions are called
+ * *additions* (`additions.ts`). `schema` is a plain name, and `s` the same name quoted.
  */
 import { channelOf, quoted } from "../url.ts";
 import {
@@ -27,19 +26,18 @@ import {
   replaceRoutinesSql,
 } from "./additions.ts";
 import { LOCK_CLASS } from "./common.ts";
+import { copyRightsSql, objectsSql } from "./copy-rights.ts";
 import { createSecretSql } from "./hints.ts";
 import { readingSql } from "./reading.ts";
 import { hasOldRequestFunctionsSql } from "./request-functions.ts";
-import { ALL_TABLES, firstRowsSql, MARKER_TABLE, tablesSql } from "./tables.ts";
-import { replaceViewSql } from "./views.ts";
+import { ALL_TABLES, firstRowsSql, MARKER_TABLE, TABLES, tablesSql } from "./tables.ts";
+import { hasOldViewSql, replaceViewSql } from "./views.ts";
 import { writingSql } from "./writing.ts";
 
 /** Version of the functions. Those of a later release serve this one too, and are left alone. */
 export const FUNCTIONS_VERSION = 8;
 
-/**
- * From this version of the functions on, no timeout of a role cuts the wait for a replica short.
- */
+/** From this version on, no timeout of a role cuts the wait for a replica short. */
 export const UNTIMED_VERSION = 2;
 
 /** From this version on, the functions limit what a commit may read, so commits may be larger. */
@@ -79,16 +77,33 @@ export function lacksFunctionsSql(schema: string): string {
 }
 
 /** The condition that a function of `schema` is outdated or lost. */
-export function needsFunctionsSql(schema: string): string {
+function needsFunctionsSql(schema: string): string {
   return `(${functionsVersionSql(schema)} < ${FUNCTIONS_VERSION} or ${lacksFunctionsSql(schema)}
     or ${hasOldRequestFunctionsSql(quoted(schema))} or ${lacksRoutinesSql(schema)})`;
+}
+
+/** The condition that a function or view of `schema` is outdated or lost. */
+export function needsUpgradeSql(schema: string): string {
+  return `(${needsFunctionsSql(schema)} or ${hasOldViewSql(quoted(schema))})`;
+}
+
+/**
+ * The expression for the table privileges that the role lacks, such as "INSERT on log", or null.
+ * It is also null if the role may not use the schema at all; the next statement then fails.
+ */
+export function missingRightsSql(schema: string): string {
+  const s = quoted(schema);
+  return `case when has_schema_privilege(to_regnamespace('${s}'), 'usage') then (
+    select string_agg(upper(p) || ' on ' || t, ', ') from unnest('{${TABLES.join()}}'::text[]) t,
+      unnest(array['select', 'insert', 'update', 'delete']) p
+      where not has_table_privilege(to_regclass('${s}.' || t), p)) end`;
 }
 
 /** The SQL that creates or upgrades a store in `schema`, and with `role` lets that role use it. */
 export function installSql(schema: string, role?: string): string {
   const s = quoted(schema);
   // The block avoids "create schema if not exists", which needs the right to create schemas even if
-  // the schema exists. `known` lists the objects that existed before, for `copyRightsSql`.
+  // the schema exists. Its variables are for `copyRightsSql`.
   return `do $install$ declare found_name text; known text[]; added record; begin
 perform pg_advisory_xact_lock(${LOCK_CLASS}, 0);
 known := array(select name from (${objectsSql(s)}) o);
@@ -125,52 +140,6 @@ where pronamespace = to_regnamespace('${quoted(schema)}')
 if found then
   raise 'function "%" already exists', found_name using errcode = 'duplicate_function';
 end if;
-`;
-}
-
-/**
- * A query for the tables, views and routines of a schema. Their `kind` selects the grants that
- * `copyRightsSql` gives them: "definer" runs as its owner, and "open" may be called by all.
- */
-function objectsSql(s: string): string {
-  return `select 'table ' || oid::regclass as name,
-    case relkind when 'v' then 'view' else 'table' end as kind, null::aclitem[] as acl
-  from pg_class where relnamespace = to_regnamespace('${s}') and relkind in ('r', 'v')
-  union all select 'routine ' || oid::regprocedure,
-    case when prosecdef then 'definer' when provolatile = 'i'
-      or prorettype in (select reltype from pg_class where relkind = 'v') then 'open'
-      else 'routine' end, proacl
-  from pg_proc where pronamespace = to_regnamespace('${s}')`;
-}
-
-/** PL/pgSQL that gives each newly created object the owner and grants of the existing ones. */
-function copyRightsSql(s: string): string {
-  const entries = `c.oid = '${s}.entries'::regclass`;
-  return `
--- What is new gets the owner and the grants of the rest. A function that runs as its owner is only
--- for roles that may write anyway. Those that are pure or only filter a view are for all, because
--- readers of views call them. What default privileges have granted on a new function is revoked.
-select c.relowner::regrole into found_name from pg_class c where ${entries};
-execute 'alter domain ${s}.untimed owner to ' || found_name;
-for added in select o.name, (select string_agg(', ' || a.grantee::regrole::text, '')
-  from aclexplode(o.acl) a where a.grantee not in (0, found_name::regrole::oid)) as defaults, array(
-  select format('grant %s on %s to %s', privilege, o.name,
-    coalesce(nullif(grantee, 0)::regrole::text, 'public'))
-  from (
-    select case o.kind when 'definer' then 'EXECUTE' else a.privilege_type end, a.grantee
-    from pg_class c, aclexplode(c.relacl) a where ${entries} and (o.kind = 'table'
-      or (o.kind, a.privilege_type) in (('view', 'SELECT'), ('definer', 'INSERT')))
-    union all select 'EXECUTE', a.grantee
-    from pg_proc p, aclexplode(coalesce(p.proacl, acldefault('f', p.proowner))) a
-    where p.oid = '${s}.lock()'::regprocedure and o.kind = 'routine'
-      and (a.grantee = 0 or 'routine ' || p.oid::regprocedure = any(known)
-        or has_table_privilege(a.grantee, '${s}.entries'::regclass, 'insert'))
-    union all select 'EXECUTE', 0 where o.kind = 'open') g(privilege, grantee)) as grants
-  from (${objectsSql(s)}) o where o.name <> all(known)
-loop
-  execute format('alter %s owner to %s; revoke all on %1$s from public%3$s; %4$s',
-    added.name, found_name, added.defaults, array_to_string(added.grants, ';'));
-end loop;
 `;
 }
 

@@ -17,9 +17,7 @@
 /** From this size on, PostgreSQL moves a value out of its row unless it compresses well. */
 export const LARGE_BYTES = 2_048;
 
-/**
- * The expression for the byte 0x7f, which sorts after all valid keys. Archived keys begin with it.
- */
+/** The expression for the byte 0x7f, which sorts after all valid keys. */
 export const KEYS_END = "decode('7f', 'hex')";
 
 /** The expression for a reference to the entry `e`. */
@@ -54,11 +52,6 @@ export function columnsWith(value: string, e: string): string {
 export function archiveSql(s: string, keys: string, revision: string): string {
   return `update ${s}.entries a set key = ${archivedKey("a")}, lease = -(${revision})
     where a.key = any(${keys});`;
-}
-
-/** Deletes the rows that were archived up to `revision`. */
-export function deleteArchivedSql(s: string, revision: string): string {
-  return `delete from ${s}.entries where lease < 0 and lease >= -${revision};`;
 }
 
 function archivedKey(e: string): string {

@@ -13,7 +13,7 @@
  * as `bounds`, the sorted starts and ends of their union. A key is in range if an odd number of
  * bounds are less than or equal to it, which `width_bucket(key, bounds) % 2 = 1` tests.
  */
-import { newestIn, PINNED, packed, RAISED } from "./common.ts";
+import { FUNCTION_SETTINGS, newestIn, packed, RAISED } from "./common.ts";
 import { KEYS_END, resolvedColumns } from "./large-values.ts";
 import { MARKER_TABLE } from "./tables.ts";
 
@@ -26,12 +26,15 @@ const PAGE_BYTES = 8_388_608;
  */
 const CHANGES = { revisions: 1_000, bytes: 2_097_152, revisionsOfAnySize: 2 };
 
-/** The functions that read. `s` is the quoted schema. */
+/**
+ * The functions that read. `s` is the quoted schema. The marker table names the server that has
+ * written last, so they refuse to read on a replica, or on a new server before its first write.
+ */
 export function readingSql(s: string): string {
   return `
 -- The durable revision. Raises unless this server's history contains "wanted", or it is null.
 create or replace function ${s}.readable(wanted bigint) returns bigint
-language plpgsql stable ${PINNED} as $$
+language plpgsql stable ${FUNCTION_SETTINGS} as $$
 declare newest bigint; next bigint;
 begin
   select ${newestIn(`${s}.durable`)} into newest
@@ -51,6 +54,7 @@ ${pagesSql(s)}${changesSql(s)}`;
 }
 
 function changesSql(s: string): string {
+  // `offset 0` keeps a subquery from being inlined, which would repeat its look-up.
   return `
 -- A function, so that changes() does not prepare this look-up for small values.
 create or replace function ${s}.packed_large(reference ${s}.entries) returns bytea
@@ -62,7 +66,7 @@ end $$;
 -- The next changes within "bounds"; all of them up to "reached" are there.
 create or replace function ${s}.changes(after bigint, bounds bytea[],
   out reached bigint, out newest bigint, out events text
-) language plpgsql stable ${PINNED} as $$
+) language plpgsql stable ${FUNCTION_SETTINGS} as $$
 begin
   select ${newestIn(`${s}.durable`)} into newest from ${s}.${MARKER_TABLE}
   where server = ${s}.server() and exists (select from ${s}.log where revision = after);
@@ -86,13 +90,36 @@ end $$;
 }
 
 /**
- * The function `pages`, which returns one row for each range. `at` is the revision that is read,
- * and `gone` has the entries of that time that were replaced since. An entry `fits` if it is within
- * the page's limits, and `exceeds` if the page is larger than the caller accepts.
+ * The function `pages`, which returns one row for each range, as of the revision `at`:
+ *
+ * 1. `gone` has the entries of that time that were replaced since.
+ * 2. For each range `r`, its entries are merged with those in `gone`.
+ * 3. An entry `fits` if it is within the page's limits, and `exceeds` if the page is then larger
+ *    than the caller accepts. Those that fit are packed into the page.
+ *
+ * An upgrade cannot add parameters, so two options are passed as the first subscripts of arrays:
+ *
+ *     starts = '[0:1]={a,m}'          the page from "a" has no values, as its subscript is below 1
+ *     limits = '[5000:5001]={10,10}'  a page of more than 5,000 bytes is withheld
  */
 function pagesSql(s: string): string {
   const columns = `key, case when r.has_values then value else '' end as value,
           created, modified, version, lease`;
+  const ranges = `select start, least(stop, ${KEYS_END}) as stop, most,
+      n + array_lower(starts, 1) > 1 as has_values
+    from unnest(starts, stops, limits) with ordinality given(start, stop, most, n)`;
+  const entriesOfRange = `(select ${columns} from ${s}.entries
+          where key >= r.start and key < r.stop and modified <= at
+          order by key limit r.most + 1)
+        union all
+        select ${columns} from gone where key >= r.start and key < r.stop`;
+  const measuredEntries = `select *, row_number() over sorted <= r.most
+        and sum(length(value)) over sorted - length(value) < ${PAGE_BYTES} as fits,
+        sum(length(value)) over sorted > bytes_max as exceeds
+      from (
+        ${entriesOfRange}
+      ) known window sorted as (order by key rows unbounded preceding)`;
+  // "deposited": a user's transaction has left writes for the range in `inbox` (`inbox.ts`).
   return `
 -- A page of each range. "deposited": the inbox has rows for the range that are not taken in yet.
 -- If "limits" has a first subscript other than 1, a page with more bytes than that is withheld: it
@@ -101,7 +128,7 @@ function pagesSql(s: string): string {
 create or replace function ${s}.pages(
   starts bytea[], stops bytea[], limits int[], bounds bytea[], wanted bigint, counted boolean
 ) returns table (as_of bigint, deposited boolean, more boolean, total bigint, page text)
-language plpgsql stable ${PINNED} as $$
+language plpgsql stable ${FUNCTION_SETTINGS} as $$
 declare
   at bigint := ${s}.readable(wanted);
   bytes_max int := nullif(array_lower(limits, 1), 1);
@@ -121,23 +148,12 @@ begin
       + (select count(*) from gone where key >= r.start and key < r.stop) end,
     case when p.is_withheld is not true then encode(p.bytes, 'hex') end
   from (
-    select start, least(stop, ${KEYS_END}) as stop, most,
-      n + array_lower(starts, 1) > 1 as has_values
-    from unnest(starts, stops, limits) with ordinality given(start, stop, most, n)
+    ${ranges}
   ) r, lateral (
     select bool_or(not e.fits) as is_cut, bool_or(e.fits and e.exceeds) as is_withheld,
       string_agg(${packed("e")}, '') filter (where e.fits and e.exceeds is not true) as bytes
     from (
-      select *, row_number() over sorted <= r.most
-        and sum(length(value)) over sorted - length(value) < ${PAGE_BYTES} as fits,
-        sum(length(value)) over sorted > bytes_max as exceeds
-      from (
-        (select ${columns} from ${s}.entries
-          where key >= r.start and key < r.stop and modified <= at
-          order by key limit r.most + 1)
-        union all
-        select ${columns} from gone where key >= r.start and key < r.stop
-      ) known window sorted as (order by key rows unbounded preceding)
+      ${measuredEntries}
     ) e
   ) p;
 end $$;

@@ -56,49 +56,50 @@ const RULES: Readonly<Record<string, Rule>> = {
  * The options for starting a task. The store layer may not import code about tasks, so this repeats
  * `OPTION_TABLE`. `test/system/options/` compares the two.
  */
-const START =
+const START_OPTIONS =
   "queue,priority,headers,tags,totalTimeout,warnAfter,when,preempt,atMostOnce,whileDrained," +
   "timeout,retry,retention,expiresIn,unique,limit,id,in,at,expiresAt,allowPlain";
 /** Pairs of options that cannot be combined. */
-const EXCLUSIVE =
+const EXCLUSIVE_PAIRS =
   "{{id,idPrefix},{in,at},{expiresIn,expiresAt},{unique,throttle},{unique,debounce}," +
   "{throttle,debounce},{debounce,id},{debounce,in},{debounce,at},{debounce,expiresAt}}";
 
 const AS_OWNER = "language sql security definer set search_path = pg_catalog, pg_temp";
 const INVALID = "using errcode = 'invalid_parameter_value'";
 
-/** The functions that run as their owner, and so let a role change tasks. */
-export const DEFINERS: readonly string[] = ["enqueue", "signal_or_start", "signal", "cancel"];
+/** The functions that users call. They run as their owner, and so let a role change tasks. */
+export const USER_FUNCTIONS: readonly string[] = ["enqueue", "signal_or_start", "signal", "cancel"];
 
 /**
- * The functions in the schema `s`, a quoted name. Those of {@link DEFINERS} have SQL-standard
- * bodies (`return …`), which PostgreSQL parses at creation and keeps valid when the schema is
- * renamed. So each can pass its schema's present name to `request`, which detects a rename.
+ * The functions in the quoted schema `s`. Those that users call have SQL-standard bodies (`return
+ * …`), which PostgreSQL keeps valid when the schema is renamed. So each can pass its schema's
+ * present name to `request`, which detects a rename.
  */
 export function requestFunctionsSql(s: string): string {
   // Qualified, because such a body is resolved with the search_path of whoever installs it.
   const object = "pg_catalog.jsonb_build_object";
-  const request = (op: string) => `${s}.request('${op} ' || '${s}'::regnamespace::text`;
-  return `${idSql(s)}${checkedSql(s)}
+  const byId = `${object}('id', id)`;
+  const op = (operation: string) => `'${operation} ' || '${s}'::regnamespace::text`;
+  return `${requestIdSql(s)}${requestSql(s)}
 create function ${s}.enqueue(name text, input jsonb = null, options jsonb = null)
 returns text ${AS_OWNER}
-  return ${request("enqueue")}, ${object}('name', name,
+  return ${s}.request(${op("enqueue")}, ${object}('name', name,
     'id', coalesce(options->>'id', pg_catalog.concat(options->>'idPrefix', ${s}.request_id()))),
-    input, null, options, '{${START},idPrefix,throttle,debounce}');
+    input, null, options, '{${START_OPTIONS},idPrefix,throttle,debounce}');
 
 create function ${s}.signal_or_start(name text, input jsonb, signal text, value jsonb,
   options jsonb) returns text ${AS_OWNER}
-  return ${request("signalOrStart")},
+  return ${s}.request(${op("signalOrStart")},
     ${object}('name', name, 'id', options->'id', 'signal', signal),
-    input, value, options, '{${START},signalId}');
+    input, value, options, '{${START_OPTIONS},signalId}');
 
 create function ${s}.signal(id text, signal text, value jsonb = null, options jsonb = null)
 returns text ${AS_OWNER}
-  return ${request("signal")}, ${object}('id', id, 'signal', signal),
+  return ${s}.request(${op("signal")}, ${object}('id', id, 'signal', signal),
     null, value, options, '{id,by,reason}');
 
 create function ${s}.cancel(id text, options jsonb = null) returns text ${AS_OWNER}
-  return ${request("cancel")}, ${object}('id', id), null, null, options, '{by,reason,grace}');
+  return ${s}.request(${op("cancel")}, ${byId}, null, null, options, '{by,reason,grace}');
 `;
 }
 
@@ -111,12 +112,15 @@ export function hasOldRequestFunctionsSql(s: string): string {
         1) < ${VERSION})`;
 }
 
+/** The condition that the grant `a` is to a role of the caller. The grantee 0 is PUBLIC. */
+const IS_GRANTED_TO_CALLER = "a.grantee <> 0 and pg_has_role(caller, a.grantee, 'usage')";
+
 /**
- * PL/pgSQL that refuses a call in two cases: the schema was renamed, or the caller may execute the
- * function only through a grant to PUBLIC, as after a restore without grants. In a SECURITY DEFINER
- * function `current_user` is the owner, so `caller` is taken from the session's role.
+ * The part of `request` that refuses a call if the schema was renamed, or if the caller may execute
+ * the function only through a grant to PUBLIC, as after a restore without grants. It borrows the
+ * variable `field` for the function's name.
  */
-function admitSql(s: string): string {
+function checkCallerSql(s: string): string {
   return `
   if called_schema::regnamespace::oid <> coalesce(to_regnamespace('${s}')::oid, 0) then
     raise 'The schema % was renamed, and its functions still use schema %.', called_schema, '${s}'
@@ -129,7 +133,7 @@ function admitSql(s: string): string {
     where p.pronamespace = '${s}'::regnamespace and p.prosecdef
       and p.proname = replace(op, 'OrStart', '_or_start')::name
     group by p.oid having bool_or(a.grantee = 0)
-      and not bool_or(a.grantee <> 0 and pg_has_role(caller, a.grantee, 'usage'));
+      and not bool_or(${IS_GRANTED_TO_CALLER});
     if found then
       raise 'permission denied for function %: a grant to PUBLIC is not enough', field
         using errcode = 'insufficient_privilege', hint = format(
@@ -139,11 +143,16 @@ function admitSql(s: string): string {
 }
 
 /**
- * PL/pgSQL that checks the option `unique.replace`. Replacing cancels a task, so the caller must be
- * allowed to call `cancel`. compat(data): `"always"` is stored as `true` in the options, plus
- * `replacesAlways` beside them.
+ * The part of `request` that checks `unique.replace`, which cancels a task. compat(data):
+ * `"always"` is stored as `true` in the options, plus `replacesAlways` beside them.
  */
-function admitReplaceSql(s: string): string {
+function checkReplaceSql(s: string): string {
+  const mayCancel = `exists (select from pg_proc p,
+        aclexplode(coalesce(p.proacl, acldefault('f', p.proowner))) a
+      where p.pronamespace = '${s}'::regnamespace and p.proname = 'cancel'
+        and has_function_privilege(caller, p.oid, 'execute')
+        and (has_table_privilege(caller, '${s}.entries'::regclass, 'insert')
+          or (${IS_GRANTED_TO_CALLER})))`;
   return `
   if options->'unique'->'replace' not in ('"always"', 'true', 'false') then
     raise 'unique.replace must be "always", true or false; got %.',
@@ -158,12 +167,7 @@ function admitReplaceSql(s: string): string {
       raise 'signal_or_start cannot be used with unique.replace. Pass a key without replace.'
         ${INVALID};
     end if;
-    if not exists (select from pg_proc p,
-        aclexplode(coalesce(p.proacl, acldefault('f', p.proowner))) a
-      where p.pronamespace = '${s}'::regnamespace and p.proname = 'cancel'
-        and has_function_privilege(caller, p.oid, 'execute')
-        and (has_table_privilege(caller, '${s}.entries'::regclass, 'insert')
-          or (a.grantee <> 0 and pg_has_role(caller, a.grantee, 'usage'))))
+    if not ${mayCancel}
     then
       raise 'permission denied for unique.replace: it cancels a task'
         using errcode = 'insufficient_privilege', hint = format(
@@ -174,7 +178,7 @@ function admitReplaceSql(s: string): string {
   end if;`;
 }
 
-function idSql(s: string): string {
+function requestIdSql(s: string): string {
   return `
 -- A ULID.
 create function ${s}.request_id() returns text language plpgsql as $$
@@ -188,10 +192,14 @@ end $$;
 }
 
 /**
- * The function `request`. `op` is "{operation} {schema}", `target` has the arguments that name the
- * task, and `known` lists the options that the operation allows.
+ * The function `request`. For `cancel('t1')`, `op` is "cancel etask" (operation and schema),
+ * `target` is `{"id": "t1"}`, and `known` lists the options of a cancel.
+ *
+ * 1. It checks the `caller`, which is the session's role, because `current_user` is the owner.
+ * 2. It checks each argument and option (`field`, `given`) by the {@link RULES}.
+ * 3. It stores them as JSON. Input and value go into the member `sql`, as they are not encoded yet.
  */
-function checkedSql(s: string): string {
+function requestSql(s: string): string {
   const rules = Object.entries(RULES).map(
     ([names, [condition, expected]]) => `
       when field = any('{${names}}') and (given @? 'strict $ ? (${condition})') is not true
@@ -205,7 +213,7 @@ declare field text; given jsonb; expected text; pair text[]; bytes bytea;
   called_schema text := substring(op from ' (.*)');
   caller name := coalesce(nullif(current_setting('role'), 'none'), session_user);
 begin
-  op := split_part(op, ' ', 1);${admitSql(s)}
+  op := split_part(op, ' ', 1);${checkCallerSql(s)}
   options := jsonb_strip_nulls(coalesce(options, '{}'));
   for field, given in select * from jsonb_each(target || case
     when jsonb_typeof(options) <> 'object' then jsonb_build_object('options', options)
@@ -220,9 +228,9 @@ begin
       raise '% must be %; got %.', field, expected, left(given::text, 100) ${INVALID};
     end if;
   end loop;
-  foreach pair slice 1 in array '${EXCLUSIVE}'::text[] loop
+  foreach pair slice 1 in array '${EXCLUSIVE_PAIRS}'::text[] loop
     if options ?& pair then raise 'Set either % or %, not both.', pair[1], pair[2] ${INVALID}; end if;
-  end loop;${admitReplaceSql(s)}
+  end loop;${checkReplaceSql(s)}
   given := jsonb_build_object('input', input, 'value', value)
     - array[case when input is null then 'input' end, case when value is null then 'value' end];
   bytes := convert_to((target || jsonb_build_object('op', op, 'options', options, 'sql', given,

@@ -1,14 +1,11 @@
 /**
- * Builds SQL that extracts the *subjects* by which waiting requests are searched.
+ * Builds SQL that extracts the *subjects* by which waiting requests (`../../inbox.ts`) are
+ * searched: the id of the task and, if it has a key for `unique`, `throttle` or `debounce`, the
+ * text `{task name} {digest of the key}`. They are parsed from the request's JSON, so it does not
+ * matter which release has left it. These two have the subjects `t1` and `sync {digest of "k"}`:
  *
- * A *request* is a call, such as an enqueue or cancel, that an application's transaction has left
- * as JSON for a process to carry out. Its subjects are the id of its task and, if it has a key for
- * `unique`, `throttle` or `debounce` (a *claim*), the text `{task name} {digest of the key}`. They
- * are parsed from the value, so it does not matter which release or SQL function has left it.
- *
- * There are two layouts. A request from an SQL function is printed by PostgreSQL, with a space
- * after each colon, and has the key in its options. A request from TypeScript has no such spaces,
- * and has the key in a member `claim`.
+ *     from SQL:         {"id": "t1", … "name": "sync", "options": {"unique": "k"}}
+ *     from TypeScript:  {…"id":"t1", …"name":"sync", …"claim":{…"key":"k"…}…}
  *
  * The value is searched as text. A cast to JSON would fail the whole statement on one damaged row,
  * or on an input with a character that PostgreSQL refuses.
@@ -52,28 +49,34 @@ export function subjectsIn({ ids, names, texts }: RequestFilter): string[] {
 
 /**
  * Adds the column `subjects` to the rows of the query `requests`. Keys are parsed only if the SQL
- * condition `wantsKeys` holds; otherwise the id is the only subject. User data that looks like a
- * claim can add a false subject, but cannot hide a real one. Each `offset 0` keeps a subquery from
- * being inlined, so that its columns are computed once.
+ * condition `wantsKeys` holds, and the row's `subject`, the id of a task to enqueue, is not empty.
+ * User data that looks like a key can add a false subject, but cannot hide a real one. Each
+ * `offset 0` keeps a subquery from being inlined, so that its columns are computed once.
  */
 export function withSubjectsSql(requests: string, wantsKeys = "true"): string {
-  const rests = BEFORE_KEY.map((before) => `nullif(split_part(options, '${before}', 2), '')`);
+  const withText = `select *, case when ${wantsKeys} and subject <> ''
+          then encode(value, 'escape') end as text
+        from (${requests}) r offset 0`;
+  // Only a request from SQL gets `options`: its text from there on.
+  const withOptions = `select *, case when strpos(text, '${OPTIONS}') > 0
+        then split_part(text, '${OPTIONS}', -1) end as options
+      from (${withText}) t offset 0`;
+
+  const fromKeyOn = BEFORE_KEY.map((before) => `nullif(split_part(options, '${before}', 2), '')`);
   const name = `split_part(split_part(left(text, -length(options)), '"name": "', -1), '"', 1)`;
   const fromSql = `array(select ${name} || ' ' || ${digestSql(unescapedSql("given"))}
-    from (select ${stringSql(`coalesce(${rests})`)} as given offset 0) g where given <> '')`;
-  const stored = `split_part(split_part(claim, '"key":"', 2), '"', 1)`;
+    from (select ${stringSql(`coalesce(${fromKeyOn})`)} as given offset 0) g where given <> '')`;
+
+  const claimKey = `split_part(split_part(claim, '"key":"', 2), '"', 1)`;
   const fromTypeScript = `array(select split_part(split_part(text, '"name":"', 2), '"', 1)
-      || ' ' || ${digestSql(`convert_to(${stored}, 'UTF8')`)}
+      || ' ' || ${digestSql(`convert_to(${claimKey}, 'UTF8')`)}
     from unnest((string_to_array(text, '"claim":{'))[2:]) claim)`;
+
   return `select key, modified, number, xid, value,
       array[coalesce(nullif(subject, ''), ${REQUEST_ID})]
         || case when options is not null then ${fromSql}
           when text is not null then ${fromTypeScript} end as subjects
-    from (select *, case when strpos(text, '${OPTIONS}') > 0
-        then split_part(text, '${OPTIONS}', -1) end as options
-      from (select *, case when ${wantsKeys} and subject <> ''
-          then encode(value, 'escape') end as text
-        from (${requests}) r offset 0) t offset 0) o offset 0`;
+    from (${withOptions}) o offset 0`;
 }
 
 /** The expression for the content of a JSON string. `text` begins just after its opening quote. */
@@ -89,7 +92,8 @@ function unescapedSql(text: string): string {
 
 /**
  * Replaces the JSON escapes of `characters` by the octal escapes that `decode(…, 'escape')` reads.
- * `text` comes from `encode(…, 'escape')`, so its backslashes are doubled.
+ * `text` comes from `encode(…, 'escape')`, which doubles backslashes. So a quote is `\"` in the
+ * JSON, `\\"` in `text`, and `\042` in the result.
  */
 function withoutEscapesSql(text: string, characters: readonly string[]): string {
   return characters.reduce((sql, character) => {

@@ -2,18 +2,17 @@
  * The table `requests`, and the SQL functions that fill and empty it.
  *
  * A *request* is a call, such as a signal or cancel, that an application's transaction leaves for a
- * process to carry out. `leave_request` inserts its row. After the commit, `take_in_requests` moves
- * the row to a key of the store. Its `subject` is the id of the task to enqueue, or empty for a
- * signal or cancel. A *deposit* is a plain write that a transaction leaves in the table `inbox`;
- * deposits are moved first. `StoreRequests` in `../../inbox.ts` has the contract.
+ * process to carry out (`../../inbox.ts`). `leave_request` inserts its row, whose `subject` is the
+ * id of the task to enqueue, or empty. After the commit, `take_in_requests` moves the row to a key
+ * of the store. Plain writes of transactions (*deposits*, `inbox.ts`) are moved before it.
  *
  * `s` is the quoted schema, and `head` the newest revision.
  */
 import { REQUEST_PREFIX, REQUESTED_PREFIX } from "../../inbox.ts";
-import { PINNED } from "./common.ts";
+import { FUNCTION_SETTINGS } from "./common.ts";
 import { committedSince, INTAKE } from "./inbox.ts";
 import { requestFunctionsSql } from "./request-functions.ts";
-import { BUSY } from "./tables.ts";
+import { EAGER_VACUUM } from "./tables.ts";
 
 /** The condition that the current transaction has left a request in the schema `s`. */
 export function hasRequestedSql(s: string): string {
@@ -43,13 +42,29 @@ create table ${s}.requests (
   xid xid8 not null default pg_current_xact_id(),
   subject text not null check (octet_length(subject) <= 200),
   value bytea not null
-) ${BUSY};
+) ${EAGER_VACUUM};
 create index on ${s}.requests (xid);
 ${requestRoutinesSql(s)}`;
 }
 
-/** The functions of {@link requestsSql}. */
+/**
+ * The functions of {@link requestsSql}.
+ *
+ * `deposit_requests` lets `deposit` check the server and the transaction, by passing it no rows.
+ * It leaves the requests only if the answer is a transaction id, and not a word such as "again".
+ *
+ * `take_in_requests` chooses a batch, moves the deposits of all keys up to `stop`, and then moves
+ * the batch. `since` is a snapshot whose requests have all been moved, or null.
+ */
 export function requestRoutinesSql(s: string): string {
+  // Starting here skips dead rows. If there are too many new requests to find it, 0 is used.
+  const firstNewNumber = `select case when since is null or count(*) > ${INTAKE.rows} then 0 else min(number) end
+      from (${committedSince(`${s}.requests`, "number")} limit ${INTAKE.rows + 1}) recent`;
+  const batch = `select number from (
+    select number, sum(length(value)) over (order by number) - length(value) as bytes
+    from ${s}.requests where number >= (
+      ${firstNewNumber})
+    order by number limit ${INTAKE.rows}) oldest where bytes < ${INTAKE.bytes}`;
   return `
 create function ${s}.leave_request(subject text, value bytea) returns void language plpgsql as $$
 begin
@@ -71,7 +86,7 @@ end $$;
 
 -- Whether requests have committed since a snapshot. Skips the dead rows of earlier transactions.
 create function ${s}.has_requests(since pg_snapshot) returns boolean
-language plpgsql stable ${PINNED} as $$
+language plpgsql stable ${FUNCTION_SETTINGS} as $$
 begin
   if since is null then return exists (select from ${s}.requests where number > 0); end if;
   return exists (${committedSince(`${s}.requests`)});
@@ -82,12 +97,7 @@ create function ${s}.take_in_requests(inout head bigint, stop bytea, out more bo
 language plpgsql as $$
 declare since pg_snapshot := ${s}.taken_in(); numbers bigint[]; keys bytea[]; vals bytea[];
 begin
-  numbers := array(select number from (
-    select number, sum(length(value)) over (order by number) - length(value) as bytes
-    from ${s}.requests where number >= (
-      select case when since is null or count(*) > ${INTAKE.rows} then 0 else min(number) end
-      from (${committedSince(`${s}.requests`, "number")} limit ${INTAKE.rows + 1}) recent)
-    order by number limit ${INTAKE.rows}) oldest where bytes < ${INTAKE.bytes});
+  numbers := array(${batch});
   select * into head, more from ${s}.take_in(head, '', stop);
   if more then return; end if;
   ${moveSql(s, "numbers")}

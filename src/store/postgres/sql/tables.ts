@@ -10,7 +10,7 @@ export const TABLES_VERSION = 1;
 /** The version of a second marker row, which closes the target of a copy; see `copy-target.ts`. */
 export const COPY_VERSION = 1_000;
 
-/** The table that marks a schema as ours. */
+/** Marks a schema as ours. Its row has the tables' version, and the server that wrote last. */
 export const MARKER_TABLE = "etask_store";
 
 /** A table that inherits from `inbox` and also records each row's transaction; see `inbox.ts`. */
@@ -34,10 +34,10 @@ export const ALL_TABLES: readonly string[] = [...TABLES, INDEXED_INBOX];
  * rows, and runs at full speed. The threshold for analyzing is raised, because by default an idle
  * store would be analyzed every few minutes, which writes WAL.
  */
-export const BUSY = `with (autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_threshold = 1000,
+export const EAGER_VACUUM = `with (autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_threshold = 1000,
   autovacuum_vacuum_cost_delay = 0, vacuum_truncate = off, autovacuum_analyze_threshold = 1000)`;
 
-/** The tables of the schema `s`, a quoted name. They know nothing of tasks. */
+/** The tables of the quoted schema `s`. They know nothing of tasks. */
 export function tablesSql(s: string): string {
   return `
 -- "server" is where the last revision was written, see server().
@@ -51,7 +51,7 @@ create table ${s}.entries (
   modified bigint not null,
   version bigint not null,
   lease bigint
-) ${BUSY};
+) ${EAGER_VACUUM};
 create index on ${s}.entries (lease) where lease is not null;
 
 -- One row for each revision: what it wrote (no value: deleted), and what that replaced.
@@ -60,10 +60,10 @@ create table ${s}.log (
   bytes int not null default 0,
   written ${s}.entries[] not null default '{}',
   replaced ${s}.entries[] not null default '{}'
-) ${BUSY};
+) ${EAGER_VACUUM};
 
 -- The highest row says up to which revision no crash can undo anything.
-create table ${s}.durable (revision bigint not null) ${BUSY};
+create table ${s}.durable (revision bigint not null) ${EAGER_VACUUM};
 create index on ${s}.durable (revision);
 alter table ${s}.durable replica identity full;
 
@@ -82,7 +82,7 @@ create table ${s}.inbox (
   other_keys bytea[] not null,
   other_values bytea[] not null,
   primary key (key, refused_key)
-) ${BUSY};
+) ${EAGER_VACUUM};
 create index on ${s}.inbox ((other_keys[1]));
 
 do $$ begin

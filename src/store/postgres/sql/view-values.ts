@@ -11,8 +11,21 @@ const UNREADABLE = "data_exception or program_limit_exceeded or feature_not_supp
 const HIGH_SURROGATE = String.raw`\\ud[89ab]..`;
 const LOW_SURROGATE = String.raw`\\ud[c-f]..`;
 
-/** The function that parses a record, or returns null. `s` is the quoted schema. */
+/** The milliseconds that `timestamptz` can hold, roughly: from 4400 BC to the year 287,000. */
+const [MS_MIN, MS_MAX] = ["-2e14", "9e15"];
+
+/**
+ * The function that parses a record. `s` is the quoted schema, and `$r$…$r$` a string without
+ * escapes. If the plain parse fails, it repairs the text and tries again, or else returns null:
+ *
+ * 1. If `source` is still null, the bytes could not be decoded. `"café"` then becomes `"caf?"`.
+ * 2. Escapes that `jsonb` refuses are replaced: `"a\u0000"` becomes `"a\ufffd"`.
+ */
 export function parseRecordSql(s: string): string {
+  // Writes backslashes and all bytes beyond ASCII in octal, so "é" is `\303\251`.
+  const asOctal = String.raw`replace(encode(bytes, 'escape'), $r$\\$r$, $r$\134$r$)`;
+  const octalCharacter = String.raw`\\[23]..(?:\\2..)*`;
+  const loneSurrogate = `${HIGH_SURROGATE}(?!${LOW_SURROGATE})|(?<!${HIGH_SURROGATE})${LOW_SURROGATE}`;
   return String.raw`
 create function ${s}.parse_record(bytes bytea) returns jsonb
 language plpgsql immutable strict as $$
@@ -23,11 +36,11 @@ begin
 exception when ${UNREADABLE} then begin
   -- If the database's encoding lacks a character, only ASCII is kept.
   source := coalesce(source, convert_from(decode(regexp_replace(
-    replace(encode(bytes, 'escape'), $r$\\$r$, $r$\134$r$),
-    $r$\\[23]..(?:\\2..)*$r$, '?', 'g'), 'escape'), 'UTF8'));
+    ${asOctal},
+    $r$${octalCharacter}$r$, '?', 'g'), 'escape'), 'UTF8'));
   -- jsonb has no NUL and no lone surrogates. An escaped backslash must not look like their start.
   return regexp_replace(replace(source, $r$\\$r$, $r$\u005c$r$),
-    $r$\\u0000|${HIGH_SURROGATE}(?!${LOW_SURROGATE})|(?<!${HIGH_SURROGATE})${LOW_SURROGATE}$r$,
+    $r$\\u0000|${loneSurrogate}$r$,
     case getdatabaseencoding() when 'UTF8' then $r$\\ufffd$r$ else '?' end, 'gi')::jsonb;
   exception when ${UNREADABLE} then return null; end;
 end $$;
@@ -44,13 +57,13 @@ export function intColumn(json: string): string {
 
 /** Milliseconds since the epoch as `timestamptz`. */
 export function timeColumn(json: string): string {
-  return `case when ${json} between '-2e14' and '9e15'
+  return `case when ${json} between '${MS_MIN}' and '${MS_MAX}'
     then to_timestamp((${json})::float8 / 1000) end`;
 }
 
 /** Milliseconds as `interval`. */
 export function intervalColumn(json: string): string {
-  return `case when ${json} between '0' and '9e15' then (${json})::float8 * interval '1 ms' end`;
+  return `case when ${json} between '0' and '${MS_MAX}' then (${json})::float8 * interval '1 ms' end`;
 }
 
 /** A list as `text[]`, which is empty if there is no list. */

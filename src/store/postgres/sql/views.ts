@@ -1,11 +1,9 @@
 /**
  * # The views `tasks`, `steps` and `schedules`, which users query with SQL
  *
- * The store holds JSON records under keys: `task/{id}#spec` (what was enqueued), `task/{id}#state`
- * (where the task is now; absent at first), `step/{id}#{step}` and `schedule/{name}`. The views
- * parse these into columns. They repeat in SQL how the TypeScript code reads the records, and a
- * test compares the two. Like every read, they show the *durable* revision, the newest that no
- * crash can undo.
+ * The views parse the JSON records at `task/{id}#spec`, `task/{id}#state` (absent at first),
+ * `step/{id}#{step}` and `schedule/{name}`. They repeat in SQL how the TypeScript code reads them,
+ * and a test compares the two. They show the *durable* revision, the newest that no crash can undo.
  *
  * - The views read the tables themselves. Through a function, the user would need rights on them.
  * - `offset 0` keeps a subquery from being inlined, which would parse a record for each column.
@@ -13,7 +11,7 @@
  *   cannot turn an id back into a key, so the functions `task()` and `task_steps()` do that.
  */
 
-import { PINNED } from "./common.ts";
+import { FUNCTION_SETTINGS } from "./common.ts";
 import { resolvedColumns } from "./large-values.ts";
 import {
   errorColumn,
@@ -45,11 +43,13 @@ export function lookupsSql(s: string): string {
   const key = (text: string) => `convert_to(${text}, 'UTF8')`;
   const steps = (start: string, end: string) => `select * from ${s}.steps
   where task_id = $1 and store_key >= ${key(start)} and store_key < ${key(end)}`;
+  const options = (rows: number) => `language sql stable rows ${rows} ${FUNCTION_SETTINGS}`;
+  // The ranges are a task's step records and its child tasks: "%" sorts after "#", "0" after "/".
   return `execute $lookups$
-create function ${s}.task(text) returns setof ${s}.tasks language sql stable rows 1 ${PINNED}
+create function ${s}.task(text) returns setof ${s}.tasks ${options(1)}
 begin atomic select * from ${s}.tasks where store_key = ${key("'task/' || $1 || '#spec'")}; end;
 
-create function ${s}.task_steps(text) returns setof ${s}.steps language sql stable rows 10 ${PINNED}
+create function ${s}.task_steps(text) returns setof ${s}.steps ${options(10)}
 begin atomic ${steps("'step/' || $1 || '#'", "'step/' || $1 || '%'")}
   union all ${steps("'task/' || $1 || '/'", "'task/' || $1 || '0'")}; end;
 $lookups$;
@@ -70,7 +70,7 @@ export function hasOldViewSql(s: string): string {
 /**
  * PL/pgSQL that replaces an outdated view `tasks` in place, so that it keeps its grants, its
  * options and the views on top of it. If a transaction is reading the view, the replacement is
- * skipped until a store is next opened.
+ * skipped until a store is next opened. `patience` keeps the former `lock_timeout` meanwhile.
  */
 export function replaceViewSql(s: string): string {
   return `if ${hasOldViewSql(s)} then
@@ -89,16 +89,25 @@ end if;
 `;
 }
 
-/** The view `tasks`: a row for each spec, including those that still wait in the table `inbox`. */
+/** The view `tasks`: a row for each spec. `stored` is the unparsed state, or null at first. */
 function tasksSql(s: string): string {
   const progress = `${s}.parse_record(${valueAt(s, `'task/' || ${ID} || '#progress'`)})`;
   // When a waiting task is due, as in `task/read/summary.ts`. An `asleep` task waits for one of its
-  // steps, and a `deferred` one for other tasks.
+  // steps, and a `deferred` one for other tasks. One that `calls` an agent has no such time.
   const due = `case when state#>'{asleep,until}' is not null
       then greatest(state#>'{asleep,until}', state->'dueAt')
     when state->'asleep' is not null then null
     when state#>'{deferred,checkAt}' = state->'dueAt' then state#>'{deferred,dueAt}'
     else state->'dueAt' end`;
+  // A workflow that waits in memory notes in its progress until when, and in which attempt.
+  const dueWhileRunning = `(select ${timeColumn("awake->'until'")}
+      from (select ${progress}->'awake' as awake offset 0) p
+      where awake->'takenAt' = state->'takenAt')`;
+  const isNotAcceptedByAgent = "state->'refused' > '0' and state->'attempt' = '0'";
+  // Of several writes for one new key, the store will apply the one with the lowest `refused_key`.
+  const inboxEntries = `select key, value from ${s}.inbox i
+  where not exists (select from ${s}.entries where key = i.key)
+    and not exists (select from ${s}.inbox where key = i.key and refused_key < i.refused_key)`;
   return `
 create view ${s}.tasks as select ${ID} as id, spec->>'name' as name,
   coalesce(state->>'queue', spec->>'queue') as queue,
@@ -113,11 +122,9 @@ create view ${s}.tasks as select ${ID} as id, spec->>'name' as name,
   state->>'worker' as worker,
   ${timeColumn("spec->'createdAt'")} as created_at,
   case when stored is null then ${timeColumn("spec->'dueAt'")}
-    when state->>'state' = 'running' then (select ${timeColumn("awake->'until'")}
-      from (select ${progress}->'awake' as awake offset 0) p
-      where awake->'takenAt' = state->'takenAt')
+    when state->>'state' = 'running' then ${dueWhileRunning}
     when state->'calls' is null then ${timeColumn(due)} end as due_at,
-  case when (state->'refused' > '0' and state->'attempt' = '0') is not true
+  case when (${isNotAcceptedByAgent}) is not true
     then ${timeColumn("state->'takenAt'")} end as started_at,
   case when state->>'state' not in ('pending', 'scheduled', 'running')
     then ${timeColumn("state->'at'")} end as finished_at,
@@ -128,9 +135,7 @@ create view ${s}.tasks as select ${ID} as id, spec->>'name' as name,
   ${errorColumn("coalesce(state#>'{asleep,failing,error}', state->'error')")} as error,
   state->>'reason' as reason, e.key as store_key
 from (${durableEntries(s)}
-  union all select key, value from ${s}.inbox i
-  where not exists (select from ${s}.entries where key = i.key)
-    and not exists (select from ${s}.inbox where key = i.key and refused_key < i.refused_key)) e,
+  union all ${inboxEntries}) e,
   lateral (select ${s}.parse_record(e.value) as spec, ${s}.parse_record(stored) as state, stored
     from (select ${valueAt(s, `'task/' || ${ID} || '#state'`)} as stored offset 0) v offset 0) r
 where ${under("task")} and e.key like '%#spec';
@@ -139,18 +144,14 @@ comment on view ${s}.tasks is 'etask ${TASKS_VERSION}';
 }
 
 /**
- * The view `steps`: the records of steps, and the child tasks that are steps. The last condition
- * hides discarded steps. A step's key has the prefix `_{round}_` once its task has started over,
- * and `_{round}-{n}_` once the step itself was discarded; only the current prefix counts.
+ * The view `steps`: the records of steps, and the child tasks that are steps, with equal columns.
+ *
+ * A step that is to run again gets a new key (`task/steps/forgotten-steps.ts`): `pay` becomes
+ * `_2_pay` in round 2, and `_2-3_pay` after a manual retry. `own` is the key without that prefix.
  */
 function stepsSql(s: string): string {
   const recordAt = (key: string) => `${s}.parse_record(${valueAt(s, key)})`;
-  return `
-create view ${s}.steps as select task_id, coalesce(step->>'name', own) as name,
-  kind, state, child_id, started_at, finished_at, ${timeColumn("step->'until'")} as due_at,
-  result, error, store_key
-from (
-  select ${ID} as task_id, split_part(encode(e.key, 'escape'), '#', 2) as step_key, step,
+  const stepRecords = `select ${ID} as task_id, split_part(encode(e.key, 'escape'), '#', 2) as step_key, step,
     step->>'kind' as kind, case when step->'done' is null then 'open'
       when step->'error' is null then 'done' else 'failed' end as state, null as child_id,
     ${timeColumn("coalesce(step->'firstAt', step->'since', step->'at')")} as started_at,
@@ -160,23 +161,38 @@ from (
       then ${payloadColumn("step->'result'")} end as result,
     ${errorColumn("coalesce(step->'error', step->'failure')")} as error, e.key as store_key
   from (${durableEntries(s)}) e, lateral (select ${s}.parse_record(e.value) as step offset 0) r
-  where ${under("step")} and step->>'kind' <> 'task'
-  union all
-  -- A step that is a task may have no record. The numbered tasks of a map are one step together.
-  select left(id, -1 - length(step_key)), step_key, step, 'task',
+  where ${under("step")} and step->>'kind' <> 'task'`;
+
+  // A child's id is `{parent}/{step key}`. Those of a map end with a number, such as `.00042`.
+  const isNotOfMap = "id !~ '[.][0-9]{5}$'";
+  const childTasks = `select left(id, -1 - length(step_key)), step_key, step, 'task',
     case when finished_at is null then 'open'
       when state = 'succeeded' and step->'error' is null then 'done' else 'failed' end,
     id, created_at, finished_at, result, coalesce(${errorColumn("step->'error'")},
       case when finished_at is not null and state <> 'succeeded' then error end), store_key
   from (select *, split_part(id, '/', -1) as step_key from ${s}.tasks where id like '%/%') t,
     lateral (select ${recordAt("'step/' || parent || '#' || step_key")} as step offset 0) r
-  where parent is not null and coalesce(step->>'kind' = 'task', id !~ '[.][0-9]{5}$')
+  where parent is not null and coalesce(step->>'kind' = 'task', ${isNotOfMap})`;
+
+  // The engine keeps records of its own under these two keys.
+  const isUsersStep = "own <> '~passed' and not (own = 'chunk' and spec ? 'chunk')";
+  // The first round's prefix, `_1_`, is left out of keys.
+  const prefix = "concat('_', coalesce(spec->>'round', '1'), '-' || (spec->'forgot'->>own), '_')";
+  return `
+create view ${s}.steps as select task_id, coalesce(step->>'name', own) as name,
+  kind, state, child_id, started_at, finished_at, ${timeColumn("step->'until'")} as due_at,
+  result, error, store_key
+from (
+  ${stepRecords}
+  union all
+  -- A step that is a task may have no record. The numbered tasks of a map are one step together.
+  ${childTasks}
 ) recorded, lateral (select regexp_replace(step_key, '^_[0-9-]+_', '') as own,
   ${recordAt("'task/' || task_id || '#spec'")} as spec offset 0) r
-where spec is not null and own <> '~passed' and not (own = 'chunk' and spec ? 'chunk')
+where spec is not null and ${isUsersStep}
   -- Records under other keys are those of forgotten steps.
   and step_key = concat(nullif(
-    concat('_', coalesce(spec->>'round', '1'), '-' || (spec->'forgot'->>own), '_'), '_1_'), own);
+    ${prefix}, '_1_'), own);
 `;
 }
 
@@ -201,9 +217,7 @@ where ${under("schedule")} and d is not null;
 `;
 }
 
-/**
- * The condition that the key of the entry `e` begins with `{folder}/`; "0" follows "/" in ASCII.
- */
+/** The condition that the key of the entry `e` begins with `{folder}/`; "0" follows "/". */
 function under(folder: string): string {
   return `e.key >= '${folder}/' and e.key < '${folder}0'`;
 }

@@ -3,11 +3,10 @@
  * transaction has left, and that no process has carried out yet.
  *
  * A request is first a row of the table `requests`, with a sequence `number` and its transaction's
- * `xid`. Then it is *taken in*: moved to the entry `request/{revision}.{number}.{xid}#{subject}`.
- * So most queries here read both tables. The column `subject` is the id of the task to enqueue, or
- * empty for a signal or cancel. The *subjects* by which requests are searched are the task's id,
- * and its name with a key such as that of `unique` (`request-subjects.ts`). `s` is the quoted
- * schema.
+ * `xid`. Then it is *taken in*: moved to the entry `request/{revision}.{number}.{xid}#{id}`. So
+ * most queries here read both tables. That id, the column `subject`, is empty unless the request
+ * enqueues a task. `request-subjects.ts` derives the `subjects`, by which requests are searched.
+ * `s` is the quoted schema, and `offset 0` keeps a subquery from being inlined.
  *
  * compat(data): these queries need no object that the schema of 0.4.0 lacks, and no index. Instead
  * of an index, each process caches the subjects (`../requested-subjects.ts`).
@@ -35,13 +34,16 @@ const IS_REQUEST = `key >= '${start}' and key < '${end}'`;
  * The condition that the table `requests` has ever had a row. Its two indexes have one page each
  * until the first insert, and never shrink.
  */
-export function isUsedSql(s: string): string {
+export function hasHadRowsSql(s: string): string {
   return `pg_indexes_size(to_regclass('${s}.requests')) > 2 * current_setting('block_size')::int`;
 }
 
-/** Like {@link isUsedSql}, but also true if a restore has rebuilt the table and left entries. */
-export function showsUseSql(s: string): string {
-  return `${isUsedSql(s)} or exists (select from ${s}.entries where ${IS_REQUEST})
+/**
+ * The condition that the store has had a request. A restore rebuilds the table, so this also looks
+ * for entries of requests, and for the aliases that they leave under `joined/` ("0" follows "/").
+ */
+export function hasHadRequestsSql(s: string): string {
+  return `${hasHadRowsSql(s)} or exists (select from ${s}.entries where ${IS_REQUEST})
     or exists (select from ${s}.entries where key >= 'joined/' and key < 'joined0')`;
 }
 
@@ -70,7 +72,7 @@ export function isRequestedSql(s: string, keys: string): string {
   // A signal or a cancel has no subject, so its key ends with "#".
   const isChanged = `exists (select from ${s}.entries where ${IS_REQUEST}
     and case when substr(key, length(key)) = '#' then ${REQUEST_ID} in (${ids}) end)`;
-  return `case when (${isUsedSql(s)}) is not true then false
+  return `case when (${hasHadRowsSql(s)}) is not true then false
     when exists (select from (${ids}) i where ${isListed}) then true
     when current_setting('transaction_isolation') = 'serializable' then false
     else ${isChanged} or exists (select from ${s}.requests
@@ -87,12 +89,12 @@ function waitingSql(s: string, rows = `${s}.requests`, condition = "true"): stri
     from ${s}.entries where ${IS_REQUEST} and ${condition}`;
 }
 
-/** Whether one of the revisions so far is not durable yet. */
-function isAheadSql(s: string): string {
+/** The condition that the newest revision is not durable yet, so that reads do not show it. */
+function awaitsFlushSql(s: string): string {
   return `(select max(revision) from ${s}.log) > ${s}.durable_revision()`;
 }
 
-/** The subjects of all waiting requests; see {@link subjectsSql}. */
+/** Selects the subjects of all waiting requests; see {@link subjectsSql}. */
 export function allSubjectsSql(s: string): string {
   return subjectsSql(s, waitingSql(s));
 }
@@ -107,17 +109,18 @@ export function newSubjectsSql(s: string): string {
 
 /**
  * Selects the subjects of each of `requests` as JSON, or null if there are too many. The other
- * columns say when that was read: {@link isAheadSql}, the server, the snapshot, the revision.
+ * columns say when that was read: {@link awaitsFlushSql}, the server, the snapshot, the revision.
  */
 function subjectsSql(s: string, requests: string): string {
+  const newest = newestIn(`${s}.log`);
   return `select case when not exists (select from (${requests}) w offset ${NEW_REQUESTS_MAX})
       then (select coalesce(json_agg(subjects), '[]') from (${withSubjectsSql(requests)}) w) end,
-    ${isAheadSql(s)}, ${s}.server(), pg_current_snapshot()::text, ${newestIn(`${s}.log`)}::text`;
+    ${awaitsFlushSql(s)}, ${s}.server(), pg_current_snapshot()::text, ${newest}::text`;
 }
 
 /**
- * Selects the requests of the query `found` as a JSON array, and {@link isAheadSql}. `more` adds
- * members to each object. Values beyond a total of 16 MiB are null.
+ * Selects the requests of the query `found` as a JSON array, and {@link awaitsFlushSql}. `more`
+ * adds members to each object. Values beyond a total of 16 MiB are null.
  */
 function answerSql(s: string, found: string, more = ""): string {
   return `select (select json_agg(json_build_object('number', number::text, 'xid', xid,
@@ -126,7 +129,7 @@ function answerSql(s: string, found: string, more = ""): string {
     from (select *, row_number() over sorted as n, sum(length(value)) over sorted as bytes
       from (${found}) found
       window sorted as (order by key, number rows unbounded preceding)) sized),
-    ${isAheadSql(s)}`;
+    ${awaitsFlushSql(s)}`;
 }
 
 /**
@@ -135,25 +138,27 @@ function answerSql(s: string, found: string, more = ""): string {
  * - `$1`: a JSON object whose member names are the wanted subjects. It is an object because a
  *   look-up in it needs no join, which outdated statistics could turn into a nested loop.
  * - `$2`: whether any subject has a key, and not just an id.
- * - `$3`: a JSON object that maps a transaction to request numbers. The requests before each of
- *   these are selected too, unless there are more than {@link LARGE}. `reach` is the highest number
- *   for which that was done.
+ * - `$3`: a JSON object that maps a transaction to request numbers, whose predecessors are wanted.
+ *
+ * If transaction 7 has the requests 10, 11 and 12, `{"7": ["11", "12"]}` selects 10 and 11, each
+ * with the `reach` 12. A number with more than {@link LARGE} predecessors is ignored.
  */
 export function searchSql(s: string): string {
-  const reaches = `select jsonb_object_agg(xid, (
+  const numbersByTransaction = `select xid, array_agg(number order by number) as numbers from (${waitingSql(s)}) w
+      where $3::jsonb <> '{}' and $3::jsonb ? xid group by xid`;
+  // In a small transaction, that element is null.
+  const hasFewPredecessors = `(later::bigint > numbers[${LARGE + 1}]) is not true`;
+  const reachByTransaction = `select jsonb_object_agg(xid, (
       select max(later::bigint)::text from jsonb_array_elements_text($3::jsonb -> xid) later
-      where (later::bigint > numbers[${LARGE + 1}]) is not true))
-    from (select xid, array_agg(number order by number) as numbers from (${waitingSql(s)}) w
-      where $3::jsonb <> '{}' and $3::jsonb ? xid group by xid) transactions`;
-  return answerSql(
-    s,
-    `select * from (select *, (${reaches}) ->> xid as reach
+      where ${hasFewPredecessors}))
+    from (${numbersByTransaction}) transactions`;
+  const matches = `select * from (select *, (${reachByTransaction}) ->> xid as reach
       from (${withSubjectsSql(waitingSql(s), "$2::boolean")}) w offset 0) w
       where $1::jsonb ?| subjects or number < reach::bigint
-      order by key, number limit ${FOUND_MAX + 1}`,
-    `, 'subjects', subjects, 'reach', reach,
-      'newest', (select max(number)::text from (${waitingSql(s)}) w)`,
-  );
+      order by key, number limit ${FOUND_MAX + 1}`;
+  const members = `, 'subjects', subjects, 'reach', reach,
+      'newest', (select max(number)::text from (${waitingSql(s)}) w)`;
+  return answerSql(s, matches, members);
 }
 
 /**
@@ -161,24 +166,22 @@ export function searchSql(s: string): string {
  * transaction first. `$1` lists transactions to leave out.
  */
 export function behindLargeSql(s: string): string {
-  return answerSql(
-    s,
-    `with sizes as materialized (
+  const requests = `with sizes as materialized (
       select xid, count(*) as size, min(number) as first from (${waitingSql(s)}) w group by xid
     ), chosen as materialized (
       select * from sizes where first > (select min(first) from sizes where size > ${LARGE})
         and xid not in (select encode(unnest($1::bytea[]), 'escape'))
       order by size, first limit ${INTAKE.rows}
     ) select w.* from (${waitingSql(s)}) w join chosen c using (xid)
-      where exists (select from chosen) order by c.size, c.first, w.number limit ${INTAKE.rows}`,
-  );
+      where exists (select from chosen) order by c.size, c.first, w.number limit ${INTAKE.rows}`;
+  return answerSql(s, requests);
 }
 
 /**
  * Takes in the requests with these numbers before older ones. Plain writes in the table `inbox`
  * must go first, so if one call of `take_in` does not empty that table, no request is moved.
  */
-export function takeAheadSql(s: string, numbers: readonly string[]): string {
+export function takeInAheadSql(s: string, numbers: readonly string[]): string {
   return `set transaction isolation level read committed;
 do $$ declare head bigint := ${s}.lock(); more boolean; keys bytea[]; vals bytea[]; begin
   select * into head, more from ${s}.take_in(head, '', ${KEYS_END});
