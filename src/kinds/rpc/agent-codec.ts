@@ -38,17 +38,14 @@ export class AgentCodec {
 
   /**
    * Checks that the codec can decode the input of a call's task, and remembers the task's codec
-   * context. `promised` is the result, if any, that the agent stored for this call before a reboot.
-   * It is returned decoded.
+   * context. Returns `storedResult` decoded: the result, if any, that was stored before a reboot.
    *
    * @throws DecodeFailedError (`DECODE_FAILED`), or the store's error.
    */
-  async check({ task, fence }: CallRequest, promised: unknown): Promise<unknown> {
-    // `fence` is the store revision at which the attempt began, so a read since then is fresh
-    // enough.
+  async check({ task, fence }: CallRequest, storedResult: unknown): Promise<unknown> {
     const spec = fieldsIn((await getSince(this.store, taskKey(task, "spec"), fence))?.value);
     await this.#coder.decode(spec.input);
     remember(this.#tasks, task, contextOf(spec), TASKS_REMEMBERED);
-    return this.#coder.decode(promised);
+    return this.#coder.decode(storedResult);
   }
 }

@@ -1,7 +1,4 @@
-/**
- * A thin wrapper around a gRPC client, with which a process calls a method of an agent, cancels a
- * call, or asks for the agent's health.
- */
+/** Wraps the gRPC client with which a process calls an agent, or asks for its health. */
 import { type Client, type ClientReadableStream, Metadata } from "@grpc/grpc-js";
 import type { MethodDefinition } from "@grpc/proto-loader";
 import type { Runtime } from "../../base/async/loop.ts";
@@ -41,7 +38,6 @@ export class AgentConnection implements Disposable {
     this.#client = dial(address, tls);
   }
 
-  /** Calls a method; the stream reports its progress and its end. */
   call(request: CallRequest): ClientReadableStream<CallEvent> {
     const { path, requestSerialize, responseDeserialize } = AGENT_SERVICE.Call;
     return this.#client.makeServerStreamRequest(
@@ -64,7 +60,7 @@ export class AgentConnection implements Disposable {
     return this.#unaryRequest(AGENT_SERVICE.Health, {}, clock, timeoutMs);
   }
 
-  /** Closes the connection; calls under way fail. */
+  /** Calls under way fail. */
   close(): void {
     this.#client.close();
   }
@@ -88,10 +84,7 @@ export class AgentConnection implements Disposable {
         request,
         new Metadata(),
         { deadline },
-        (error, response) => {
-          if (response === undefined) reject(error);
-          else resolve(response);
-        },
+        (error, response) => (response === undefined ? reject(error) : resolve(response)),
       );
     });
   }

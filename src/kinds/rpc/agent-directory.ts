@@ -6,10 +6,8 @@
  * keeps watching for {@link KEEP_IDLE_MS} after its last user, so that successive calls need no new
  * listing. Then it drops its agents and closes their connections.
  *
- * A *life* is one run of an agent, identified by a random `incarnation`. Each life is one
- * `KnownAgent`, through which running calls learn that the agent's key is gone (`vanish`) or that a
- * new life has taken its name (`replace`). An agent whose key is gone stays in the directory until
- * this process's calls to it have ended.
+ * Each run of an agent has a random `incarnation`, and its own `KnownAgent`. An agent whose key is
+ * deleted stays in the directory until this process's calls to it have ended.
  *
  * While the store is away, the directory stays as it was: an agent that cannot reach the store
  * keeps its lease for a while, and calls under way do not need the store. When the store is closed,
@@ -45,12 +43,12 @@ export class AgentDirectory {
    * this directory was created is dated at its creation.
    */
   lostAt: number = Number.NEGATIVE_INFINITY;
+  isListed = false;
   readonly #store: Store;
   readonly #agents = new Map<string, KnownAgent>();
   #users = 0;
   /** Stops the watch; `undefined` while there is none. */
   #following: AbortController | undefined;
-  #isListed = false;
   #changed: Deferred<void> = createDeferred<void>();
   #cancelIdleTimer: CancelTimer = () => {};
 
@@ -66,53 +64,46 @@ export class AgentDirectory {
 
   /** Returns the shared directory of a store, and creates it with `runtime` on the first call. */
   static of(store: Store, runtime: DialRuntime = REAL_RUNTIME): AgentDirectory {
-    const known = directories.get(store);
-    if (known) return known;
+    const existing = directories.get(store);
+    if (existing) return existing;
     const directory = new AgentDirectory(store, runtime);
     directories.set(store, directory);
     return directory;
   }
 
-  /** Whether the agents have been listed. */
-  get known(): boolean {
-    return this.#isListed;
+  /** @throws StoreUnavailableError after 10 s, or the reason of `signal` if that aborts first. */
+  async untilListed(signal?: AbortSignal): Promise<void> {
+    if (this.isListed) return;
+    if (await this.waitFor(() => this.isListed, LISTING_TIMEOUT_MS, signal)) return;
+    signal?.throwIfAborted();
+    throw new StoreUnavailableError("The agents could not be listed in time.", "no");
   }
 
-  /**
-   * Resolves when the agents have been listed.
-   *
-   * @throws StoreUnavailableError (`STORE_UNAVAILABLE`) when that takes too long.
-   * @throws the reason of `signal` when that aborts first.
-   */
-  async listed(signal?: AbortSignal): Promise<void> {
+  /** Calls `find` after each change, for `ms` at most, until it finds something. Returns that. */
+  async waitFor<T>(find: () => T, ms: number, signal?: AbortSignal): Promise<T> {
     const { clock } = this.runtime;
-    const until = clock.monotonic() + LISTING_TIMEOUT_MS;
-    while (!this.#isListed) {
-      signal?.throwIfAborted();
-      const ms = until - clock.monotonic();
-      if (ms <= 0) throw new StoreUnavailableError("The agents could not be listed in time.", "no");
-      await within(this.changed, { ms, clock, signals: signal ? [signal] : [] });
+    const until = clock.monotonic() + ms;
+    for (;;) {
+      const found = find();
+      const leftMs = until - clock.monotonic();
+      if (found || leftMs <= 0 || signal?.aborted) return found;
+      await within(this.changed, { ms: leftMs, clock, signals: signal ? [signal] : [] });
     }
   }
 
-  /** Follows the agents until the returned function is called. */
+  /** Follows the agents until the returned function is called, which must happen once. */
   use(): () => void {
     this.#users += 1;
     this.#cancelIdleTimer();
     this.#following ??= this.#follow();
-    let used = true;
     return () => {
-      if (!used) return;
-      used = false;
       this.#users -= 1;
       if (this.#users > 0) return;
       this.#cancelIdleTimer = this.runtime.clock.after(KEEP_IDLE_MS, () => this.close());
     };
   }
 
-  /**
-   * The agents that have this name or match this selector. Callers check whether they are `open`.
-   */
+  /** The agents that have this name or match this selector, whether callable or not. */
   find(choice: string | NodeSelector): readonly KnownAgent[] {
     if (typeof choice === "string") {
       const agent = this.#agents.get(choice);
@@ -124,30 +115,28 @@ export class AgentDirectory {
   /** The agent with this name, if it has a key now. */
   get(name: string): KnownAgent | undefined {
     const agent = this.#agents.get(name);
-    return agent?.gone.aborted ? undefined : agent;
+    return agent?.hasKey ? agent : undefined;
   }
 
   /**
-   * Returns one particular life of an agent, so that a worker can reconnect to a call that this
-   * life has accepted. If its key is gone, a placeholder with the given address is created. Returns
-   * `undefined` if another life is now registered under the name.
-   *
-   * This counts as a call in progress: the caller must call the agent's `end()` afterwards.
+   * Returns the run of an agent that has accepted a call, so that a worker can reconnect to it. If
+   * its key is gone, a placeholder with the given address is created. Returns `undefined` if
+   * another run is now registered under the name. Call the agent's `endCall` afterwards.
    */
-  lifeOf(
+  beginCallAt(
     name: string,
-    life: Pick<AgentRecord, "incarnation" | "address" | "tls">,
+    run: Pick<AgentRecord, "incarnation" | "address" | "tls">,
   ): KnownAgent | undefined {
     let agent: KnownAgent | undefined = this.#agents.get(name);
-    if (agent?.record.incarnation !== life.incarnation) {
+    if (agent?.record.incarnation !== run.incarnation) {
       if (this.get(name)) return undefined;
-      agent?.replace();
-      const record = { ...life, labels: {}, methods: [], ttlMs: 0, keeps: true };
+      agent?.noteReplaced();
+      const record = { ...run, labels: {}, methods: [], ttlMs: 0, keeps: true };
       agent = new KnownAgent(name, 0, record as unknown as AgentRecord, this.runtime);
-      agent.vanish();
+      agent.noteKeyDeleted();
       this.#agents.set(name, agent);
     }
-    agent.calls += 1;
+    agent.beginCall();
     return agent;
   }
 
@@ -160,7 +149,7 @@ export class AgentDirectory {
   close(): void {
     this.#following?.abort();
     this.#following = undefined;
-    this.#isListed = false;
+    this.isListed = false;
     for (const agent of this.#agents.values()) agent.retire();
     this.#agents.clear();
   }
@@ -186,12 +175,11 @@ export class AgentDirectory {
     return following;
   }
 
-  /** Replaces the contents of the directory with a complete listing. */
   #reset(entries: readonly Entry[]): void {
-    const seen = new Set(entries.map(({ key }) => nameOfKey(key)));
-    for (const name of [...this.#agents.keys()]) if (!seen.has(name)) this.#remove(name);
+    const names = new Set(entries.map(({ key }) => nameOfKey(key)));
+    for (const name of [...this.#agents.keys()]) if (!names.has(name)) this.#remove(name);
     for (const entry of entries) this.#put(entry);
-    this.#isListed = true;
+    this.isListed = true;
     this.#notify();
   }
 
@@ -203,26 +191,26 @@ export class AgentDirectory {
     if (events.length > 0) this.#notify();
   }
 
-  /** Applies a written key: updates the known life, or replaces it if the incarnation differs. */
+  /** Applies a written key: updates the known agent, or replaces it if the incarnation differs. */
   #put(entry: Entry): void {
     const name = nameOfKey(entry.key);
     const record = agentIn(entry);
-    const known = this.#agents.get(name);
-    if (record && known?.record.incarnation === record.incarnation) {
-      known.see(entry.modRevision, record);
+    const existing = this.#agents.get(name);
+    if (record && existing?.record.incarnation === record.incarnation) {
+      existing.updateRecord(entry.modRevision, record);
       return;
     }
     this.#agents.delete(name);
     if (record)
       this.#agents.set(name, new KnownAgent(name, entry.modRevision, record, this.runtime));
-    known?.replace();
+    existing?.noteReplaced();
   }
 
-  /** Marks an agent whose key was deleted as gone, and drops all gone agents without calls. */
+  /** Applies a deleted key, and drops all agents that have neither a key nor calls. */
   #remove(name: string): void {
-    this.#agents.get(name)?.vanish();
+    this.#agents.get(name)?.noteKeyDeleted();
     for (const [each, agent] of this.#agents) {
-      if (!agent.gone.aborted || agent.calls > 0) continue;
+      if (agent.hasKey || agent.openCalls > 0) continue;
       this.#agents.delete(each);
       agent.retire();
     }

@@ -2,13 +2,11 @@
  * An agent's side of a drain. An operator drains a node so that it finishes its calls and gets no
  * new ones, except those of tasks with the option `whileDrained`.
  *
- * The agent publishes its state in its own key in the store. While it is drained, the key shows no
- * free slots, so the Beat does not queue the ordinary tasks that wait for this agent. The key also
- * shows whether the last call has ended, and how many `whileDrained` tasks the agent would accept.
- * Each write of the key makes the Beat look for waiting `whileDrained` tasks.
+ * While it is drained, the agent's key shows no free slots, so the Beat does not queue the ordinary
+ * tasks that wait for it. The key also shows whether the last call has ended, and how many
+ * `whileDrained` tasks the agent would accept. Each write of it makes the Beat look for those.
  *
- * The agent reads `whileDrained` from the stored task, not from the request, so the option works
- * whichever version the calling worker has.
+ * The agent reads `whileDrained` from the stored task, so that it works with any calling worker.
  */
 import { type Runtime, runLoop } from "../../base/async/loop.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";

@@ -187,10 +187,7 @@ const ADDRESS = /^(?:\[([0-9A-Fa-f:.]+)\]|([^\s:/[\]]+)):(\d{1,5})$/;
  * The address that the agent publishes for workers. It defaults to the listening address, unless
  * that is a wildcard such as `0.0.0.0`, to which no other host can connect.
  */
-function advertiseOf(
-  given: string | undefined,
-  listen: HostPort,
-): ResolvedAgentOptions["advertise"] {
+function advertiseOf(given: string | undefined, listen: HostPort) {
   if (given !== undefined) {
     requireText("advertise", given, 300);
     // A host alone uses the port of the address.

@@ -1,8 +1,4 @@
-/**
- * The gRPC server of an agent. It listens on the configured address, passes the requests `Call`,
- * `Cancel` and `Health` to the agent's handlers, and picks up renewed TLS certificates without a
- * restart.
- */
+/** The gRPC server of an agent. It picks up renewed TLS certificates without a restart. */
 
 import type { Http2Server, ServerHttp2Session } from "node:http2";
 import type { SecureContextOptions } from "node:tls";

@@ -2,21 +2,17 @@
  * An agent is a process on a node that serves methods to tasks over gRPC. This file connects its
  * components and manages its start and stop; `CallDispatcher` handles the calls themselves.
  *
- * To start, the agent listens first and then registers its *presence*, a leased key in the store
- * with its name and address. So whoever finds the key can call the agent. A *life* is one run of
- * the agent, identified by a random `incarnation`. If the lease is lost, the methods keep running
- * and the agent registers again as the same life. Only if another agent has taken the name
- * meanwhile does it abort its methods; it serves again, as a new life, once the name is free. If
- * the store loses writes in a restore, the methods keep running too.
+ * 1. `start` listens first, and then registers a leased key with the agent's name and address (its
+ *    presence). So whoever finds the key can call the agent.
+ * 2. `#stayRegistered` registers again whenever the lease is lost, while the methods keep running.
+ *    Only if another agent has taken the name meanwhile are they aborted. The agent then serves
+ *    again, under a new `incarnation`, once the name is free.
+ * 3. `#shutDown` refuses new calls, lets running ones continue for the time `drain`, and aborts the
+ *    rest. It then stores the outcomes that no worker has confirmed.
+ * 4. `#close` removes the key and closes the server. If the process dies, the lease expires.
  *
- * To stop, the agent refuses new calls, lets running calls continue for the time `drain`, aborts
- * the rest and waits {@link STOP_WAIT_MS} for them. It then stores the results that no worker has
- * confirmed, removes its presence and closes the server. If the process dies instead, the lease
- * expires.
- *
- * A method that ignores the abort keeps its call, and so its task keeps its concurrency permits.
- * `stop` resolves anyway, but the presence and the server stay until the last such method ends.
- * They do not keep the process alive, and if it exits first, those calls are lost.
+ * A method that ignores the abort keeps its call, and so its task keeps its permits. `stop`
+ * resolves anyway, but step 4 waits for that method, without keeping the process alive.
  */
 
 import { hostname } from "node:os";
@@ -47,7 +43,6 @@ import { confirmCaller } from "../../task/nodes/callers.ts";
 import { type Enrolment, enrolNode, followDrain, isDrained } from "../../task/nodes/nodes.ts";
 import { LayoutMonitor } from "../../task/processes/layout-monitor.ts";
 import { reportLosses } from "../../task/processes/loss-report.ts";
-import { isIdleOrder } from "../../task/read/live-agents.ts";
 import { LAYOUT_MAX } from "../../task/records/meta.ts";
 import { AgentCodec } from "./agent-codec.ts";
 import { type Dial, dialByGrpc } from "./agent-connection.ts";
@@ -62,20 +57,18 @@ import { type AgentHandlers, type AgentServer, type Listen, listenByGrpc } from 
 import { CallDispatcher } from "./call-dispatcher.ts";
 import { CallRecorder } from "./call-recorder.ts";
 import { CallRecovery } from "./call-recovery.ts";
-import { CapacityReporter } from "./capacity-reporter.ts";
+import { CapacityReporter, type ReportingAgent } from "./capacity-reporter.ts";
 import { type AgentPresence, certificateOf, newIncarnation, register } from "./presence.ts";
 import { PROTOCOL } from "./protocol.ts";
 import { Restarts } from "./restarts.ts";
 import { AgentNameTakenError } from "./rpc-errors.ts";
-import { StrayCalls } from "./stray-calls.ts";
+import { LostCalls } from "./stray-calls.ts";
 import { isCallWanted } from "./task-wanted.ts";
 import { Waitlist } from "./waitlist.ts";
 
 /** How long to wait for handlers that were told to stop. */
 const STOP_WAIT_MS = 5_000;
-/**
- * Longest wait to publish that the agent is leaving, so that a store outage cannot block a stop.
- */
+/** Longest wait to publish that the agent is leaving, so that an outage cannot block a stop. */
 const LEAVE_MS = 2_000;
 const TIDY_MS = 30_000;
 
@@ -94,39 +87,38 @@ export class Agent implements AsyncDisposable {
   readonly #recorder: CallRecorder;
   /** Writes those records again after the store has lost writes, as in a restore. */
   readonly #recovery: CallRecovery;
-  /** Looks after methods that still run although their calls were recorded as lost meanwhile. */
-  readonly #strays: StrayCalls;
-  #stopLossReports: ReturnType<typeof reportLosses> | undefined;
+  /** Watches methods that still run although their calls were recorded as lost meanwhile. */
+  readonly #lostCalls: LostCalls;
   readonly #drain: AgentDrain;
   /** Measures whether the host has spare capacity for idle tasks. */
   readonly #headroom: NodeHeadroom;
   /** Detects that this process was frozen a moment ago. */
   readonly #standstill: Standstill;
   readonly #capacityReporter = new CapacityReporter();
-  /** Aborts when the agent begins to stop. */
-  readonly #stop = new AbortController();
-  /** Aborts at the very end of a stop, and ends the remaining retries of store writes. */
-  readonly #left = new AbortController();
+
+  // Set by the start, and by each registration.
   #server: AgentServer | undefined;
   #presence: AgentPresence | undefined;
-  /**
-   * The stored notes of methods that announced a reboot, by which their calls succeed afterwards.
-   */
+  /** The records of methods that announced a reboot, by which their calls succeed afterwards. */
   #restarts: Restarts | undefined;
-  /** Whether its role in the store lets it record calls. */
   #mayRecord = false;
   /** Aborts at the next registration, which may change `#mayRecord`. */
-  #registered = new AbortController();
+  #nextRegistration = new AbortController();
   #hasEnrolled = false;
-  #missingFile: PackageReplacedError | undefined;
   #loops: Promise<unknown> | undefined;
-  #forgetSignals = () => {};
-  #stopped: Promise<void> | undefined;
+  #stopLossReports: ReturnType<typeof reportLosses> | undefined;
+  #removeSignalHandlers = () => {};
+
+  /** Abort at the beginning of steps 3 and 4. Store writes are retried until the second. */
+  readonly #stopping = new AbortController();
+  readonly #closing = new AbortController();
+  #shutdown: Promise<void> | undefined;
+  #packageError: PackageReplacedError | undefined;
 
   /** @internal Use {@link serveAgent}. */
-  constructor(options: ResolvedAgentOptions, opened: Store, dial: Dial) {
+  constructor(options: ResolvedAgentOptions, rawStore: Store, dial: Dial) {
     const { name, clock, random, methods, callsMax, callerGraceMs: graceMs } = options;
-    const codec = new AgentCodec(withCheckedWatches(opened, clock), options.codec, clock);
+    const codec = new AgentCodec(withCheckedWatches(rawStore, clock), options.codec, clock);
     const { store } = codec;
     this.name = name;
     this.#options = options;
@@ -135,7 +127,8 @@ export class Agent implements AsyncDisposable {
     this.#dial = dial;
     this.#standstill = new Standstill(clock);
     this.#waitlist = new Waitlist(store, name, capabilitiesOf(options), clock);
-    const [address, giveUp] = [() => this.address, this.#left.signal];
+    const address = () => this.address;
+    const giveUp = this.#closing.signal;
     this.#recorder = new CallRecorder({ store, agent: name, address, clock, random, giveUp });
     this.#drain = new AgentDrain(store, options);
     this.#headroom = new NodeHeadroom({ clock, random }, options.idle, () => {
@@ -148,7 +141,7 @@ export class Agent implements AsyncDisposable {
       clock,
       random,
       graceMs,
-      stopping: this.#stop.signal,
+      stopping: this.#stopping.signal,
       waitlist: this.#waitlist,
       recorder: this.#recorder,
       drain: this.#drain,
@@ -157,10 +150,10 @@ export class Agent implements AsyncDisposable {
       codec,
       restarts: () => this.#restarts,
       isWanted: (call) => isCallWanted(store, call),
-      confirm: (request) => confirmCaller(store, name, request),
-      wasAway: () => this.#standstill.lately,
-      refused: () => this.#capacityReporter.notify(),
-      freed: () => this.#capacityReporter.freed(),
+      confirmCaller: (request) => confirmCaller(store, name, request),
+      wasFrozen: () => this.#standstill.lately,
+      onRefusal: () => this.#capacityReporter.notify(),
+      onCallEnd: () => this.#capacityReporter.noteFreeSlot(),
     });
     this.#recovery = new CallRecovery({
       clock,
@@ -168,52 +161,43 @@ export class Agent implements AsyncDisposable {
       graceMs,
       dispatcher: this.#dispatcher,
       recorder: this.#recorder,
-      records: () => this.#mayRecord,
-      report: async () => this.#presence?.report({ recalls: this.#recovery.recalls }) ?? false,
+      mayRecord: () => this.#mayRecord,
+      report: (recalls) => this.#report({ recalls }),
     });
-    this.#strays = new StrayCalls({
-      store,
-      agent: name,
-      clock,
-      random,
-      report: async (strays) => this.#presence?.report({ strays }) ?? false,
-    });
+    this.#lostCalls = new LostCalls(store, name, options, (strays) => this.#report({ strays }));
   }
 
   /** @internal Listens and registers. If that fails, the agent has stopped. */
   async start(listen: Listen): Promise<this> {
-    const [options, dispatcher, stop] = [this.#options, this.#dispatcher, this.#stop.signal];
-    const renewed = () => void this.#presence?.report(certificateOf(options)).catch(() => {});
+    const [options, stop] = [this.#options, this.#stopping.signal];
     const stopListening = this.#store.epochs?.onLoss(() => this.#recovery.noteLoss());
-    if (stopListening) onAbort(this.#left.signal, stopListening);
+    if (stopListening) onAbort(this.#closing.signal, stopListening);
     this.#stopLossReports = reportLosses(this.#store, options, () => true);
     try {
-      this.#server = await listen({ ...handlersOf(dispatcher), renewed }, options, stop);
+      this.#server = await listen(this.#handlers(), options, stop);
       await this.#layout.open();
       await this.#registerFirst();
     } catch (error) {
       await this.stop().catch(() => {});
       throw error;
     }
-    const report = async (what: Parameters<AgentPresence["report"]>[0]) => {
-      await this.#presence?.report(what);
-    };
-    const waits = async () => {
-      const first = await this.#waitlist.read();
-      return first === undefined ? first : isIdleOrder(first) ? "idle" : "ordinary";
+    const capacity: ReportingAgent = {
+      slots: this.#dispatcher,
+      report: (changes) => this.#report(changes),
+      firstWaiting: () => this.#waitlist.read(),
     };
     this.#loops = Promise.all([
       this.#stayRegistered(),
       runLoop("drain", options, stop, () => this.#followDrain()),
       runLoop("drain", options, stop, () => this.#tidyWaitlist(stop)),
-      this.#capacityReporter.run({ slots: dispatcher, report, waits }, options, stop),
+      this.#capacityReporter.run(capacity, options, stop),
       this.#drain.run(() => this.#reportDrained(), stop),
       this.#headroom.run(stop),
     ]);
     // Also while the agent stops, because its methods may go on for long.
-    void this.#recovery.run(this.#left.signal);
-    void this.#strays.run(this.#left.signal);
-    this.#forgetSignals = leaveAtSignals(options.clock, () => this.stop());
+    void this.#recovery.run(this.#closing.signal);
+    void this.#lostCalls.run(this.#closing.signal);
+    this.#removeSignalHandlers = leaveAtSignals(options.clock, () => this.stop());
     const stopWatching = this.#layout.onNewer(() => void this.stop().catch(() => {}));
     onAbort(stop, stopWatching);
     return this;
@@ -229,7 +213,7 @@ export class Agent implements AsyncDisposable {
     return this.#dispatcher.running;
   }
 
-  /** Identifies the registered life; changes if another agent had taken the name. */
+  /** Identifies this run of the agent; changes if another agent had taken the name. */
   get incarnation(): string {
     return this.#dispatcher.incarnation;
   }
@@ -246,8 +230,8 @@ export class Agent implements AsyncDisposable {
     requireKnownKeys("agent.stop", options, ["drain"]);
     const { drain } = options;
     const drainMs = drain === undefined ? this.#options.drainMs : drainMsOf(drain);
-    this.#stopped ??= this.#end(drainMs);
-    return this.#stopped;
+    this.#shutdown ??= this.#shutDown(drainMs);
+    return this.#shutdown;
   }
 
   /**
@@ -264,9 +248,9 @@ export class Agent implements AsyncDisposable {
     // Its error is thrown below.
     const stop = () => void this.stop().catch(() => {});
     await stoppedBySignals(this.#options.clock, stop, options.signal, async () => {
-      await aborted(this.#stop.signal);
+      await aborted(this.#stopping.signal);
       await this.stop();
-      const error = this.#missingFile ?? this.#layout.error;
+      const error = this.#packageError ?? this.#layout.error;
       if (error) throw error;
     });
   }
@@ -275,9 +259,26 @@ export class Agent implements AsyncDisposable {
     return this.stop();
   }
 
-  /** Registers again each time the lease is lost, until the agent stops. */
+  #handlers(): AgentHandlers {
+    const dispatcher = this.#dispatcher;
+    return {
+      call: (stream) => dispatcher.admit(stream),
+      cancel: (request) => ({ found: dispatcher.cancel(request) }),
+      health: () => {
+        const { incarnation, isAccepting: serving, running } = dispatcher;
+        return { protocol: PROTOCOL, incarnation, serving, running, version: VERSION };
+      },
+      renewed: () => void this.#presence?.report(certificateOf(this.#options)).catch(() => {}),
+    };
+  }
+
+  /** Updates the agent's key. Resolves to false if the agent is not registered. */
+  async #report(changes: Parameters<AgentPresence["report"]>[0]): Promise<boolean> {
+    return this.#presence?.report(changes) ?? false;
+  }
+
   async #stayRegistered(): Promise<void> {
-    const stop = this.#stop.signal;
+    const stop = this.#stopping.signal;
     while (!stop.aborted) {
       const { lost } = (this.#presence as AgentPresence).session;
       await aborted(AbortSignal.any([lost, stop]));
@@ -286,11 +287,11 @@ export class Agent implements AsyncDisposable {
       await runLoop("agent", this.#options, stop, () =>
         this.#register(this.#dispatcher.incarnation).catch((error: unknown) => {
           if (error instanceof AgentNameTakenError) this.#onNameTaken(error);
-          if (error instanceof PackageReplacedError) this.#endWithoutFiles(error);
+          if (error instanceof PackageReplacedError) this.#onPackageReplaced(error);
           throw error;
         }),
       );
-      this.#noteReturn();
+      this.#lostCalls.watch(this.#dispatcher.begunCalls);
     }
   }
 
@@ -302,28 +303,25 @@ export class Agent implements AsyncDisposable {
   async #registerFirst(): Promise<void> {
     const incarnation = newIncarnation(this.#options.random);
     let hasServed = false;
-    const mustGoOn = (error: unknown) => {
-      hasServed ||= !this.#dispatcher.isIdle || !this.#recorder.isSettled;
+    const mustRetry = (error: unknown) => {
+      hasServed ||= !this.#dispatcher.isEmpty || !this.#recorder.isSettled;
       return hasServed && isUnavailable(error);
     };
     const register = () => this.#register(incarnation);
-    await untilAnswered(register, this.#options, this.#stop.signal, mustGoOn);
-    if (hasServed) this.#noteReturn();
+    await untilAnswered(register, this.#options, this.#stopping.signal, mustRetry);
+    if (hasServed) this.#lostCalls.watch(this.#dispatcher.begunCalls);
   }
 
-  /** After time without a lease, has the running calls checked for those that were given up. */
-  #noteReturn(): void {
-    this.#strays.noteReturn(this.#dispatcher.begun);
-  }
-
-  /** Writes the presence. The callback `open` prepares for calls, and returns fields to publish. */
+  /** Waits until the name is free, prepares for calls, and writes the agent's key. */
   async #register(incarnation: string): Promise<void> {
     const { name: agent, address } = this;
     let free = 0;
-    const open = async () => {
+    const prepare = async () => {
       const enrolment = await this.#enrolNode();
-      if (!this.#dispatcher.open) await this.#open(incarnation);
-      free = this.#dispatcher.free === 0 ? 0 : this.#dispatcher.callsMax;
+      if (!this.#dispatcher.isAccepting) await this.#startAccepting(incarnation);
+      // A new key says only whether the agent is full. If tasks wait, the exact number follows.
+      const isFull = this.#dispatcher.free === 0;
+      free = isFull ? 0 : this.#dispatcher.callsMax;
       const { recalls } = this.#recovery;
       return {
         free,
@@ -331,19 +329,18 @@ export class Agent implements AsyncDisposable {
         ...(recalls.length > 0 && { recalls }),
       };
     };
-    const life = { address, incarnation, dial: this.#dial };
-    this.#presence = await register(this.#store, this.#options, life, open);
-    this.#registered.abort();
-    this.#registered = new AbortController();
-    this.#capacityReporter.renewed(free);
-    this.#capacityReporter.freed();
+    const identity = { address, incarnation, dial: this.#dial };
+    this.#presence = await register(this.#store, this.#options, identity, prepare);
+    this.#nextRegistration.abort();
+    this.#nextRegistration = new AbortController();
+    this.#capacityReporter.noteNewKey(free);
     if (this.#dispatcher.isDrained) this.#drain.changed();
     publish("etask:agent:registered", { agent, incarnation, address });
   }
 
   /**
-   * Writes the node's permanent record, which outlasts the lease. Returns `undefined` if the store
-   * denies the agent the permissions that it needs in order to record calls.
+   * Writes the node's permanent record, which hasRunningMethods the lease. Returns `undefined` if
+   * the store denies the agent the permissions that it needs in order to record calls.
    */
   async #enrolNode(): Promise<Enrolment | undefined> {
     const { name, clock } = this.#options;
@@ -352,36 +349,38 @@ export class Agent implements AsyncDisposable {
     const enrolment = await enrolNode(this.#store, name, node, !this.#hasEnrolled);
     this.#hasEnrolled = true;
     this.#mayRecord = enrolment !== undefined;
-    this.#waitlist.expects = this.#mayRecord;
+    this.#waitlist.mayReadExpected = this.#mayRecord;
     return enrolment;
   }
 
   /**
    * Loads the agent's stored state and begins to accept calls. The state is read this late because
-   * a previous life could still change it for as long as that life had the name.
+   * a previous run could still change it for as long as that run had the name.
    */
-  async #open(incarnation: string): Promise<void> {
+  async #startAccepting(incarnation: string): Promise<void> {
     const [store, dispatcher, { name, clock }] = [this.#store, this.#dispatcher, this.#options];
     dispatcher.isDrained = this.#mayRecord && (await isDrained(store, name));
-    this.#restarts = await Restarts.read(store, name, this.#mayRecord);
-    this.#restarts.forgetEnded(clock, this.#stop.signal);
+    const restarts = new Restarts(store, name, this.#mayRecord);
+    await restarts.loadInherited();
+    this.#restarts = restarts;
+    void restarts.runCleanup(clock, this.#stopping.signal);
     await this.#waitlist.read();
     dispatcher.incarnation = incarnation;
-    dispatcher.open = !this.#stop.signal.aborted;
+    dispatcher.isAccepting = !this.#stopping.signal.aborted;
   }
 
   /** Tells the dispatcher whenever an operator drains the node or ends the drain. */
   async #followDrain(): Promise<void> {
-    const [dispatcher, stop] = [this.#dispatcher, this.#stop.signal];
-    const notify = (drained: boolean) => {
+    const [dispatcher, stop] = [this.#dispatcher, this.#stopping.signal];
+    const onChange = (drained: boolean) => {
       const hasChanged = drained !== dispatcher.isDrained;
       dispatcher.isDrained = drained;
       if (hasChanged) this.#capacityReporter.notify();
       if (hasChanged || drained) this.#drain.changed();
     };
     while (!stop.aborted) {
-      const ends = AbortSignal.any([stop, this.#registered.signal]);
-      if (this.#mayRecord) await followDrain(this.#store, this.name, notify, ends);
+      const ends = AbortSignal.any([stop, this.#nextRegistration.signal]);
+      if (this.#mayRecord) await followDrain(this.#store, this.name, onChange, ends);
       else await aborted(ends);
     }
   }
@@ -395,64 +394,63 @@ export class Agent implements AsyncDisposable {
   }
 
   async #reportDrained(): Promise<void> {
-    const { isDrained, isIdle, freeWhileDrained } = this.#dispatcher;
+    const { isDrained, isEmpty, freeWhileDrained } = this.#dispatcher;
     await this.#presence?.report({
-      drained: (isDrained && isIdle) || undefined,
+      drained: (isDrained && isEmpty) || undefined,
       freeWhileDrained: isDrained ? freeWhileDrained : 0,
     });
   }
 
   /** Another agent has taken the name, and the tasks with it. */
   #onNameTaken({ message }: AgentNameTakenError): void {
-    if (!this.#dispatcher.open) return;
+    if (!this.#dispatcher.isAccepting) return;
     publish("etask:agent:replaced", { agent: this.name, running: this.running, message });
-    this.#dispatcher.open = false;
+    this.#dispatcher.isAccepting = false;
     this.#dispatcher.incarnation = newIncarnation(this.#options.random);
     this.#dispatcher.abortAll("agent-lease-lost");
   }
 
-  #endWithoutFiles(error: PackageReplacedError): void {
-    this.#missingFile = error;
+  /** A deploy has removed a file that the agent needs to register again. */
+  #onPackageReplaced(error: PackageReplacedError): void {
+    this.#packageError = error;
     publish("etask:package:replaced", { error });
     // `run` throws its error.
     this.stop().catch(() => {});
   }
 
-  /** The stop sequence that the top of this file describes. */
-  async #end(drainMs: number): Promise<void> {
+  async #shutDown(drainMs: number): Promise<void> {
     const { clock } = this.#options;
-    this.#stop.abort();
-    this.#dispatcher.open = false;
+    this.#stopping.abort();
+    this.#dispatcher.isAccepting = false;
     await this.#loops;
     const until = clock.monotonic() + drainMs;
     if (this.running > 0) {
-      const left = this.#presence?.report({ leaving: true }).catch(() => {});
-      if (left) await within(left, { ms: LEAVE_MS, clock });
-      await within(this.#dispatcher.idle(), { ms: drainMs, clock });
+      const reported = this.#presence?.report({ leaving: true }).catch(() => {});
+      if (reported) await within(reported, { ms: LEAVE_MS, clock });
+      await within(this.#dispatcher.untilEmpty(), { ms: drainMs, clock });
     }
     const abortedCalls = this.running;
     this.#dispatcher.abortAll("stopping");
-    await within(this.#dispatcher.idle(), { ms: STOP_WAIT_MS, clock });
+    await within(this.#dispatcher.untilEmpty(), { ms: STOP_WAIT_MS, clock });
     this.#dispatcher.refuseRest();
-    const outlasts = this.#dispatcher.begun.length > 0;
-    await this.#storeEnds(Math.max(STOP_WAIT_MS, until - clock.monotonic()));
-    // A method may have ended meanwhile, and its end must be stored too.
-    if (outlasts) void this.#outliveMethods().catch(reportFailure);
-    else await this.#leave();
+    const hasRunningMethods = this.#dispatcher.begunCalls.length > 0;
+    await this.#flushOutcomes(Math.max(STOP_WAIT_MS, until - clock.monotonic()));
+    // A method may have ended meanwhile, and its outcome must be stored too.
+    if (hasRunningMethods) void this.#closeAfterMethods().catch(reportFailure);
+    else await this.#close();
     this.#standstill.stop();
-    this.#forgetSignals();
+    this.#removeSignalHandlers();
     if (this.#presence) publish("etask:agent:stopped", { agent: this.name, aborted: abortedCalls });
   }
 
   /** Waits up to `ms` until the outcomes of the ended calls are written to the store. */
-  async #storeEnds(ms: number): Promise<void> {
+  async #flushOutcomes(ms: number): Promise<void> {
     const stored = Promise.all([this.#recorder.flush(), this.#recovery.compare().catch(() => {})]);
     await within(stored, { ms, clock: this.#options.clock });
   }
 
-  /** Stays registered until the methods that ignored their abort have ended, and then leaves. */
-  async #outliveMethods(): Promise<void> {
-    const tasks = this.#dispatcher.begun.map(({ request }) => request.task);
+  async #closeAfterMethods(): Promise<void> {
+    const tasks = this.#dispatcher.begunCalls.map(({ request }) => request.task);
     if (tasks.length > 0) publish("etask:agent:still-running", { agent: this.name, tasks });
     try {
       this.#server?.unref?.();
@@ -461,15 +459,15 @@ export class Agent implements AsyncDisposable {
       reportFailure(error);
     }
     const endNow = () => this.#presence?.session.endNow() ?? [];
-    const forget = isSystemClock(this.#options.clock) ? beforeProcessEnds(endNow) : undefined;
+    const unhook = isSystemClock(this.#options.clock) ? beforeProcessEnds(endNow) : undefined;
     await this.#dispatcher.untilBegunEnd();
-    await this.#storeEnds(STOP_WAIT_MS);
-    forget?.();
-    await this.#leave();
+    await this.#flushOutcomes(STOP_WAIT_MS);
+    unhook?.();
+    await this.#close();
   }
 
-  async #leave(): Promise<void> {
-    this.#left.abort();
+  async #close(): Promise<void> {
+    this.#closing.abort();
     await this.#presence?.session.close();
     await this.#server?.close();
     await this.#stopLossReports?.();
@@ -496,11 +494,11 @@ export class Agent implements AsyncDisposable {
  *   has died keeps it until its lease is over, which is waited for.
  * @throws StoreError when the store cannot be reached or must not be used.
  */
-export async function serveAgent(given: ServeAgentOptions): Promise<Agent> {
-  const options = resolveAgentOptions(given);
+export async function serveAgent(agentOptions: ServeAgentOptions): Promise<Agent> {
+  const options = resolveAgentOptions(agentOptions);
   const { store: named, clock, random } = options;
-  const ofProgram = given.store === undefined ? programStoreWarning() : undefined;
-  const warning = ofProgram ?? storeWarning(given, named, process.env);
+  const ofProgram = agentOptions.store === undefined ? programStoreWarning() : undefined;
+  const warning = ofProgram ?? storeWarning(agentOptions, named, process.env);
   if (warning !== undefined) consoleLogger.warn?.(warning, {});
   const store = isOpenStore(named)
     ? withFreshReads(named)
@@ -514,15 +512,4 @@ function reportFailure(error: unknown): void {
 
 function capabilitiesOf({ labels, methods, tls }: ResolvedAgentOptions) {
   return { labels, methods: [...methods.keys()], tls: tls !== undefined };
-}
-
-function handlersOf(dispatcher: CallDispatcher): AgentHandlers {
-  return {
-    call: (stream) => dispatcher.admit(stream),
-    cancel: (request) => ({ found: dispatcher.cancel(request) }),
-    health: () => {
-      const { incarnation, open: serving, running } = dispatcher;
-      return { protocol: PROTOCOL, incarnation, serving, running, version: VERSION };
-    },
-  };
 }

@@ -60,25 +60,25 @@ function dispatcherOf(
     clock,
     graceMs: 60_000,
     isWanted,
-    wasAway: () => false,
-    confirm: async ({ fence }) => fence,
+    wasFrozen: () => false,
+    confirmCaller: async ({ fence }) => fence,
     headroom: new NodeHeadroom({ clock, random: createSeededRandom(1) }, undefined, () => {}),
-    waitlist: { admits: async () => true, refused: () => {} },
+    waitlist: { claimTurn: async () => true, noteRefusal: () => {} },
     recorder: {
       accept: async () => true,
-      ended: () => {},
+      recordOutcome: () => {},
       flush: async () => {},
       isWriting: () => false,
     },
-    refused: () => {},
-    freed: () => {},
+    onRefusal: () => {},
+    onCallEnd: () => {},
     drain: { exempts: async () => false, changed: () => {} },
     random: createSeededRandom(1),
     stopping: new AbortController().signal,
     restarts: () => undefined,
     ...more,
   });
-  dispatcher.open = true;
+  dispatcher.isAccepting = true;
   return dispatcher;
 }
 
@@ -122,11 +122,11 @@ test("dispatcher: a handler that ignores its signal keeps its task, and the newe
 test("dispatcher: it is idle when no call runs or waits", async () => {
   const { clock, dispatcher, ends, admit } = createDispatcher();
   let idle = false;
-  await dispatcher.idle();
+  await dispatcher.untilEmpty();
   admit(1);
   await clock.settle();
   admit(2);
-  dispatcher.idle().then(() => {
+  dispatcher.untilEmpty().then(() => {
     idle = true;
   });
   ends[0]?.();
@@ -141,7 +141,7 @@ test("dispatcher: when closed, it refuses new calls and lets running ones contin
   const { clock, dispatcher, ends, admit } = createDispatcher();
   const call = admit(1);
   await clock.settle();
-  dispatcher.open = false;
+  dispatcher.isAccepting = false;
   expect(admit(2)).toEqual(["AGENT_GONE", "not begun"]);
   ends[0]?.();
   await clock.settle();
@@ -159,7 +159,7 @@ test("dispatcher: a handler that throws because it was told to stop reports that
   dispatcher.admit(stream);
   await clock.settle();
   dispatcher.abortAll("stopping");
-  await dispatcher.idle();
+  await dispatcher.untilEmpty();
   expect(told).toEqual(["accepted", "AGENT_GONE"]);
 });
 
@@ -173,7 +173,7 @@ test("dispatcher: an ended call keeps no input, and still knows its own request"
     const input = encodeValue(text.repeat(100_000));
     const { stream } = createStream(1, { task, keep: true, input });
     dispatcher.admit(stream);
-    await dispatcher.idle();
+    await dispatcher.untilEmpty();
     return new WeakRef(input.buffer);
   };
   const inputs = [await call("a", "x"), await call("a", "x"), await call("b", "x")];
@@ -200,7 +200,7 @@ test("dispatcher: failures and progress count towards the size of ended calls", 
   }, clock);
   const call = async (task: string) => {
     dispatcher.admit(createStream(1, { task, keep: true }).stream);
-    await dispatcher.idle();
+    await dispatcher.untilEmpty();
   };
   // More than 32 MiB together.
   for (let n = 0; n < 1_700; n += 1) await call(`${n}`);
@@ -217,13 +217,13 @@ test("dispatcher: a call that waits when the agent stops says that it has not be
   const waiting = admit(2);
   dispatcher.abortAll("stopping");
   ends[0]?.();
-  await dispatcher.idle();
+  await dispatcher.untilEmpty();
   expect([waiting, ends.length]).toEqual([["waits", "AGENT_GONE", "not begun"], 1]);
 });
 
 test("dispatcher: a call that is not next is refused without having been accepted", async () => {
   const { clock, admit } = createDispatcher({
-    waitlist: { admits: async () => false, refused() {} },
+    waitlist: { claimTurn: async () => false, noteRefusal() {} },
   });
   const call = admit(1);
   await clock.settle();
@@ -236,7 +236,7 @@ test("dispatcher: it remembers the fences of the latest tasks only", { tags: "lo
   const call = async (task: string, fence: number) => {
     const { stream, told } = createStream(fence, { task });
     dispatcher.admit(stream);
-    await dispatcher.idle();
+    await dispatcher.untilEmpty();
     return told[0];
   };
   for (let n = 0; n <= 10_000; n += 1) await call(`${n}`, 5);
@@ -259,7 +259,7 @@ function createStalled() {
     return isWanted();
   };
   const flush = () => resumed.promise;
-  const recorder = { accept, flush, ended: () => {}, isWriting: () => false };
+  const recorder = { accept, flush, recordOutcome: () => {}, isWriting: () => false };
   return { ...createDispatcher({ recorder }), recorded, resume: resumed.resolve };
 }
 
@@ -295,8 +295,8 @@ test("dispatcher: an attempt that takes a call over is recorded once the call is
 });
 
 test("dispatcher: the holder of a task takes its call over even with a lower fence", async () => {
-  const confirm = async ({ worker }: CallRequest) => (worker === "holder" ? 3 : 0);
-  const { clock, admit, ends } = createDispatcher({ confirm });
+  const confirmCaller = async ({ worker }: CallRequest) => (worker === "holder" ? 3 : 0);
+  const { clock, admit, ends } = createDispatcher({ confirmCaller });
   admit(5, RECORDED);
   await clock.settle();
   const stranger = admit(9, { ...RECORDED, worker: "stranger", revision: 9 });
@@ -314,7 +314,7 @@ test("dispatcher: after a loss, a task that is created again finds its call by i
   admit(5, { ...keyed, edition: "100.1" });
   await clock.advance(1);
   ends[0]?.();
-  await dispatcher.idle();
+  await dispatcher.untilEmpty();
   dispatcher.noteLoss();
   expect(admit(3, { ...keyed, edition: "200.1" })).toEqual(["accepted", "result", "end"]);
   admit(4, { ...keyed, edition: "200.2" });

@@ -21,7 +21,6 @@ const LINES_MAX = Math.floor(LOG_BYTES_MAX / LOG_LINE_BYTES);
 
 /** The last lines that one run of a method has logged. */
 export class CallLog {
-  /** The size of the kept lines. */
   bytes = 0;
   readonly #id: string;
   #restarts = 0;
@@ -38,10 +37,8 @@ export class CallLog {
     return this.#first + this.#lines.length;
   }
 
-  /** Adds one or more lines, and drops the oldest. */
   add(text: string): void {
-    // `before` counts the leading lines of `text` that do not fit; all older lines must go then
-    // too.
+    // If leading lines of `text` do not fit (`before`), all older lines must go too.
     const { before, lines } = lastLogLines(text, LINES_MAX);
     if (before > 0) this.#drop(this.#lines.length);
     this.#first += before;

@@ -15,14 +15,16 @@ export interface CallOptions {
   readonly input: Buffer;
   /** How often the attempt has made the same call before. */
   readonly repeat: number;
-  /**
-   * The attempt's context. `AttemptFacts` are the worker's internal additions, which are missing in
-   * isolated handlers and under `runHandler`.
-   */
+  /** The worker's additions, such as `calls`, are missing in isolated handlers and `runHandler`. */
   readonly context: TaskContext<never> & Partial<AttemptFacts>;
   readonly tls: TlsFiles | undefined;
   /** What the task does if no matching agent is available. */
   readonly ifAbsent: "wait" | "fail";
   /** Whether the agent notes in the store that it has accepted the call, before the method runs. */
   readonly isRecorded?: boolean;
+}
+
+/** Whether a task names its agent, as opposed to choosing one by labels. */
+export function isByName(choice: CallOptions["choice"]): choice is string {
+  return typeof choice === "string";
 }

@@ -28,27 +28,29 @@ const RECALLS_MAX = 500;
 const PAUSE_FIRST_MS = 100;
 const PAUSE_MAX_MS = 10_000;
 
-/** Dependencies of a {@link CallRecovery}. */
 interface CallRecoveryDeps extends Runtime {
   readonly dispatcher: Pick<CallDispatcher, "incarnation" | "noteLoss" | "isReplaced">;
   readonly recorder: Pick<CallRecorder, "restore" | "endUnknown">;
   /** How long a task that the store has lost may take to be created again. */
   readonly graceMs: number;
-  /** Whether the agent's role in the store lets it record calls. */
-  records(): boolean;
-  /** Writes {@link CallRecovery.recalls} to the agent's key. False if it is not registered. */
-  report(): Promise<boolean>;
+  mayRecord(): boolean;
+  /** Writes the field `recalls` of the agent's key. False if it is not registered. */
+  report(recalls: readonly string[]): Promise<boolean>;
 }
 
 /** Brings the store up to date with the calls of one agent. */
 export class CallRecovery {
   readonly #deps: CallRecoveryDeps;
   readonly #wakeup = new Wakeup();
-  /** The recorded calls from before the last loss that no worker has come for, the newest first. */
+  /**
+   * The recorded calls from before the last loss that no worker has come for, the newest first. The
+   * array is only ever replaced, so a comparison can tell by its identity that it is outdated.
+   */
   #calls: readonly ServedCall[] = [];
+  #isRecovering = false;
   #lostAt = 0;
-  /** How often the calls were compared since the last loss; `undefined` if nothing is left. */
-  #comparisons: number | undefined;
+  /** How often the calls were compared since the last loss. */
+  #comparisons = 0;
   /** What the agent's key lists; `undefined` if it may not even have a key. */
   #reported: string | undefined;
 
@@ -56,7 +58,7 @@ export class CallRecovery {
     this.#deps = deps;
   }
 
-  /** The value of `recalls` in the agent's key. */
+  /** The hashed ids of the tasks that should come back to this agent. */
   get recalls(): readonly string[] {
     return this.#calls.slice(0, RECALLS_MAX).map(({ request }) => recallOf(request.task));
   }
@@ -66,72 +68,66 @@ export class CallRecovery {
     const calls = [...this.#deps.dispatcher.noteLoss(), ...this.#calls];
     this.#calls = [...new Set(calls)].filter(({ isRecorded }) => isRecorded);
     this.#lostAt = this.#deps.clock.monotonic();
+    this.#isRecovering = true;
     this.#comparisons = 0;
     this.#reported = undefined;
     this.#wakeup.wake();
   }
 
-  /** Recovers from each loss, until `signal` aborts. Never rejects. */
   run(signal: AbortSignal): Promise<void> {
     const { clock, random } = this.#deps;
     return runLoop("call recovery", this.#deps, signal, async () => {
       while (!signal.aborted) {
         await this.compare();
-        const ms =
-          this.#comparisons === undefined
-            ? Number.POSITIVE_INFINITY
-            : backoffMs(this.#comparisons, PAUSE_FIRST_MS, PAUSE_MAX_MS, random);
+        const ms = this.#isRecovering
+          ? backoffMs(this.#comparisons, PAUSE_FIRST_MS, PAUSE_MAX_MS, random)
+          : Number.POSITIVE_INFINITY;
         await this.#wakeup.waitFor(ms, clock, signal);
       }
     });
   }
 
-  /**
-   * Compares the remaining calls with the store, if there was a loss.
-   *
-   * @throws what the store throws.
-   */
+  /** Compares the remaining calls with the store after a loss. Throws the store's errors. */
   async compare(): Promise<void> {
-    if (this.#comparisons === undefined) return;
-    const { recorder, dispatcher, records } = this.#deps;
+    if (!this.#isRecovering) return;
+    const { recorder, dispatcher, mayRecord } = this.#deps;
     const calls = this.#calls;
     this.#comparisons += 1;
     // The agent must be registered first. While the restored key still names an earlier run of the
     // agent, a worker would consider any new record lost.
     if (!(await this.#report())) return;
-    const remains = await mapConcurrent(calls, (call) => this.#restore(call));
-    // Another loss has happened meanwhile, so the comparison starts over.
-    if (calls !== this.#calls) return;
-    const left = calls.filter((_, index) => remains[index]);
-    this.#calls = left;
-    const known = new Set(left.map(({ request }) => request.task));
-    if (records()) await recorder.endUnknown(dispatcher.incarnation, known);
-    const isDone = (await this.#report()) && left === this.#calls && left.length === 0;
-    if (isDone) this.#comparisons = undefined;
+    const verdicts = await mapConcurrent(calls, (call) => this.#restore(call));
+    const isOutdated = calls !== this.#calls;
+    if (isOutdated) return;
+    const kept = calls.filter((_, index) => verdicts[index] === "keep");
+    this.#calls = kept;
+    const tasks = new Set(kept.map(({ request }) => request.task));
+    if (mayRecord()) await recorder.endUnknown(dispatcher.incarnation, tasks);
+    const isPublished = await this.#report();
+    if (isPublished && kept === this.#calls && kept.length === 0) this.#isRecovering = false;
   }
 
-  /**
-   * Writes one call's record again. Resolves to whether the call must stay on the list. It leaves
-   * the list when a newer call replaces it, a worker attaches, or its task no longer needs it.
-   */
-  async #restore(call: ServedCall): Promise<boolean> {
+  /** Writes one call's record again. Resolves to whether the call stays in `#calls`. */
+  async #restore(call: ServedCall): Promise<"keep" | "drop"> {
     const { recorder, dispatcher, clock, graceMs } = this.#deps;
-    if (!isBegun(call.state)) return call.state !== "refused";
-    if (dispatcher.isReplaced(call)) return false;
-    const standing = await recorder.restore(call, dispatcher.incarnation);
-    if (standing === undefined) return true;
-    const runs = call.state !== "ended";
-    if (standing === "settled" || !call.predatesLoss || !(runs || call.end)) return false;
-    // If the store has lost the task itself, an ended call is kept for `graceMs`: it may be
-    // recreated.
-    return standing === "due" || runs || clock.monotonic() < this.#lostAt + graceMs;
+    if (call.state === "refused" || dispatcher.isReplaced(call)) return "drop";
+    if (!isBegun(call.state)) return "keep";
+    const need = await recorder.restore(call, dispatcher.incarnation);
+    const hasStoreFailed = need === undefined;
+    if (hasStoreFailed) return "keep";
+    const hasNewWorker = !call.predatesLoss;
+    if (need === "settled" || hasNewWorker) return "drop";
+    if (call.state !== "ended") return "keep";
+    if (!call.outcome) return "drop";
+    // The task is waiting for the outcome, or is missing and may yet be created again.
+    return need === "due" || clock.monotonic() < this.#lostAt + graceMs ? "keep" : "drop";
   }
 
   /** Publishes `recalls` if they have changed. Resolves to false if the agent is not registered. */
   async #report(): Promise<boolean> {
     const [calls, text] = [this.#calls, this.recalls.join()];
     if (text === this.#reported) return true;
-    const isRegistered = await this.#deps.report();
+    const isRegistered = await this.#deps.report(this.recalls);
     if (isRegistered && calls === this.#calls) this.#reported = text;
     return isRegistered;
   }

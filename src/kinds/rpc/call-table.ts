@@ -1,10 +1,7 @@
 /**
- * An agent's in-memory table of its calls. Besides the open calls, it remembers two things.
- *
- * The first is the highest *fence* of each recent task. A fence is a number that grows with each
- * attempt, so the agent can refuse a call from an outdated attempt. The second is the most recently
- * ended calls, so that an attempt whose result was lost on the way gets it without running the
- * method again.
+ * An agent's in-memory table of its calls. Besides the open calls, it remembers the highest fence
+ * of each recent task, so that a call from an outdated attempt can be refused. It also keeps the
+ * most recently ended calls, so that an attempt whose result was lost on the way can still get it.
  */
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import { remember } from "../../base/collections/remember.ts";
@@ -63,7 +60,6 @@ export class CallTable {
     return calls;
   }
 
-  /** Notes the fence of the current attempt. */
   noteFence(task: string, fence: number): void {
     remember(this.#fences, task, fence, TASKS_MAX);
   }

@@ -14,18 +14,18 @@ test("capacity: a call that ends while the agent is saying that it is full is no
   const [capacityReporter, stop] = [new CapacityReporter(), new AbortController()];
   const world = { clock, random: createSeededRandom(1) };
   const running = capacityReporter.run(
-    { slots, report, waits: async () => undefined },
+    { slots, report, firstWaiting: async () => undefined },
     world,
     stop.signal,
   );
-  capacityReporter.freed();
+  capacityReporter.noteFreeSlot();
   await clock.advance(1_000);
 
   slots.free = 0;
   capacityReporter.notify();
   await clock.advance(5);
   slots.free = 1;
-  capacityReporter.freed();
+  capacityReporter.noteFreeSlot();
   await clock.advance(1_000);
   expect(reported).toEqual([0, 1]);
   stop.abort();

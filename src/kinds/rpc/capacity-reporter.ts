@@ -1,21 +1,16 @@
 /**
  * Tells waiting tasks that an agent has capacity again, by updating the agent's key in the store.
  *
- * A task whose call was refused waits for that key to change. So after a refusal the key is written
- * soon, unless it already shows that the agent is full. It is written again when capacity returns,
- * and after each further call as long as tasks are waiting that could start. While the key shows
- * that the agent is full it must not change, or the waiting tasks would come back only to be
- * refused again.
- *
- * Capacity has two parts: free slots, and headroom (`room`), which is the spare host capacity that
- * idle tasks need. If no task waits, only changes of the headroom are published. If the process
- * dies, its key is deleted, which also counts as a change.
+ * A task whose call was refused waits for that key to change. So the key is written after a
+ * refusal, when capacity returns, and after each further call as long as tasks wait that could
+ * start. While it shows that the agent is full it must not change, or those tasks would come back
+ * in vain.
  */
 
 import { type Runtime, runLoop } from "../../base/async/loop.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
 import { untilOver } from "../../base/async/within.ts";
-import type { HeadroomRecord } from "../../task/read/live-agents.ts";
+import { type HeadroomRecord, isIdleOrder } from "../../task/read/live-agents.ts";
 
 /** Minimum interval, because many calls may end one after the other. */
 const PAUSE_MS = 100;
@@ -24,66 +19,61 @@ const PAUSE_MS = 100;
 export interface AgentSlots {
   readonly free: number;
   readonly callsMax: number;
-  /** For idle calls. */
+  /** The spare capacity of the host, which idle tasks need besides a slot. */
   readonly room: HeadroomRecord;
 }
 
 /** The agent as its reporter sees it. */
 export interface ReportingAgent {
   readonly slots: AgentSlots;
-  /** Updates the agent's key. */
-  report(what: Pick<AgentSlots, "free" | "room">): Promise<void>;
-  /** Which tasks wait for the agent; `"idle"` if there are only idle ones. */
-  waits(): Promise<"ordinary" | "idle" | undefined>;
+  report(changes: Pick<AgentSlots, "free" | "room">): Promise<unknown>;
+  /** The sort key of the first task that waits for the agent. Idle tasks sort last. */
+  firstWaiting(): Promise<string | undefined>;
 }
+
+/** For which calls an agent has no capacity. */
+type FullFor = "none" | "idle tasks" | "all";
 
 /** Decides when to update the agent's key. */
 export class CapacityReporter {
   readonly #wakeup = new Wakeup();
-  #mustReport = false;
-  /**
-   * Whether tasks may be waiting. True at first, since they may have waited before the agent came.
-   */
+  #wasNotified = false;
+  /** True at first, since tasks may have waited before the agent came. */
   #mayHaveWaiters = true;
-  /** For which calls the key shows no capacity: `"all"`, `"idle"`, or `""` for none. */
-  #publishedFull = "";
+  /** What the key shows. */
+  #published: FullFor = "none";
 
-  /** Makes the key change soon, whatever it says: a call was refused, or the host has changed. */
+  /** Call this when a call was refused, or the host's spare capacity has changed. */
   notify(): void {
-    this.#mustReport = true;
+    this.#wasNotified = true;
     this.#wakeup.wake();
   }
 
   /** Call this after the agent has registered a new key that shows `free` slots. */
-  renewed(free = 1): void {
-    this.#publishedFull = free === 0 ? "all" : "";
+  noteNewKey(free: number): void {
+    this.#published = free === 0 ? "all" : "none";
     this.#mayHaveWaiters = true;
+    this.#wakeup.wake();
   }
 
-  /** A call has ended. */
-  freed(): void {
+  noteFreeSlot(): void {
     if (this.#mayHaveWaiters) this.#wakeup.wake();
   }
 
-  /** Updates the key until `signal` aborts. Never rejects. */
   run(agent: ReportingAgent, runtime: Runtime, signal: AbortSignal): Promise<void> {
     return runLoop("agent's room", runtime, signal, async () => {
       while (!signal.aborted) {
         await this.#wakeup.wait(signal);
         if (signal.aborted) return;
-        const { free, callsMax } = agent.slots;
-        // The update is delayed if the agent is more than half full, or only idle tasks lack
-        // capacity.
-        const isSlow = free < callsMax / 2 || this.#publishedFull === "idle";
-        // It is also delayed after a refusal despite a free slot: the call would return at once, in
-        // vain.
-        if (free > 0 && (isSlow || (this.#mustReport && this.#publishedFull === ""))) {
+        if (this.#mustPause(agent.slots)) {
           await untilOver({ ms: PAUSE_MS, clock: runtime.clock, signals: [signal] });
         }
         try {
           await this.#reportIfNeeded(agent);
         } catch (error) {
-          this.renewed();
+          // It is unknown what the key shows, so the restarted loop writes it in any case.
+          this.#published = "none";
+          this.#mayHaveWaiters = true;
           this.notify();
           throw error;
         }
@@ -91,20 +81,34 @@ export class CapacityReporter {
     });
   }
 
-  async #reportIfNeeded({ slots, report, waits }: ReportingAgent): Promise<void> {
-    const mustReport = this.#mustReport;
-    this.#mustReport = false;
+  #mustPause({ free, callsMax }: AgentSlots): boolean {
+    if (free === 0) return false;
+    // Further calls may end meanwhile, and then share the write.
+    const isBusy = free < callsMax / 2 || this.#published === "idle tasks";
+    // A call that was refused despite a free slot would come back at once, in vain.
+    const refusedDespiteSlot = this.#wasNotified && this.#published === "none";
+    return isBusy || refusedDespiteSlot;
+  }
+
+  async #reportIfNeeded({ slots, report, firstWaiting }: ReportingAgent): Promise<void> {
+    const wasNotified = this.#wasNotified;
+    this.#wasNotified = false;
     // A call that ends during this check needs another one.
     this.#mayHaveWaiters = true;
-    const waiting = await waits();
+    const first = await firstWaiting();
     const { free, room } = slots;
-    const full = free === 0 ? "all" : !room.idle ? "idle" : "";
-    const canRun = full === "" ? waiting !== undefined : full === "idle" && waiting === "ordinary";
-    const hasChanged = full !== this.#publishedFull && (mustReport || this.#publishedFull !== "");
-    if (hasChanged || canRun || (mustReport && full === "")) {
-      this.#publishedFull = full;
+    const fullFor = free === 0 ? "all" : room.idle ? "none" : "idle tasks";
+    // Waiting tasks rely on the key after a refusal, and while it shows a lack of capacity.
+    const mustBeCurrent = wasNotified || this.#published !== "none";
+    const isNews = fullFor === "none" || fullFor !== this.#published;
+    if ((mustBeCurrent && isNews) || (first !== undefined && canStart(first, fullFor))) {
+      this.#published = fullFor;
       await report({ free, room });
     }
-    this.#mayHaveWaiters = waiting !== undefined || this.#publishedFull !== "";
+    this.#mayHaveWaiters = first !== undefined || this.#published !== "none";
   }
+}
+
+function canStart(order: string, fullFor: FullFor): boolean {
+  return fullFor === "none" || (fullFor === "idle tasks" && !isIdleOrder(order));
 }

@@ -23,6 +23,8 @@ const RECORDED_MS_MAX = 5_000;
 /** Longest wait for the stream to close after the outcome has arrived. */
 const END_MS_MAX = 5_000;
 
+type ClientStream = ClientReadableStream<CallEvent>;
+
 /** How a call ended: with its handler's outcome, or with a status. */
 export type CallEnd =
   | { readonly kind: "result"; readonly output: unknown }
@@ -31,28 +33,25 @@ export type CallEnd =
 
 /** The caller's side of a call; progress and log lines go to the task's context. */
 export class ClientCall {
-  readonly #stream: ClientReadableStream<CallEvent>;
+  readonly #stream: ClientStream;
   readonly #context: CallOptions["context"];
   readonly #ending = createDeferred<CallEnd>();
+  /** Resolves when the call has ended; never rejects. */
+  readonly ending: Promise<CallEnd> = this.#ending.promise;
   readonly #clock: Clock;
-  readonly #events: LinkEvents;
+  readonly #listener: StreamListener;
   readonly #cancelAcceptTimer: CancelTimer;
   #state: CallState = "offered";
-  /** Whether `ending` has resolved. */
-  #settled = false;
+  #hasEnded = false;
   /** Whether the stream's final gRPC status has arrived. */
   #closed = false;
 
-  constructor(
-    stream: ClientReadableStream<CallEvent>,
-    { context, isRecorded }: CallOptions,
-    clock: Clock,
-    events: LinkEvents,
-  ) {
+  constructor(stream: ClientStream, options: CallOptions, listener: StreamListener) {
+    const { context, isRecorded, directory } = options;
     this.#stream = stream;
     this.#context = context;
-    this.#clock = clock;
-    this.#events = events;
+    this.#clock = directory.runtime.clock;
+    this.#listener = listener;
     stream.on("data", (event: CallEvent) => this.#onEvent(event));
     stream.on("status", () => {
       this.#closed = true;
@@ -60,14 +59,9 @@ export class ClientCall {
     stream.on("error", (error: ServiceError) => this.#end({ kind: "status", error }));
     stream.on("end", () => this.#endAsUnavailable("The stream ended without a result."));
     const ms = isRecorded ? RECORDED_MS_MAX : ACCEPT_MS_MAX;
-    this.#cancelAcceptTimer = clock.after(ms, () =>
+    this.#cancelAcceptTimer = this.#clock.after(ms, () =>
       this.break(`The call was not accepted within ${ms} ms.`),
     );
-  }
-
-  /** Resolves when the call has ended; never rejects. */
-  get ending(): Promise<CallEnd> {
-    return this.#ending.promise;
   }
 
   /** The last state that the agent has reported on this stream. */
@@ -81,7 +75,6 @@ export class ClientCall {
     this.cancel();
   }
 
-  /** Cancels the call; the agent notices. */
   cancel(): void {
     this.#stream.cancel();
   }
@@ -91,7 +84,7 @@ export class ClientCall {
    * normally, because servers drop connections on which many streams are reset.
    */
   close(): void {
-    if (!this.#settled) this.cancel();
+    if (!this.#hasEnded) this.cancel();
     else if (!this.#closed) {
       const cancel = this.#clock.after(END_MS_MAX, () => this.cancel());
       this.#stream.once("status", cancel);
@@ -100,11 +93,11 @@ export class ClientCall {
 
   #onEvent(event: CallEvent): void {
     this.#cancelAcceptTimer();
-    if (this.#settled) return;
+    if (this.#hasEnded) return;
     const before = this.#state;
     this.#state = nextState(before, changeOfEvent(event, before));
-    if (isBegun(this.#state) && !isBegun(before)) this.#events.begun();
-    if (this.#state === "rebooting" && before !== "rebooting") this.#events.endsAgent();
+    if (isBegun(this.#state) && !isBegun(before)) this.#listener.onBegin();
+    if (this.#state === "rebooting" && before !== "rebooting") this.#listener.onReboot();
     try {
       this.#deliver(event);
     } catch (cause) {
@@ -139,21 +132,20 @@ export class ClientCall {
   }
 
   #endAsUnavailable(details: string): void {
-    const facts = { code: status.UNAVAILABLE, details, metadata: new Metadata() };
-    this.#end({ kind: "status", error: Object.assign(new Error(details), facts) });
+    const fields = { code: status.UNAVAILABLE, details, metadata: new Metadata() };
+    this.#end({ kind: "status", error: Object.assign(new Error(details), fields) });
   }
 
   #end(ending: CallEnd): void {
     this.#cancelAcceptTimer();
-    this.#settled = true;
+    this.#hasEnded = true;
     this.#ending.resolve(ending);
   }
 }
 
 /** What happens during a call. */
-export interface LinkEvents {
+export interface StreamListener {
   /** The method has begun, or had before. */
-  begun(): void;
-  /** The method has announced that it ends the agent. */
-  endsAgent(): void;
+  onBegin(): void;
+  onReboot(): void;
 }

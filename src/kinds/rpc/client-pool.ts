@@ -1,9 +1,7 @@
-/**
- * Shares gRPC clients between calls to the same address, so that each call need not connect anew.
- */
+/** Shares gRPC clients between calls to the same address, so that not every call must connect. */
 import type { Client } from "@grpc/grpc-js";
 import type { TlsFiles, TlsMaterial } from "../../base/security/tls-files.ts";
-import type { CancelTimer, Clock } from "../../base/time/clock.ts";
+import { type CancelTimer, systemClock } from "../../base/time/clock.ts";
 import { createGrpcClient, FILES_MS } from "./grpc-client.ts";
 
 const IDLE_MS = 30_000;
@@ -19,28 +17,25 @@ interface Pooled {
 /** One client per address, kept while calls are under way and for 30 s afterwards. */
 export class ClientPool {
   readonly #tls: TlsFiles | undefined;
-  readonly #clock: Clock;
   readonly #clients = new Map<string, Pooled>();
 
-  constructor(tls: TlsFiles | undefined, clock: Clock) {
+  constructor(tls: TlsFiles | undefined) {
     this.#tls = tls;
-    this.#clock = clock;
   }
 
-  /** Lends the client of an address during `act`. */
   async use<T>(address: string, act: (client: Client) => Promise<T>): Promise<T> {
     const pooled = this.#take(address);
     try {
       return await act(pooled.client);
     } finally {
-      this.#giveBack(address, pooled);
+      pooled.users -= 1;
+      if (pooled.users === 0) this.#closeWhenIdle(address, pooled);
     }
   }
 
   #take(address: string): Pooled {
     let pooled = this.#clients.get(address);
-    // The current certificates: the same object until their files change. `FILES_MS` limits
-    // rereads.
+    // This is the same object until the certificates' files change.
     const material = this.#tls?.(FILES_MS);
     // Renewed certificates need a new client; the old one closes after its last call.
     if (!pooled || pooled.material !== material) {
@@ -53,10 +48,8 @@ export class ClientPool {
     return pooled;
   }
 
-  #giveBack(address: string, pooled: Pooled): void {
-    pooled.users -= 1;
-    if (pooled.users > 0) return;
-    pooled.cancelIdle = this.#clock.after(IDLE_MS, () => {
+  #closeWhenIdle(address: string, pooled: Pooled): void {
+    pooled.cancelIdle = systemClock.after(IDLE_MS, () => {
       if (this.#clients.get(address) === pooled) this.#clients.delete(address);
       pooled.client.close();
     });

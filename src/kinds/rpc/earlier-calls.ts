@@ -2,15 +2,13 @@
  * Before an attempt calls an agent, checks whether the task already has a call somewhere, for
  * example because its previous worker died while the method was running.
  *
- * An agent writes a record (an `Acceptance`) to the store for each call that it accepts. If a
- * record belongs to the very call that this attempt wants to make, the attempt *follows* it: it
- * attaches to the running method or uses the stored result. If a different call of the task still
- * runs, the attempt *awaits* its end. Only otherwise does it choose a node and make a new call.
+ * An agent writes a record (an `Acceptance`) to the store for each call that it accepts. If one
+ * belongs to the very call that this attempt wants to make, the attempt attaches to the running
+ * method or uses the stored result. If a different call of the task still runs, the attempt waits
+ * for its end. Only otherwise does it make a new call.
  *
  * A record names its attempt by the task's `edition`, which changes when the task starts over, and
- * by `outcomes`, the number of attempts that had an outcome before. `context.calls` is what the
- * worker knows of the task's calls: `agents` may have a record, and `isRepeat` means that an
- * earlier attempt may have begun a method.
+ * by `outcomes`, the number of attempts that had an outcome before.
  */
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import {
@@ -22,28 +20,28 @@ import {
   readAcceptance,
 } from "../../task/nodes/acceptances.ts";
 import { searchAcceptances } from "../../task/nodes/search-acceptances.ts";
-import type { CallOptions } from "./call-options.ts";
+import { type CallOptions, isByName } from "./call-options.ts";
 import { isRecordOf } from "./follow-call.ts";
-import { recallingAgent, untilRecalled } from "./recalled-calls.ts";
+import { recallingAgent, waitForAgentAfterLoss } from "./recalled-calls.ts";
 
-/** The records of a task, and the one that the attempt must follow or wait for. */
+/** The records of a task's calls. */
 export interface EarlierCalls {
   readonly records: readonly Acceptance[];
-  readonly followed?: Acceptance | undefined;
-  readonly awaited?: Acceptance | undefined;
+  /** The record of the call that this attempt wants to make. */
+  readonly sameCall?: Acceptance | undefined;
+  /** Another call, which must end first. */
+  readonly blockingCall?: Acceptance | undefined;
 }
 
 /** Reads the records at the agent that the task names, or at any node if it has labels. */
 export async function readEarlierCalls(options: CallOptions): Promise<EarlierCalls> {
   const { choice, context, directory } = options;
-  if (typeof choice !== "string" && !directory.known && !context.calls?.agents.length) {
-    await directory.listed(context.signal);
-  }
-  const earlier = await readRecordsOf(options);
-  // After a restore of the store, an agent may announce ("recall") a call whose record was lost. In
-  // that case, wait for the agent to write the record again, and read once more.
-  if (earlier.followed || !(await untilRecalled(options))) return earlier;
-  return readRecordsOf(options);
+  const needsDirectory = !isByName(choice) && !context.calls?.agents.length;
+  if (needsDirectory && !directory.isListed) await directory.untilListed(context.signal);
+  const earlier = await readOnce(options);
+  // A recent restore of the store may have lost a record, which its agent then writes again.
+  if (earlier.sameCall || !(await waitForAgentAfterLoss(options))) return earlier;
+  return readOnce(options);
 }
 
 /**
@@ -59,45 +57,54 @@ export async function requireFirstCall({ context, directory }: CallOptions): Pro
   const search = () => searchAcceptances(store, id);
   for (const { agent, record } of await untilAnswered(search, directory.runtime, signal)) {
     if (!hasBegunIn(record, edition) || record.outcomes !== outcomes) continue;
+    // Once the worker knows of the begun call, `requireRepeatable` throws.
     calls.accepted(agent, record.begun);
     calls.requireRepeatable(`the method, input or node of its call at ${agent} changed`);
   }
 }
 
-async function readRecordsOf(options: CallOptions): Promise<EarlierCalls> {
-  const { choice, context, directory } = options;
-  const { id, store, calls, signal } = context;
-  if (!calls) return { records: [] };
-  const isNamed = typeof choice === "string";
-  const recalling = recallingAgent(options)?.name;
-  const agents = isNamed ? [choice] : [...new Set(calls.agents.concat(recalling ?? []))];
-  if (!(isNamed ? calls.mayBeAt(choice) : calls.isRepeat || agents.length > 0)) {
-    return { records: [] };
+async function readOnce(options: CallOptions): Promise<EarlierCalls> {
+  const { context, directory } = options;
+  const agents = likelyAgents(options);
+  if (agents.length === 0 && !mayBeAnywhere(options)) return { records: [] };
+  const read = () => findRecords(options, agents);
+  const records = await untilAnswered(read, directory.runtime, context.signal);
+  const matching = records.filter((call) => isRecordOf(options, call));
+  const withResult = matching.find(({ record }) => record.end?.is === "result");
+  const sameCall = matching.find(isUnderWay) ?? withResult ?? matching[0];
+  return { records, sameCall, blockingCall: records.find((call) => isBlocking(options, call)) };
+}
+
+/** Whether an earlier attempt may have begun a method, at any node that has the task's labels. */
+function mayBeAnywhere({ choice, context }: CallOptions): boolean {
+  return !isByName(choice) && context.calls?.isRepeat === true;
+}
+
+/** The agents that may have a record, by what the worker and the agents' keys say. */
+function likelyAgents(options: CallOptions): string[] {
+  const { choice, context } = options;
+  if (!context.calls) return [];
+  if (isByName(choice)) return context.calls.mayBeAt(choice) ? [choice] : [];
+  return [...new Set(context.calls.agents.concat(recallingAgent(options)?.name ?? []))];
+}
+
+async function findRecords(options: CallOptions, agents: string[]) {
+  const { id, store } = options.context;
+  const atAgents = await Promise.all(agents.map((agent) => readAcceptance(store, { agent, id })));
+  let records: readonly Acceptance[] = atAgents.filter((call) => call !== undefined);
+  if (mayBeAnywhere(options) && !records.some((call) => isRecordOf(options, call))) {
+    records = await searchAcceptances(store, id);
   }
-  const readAt = (agent: string) => readAcceptance(store, { agent, id });
-  // Reads at the likely agents first, and searches all nodes only if a repeated task may be
-  // elsewhere.
-  const read = async () => {
-    const own = await Promise.all(agents.map(readAt));
-    const found = own.filter((call) => call !== undefined);
-    if (isNamed || !calls.isRepeat || found.some((call) => isRecordOf(options, call))) return found;
-    return searchAcceptances(store, id);
-  };
-  // Before waiting for a call, check whether it is in fact over, as when its node has restarted.
-  const judged = async (call: Acceptance) => {
-    if (!mustAwait(options, call)) return call;
-    const verdict = await judgeCall(store, call, undefined, directory.runtime.clock.now());
-    return verdict === "ended" ? readAt(call.agent) : call;
-  };
-  const readJudged = async () => Promise.all((await read()).map(judged));
-  const all = await untilAnswered(readJudged, directory.runtime, signal);
-  const records = all.filter((call) => call !== undefined);
-  const deciding = records.filter((call) => isRecordOf(options, call));
-  const followed =
-    deciding.find(isUnderWay) ??
-    deciding.find(({ record }) => record.end?.is === "result") ??
-    deciding[0];
-  return { records, followed, awaited: records.find((call) => mustAwait(options, call)) };
+  const checked = await Promise.all(records.map((call) => endIfOver(options, call)));
+  return checked.filter((call) => call !== undefined);
+}
+
+/** Ends a blocking call that is in fact over, as after a restart, and returns its new record. */
+async function endIfOver(options: CallOptions, call: Acceptance): Promise<Acceptance | undefined> {
+  if (!isBlocking(options, call)) return call;
+  const { id, store } = options.context;
+  const verdict = await judgeCall(store, call, undefined, options.directory.runtime.clock.now());
+  return verdict === "ended" ? readAcceptance(store, { agent: call.agent, id }) : call;
 }
 
 /**
@@ -106,9 +113,10 @@ async function readRecordsOf(options: CallOptions): Promise<EarlierCalls> {
  * go to a different node and so run twice at once, whereas a named agent aborts the old call itself
  * when the new one arrives.
  */
-function mustAwait({ context, choice }: CallOptions, call: Acceptance): boolean {
+function isBlocking({ context, choice }: CallOptions, call: Acceptance): boolean {
   const { edition, outcomes, retriedAs } = call.record;
-  if (retriedAs === context.edition) return isUnderWay(call) || isDown(call);
+  const isFromBeforeRetry = retriedAs === context.edition;
+  if (isFromBeforeRetry) return isUnderWay(call) || isDown(call);
   const isOfThisAttempt = edition === context.edition && outcomes === context.outcomes;
-  return typeof choice !== "string" && !isOfThisAttempt && isUnderWay(call);
+  return !isByName(choice) && !isOfThisAttempt && isUnderWay(call);
 }

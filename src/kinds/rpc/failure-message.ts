@@ -34,8 +34,8 @@ const RETRY_AFTER_MS_MAX = 30 * 86_400_000;
  * Converts a failure and its causes. `node` and `step` are left out, because the worker knows which
  * node it called, and a method has no workflow steps.
  */
-function messageOf(given: TaskFailure): FailureMessage {
-  const { cause, errors, fields, node: _node, step: _step, ...failure } = given;
+function messageOf(taskFailure: TaskFailure): FailureMessage {
+  const { cause, errors, fields, node: _node, step: _step, ...failure } = taskFailure;
   return {
     ...failure,
     ...(fields && { fieldsJson: JSON.stringify(fields) }),
@@ -56,11 +56,9 @@ export function errorOf(message: FailureMessage): Error {
 /**
  * The reverse of `messageOf`. Protobuf decodes missing fields as empty values, which are dropped.
  */
-function failureIn(given: FailureMessage): TaskFailure {
-  const { name, message, code, stack, cause, errors, exitCode, signal, noAlert } = given;
-  const fields = given.fieldsJson
-    ? errorFieldsOf(fieldsIn(Buffer.from(given.fieldsJson)))
-    : undefined;
+function failureIn(sent: FailureMessage): TaskFailure {
+  const { name, message, code, stack, cause, errors, exitCode, signal, noAlert, fieldsJson } = sent;
+  const fields = fieldsJson ? errorFieldsOf(fieldsIn(Buffer.from(fieldsJson))) : undefined;
   return {
     name,
     message,

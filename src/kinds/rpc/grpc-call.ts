@@ -1,21 +1,13 @@
 /**
- * Makes the gRPC call of a `grpcTask`. For each attempt, the task's handler encodes the request
- * (`encodedRequest`), builds its metadata (`requestMetadata`) and sends both (`callGrpc`). The
- * method may answer with one message or with a stream. Aborting the attempt cancels the call, and a
- * status other than OK becomes one of etask's errors.
+ * Makes the gRPC call of a `grpcTask`, whose method may answer with one message or with a stream.
+ * Aborting the attempt cancels the call, and a status other than OK becomes one of etask's errors.
  */
 import { AsyncResource } from "node:async_hooks";
-import type {
-  CallOptions,
-  Client,
-  ClientReadableStream,
-  Metadata,
-  ServiceError,
-} from "@grpc/grpc-js";
+import type { CallOptions, Client, Metadata, ServiceError } from "@grpc/grpc-js";
 import { createDeferred } from "../../base/async/deferred.ts";
 import { OnDemand } from "../../base/async/on-demand.ts";
 import { messageOf } from "../../base/errors.ts";
-import type { Clock } from "../../base/time/clock.ts";
+import { systemClock } from "../../base/time/clock.ts";
 import { PayloadTooLargeError } from "../../base/values/payload.ts";
 import { InvalidInputError, type TaskContext } from "../../task/define/task-kind.ts";
 import type { RequestRules } from "./grpc-fields.ts";
@@ -25,6 +17,8 @@ import { MESSAGE_BYTES_MAX, traceMetadata } from "./protocol.ts";
 
 /** The most messages of a stream that are collected into a list when there is no `onMessage`. */
 const MESSAGES_MAX = 1_000;
+/** The serializer for a request that is already encoded. */
+const passThrough = (bytes: Buffer) => bytes;
 
 /**
  * The module that checks the field names of requests. It is loaded on demand, because agents import
@@ -42,13 +36,13 @@ export interface GrpcTarget {
   readonly rules: RequestRules;
   /** The user's overrides of which gRPC statuses are retried. */
   readonly verdicts: GrpcVerdicts;
-  readonly clock: Clock;
   /** Longest duration of a call. */
   readonly deadlineMs: number | undefined;
 }
 
 /** The parameters of one call. */
 export interface GrpcCall {
+  readonly client: Client;
   readonly address: string;
   readonly body: Buffer;
   readonly metadata: Metadata;
@@ -64,19 +58,14 @@ export interface GrpcCall {
  * @throws RpcFailedError (`RPC_FAILED`), RpcUnavailableError, RpcDeniedError for a status.
  * @throws PayloadTooLargeError (`PAYLOAD_TOO_LARGE`) when more comes than can be collected.
  */
-export async function callGrpc(
-  target: GrpcTarget,
-  client: Client,
-  call: GrpcCall,
-): Promise<unknown> {
+export async function callGrpc(target: GrpcTarget, call: GrpcCall): Promise<unknown> {
   const { signal, address } = call;
   signal.throwIfAborted();
-  const { clock, deadlineMs, method } = target;
-  const options = deadlineMs === undefined ? {} : { deadline: clock.now() + deadlineMs };
+  const { deadlineMs, method } = target;
+  const options = deadlineMs === undefined ? {} : { deadline: systemClock.now() + deadlineMs };
+  const send = method.responseStream ? callStream : callUnary;
   try {
-    return await (method.responseStream
-      ? callStream(target, client, call, options)
-      : callUnary(target, client, call, options));
+    return await send(target, call, options);
   } catch (error) {
     if (signal.aborted) throw signal.reason;
     if (!isStatus(error)) throw error;
@@ -102,13 +91,9 @@ export async function encodedRequest(target: GrpcTarget, request: unknown): Prom
   }
 }
 
-/**
- * Builds the metadata of a request: the trace context, the task's identity, and then the user's
- * entries (`given`). `fence` is a number that grows with each attempt, so that a service can reject
- * an outdated attempt.
- */
+/** Builds the metadata of a request: the trace context, the task's identity, the user's entries. */
 export function requestMetadata(
-  given: Readonly<Record<string, string>>,
+  custom: Readonly<Record<string, string>>,
   { id, idempotencyKey, attempt, fence, headers }: TaskContext<never>,
 ): Metadata {
   const metadata = traceMetadata(headers);
@@ -116,16 +101,12 @@ export function requestMetadata(
   metadata.set("etask-idempotency-key", idempotencyKey);
   metadata.set("etask-attempt", String(attempt));
   metadata.set("etask-fence", String(fence));
-  for (const [name, value] of Object.entries(given)) metadata.set(name, value);
+  for (const [name, value] of Object.entries(custom)) metadata.set(name, value);
   return metadata;
 }
 
-async function callUnary(
-  { method }: GrpcTarget,
-  client: Client,
-  { body, metadata, signal }: GrpcCall,
-  options: CallOptions,
-): Promise<GrpcMessage> {
+async function callUnary({ method }: GrpcTarget, grpcCall: GrpcCall, options: CallOptions) {
+  const { client, body, metadata, signal } = grpcCall;
   const answer = createDeferred<GrpcMessage>();
   const { path, responseDeserialize } = method;
   const call = client.makeUnaryRequest(
@@ -140,12 +121,8 @@ async function callUnary(
   return awaitOrCancel(signal, call, answer.promise);
 }
 
-async function callStream(
-  { method, name }: GrpcTarget,
-  client: Client,
-  { body, metadata, signal, onMessage }: GrpcCall,
-  options: CallOptions,
-): Promise<unknown> {
+async function callStream({ method, name }: GrpcTarget, grpcCall: GrpcCall, options: CallOptions) {
+  const { client, body, metadata, signal, onMessage } = grpcCall;
   const ended = createDeferred<void>();
   const messages: GrpcMessage[] = [];
   let bytes = 0;
@@ -153,7 +130,7 @@ async function callStream(
     bytes += message.byteLength;
     return method.responseDeserialize(message);
   };
-  const stream: ClientReadableStream<GrpcMessage> = client.makeServerStreamRequest(
+  const stream = client.makeServerStreamRequest(
     method.path,
     passThrough,
     decode,
@@ -191,7 +168,6 @@ function streamTooLargeError(name: string): PayloadTooLargeError {
   );
 }
 
-/** Waits for `ended`, and cancels the call if `signal` aborts meanwhile. */
 async function awaitOrCancel<T>(
   signal: AbortSignal,
   call: { cancel(): void },
@@ -204,11 +180,6 @@ async function awaitOrCancel<T>(
   } finally {
     signal.removeEventListener("abort", cancel);
   }
-}
-
-/** The serializer for a request that is already encoded. */
-function passThrough(bytes: Buffer): Buffer {
-  return bytes;
 }
 
 /** Whether an error is a gRPC status, as opposed to an error thrown by `onMessage` or by us. */

@@ -5,8 +5,6 @@
  * arrive empty, and so would `size_bytes` where the encoder expects `sizeBytes`. So this file walks
  * the request alongside its protobuf type, renames each field to the encoder's spelling, and throws
  * for a field that the type does not have.
- *
- * The module is loaded with the first `grpcTask`, because agents need no protobuf reflection.
  */
 import { types } from "node:util";
 import type { MessageTypeDefinition } from "@grpc/proto-loader";
@@ -125,7 +123,6 @@ function fieldOf(type: protobuf.Type, name: string): protobuf.Field | undefined 
   return type.fieldsArray.find((field) => jsonName(field.name) === jsonName(name));
 }
 
-/** The field's name in protobuf's JSON format. */
 function jsonName(name: string): string {
   return name.replace(/_+(.?)/g, (_, next: string) => next.toUpperCase());
 }

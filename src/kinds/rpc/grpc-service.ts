@@ -54,28 +54,26 @@ const LOADER_OPTIONS: Options = {
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming what is missing or unreadable.
  */
-export function loadMethod(given: GrpcServiceOptions): GrpcMethod {
-  requireText("service", given.service, NAME_LENGTH_MAX);
-  requireText("method", given.method, NAME_LENGTH_MAX);
-  const definitions = load(given);
-  const service = Object.hasOwn(definitions, given.service)
-    ? definitions[given.service]
-    : undefined;
+export function loadMethod(options: GrpcServiceOptions): GrpcMethod {
+  requireText("service", options.service, NAME_LENGTH_MAX);
+  requireText("method", options.method, NAME_LENGTH_MAX);
+  const definitions = load(options);
+  const service = Object.hasOwn(definitions, options.service) && definitions[options.service];
   if (!service || !isService(service)) {
     const names = Object.keys(definitions).filter((name) => isService(definitions[name] ?? {}));
-    throw missing("service", given.service, names);
+    throw missing("service", options.service, names);
   }
-  const method = Object.hasOwn(service, given.method) ? service[given.method] : undefined;
-  if (!method) throw missing("method", given.method, Object.keys(service));
+  const method = Object.hasOwn(service, options.method) ? service[options.method] : undefined;
+  if (!method) throw missing("method", options.method, Object.keys(service));
   if (!method.requestStream) return method as unknown as GrpcMethod;
   throw new InvalidOptionsError(
-    `method ${given.method} takes a stream of requests; a task can only call methods that take a ` +
+    `method ${options.method} takes a stream of requests; a task can only call methods that take a ` +
       "single request.",
   );
 }
 
-function load(given: GrpcServiceOptions): PackageDefinition {
-  const { proto, descriptor, includeDirs = [] } = given;
+function load(options: GrpcServiceOptions): PackageDefinition {
+  const { proto, descriptor, includeDirs = [] } = options;
   if ((proto === undefined) === (descriptor === undefined)) {
     throw new InvalidOptionsError("grpcTask requires exactly one of proto and descriptor.");
   }
@@ -106,8 +104,8 @@ function isService(definition: object): definition is ServiceDefinition {
   return !("format" in definition);
 }
 
-function missing(option: string, given: string, names: readonly string[]): InvalidOptionsError {
+function missing(option: string, name: string, names: readonly string[]): InvalidOptionsError {
   return new InvalidOptionsError(
-    `${option} ${shown(given)} is not in the proto definition; available: ${firstFew(names)}.`,
+    `${option} ${shown(name)} is not in the proto definition; available: ${firstFew(names)}.`,
   );
 }

@@ -1,6 +1,6 @@
 /**
  * Turns the status of a failed `grpcTask` call into an error that tells the worker whether to retry
- * the task. Each status has a *verdict*, `"retry"` or `"final"`, which the user can override with
+ * the task. Each status has a verdict, `"retry"` or `"final"`, which the user can override with
  * the option `statuses`. A server can also delay or forbid the retry with gRPC's pushback trailer.
  */
 import { type ServiceError, status } from "@grpc/grpc-js";
@@ -63,16 +63,14 @@ export function statusError(where: string, error: ServiceError, verdicts: GrpcVe
   const verdict = verdicts[name] ?? (isTooLarge(error) ? "final" : DEFAULT_VERDICTS[name]);
   const pushbackMs = pushbackOf(error);
   const final = verdict === "final" || (pushbackMs ?? 0) < 0;
+  const retryAfterMs = Math.max(0, pushbackMs ?? 0);
   if (name === "UNAVAILABLE" && verdict === "retry") {
     // A pushback concerns all callers of the service, so it also pauses the task's limit.
-    const pauseHints = { retryAfterMs: Math.max(0, pushbackMs ?? 0), pausesLimit: true };
-    const hints = pushbackMs === undefined ? {} : { final, ...pauseHints };
+    const hints = pushbackMs === undefined ? {} : { final, retryAfterMs, pausesLimit: true };
     return unavailable(where, error, hints);
   }
-  const facts = { status: name, final, retryAfterMs: Math.max(0, pushbackMs ?? 0) };
-  return new RpcFailedError(`${where} returned ${name}: ${errorTextOf(error)}`, facts, {
-    cause: error,
-  });
+  const message = `${where} returned ${name}: ${errorTextOf(error)}`;
+  return new RpcFailedError(message, { status: name, final, retryAfterMs }, { cause: error });
 }
 
 /** Reads the pushback trailer. By gRPC's rules, a value that is not an integer means "never". */

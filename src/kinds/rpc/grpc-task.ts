@@ -6,7 +6,6 @@
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { readTls } from "../../base/security/tls-files.ts";
-import { systemClock } from "../../base/time/clock.ts";
 import { type Duration, durationMs } from "../../base/time/duration.ts";
 import { requireKnownKeys, requireText, shown } from "../../base/values/options.ts";
 import {
@@ -56,21 +55,9 @@ export interface GrpcTaskOptions<In, Parsed, Out, Progress>
   readonly tls?: RpcTlsOptions;
 }
 
-const OWN_OPTIONS = [
-  "proto",
-  "includeDirs",
-  "descriptor",
-  "service",
-  "method",
-  "address",
-  "request",
-  "onMessage",
-  "response",
-  "metadata",
-  "deadline",
-  "statuses",
-  "tls",
-];
+const SERVICE_OPTIONS = ["proto", "includeDirs", "descriptor", "service", "method", "address"];
+const FUNCTION_OPTIONS = ["request", "onMessage", "response", "metadata"];
+const OWN_OPTIONS = [...SERVICE_OPTIONS, ...FUNCTION_OPTIONS, "deadline", "statuses", "tls"];
 const OPTIONS = ["name", "input", "progress", ...OWN_OPTIONS, ...TASK_OPTIONS];
 const ADDRESS_LENGTH_MAX = 300;
 const DEADLINE_MS_MAX = 24 * 86_400_000;
@@ -114,7 +101,6 @@ export function grpcTask<In = void, Out = unknown, Progress = unknown, Parsed = 
       mapsAreLists: given.descriptor !== undefined,
     },
     verdicts: requireVerdicts(statuses),
-    clock: systemClock,
     deadlineMs:
       deadline === undefined ? undefined : durationMs("deadline", deadline, 10, DEADLINE_MS_MAX),
   };
@@ -123,7 +109,7 @@ export function grpcTask<In = void, Out = unknown, Progress = unknown, Parsed = 
   // Preload the module that checks requests, because a deploy may remove its file before the first
   // call. If loading fails, that call reports the error.
   FIELDS.load().catch(() => {});
-  const pool = new ClientPool(tls && readTls(tls), systemClock);
+  const pool = new ClientPool(tls && readTls(tls));
   const { proto, includeDirs, descriptor, request, onMessage, response, metadata, ...own } = rest;
   const definition: TaskDefinition<Parsed, Out, Progress> & { input?: StandardSchemaV1 } = {
     ...own,
@@ -133,7 +119,8 @@ export function grpcTask<In = void, Out = unknown, Progress = unknown, Parsed = 
       const message = request ? request(input, context) : (input ?? {});
       const body = await encodedRequest(target, message);
       const answer = await pool.use(at, (client) =>
-        callGrpc(target, client, {
+        callGrpc(target, {
+          client,
           address: at,
           body,
           metadata: requestMetadata(metadata?.(input, context) ?? {}, context),
@@ -150,7 +137,7 @@ export function grpcTask<In = void, Out = unknown, Progress = unknown, Parsed = 
 
 /** Checks that the callback options are functions, and that `onMessage` has a stream to read. */
 function requireFunctions(given: object, { method, name }: GrpcTarget): void {
-  for (const option of ["request", "onMessage", "response", "metadata"]) {
+  for (const option of FUNCTION_OPTIONS) {
     const value = (given as Record<string, unknown>)[option];
     if (value === undefined || typeof value === "function") continue;
     throw new InvalidOptionsError(`${option} must be a function; got ${shown(value)}.`);

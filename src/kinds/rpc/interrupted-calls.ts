@@ -1,17 +1,9 @@
-/**
- * A method that is about to end its agent, for example by rebooting the node, announces that with
- * `call.endsAgent()`. Other calls that run on the same agent will then be interrupted. This file
- * warns about them, and tells the user how to prevent it.
- */
+/** Warns when a method announces a reboot that will interrupt other calls on the same agent. */
 import { publish } from "../../base/events/events.ts";
 import { firstFew } from "../../base/text/first-few.ts";
 import type { ServedCall } from "./served-call.ts";
 
-/**
- * Publishes the warning for the agent's log, and returns it as a line for the task's log. Returns
- * `undefined` if no other call is affected. `call` is the call that ends the agent, and `open` are
- * the agent's unfinished calls.
- */
+/** Publishes the warning, and returns it for the log of `call`. `undefined` if none is needed. */
 export function warnOfInterruption(
   agent: string,
   call: ServedCall,
@@ -29,11 +21,7 @@ export function warnOfInterruption(
   return `etask: ${message}`;
 }
 
-/**
- * Whether a call is about to run (`admitted`) or running (`begun`). Preemptible idle calls do not
- * count, because they expect interruptions and start again later.
- */
-function wouldBeInterrupted({ state, request }: ServedCall): boolean {
-  const isPreemptible = request.idle && request.preemptible;
+/** Preemptible calls do not count, because they expect interruptions and start again later. */
+function wouldBeInterrupted({ state, isPreemptible }: ServedCall): boolean {
   return (state === "admitted" || state === "begun") && !isPreemptible;
 }

@@ -1,43 +1,48 @@
 /**
- * What a worker knows about one agent. The worker's `AgentDirectory` follows the agents' keys in
- * the store and keeps a `KnownAgent` for each. Tasks use that object to decide whether to call the
- * agent, and to get a connection to it.
+ * What a worker knows about one run of an agent. The `AgentDirectory` keeps a `KnownAgent` for
+ * each, and tasks use it to decide whether to call the agent, and to get a connection to it.
  *
- * There are two sources of knowledge. The agent's *key* holds its record, and exists while the
- * agent renews its lease. Health checks (*probes*) show whether this worker can actually reach it.
- * An agent that fails a probe is *suspect* until it answers one.
+ * The directory reports what happens to the agent's leased key in the store:
  *
- * An *incarnation* is the random id of one life of an agent. A restarted agent has a new one, and
- * gets a new `KnownAgent`.
+ * | event | method | effect |
+ * |---|---|---|
+ * | the key is written | `updateRecord` | `hasKey`, also after an outage of the store |
+ * | the key is deleted | `noteKeyDeleted` | `keyDeleted` aborts; open calls go on |
+ * | a restarted agent takes the name | `noteReplaced` | as above, but for good; also `retire` |
+ * | the directory drops the agent | `retire` | its connections close after the last call |
+ *
+ * A key does not prove that this worker can reach the agent. `health` says that, and comes from
+ * calls and from health checks (probes).
  */
 import { type ServiceError, status } from "@grpc/grpc-js";
 import { sharedAbort } from "../../base/async/shared-abort.ts";
 import { within } from "../../base/async/within.ts";
-import { certifiedUntil, type TlsFiles, type TlsMaterial } from "../../base/security/tls-files.ts";
+import { certifiedUntil, type TlsFiles } from "../../base/security/tls-files.ts";
 import { isOlderVersion } from "../../base/version.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { isExpiredCertificate, noteUnreachable } from "../../task/nodes/nodes.ts";
 import type { AgentRecord } from "../../task/read/live-agents.ts";
-import { AgentConnection, type DialRuntime } from "./agent-connection.ts";
-import { errorTextOf, FILES_MS, unavailable } from "./grpc-client.ts";
+import type { AgentConnection, DialRuntime } from "./agent-connection.ts";
+import { ConnectionCache } from "./connection-cache.ts";
+import { errorTextOf, unavailable } from "./grpc-client.ts";
 import { RpcDeniedError, RpcUnavailableError } from "./rpc-errors.ts";
 import { StartFailures } from "./start-failures.ts";
 
 /** The timeout of a probe. It is long, because a method may block the agent's event loop. */
 const PROBE_MS = 20_000;
 /** How long a task waits, occupying its worker slot, for an agent's first answer to a probe. */
-const UNTRIED_WAIT_MS = 2_000;
-/** How long a task waits for the probe of a suspect agent. */
-const SUSPECT_WAIT_MS = 200;
+const UNCHECKED_WAIT_MS = 2_000;
+/** How long a task waits for the probe of an unresponsive agent. */
+const UNRESPONSIVE_WAIT_MS = 200;
 /** The shortest interval between two writes that record the agent as unreachable. */
 const REPORT_MS = 1_000;
-/** How often a suspect agent is probed while tasks go to other agents. */
+/** How often an unresponsive agent is probed while tasks go to other agents. */
 const RECHECK_MS = 2_000;
 /** How long an agent counts as busy after it refused a call, unless its key changes sooner. */
 const REFUSAL_MS = 1_000;
 
 /** A health check that is under way. */
-export interface AgentProbe {
+interface AgentProbe {
   readonly connection: AgentConnection;
   /** When it was sent, by the monotonic clock. */
   readonly at: number;
@@ -45,29 +50,17 @@ export interface AgentProbe {
   readonly failure: Promise<ServiceError | undefined>;
 }
 
-interface Connected {
-  readonly connection: AgentConnection;
-  /** The certificates with which it was made. */
-  readonly material: TlsMaterial | undefined;
-}
-
-/**
- * One incarnation of an agent: its record, its connections and whether it answers. The object
- * outlives a temporary loss of the key, as during a store outage. It ends when another incarnation
- * takes the name, or when the directory drops it.
- */
+/** One run of an agent: its record, its connections and whether it answers. */
 export class KnownAgent {
   readonly name: string;
   record: AgentRecord;
   /** Revision of the last write to its key; 0 while there is none. */
   revision: Revision;
-  /**
-   * What probes and calls have shown. `"suspect"`: the agent does not answer. `"lost"`: another
-   * incarnation answered at its address, or the agent reported its own end.
-   */
-  trust: "untried" | "trusted" | "suspect" | "lost" = "untried";
-  /** This worker's unfinished calls to the agent. Whoever increments it must call `end()`. */
-  calls = 0;
+  /** `"ended"`: the agent has reported its own end, or another run has answered at its address. */
+  health: "unchecked" | "responsive" | "unresponsive" | "ended" = "unchecked";
+  /** This worker's unfinished calls, counted by `beginCall` and `endCall`. */
+  openCalls = 0;
+  isReplaced = false;
   readonly startFailures: StartFailures;
   readonly #runtime: DialRuntime;
   #probe: AgentProbe | undefined;
@@ -75,31 +68,27 @@ export class KnownAgent {
   #report: { readonly at: number; readonly done: Promise<unknown> } | undefined;
   #recheckAt = 0;
   /** The last refused call: the key's revision at that time, and when the refusal expires. */
-  #refusal: { readonly seen: Revision; readonly until: number } | undefined;
-  #gone = sharedAbort();
-  #replaced = false;
-  #retired = false;
-  /** One connection for each TLS configuration that tasks use; `undefined` is plain text. */
-  readonly #connections = new Map<TlsFiles | undefined, Connected>();
-  /** Replaced connections, as after a certificate renewal. They close once no call is left. */
-  #outdated: AgentConnection[] = [];
+  #refusal: { readonly revision: Revision; readonly until: number } | undefined;
+  #keyDeleted = sharedAbort();
+  #isRetired = false;
+  readonly #connections: ConnectionCache;
 
   constructor(name: string, revision: Revision, record: AgentRecord, runtime: DialRuntime) {
     this.#runtime = runtime;
     this.startFailures = new StartFailures(runtime.clock);
+    this.#connections = new ConnectionCache(runtime.dial);
     this.name = name;
     this.revision = revision;
     this.record = record;
   }
 
   /** Aborts when the agent's key disappears. There is a new signal once the key is back. */
-  get gone(): AbortSignal {
-    return this.#gone.signal;
+  get keyDeleted(): AbortSignal {
+    return this.#keyDeleted.signal;
   }
 
-  /** Whether another incarnation has taken the agent's name. */
-  get replaced(): boolean {
-    return this.#replaced;
+  get hasKey(): boolean {
+    return !this.keyDeleted.aborted;
   }
 
   /** compat(api): whether the agent may implement the protocol as it was before 0.5.0. */
@@ -107,50 +96,52 @@ export class KnownAgent {
     return isOlderVersion(this.record.version ?? "", "0.5.0");
   }
 
-  /** Whether the agent can be called: it has a key, and is neither shutting down nor lost. */
-  get open(): boolean {
-    return !this.gone.aborted && this.record.leaving !== true && this.trust !== "lost";
+  get isCallable(): boolean {
+    return this.hasKey && this.record.leaving !== true && this.health !== "ended";
   }
 
   /**
-   * Whether a call is worth offering now. It is not if the agent has just refused one, or if the
-   * task is `idle` (it uses only spare capacity) and the host reports no headroom (`room`).
+   * Whether a call is worth sending now. It is not if the agent has just refused one, or if the
+   * task uses only spare capacity and the host reports no headroom (`room`).
    */
-  isReady(idle = false): boolean {
-    const { seen, until = 0 } = this.#refusal ?? {};
-    const hasRefused = seen === this.revision && this.#runtime.clock.monotonic() < until;
-    return !hasRefused && !(idle && this.record.room?.idle === false);
+  isReady(isIdleTask = false): boolean {
+    const { revision, until = 0 } = this.#refusal ?? {};
+    const hasRefused = revision === this.revision && this.#runtime.clock.monotonic() < until;
+    return !hasRefused && !(isIdleTask && this.record.room?.idle === false);
   }
 
-  /** Notes that the agent refused a call that was sent when its key had the revision `seen`. */
-  refused(seen: Revision): void {
-    this.#refusal = { seen, until: this.#runtime.clock.monotonic() + REFUSAL_MS };
+  /** Notes that the agent refused a call that was sent when its key had this revision. */
+  noteRefusal(revision: Revision): void {
+    this.#refusal = { revision, until: this.#runtime.clock.monotonic() + REFUSAL_MS };
+  }
+
+  noteUnresponsive(): void {
+    if (this.health !== "ended") this.health = "unresponsive";
   }
 
   /**
-   * Checks before a call that the agent answers. Resolves to `undefined` if it does, and otherwise
-   * to an error that explains why not. A trusted agent is not probed. For an untried agent,
-   * `waitsLong` extends the wait from 2 s to 20 s.
+   * Checks before a call that the agent answers, and resolves to an error if it does not. For an
+   * unchecked agent, `waitsLong` extends the wait from 2 s to 20 s.
    */
-  async reach(
+  async checkReachable(
     tls: TlsFiles | undefined,
     signal: AbortSignal,
     waitsLong: boolean,
   ): Promise<Error | undefined> {
-    if (this.trust === "trusted") return undefined;
+    if (this.health === "responsive") return undefined;
     const { clock } = this.#runtime;
     const { at, failure } = this.probe(tls);
-    const waitMs =
-      this.trust === "suspect" ? SUSPECT_WAIT_MS : waitsLong ? PROBE_MS : UNTRIED_WAIT_MS;
+    const firstWaitMs = waitsLong ? PROBE_MS : UNCHECKED_WAIT_MS;
+    const waitMs = this.health === "unresponsive" ? UNRESPONSIVE_WAIT_MS : firstWaitMs;
     const bounds = { ms: Math.max(0, at + waitMs - clock.monotonic()), clock, signals: [signal] };
     const outcome = failure.then((error) => ({ error }));
     const answer = await within(outcome, bounds);
     if (answer) return answer.error && this.#errorOf(answer.error, tls);
-    if (this.trust === "untried" && !signal.aborted) this.trust = "suspect";
-    return new RpcUnavailableError(`The ${this.text} is not responding.`);
+    if (this.health === "unchecked" && !signal.aborted) this.health = "unresponsive";
+    return new RpcUnavailableError(`The ${this.description} is not responding.`);
   }
 
-  /** Sends a health check, or returns the one under way. Its outcome updates `trust`. */
+  /** Sends a health check, or returns the one under way. Its outcome updates `health`. */
   probe(tls: TlsFiles | undefined): AgentProbe {
     const connection = this.connection(tls);
     if (this.#probe?.connection === connection) return this.#probe;
@@ -163,23 +154,23 @@ export class KnownAgent {
       const isSilent = error?.code === status.DEADLINE_EXCEEDED;
       const failed = error && (isSilent || error.code === status.UNAVAILABLE) ? error : undefined;
       if (this.#probe?.connection === connection) this.#probe = undefined;
-      if (this.trust !== "lost") this.trust = failed ? "suspect" : "trusted";
+      if (this.health !== "ended") this.health = failed ? "unresponsive" : "responsive";
       // The connection may have died without a sign, so the next call gets a new one.
-      if (isSilent && this.#connections.delete(tls)) this.#outdated.push(connection);
-      if (this.calls === 0) this.#closeOutdated();
+      if (isSilent) this.#connections.discard(tls, connection);
+      if (this.openCalls === 0) this.#connections.closeOutdated();
       return failed;
     });
     this.#probe = { connection, at: clock.monotonic(), failure };
     return this.#probe;
   }
 
-  /** Probes a suspect agent in the background, to trust it again or report it as unreachable. */
+  /** Probes an unresponsive agent in the background, and reports it if it is still unreachable. */
   recheck(tls: TlsFiles | undefined, store: Store): void {
     const now = this.#runtime.clock.monotonic();
-    if (this.trust !== "suspect" || now < this.#recheckAt) return;
+    if (this.health !== "unresponsive" || now < this.#recheckAt) return;
     this.#recheckAt = now + RECHECK_MS;
     void this.probe(tls).failure.then((error) => {
-      if (!error || !this.open || this.#retired) return;
+      if (!error || !this.isCallable || this.#isRetired) return;
       return this.reportUnreachable(store, this.#errorOf(error, tls).message);
     });
   }
@@ -188,64 +179,52 @@ export class KnownAgent {
   async reportUnreachable(store: Store, error: string): Promise<void> {
     const { clock } = this.#runtime;
     if (!this.#report || this.#report.at + REPORT_MS <= clock.monotonic()) {
-      const facts = { incarnation: this.record.incarnation, error, at: clock.now() };
-      const done = noteUnreachable(store, this.name, facts).catch(() => {});
+      const report = { incarnation: this.record.incarnation, error, at: clock.now() };
+      const done = noteUnreachable(store, this.name, report).catch(() => {});
       this.#report = { at: clock.monotonic(), done };
     }
     await this.#report.done;
   }
 
-  /** Its name in messages. */
-  get text(): string {
+  /** How messages name the agent. */
+  get description(): string {
     return `agent ${this.name} at ${this.record.address}`;
   }
 
-  /** Returns the shared connection for `tls`, or a new one if the certificates have changed. */
   connection(tls: TlsFiles | undefined): AgentConnection {
-    const material = tls?.(FILES_MS);
-    const known = this.#connections.get(tls);
-    if (known?.material === material && known) return known.connection;
-    if (known) this.#outdated.push(known.connection);
-    const connection = new AgentConnection(this.record.address, material, this.#runtime.dial);
-    this.#connections.set(tls, { connection, material });
-    return connection;
+    return this.#connections.get(this.record.address, tls);
   }
 
-  /** Takes over the record that was just read from the agent's key. */
-  see(revision: Revision, record: AgentRecord): void {
+  updateRecord(revision: Revision, record: AgentRecord): void {
     this.revision = revision;
     this.record = record;
-    if (!this.gone.aborted) return;
-    this.#gone = sharedAbort();
+    if (!this.hasKey) this.#keyDeleted = sharedAbort();
   }
 
-  /** Notes that the agent's key has disappeared from the store. */
-  vanish(): void {
+  noteKeyDeleted(): void {
     this.revision = 0;
-    this.#gone.abort();
+    this.#keyDeleted.abort();
   }
 
-  /** Notes that another incarnation has taken the agent's name. */
-  replace(): void {
-    this.#replaced = true;
-    this.vanish();
+  noteReplaced(): void {
+    this.isReplaced = true;
+    this.noteKeyDeleted();
     this.retire();
   }
 
-  /** Called when the directory drops the agent. Its connections close after the last call. */
   retire(): void {
-    this.#retired = true;
-    if (this.calls > 0) return;
-    this.#closeOutdated();
-    for (const { connection } of this.#connections.values()) connection.close();
-    this.#connections.clear();
+    this.#isRetired = true;
+    if (this.openCalls === 0) this.#connections.closeAll();
   }
 
-  /** Notes that a call has ended. */
-  end(): void {
-    this.calls -= 1;
-    if (this.calls === 0) this.#closeOutdated();
-    if (this.#retired) this.retire();
+  beginCall(): void {
+    this.openCalls += 1;
+  }
+
+  endCall(): void {
+    this.openCalls -= 1;
+    if (this.openCalls === 0) this.#connections.closeOutdated();
+    if (this.#isRetired) this.retire();
   }
 
   /**
@@ -256,15 +235,10 @@ export class KnownAgent {
     const isOwnCertExpired =
       (certifiedUntil(tls) ?? Number.POSITIVE_INFINITY) < this.#runtime.clock.now();
     if (!isOwnCertExpired && !isExpiredCertificate(error.details))
-      return unavailable(this.text, error);
+      return unavailable(this.description, error);
     const text = isOwnCertExpired
-      ? `The worker's certificate has expired, so it cannot call ${this.text}.`
-      : `The certificate of ${this.text} is not valid now: ${errorTextOf(error)}`;
+      ? `The worker's certificate has expired, so it cannot call ${this.description}.`
+      : `The certificate of ${this.description} is not valid now: ${errorTextOf(error)}`;
     return new RpcDeniedError(text, { cause: error });
-  }
-
-  #closeOutdated(): void {
-    for (const connection of this.#outdated) connection.close();
-    this.#outdated = [];
   }
 }

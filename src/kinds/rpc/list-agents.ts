@@ -1,8 +1,4 @@
-/**
- * Lists the live agents of a store. Each agent publishes a record in the store while it is alive.
- * `readAgents` returns those records, and `listAgents` also sends every agent a health check to
- * learn how many calls it is running.
- */
+/** Lists the live agents of a store, from the records that they publish there. */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { readTls, type TlsFiles, type TlsOptions } from "../../base/security/tls-files.ts";
 import { systemClock } from "../../base/time/clock.ts";
@@ -81,17 +77,7 @@ async function askRunningCount(
 
 function toAgentFacts(name: string, record: AgentRecord): AgentFacts {
   const { incarnation, address, tls, labels, methods, version, host, pid } = record;
-  return {
-    name,
-    incarnation,
-    address,
-    tls,
-    labels,
-    methods,
-    version,
-    host,
-    pid,
-    startedAt: new Date(record.startedAt),
-    leaving: record.leaving === true,
-  };
+  const unchanged = { incarnation, address, tls, labels, methods, version, host, pid };
+  const startedAt = new Date(record.startedAt);
+  return { name, ...unchanged, startedAt, leaving: record.leaving === true };
 }

@@ -1,5 +1,5 @@
 /**
- * Buffers the messages that an agent sends to the worker (the *caller*) while a method runs: log
+ * Buffers the messages that an agent sends to the calling worker while a method runs: log
  * lines, progress, and finally the result or failure. Each call has one `Outbox`.
  *
  * Normally a message is written to the gRPC stream at once. A method never waits for its caller, so
@@ -36,8 +36,8 @@ export interface Refusal {
   readonly exit?: TaskFailure;
 }
 
-/** Ends a stream with an error status. `notBegun` promises that the method never starts. */
-export function refuse(stream: CallStream, refusal: Refusal, notBegun: boolean): void {
+/** Ends a stream with an error status. `notBegun` guarantees that the method never starts. */
+export function refuse(stream: CallStream, refusal: Refusal, notBegun = true): void {
   const { status, code, text, exit } = refusal;
   const metadata = new Metadata();
   metadata.set(CODE_TRAILER, code);
@@ -48,6 +48,10 @@ export function refuse(stream: CallStream, refusal: Refusal, notBegun: boolean):
 
 /** Buffers the messages of one call. */
 export class Outbox {
+  /** The final message: the method's result or failure. */
+  last: CallEvent | undefined;
+  /** Whether that was written to any caller's stream. */
+  sent = false;
   #stream: CallStream | undefined;
   readonly #log: CallLog;
   /** How many lines of the log have been sent, or skipped. */
@@ -55,33 +59,19 @@ export class Outbox {
   /** The newest progress, and whether it still has to be sent. */
   #progress: CallEvent | undefined;
   #isProgressUnsent = false;
-  /** The final message: the method's result or failure. */
-  #end: CallEvent | undefined;
-  /** Whether the final message was written to a stream. */
-  #sent = false;
   #closed = false;
 
   constructor(log: CallLog) {
     this.#log = log;
   }
 
-  /** The result or failure, once there is one. */
-  get last(): CallEvent | undefined {
-    return this.#end;
-  }
-
   /** Approximate size of all that it keeps. */
   get bytes(): number {
-    return this.#log.bytes + bytesIn(this.#progress) + bytesIn(this.#end);
+    return this.#log.bytes + bytesIn(this.#progress) + bytesIn(this.last);
   }
 
-  /** Whether the result was sent to any caller. */
-  get sent(): boolean {
-    return this.#sent;
-  }
-
-  /** Makes `stream` the caller. Sends it the call's state (`how`), then the kept messages. */
-  attach(stream: CallStream, how: AcceptedMessage | undefined): void {
+  /** Makes `stream` the caller. Sends it the call's state, then the kept messages. */
+  attach(stream: CallStream, state: AcceptedMessage | undefined): void {
     this.#stream = stream;
     this.#isProgressUnsent = this.#progress !== undefined;
     // A caller with `countsLog` skips lines that it already has, so the log can be sent again.
@@ -89,11 +79,10 @@ export class Outbox {
     stream.on("drain", () => {
       if (stream === this.#stream) this.#flush();
     });
-    this.accept(how);
+    this.accept(state);
     this.#flush();
   }
 
-  /** Tells the caller the state of the call. */
   accept(accepted: AcceptedMessage | undefined): void {
     if (accepted) this.#stream?.write({ event: "accepted", accepted });
   }
@@ -120,9 +109,8 @@ export class Outbox {
     this.#flush();
   }
 
-  /** Sends lines of the log. */
   log(text: string): void {
-    if (this.#end || text === "") return;
+    if (this.last || text === "") return;
     this.#log.add(text);
     this.#flush();
   }
@@ -130,7 +118,7 @@ export class Outbox {
   /** Ends the call with its result or failure, after everything else. */
   end(last: CallEvent): void {
     if (this.#hasEnded) return;
-    this.#end = last;
+    this.last = last;
     this.#flush();
   }
 
@@ -146,11 +134,11 @@ export class Outbox {
     this.#closed = true;
     this.#stream = undefined;
     this.#progress = undefined;
-    this.#end = undefined;
+    this.last = undefined;
   }
 
   get #hasEnded(): boolean {
-    return this.#closed || this.#end !== undefined;
+    return this.#closed || this.last !== undefined;
   }
 
   /** Writes pending messages until none is left or the stream blocks. The final one ends it. */
@@ -161,8 +149,8 @@ export class Outbox {
       const next = this.#next(stream.request);
       if (next === undefined) return;
       stream.write(next);
-      if (next !== this.#end) continue;
-      this.#sent = true;
+      if (next !== this.last) continue;
+      this.sent = true;
       this.#stream = undefined;
       stream.end();
     }
@@ -172,7 +160,7 @@ export class Outbox {
     if (this.#linesSent < this.#log.count) return this.#nextLines(request);
     const progress = this.#isProgressUnsent ? this.#progress : undefined;
     this.#isProgressUnsent = false;
-    return progress ?? this.#end;
+    return progress ?? this.last;
   }
 
   /**

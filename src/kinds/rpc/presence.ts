@@ -1,11 +1,9 @@
 /**
- * Registers an agent in the store, so that workers can find it. The agent's record is stored at
- * `agent/{name}` under a *session*: a lease that the process keeps renewing. If the process dies at
- * any step, the lease expires and the key disappears. The record is written again when workers
- * should know of a change, such as that the agent has no capacity or is shutting down.
+ * Registers an agent in the store, so that workers can find it. Its record is stored at
+ * `agent/{name}` under a lease, and is written again when workers should know of a change.
  *
  * The key is created only if it is absent, so two live agents never share a name. The record has
- * the agent's *incarnation*, a random id that a restart changes. If the key already exists:
+ * the agent's `incarnation`, a random id that a restart changes. If the key already exists:
  *
  * - With our own incarnation, it is left over from a lease that this agent lost, and is deleted.
  * - Another agent that is not leaving gets a health check. If it answers with its incarnation,
@@ -18,7 +16,7 @@ import type { Runtime } from "../../base/async/loop.ts";
 import { certifiedUntil } from "../../base/security/tls-files.ts";
 import { VERSION } from "../../base/version.ts";
 import { untilGone } from "../../coordination/follower.ts";
-import { openSession, type Session, type SessionOptions } from "../../coordination/session.ts";
+import { openSession, type Session } from "../../coordination/session.ts";
 import { del, keyUnchanged, type Write } from "../../store/part.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { StoreRefusedError } from "../../store/store-errors.ts";
@@ -44,20 +42,19 @@ type ChangingField =
   | "recalls"
   | "strays";
 
-/** What the `open` callback returns: fields for the record, and writes to commit with it. */
-interface Opened extends Pick<AgentRecord, "free" | "records" | "recalls"> {
+/** What the `prepare` callback returns: fields for the record, and writes to commit with it. */
+interface Prepared extends Pick<AgentRecord, "free" | "records" | "recalls"> {
   readonly also?: readonly Write[];
 }
 
+type Identity = { readonly address: string; readonly incarnation: string; readonly dial: Dial };
+
 /** The registration of an agent in the store. */
 export interface AgentPresence {
-  readonly incarnation: string;
   readonly session: Session;
   /**
    * Updates the agent's record, and resolves to true. If the key is gone, this ends the session and
    * resolves to false. A failed write is harmless: workers learn of the change when they call.
-   *
-   * @throws what the store throws.
    */
   report(changes: Pick<AgentRecord, ChangingField>): Promise<boolean>;
 }
@@ -68,13 +65,13 @@ export function certificateOf({ tls }: ResolvedAgentOptions): Pick<AgentRecord, 
   return until === undefined ? {} : { certifiedUntil: until };
 }
 
-/** A new id for one life of an agent. */
+/** A new id for one run of an agent. */
 export function newIncarnation(random: Runtime["random"]): string {
   return random.hex(INCARNATION_BYTES);
 }
 
 /**
- * Registers an agent that can be called at `address`. The callback `open` prepares the agent for
+ * Registers an agent that can be called at `address`. The callback `prepare` prepares the agent for
  * calls. It runs once the name is free but before the key is written, because workers may see the
  * key and call before the store has acknowledged the write.
  *
@@ -83,13 +80,15 @@ export function newIncarnation(random: Runtime["random"]): string {
 export async function register(
   store: Store,
   options: ResolvedAgentOptions,
-  { address, incarnation, dial }: { address: string; incarnation: string; dial: Dial },
-  open: (incarnation: string) => Promise<Opened>,
+  identity: Identity,
+  prepare: () => Promise<Prepared>,
 ): Promise<AgentPresence> {
   const { clock, random, name, leaseTtlMs } = options;
+  const { address, incarnation } = identity;
+  const runtime = { clock, random };
   const key = agentKey(name);
-  await untilNameIsFree(store, { ...options, dial }, key, incarnation);
-  const { also = [], ...fields } = await open(incarnation);
+  await untilNameIsFree(store, options, identity);
+  const { also = [], ...fields } = await prepare();
   let record: AgentRecord = {
     incarnation,
     address,
@@ -109,10 +108,14 @@ export async function register(
     ...certificateOf(options),
   };
   const unlisted = new AbortController();
-  const sessionOptions = { key, also, ends: unlisted.signal };
-  const session = await openAgentSession(store, { clock, random }, record, sessionOptions);
+  const value = encodeAgent(record);
+  const sessionOptions = { key, also, ends: unlisted.signal, value, ttlMs: leaseTtlMs };
+  const session = await openSession(store, runtime, sessionOptions).catch(async (error) => {
+    // If the key exists now, another agent has registered the name since it was checked.
+    const entry = error instanceof StoreRefusedError ? await store.get(key) : undefined;
+    throw entry ? nameTaken(entry) : error;
+  });
   return {
-    incarnation,
     session,
     report: async (changes) => {
       record = { ...record, ...changes };
@@ -123,43 +126,20 @@ export async function register(
   };
 }
 
-/** Opens the session, which creates the agent's key if it is absent. */
-async function openAgentSession(
-  store: Store,
-  runtime: Runtime,
-  record: AgentRecord,
-  options: Pick<SessionOptions, "key" | "also" | "ends">,
-): Promise<Session> {
-  try {
-    return await openSession(store, runtime, {
-      ...options,
-      value: encodeAgent(record),
-      ttlMs: record.ttlMs,
-    });
-  } catch (error) {
-    // If the key exists now, another agent has registered the name since it was checked.
-    const entry = error instanceof StoreRefusedError ? await store.get(options.key) : undefined;
-    throw entry ? nameTaken(entry) : error;
-  }
-}
-
 /** Resolves once the name is free, as described at the top. Throws if the name stays taken. */
-async function untilNameIsFree(
-  store: Store,
-  { clock, tls, dial }: ResolvedAgentOptions & { readonly dial: Dial },
-  key: string,
-  incarnation: string,
-): Promise<void> {
+async function untilNameIsFree(store: Store, options: ResolvedAgentOptions, identity: Identity) {
+  const { clock, tls, name } = options;
+  const key = agentKey(name);
   const entry = await store.get(key);
   if (!entry) return;
   const other = agentIn(entry);
-  if (other?.incarnation === incarnation) {
+  if (other?.incarnation === identity.incarnation) {
     await store.commit([{ guards: [keyUnchanged(key, entry.modRevision)], writes: [del(key)] }]);
     return;
   }
   if (other && !other.leaving) {
     const material = other.tls ? (tls?.() ?? {}) : undefined;
-    using connection = new AgentConnection(other.address, material, dial);
+    using connection = new AgentConnection(other.address, material, identity.dial);
     const health = await connection.health(clock).catch(() => undefined);
     if (health?.incarnation === other.incarnation) throw nameTaken(entry);
   }

@@ -2,7 +2,7 @@
  * The gRPC protocol between workers and agents: TypeScript types for the messages of
  * `proto/etask/agent.proto`, the service definition, and the encoding of payloads.
  *
- * A worker (the *caller*) sends a `CallRequest`, and the agent answers with a stream of
+ * A worker sends a `CallRequest`, and the agent answers with a stream of
  * `CallEvent`s: `accepted`, any number of `progress` and `log`, and finally `result` or `failure`.
  * An agent that refuses or abandons the call ends the stream with an error status and the trailers
  * below.
@@ -30,7 +30,7 @@ export const EXIT_TRAILER = "etask-exit-bin";
 /** Asks an agent to run a method for one attempt. */
 export interface CallRequest {
   readonly protocol: number;
-  /** The id of the agent's life that the caller expects, which a restart changes; empty for any. */
+  /** The run of the agent that the caller expects, which a restart changes; empty for any. */
   readonly incarnation: string;
   readonly task: string;
   readonly attempt: number;

@@ -4,12 +4,12 @@
  *
  * Normally a worker finds a running call through the call's record in the store. If that record is
  * lost, the worker could start the method a second time on another node. So an agent that notices
- * the loss *recalls* the tasks of its calls: it lists hashes of their ids under `recalls` in its
- * own record. This file is the worker's side, which waits for those lists and searches them.
+ * the loss lists hashes of its tasks' ids in its own key, in the field `recalls`. This file is the
+ * worker's side, which waits for those lists and searches them.
  */
 import { createHash } from "node:crypto";
 import { within } from "../../base/async/within.ts";
-import type { CallOptions } from "./call-options.ts";
+import { type CallOptions, isByName } from "./call-options.ts";
 import type { KnownAgent } from "./known-agent.ts";
 
 /** How long agents get to notice lost writes. They use the store at least once per lease. */
@@ -21,10 +21,10 @@ export function recallOf(task: string): string {
   return createHash("sha256").update(task).digest("base64url").slice(0, RECALL_LENGTH);
 }
 
-/** Finds the agent that recalls this task. Only a task that chooses by labels needs to search. */
+/** For a task that chooses by labels, finds the agent whose `recalls` list it. */
 export function recallingAgent(options: CallOptions): KnownAgent | undefined {
   const { directory, choice, context } = options;
-  if (typeof choice === "string") return undefined;
+  if (isByName(choice)) return undefined;
   const agents = directory.find(choice).filter(({ record }) => record.recalls?.length);
   const recall = agents.length > 0 ? recallOf(context.id) : "";
   return agents.find(({ record }) => record.recalls?.includes(recall));
@@ -38,15 +38,14 @@ export function recallingAgent(options: CallOptions): KnownAgent | undefined {
  *
  * Resolves to true if the loss was recent, so that the caller must read the call records again.
  */
-export async function untilRecalled(options: CallOptions): Promise<boolean> {
+export async function waitForAgentAfterLoss(options: CallOptions): Promise<boolean> {
   const { directory, choice, context } = options;
   const { calls, signal } = context;
   if (!calls) return false;
   const { clock } = directory.runtime;
   const leftMs = () => directory.lostAt + NOTICE_MS - clock.monotonic();
   if (leftMs() <= 0) return false;
-  const isFound = () =>
-    typeof choice === "string" ? directory.get(choice) : recallingAgent(options);
+  const isFound = () => (isByName(choice) ? directory.get(choice) : recallingAgent(options));
   const resume = calls.pauseTimeout();
   while (leftMs() > 0 && !signal.aborted && !isFound()) {
     await within(directory.changed, { ms: leftMs(), clock, signals: [signal] });

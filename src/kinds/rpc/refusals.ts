@@ -1,9 +1,7 @@
-/**
- * The error statuses with which an agent ends a worker's call when there is no result or failure of
- * the method to send. Each has a gRPC status, one of etask's error codes, and a message.
- */
+/** The error statuses with which an agent ends a call that has no result or failure to send. */
 import { status } from "@grpc/grpc-js";
 import type { Refusal } from "./outbox.ts";
+import { type CallRequest, PROTOCOL } from "./protocol.ts";
 
 /** Sent to the callers of an agent that stops before their calls have finished. */
 export const GONE: Refusal = {
@@ -40,6 +38,30 @@ export const UNCONFIRMED: Refusal = {
 /** Sent when the agent cannot run the call now, but the task may call again later. */
 export function busy(text: string): Refusal {
   return { status: status.RESOURCE_EXHAUSTED, code: "AGENT_BUSY", text };
+}
+
+/** Why an agent with this incarnation and these methods can never serve a request, if so. */
+export function invalidRequest(
+  request: CallRequest,
+  incarnation: string,
+  methods: ReadonlyMap<string, unknown>,
+): Refusal | undefined {
+  const { protocol, method, fence } = request;
+  if (protocol !== PROTOCOL) {
+    const text = `The agent uses protocol version ${PROTOCOL}, but the caller uses version ${protocol}.`;
+    return { status: status.FAILED_PRECONDITION, code: "AGENT_PROTOCOL", text };
+  }
+  if (request.incarnation !== "" && request.incarnation !== incarnation) {
+    const text = "The call was meant for a previous instance of the agent.";
+    return { status: status.FAILED_PRECONDITION, code: "AGENT_RESTARTED", text };
+  }
+  if (!methods.has(method)) {
+    const text = `The agent has no method ${JSON.stringify(method.slice(0, 100))}.`;
+    return { status: status.UNIMPLEMENTED, code: "AGENT_METHOD_UNKNOWN", text };
+  }
+  if (Number.isSafeInteger(fence)) return undefined;
+  const text = "The fence is not a safe integer.";
+  return { status: status.INVALID_ARGUMENT, code: "AGENT_PROTOCOL", text };
 }
 
 /** Sent when the agent lacks the codec key that it needs to decode the task. */

@@ -132,7 +132,6 @@ export function abortReasonOf(text: string): CallAbortReason {
   return Object.hasOwn(TEXTS, text) ? (text as CallAbortReason) : "disconnected";
 }
 
-/** Matches the error codes that concern a call to a node. */
 const CALL_ERROR_CODE = /^(RPC_|AGENT_|OUTCOME_UNKNOWN$|ATTEMPT_ABORTED$)/;
 
 /**

@@ -1,25 +1,23 @@
 /**
  * Defines `rpcTask`, a task whose work is done by a method of an agent. The task's handler runs on
- * a worker, where each attempt goes through these steps (see `run`):
+ * a worker, where each attempt goes through these steps (`followOrCall`):
  *
- * - It reads the *records* of the task's earlier calls, which agents store when they accept a call.
- *   If this very call is recorded, the attempt follows it to its end instead of calling again.
- * - It chooses a live agent, by name or by labels.
- * - It runs `beforeCall`, calls the agent, and returns the method's result.
+ * 1. It reads the records that agents have stored of the task's earlier calls. If this very call is
+ *    among them, the attempt follows it to its end instead of calling again.
+ * 2. It chooses a live agent, by name or by labels.
+ * 3. It runs `beforeCall`, calls the agent, and returns the method's result.
  *
  * If the task cannot run now, the handler returns a `Snooze`, which postpones it without using up
- * an attempt. `unbegun` on a snooze says that no method has started. `context.calls` is the
- * worker's bookkeeping of the attempt's calls, which isolated handlers and `runHandler` lack.
+ * an attempt. `unbegun` on a snooze says that no method has started.
  */
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { readTls, type TlsFiles, type TlsOptions } from "../../base/security/tls-files.ts";
+import { readTls, type TlsOptions } from "../../base/security/tls-files.ts";
 import { requireKnownKeys, requireOneOf, shown } from "../../base/values/options.ts";
 import { MESSAGE_PAYLOAD_BYTES_MAX, payloadOf } from "../../base/values/payload.ts";
 import {
   type BaseTask,
   defineTask,
-  type Handler,
   isSnooze,
   parseWith,
   requireSchema,
@@ -34,14 +32,19 @@ import { callDigest } from "../../task/nodes/acceptances.ts";
 import type { AgentChoice } from "../../task/read/live-agents.ts";
 import { AgentDirectory } from "./agent-directory.ts";
 import { callAgent } from "./call-agent.ts";
-import type { CallOptions } from "./call-options.ts";
-import { chooseAgent, narrowChoice } from "./choose-agent.ts";
+import { type CallOptions, isByName } from "./call-options.ts";
+import { beginCallAtBestAgent, narrowChoice } from "./choose-agent.ts";
 import { readEarlierCalls, requireFirstCall } from "./earlier-calls.ts";
 import { followRecorded } from "./follow-call.ts";
 import type { KnownAgent } from "./known-agent.ts";
 import { encodeValue } from "./protocol.ts";
-import { type Called, putOff, untilCallEnds, untilPresent } from "./put-off.ts";
 import { onNode } from "./rpc-errors.ts";
+import {
+  type CalledAgent,
+  snoozeOrThrow,
+  snoozeUntilCallEnds,
+  snoozeUntilPresent,
+} from "./snoozes.ts";
 import { isNotStarted, isStartFailure } from "./start-failures.ts";
 
 /**
@@ -119,10 +122,10 @@ const OPTIONS = [
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed.
  */
 export function rpcTask<In = void, Out = unknown, Progress = unknown, Parsed = In>(
-  given: RpcTaskOptions<In, Parsed, Out, Progress>,
+  taskOptions: RpcTaskOptions<In, Parsed, Out, Progress>,
 ): BaseTask<In, Out, Progress> {
-  requireKnownKeys("rpcTask", given, OPTIONS);
-  const { input, output, progress: _typeOnly, ...others } = given;
+  requireKnownKeys("rpcTask", taskOptions, OPTIONS);
+  const { input, output, progress: _typeOnly, ...others } = taskOptions;
   const { agent, method, ifAbsent = "wait", beforeCall, tls, ...options } = others;
   if (typeof agent !== "function") requireChoice(agent);
   requireTaskName(method, "method");
@@ -135,48 +138,40 @@ export function rpcTask<In = void, Out = unknown, Progress = unknown, Parsed = I
   const definition: TaskDefinition<Parsed, Out, Progress> & { input?: StandardSchemaV1 } = {
     ...options,
     ...(input && { input }),
-    run: async (value, context) => {
+    run: (value, context) => {
       const check = beforeCall && (() => beforeCall(value, context));
-      return (await runAttempt(route, value, context, check)) as Out;
+      return runAttempt(route, value, context, check) as Promise<Out>;
     },
   };
   // Producers see the input's type before validation, handlers the type after it.
   const call = defineTask(definition) as unknown as BaseTask<In, Out, Progress>;
   Object.assign(call, { callsAgent: true, agentOf: (value: Parsed) => agentNameOf(agent, value) });
-  return output === undefined ? call : call.derive({ run: withOutputCheck(output, method) });
+  if (output === undefined) return call;
+  return call.derive({
+    run: async (base, value, context) => {
+      const result = await base(value, context);
+      if (isSnooze(result)) return result;
+      return (await parseWith(output, `result of ${method}`, result)) as Out;
+    },
+  });
 }
 
-/** The validated options that say which agent to call, and how. */
-interface Route<Input> {
+interface Route<Input> extends Pick<CallOptions, "method" | "ifAbsent" | "tls"> {
   readonly agent: AgentChoice | ((input: Input) => AgentChoice);
-  readonly method: string;
-  readonly ifAbsent: "wait" | "fail";
-  readonly tls: TlsFiles | undefined;
 }
 
-/** Calls the agent like the base task, and validates its result. */
-function withOutputCheck<In, Out, Progress>(
-  output: StandardSchemaV1<unknown, Out>,
-  method: string,
-) {
-  return async (base: Handler<In, Out, Progress>, input: In, context: TaskContext<Progress>) => {
-    const result = await base(input, context);
-    if (isSnooze(result)) return result;
-    return (await parseWith(output, `result of ${method}`, result)) as Out;
-  };
-}
-
-/** The task's handler. It resolves the choice of agent, encodes the input, and calls `run`. */
+/** The task's handler. It resolves the choice of agent and encodes the input. */
 async function runAttempt<Input>(
-  { agent: given, ...route }: Route<Input>,
+  { agent, ...route }: Route<Input>,
   input: Input,
   context: CallOptions["context"],
   beforeCall?: () => unknown,
 ): Promise<unknown> {
-  const asked = typeof given === "function" ? requireChoice(given(input)) : given;
+  const wanted = typeof agent === "function" ? requireChoice(agent(input)) : agent;
+  // The worker's bookkeeping of the attempt's calls. Isolated handlers and `runHandler` lack it.
   const { calls } = context;
   const needs = { method: route.method, tls: !!route.tls, whileDrained: calls?.whileDrained };
-  const choice = typeof asked === "string" ? asked : { labels: asked.labels, ...needs };
+  const choice = typeof wanted === "string" ? wanted : { labels: wanted.labels, ...needs };
   const bytes = encodeValue(input);
   // The producer of a task that was enqueued by name could not check this limit. `payloadOf` is
   // called only to throw the usual error for an input that is too large.
@@ -186,75 +181,75 @@ async function runAttempt<Input>(
   }
   // One attempt may make the same call several times. The count tells those calls apart.
   const repeat = (await calls?.count(callDigest(route.method, bytes))) ?? 0;
-  // The directory is this process's shared view of the live agents.
   const directory = AgentDirectory.of(calls?.lastingStore ?? context.store);
-  const done = directory.use();
+  const releaseDirectory = directory.use();
+  const options = { ...route, directory, choice, input: bytes, repeat, context };
+  return followOrCall(options, beforeCall).finally(releaseDirectory);
+}
+
+/** Follows an earlier call, or chooses an agent and calls it. Resolves to a result or a snooze. */
+async function followOrCall(options: CallOptions, beforeCall?: () => unknown): Promise<unknown> {
+  const { calls } = options.context;
+  const { records, sameCall, blockingCall } = await readEarlierCalls(options);
+  // Reads which of the method's log lines the task has, so that none is added twice.
+  if (calls?.isRepeat || sameCall) await calls?.recallLog();
+  if (sameCall) {
+    return followRecorded(options, sameCall)
+      .catch((error: unknown) => handleCallError(error, { ...options, isRecorded: true }))
+      .catch(rethrowWithNode(sameCall.agent));
+  }
+  await requireFirstCall(options);
+  const lastSnooze = snoozeIfExpired(options) ?? (await cancelIfNodeRemoved(options));
+  if (lastSnooze) return lastSnooze;
+  if (blockingCall) return snoozeUntilCallEnds(options, blockingCall);
+  const narrowed = { ...options, ...(await narrowChoice(options, records)) };
+  const agent = await beginCallAtBestAgent(narrowed).catch(rethrowWithNode(narrowed.choice));
+  if (!agent) return snoozeUntilPresent(narrowed).catch(rethrowWithNode(narrowed.choice));
+  const recordRevision = records.find((record) => record.agent === agent.name)?.revision ?? 0;
+  return callChosenAgent(narrowed, agent, recordRevision, beforeCall).finally(() =>
+    agent.endCall(),
+  );
+}
+
+/** Makes the last checks, and calls the agent. Resolves to a result or a snooze. */
+async function callChosenAgent(
+  options: CallOptions,
+  agent: KnownAgent,
+  recordRevision: number,
+  beforeCall?: () => unknown,
+): Promise<unknown> {
+  const call = { ...options, isRecorded: canRecord(options, agent) };
+  const keyRevision = agent.revision;
+  // The chosen agent may have replaced a node that was removed since the first check.
+  const cancellation = await cancelIfNodeRemoved(call);
+  if (cancellation) return cancellation;
+  const pause = beforeCall && (requireSnoozeOrNothing(await beforeCall()) ?? snoozeIfExpired(call));
+  if (pause) return pause;
   try {
-    const options = { ...route, directory, choice, input: bytes, repeat, context };
-    return await run(options, beforeCall);
-  } finally {
-    done();
+    const result = await callAgent(call, agent, recordRevision);
+    agent.startFailures.succeeded(call.method);
+    return result;
+  } catch (error) {
+    return handleCallError(error, call, { agent, keyRevision }).catch(rethrowWithNode(agent.name));
   }
 }
 
 /**
  * Postpones the task after a failed call, or throws. If the agent could not start the method's
- * program, the error is thrown. For a task that chooses by labels it is made retryable, because the
- * program may start on another node.
+ * program, a task that chooses by labels may be retried, because it may start on another node.
  */
-async function afterError(error: unknown, call: CallOptions, called?: Called): Promise<Snooze> {
-  if (!isStartFailure(error)) return putOff(error, call, called);
+async function handleCallError(error: unknown, call: CallOptions, called?: CalledAgent) {
+  if (!isStartFailure(error)) return snoozeOrThrow(error, call, called);
   called?.agent.startFailures.failed(call.method);
   if (isNotStarted(error)) call.context.calls?.notStarted();
-  if (typeof call.choice !== "string") Object.assign(error as Error, { final: false });
+  if (!isByName(call.choice)) Object.assign(error as Error, { final: false });
   throw error;
-}
-
-/** Follows an earlier call, or chooses an agent and calls it. Resolves to a result or a snooze. */
-async function run(given: CallOptions, beforeCall?: () => unknown): Promise<unknown> {
-  const { calls } = given.context;
-  // `followed` is the record of this very call. `awaited` is another call that must end first.
-  const { records, followed, awaited } = await readEarlierCalls(given);
-  if (calls?.isRepeat || followed) await calls?.recallLog();
-  if (followed) {
-    const stopped = (error: unknown) => afterError(error, { ...given, isRecorded: true });
-    return followRecorded(given, followed).catch(stopped).catch(rethrowWithNode(followed.agent));
-  }
-  // Throws if the task has `atMostOnce` and has already begun with a different call.
-  await requireFirstCall(given);
-  const ending = ifExpired(given) ?? (await ifForgotten(given));
-  if (ending) return ending;
-  if (awaited) return untilCallEnds(given, awaited);
-  const options = { ...given, ...(await narrowChoice(given, records)) };
-  const agent = await chooseAgent(options).catch(rethrowWithNode(options.choice));
-  if (!agent) return untilPresent(options).catch(rethrowWithNode(options.choice));
-  const call = { ...options, isRecorded: canRecord(options, agent) };
-  const called = { agent, seen: agent.revision };
-  try {
-    // The chosen agent may have replaced a node that was forgotten since the check above.
-    const forgotten = await ifForgotten(options);
-    if (forgotten) return forgotten;
-    const pause = beforeCall && (requireSnoozeOrNothing(await beforeCall()) ?? ifExpired(options));
-    if (pause) return pause;
-    const seen = records.find((record) => record.agent === agent.name)?.revision ?? 0;
-    return await callAgent(call, agent, seen)
-      .then(
-        (result) => {
-          agent.startFailures.succeeded(call.method);
-          return result;
-        },
-        (error) => afterError(error, call, called),
-      )
-      .catch(rethrowWithNode(agent.name));
-  } finally {
-    agent.end();
-  }
 }
 
 /** A `catch` callback that adds the node to the error, if the choice names one. */
 function rethrowWithNode(choice: CallOptions["choice"]): (error: unknown) => never {
   return (error) => {
-    throw typeof choice === "string" ? onNode(error, choice) : error;
+    throw isByName(choice) ? onNode(error, choice) : error;
   };
 }
 
@@ -262,19 +257,20 @@ function rethrowWithNode(choice: CallOptions["choice"]): (error: unknown) => nev
 function canRecord({ context: { calls }, repeat }: CallOptions, agent: KnownAgent): boolean {
   // compat(api): an older agent would take a repeated call for the first one.
   if (repeat > 0 && agent.isOlder) return false;
-  return calls !== undefined && Boolean(agent.record.records);
+  const { records: agentMayRecord } = agent.record;
+  return calls !== undefined && Boolean(agentMayRecord);
 }
 
 /** Returns a snooze if the task's deadline for starting has passed. The Beat then expires it. */
-function ifExpired({ context, directory }: CallOptions): Snooze | undefined {
+function snoozeIfExpired({ context, directory }: CallOptions): Snooze | undefined {
   const expiresAt = context.calls?.expiresAt ?? Number.POSITIVE_INFINITY;
   if (expiresAt > directory.runtime.clock.now()) return undefined;
   return { ...snooze(0, "its expiry"), unbegun: true };
 }
 
-/** Cancels the task and returns a snooze if an operator has removed ("forgotten") its node. */
-async function ifForgotten({ choice, context }: CallOptions): Promise<Snooze | undefined> {
-  if (typeof choice !== "string") return undefined;
+/** Cancels the task and returns a snooze if `etask agents forget` has removed its node. */
+async function cancelIfNodeRemoved({ choice, context }: CallOptions): Promise<Snooze | undefined> {
+  if (!isByName(choice)) return undefined;
   const isCancelled = await context.calls?.cancelIfForgotten(choice);
   return isCancelled ? { ...snooze(0, "its cancellation"), unbegun: true } : undefined;
 }

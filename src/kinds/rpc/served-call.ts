@@ -1,17 +1,15 @@
 /**
- * The agent's side of one call. The agent creates a `ServedCall` for a worker's request, and calls
- * `run` once the call has a slot. `run` invokes the user's method, and streams its progress, log
- * and result to the *caller*, which is one attempt of a task on a worker.
+ * The agent's side of one call. `run` invokes the user's method, and streams its progress, log and
+ * result to the caller, which is one attempt of a task on a worker. The call's states are:
  *
- * If the caller disconnects, the method is normally aborted at once. A *kept* call is the
- * exception: its request says that the task's next attempt will come to this agent, so the method
- * continues until that attempt takes the call over (`isFor`, `takeOver`). It is aborted if no
- * attempt has come within {@link KeepOptions.graceMs}, or once the store shows that the task has
- * ended. The grace period restarts whenever the store cannot confirm a new caller.
+ *     offered → waiting (for an older call) → admitted → begun → rebooting → ended
  *
- * A *recorded* call also has a record in the store, from which a later attempt can learn how it
- * ended. A request's `fence` identifies the attempt, and `outcomes` counts the task's attempts that
- * stored an outcome, so it does not change when an attempt is merely lost.
+ * Before `begun`, it may become `refused` instead. `abort` tells the method to stop, `refuse` ends
+ * the caller's stream with an error, and `supersede` does both for a newer attempt.
+ *
+ * If the caller disconnects, the method is aborted, unless the task's next attempt will come to
+ * this agent (`isKept`). It then continues until that attempt takes the call over, the grace period
+ * is over, or the store shows that the task has ended.
  */
 
 import { untilOver } from "../../base/async/within.ts";
@@ -25,8 +23,8 @@ import { clampPercent, detailOf, percentIn } from "../../task/define/task-kind.t
 import { FinalError, failureOf, type TaskFailure } from "../../task/failure.ts";
 import { callDigest, type MethodEnd } from "../../task/nodes/acceptances.ts";
 import { exitIn } from "../../task/stopped-program.ts";
-import { AgentEnd, type AgentEndDeps } from "./agent-end.ts";
 import type { AgentCall, AgentMethod } from "./agent-method.ts";
+import { AnnouncedRestart, type RestartDeps } from "./announced-restart.ts";
 import { CallLog } from "./call-log.ts";
 import { type CallChange, type CallState, isBegun, nextState, reportOf } from "./call-state.ts";
 import { failureMessage } from "./failure-message.ts";
@@ -44,7 +42,7 @@ const ID_BYTES = 6;
 export const NOT_BEGUN: MethodEnd = { is: "stopped", notBegun: true };
 
 /** What happens to calls without a caller. */
-export interface KeepOptions extends AgentEndDeps {
+export interface KeepOptions extends RestartDeps {
   /** How long a method continues without a caller; 0 aborts it at once. */
   readonly graceMs: number;
   /** Whether the task still needs an attempt, as far as is known. */
@@ -54,7 +52,7 @@ export interface KeepOptions extends AgentEndDeps {
 /** A call that this agent has taken on. */
 export class ServedCall {
   /** Whether the task has the option `whileDrained`, so that it may run on a drained node. */
-  isExempt = false;
+  runsWhileDrained = false;
   /** Whether the store has lost writes, as in a restore, since the current caller attached. */
   predatesLoss = false;
   readonly #deps: KeepOptions;
@@ -64,12 +62,14 @@ export class ServedCall {
   readonly #log: CallLog;
   readonly #outbox: Outbox;
   readonly #abort = new AbortController();
+  /** Aborts when the call must stop. */
+  readonly signal: AbortSignal = this.#abort.signal;
   /** Ends the wait for another caller. */
   #callerWait: AbortController | undefined;
+  /** When that wait is over, by the monotonic clock. */
+  #graceEndsAt = 0;
   /** Set once the method has announced that it will end the agent, for example by a reboot. */
-  #agentEnd: AgentEnd | undefined;
-  /** When the wait for another caller is over, by the monotonic clock. */
-  #waitsUntil = 0;
+  #restart: AnnouncedRestart | undefined;
   #digest: string | undefined;
 
   /** `onAnnounce` is called when its method announces the agent's end, and may return a warning. */
@@ -111,7 +111,7 @@ export class ServedCall {
   }
 
   /** The method's result or failure, in the form in which the call's record stores it. */
-  get end(): MethodEnd | undefined {
+  get outcome(): MethodEnd | undefined {
     const { last } = this.#outbox;
     if (last?.event === "result") {
       return this.#withLog({ is: "result", result: decodeValue(last.result.output) });
@@ -120,15 +120,19 @@ export class ServedCall {
     return this.#withLog({ is: "failure", failure: last.failure as TaskFailure });
   }
 
-  /** Aborts when the call must stop. */
-  get signal(): AbortSignal {
-    return this.#abort.signal;
-  }
-
   /** Approximate size of what it keeps after its end; `undefined` if it has no outcome. */
   get bytes(): number | undefined {
     if (this.#outbox.last === undefined) return undefined;
     return this.#outbox.bytes + JSON.stringify(this.#request.headers).length;
+  }
+
+  get #abortReason(): CallAbortReason | undefined {
+    return (this.signal.reason as CallAbortedError | undefined)?.reason;
+  }
+
+  /** Whether it is the call of an idle task, and may be aborted when the node gets busy. */
+  get isPreemptible(): boolean {
+    return Boolean(this.#request.idle && this.#request.preemptible);
   }
 
   /** Whether the call continues when its caller is gone. */
@@ -158,30 +162,36 @@ export class ServedCall {
     return fence === own.fence && (!worker || !own.worker || worker === own.worker);
   }
 
-  /**
-   * Whether `request` asks for the same work as this call, so that it may take the call over, or
-   * get its outcome, instead of running the method again. That needs the same run of the task, the
-   * same method and input, and an outcome that no earlier attempt has already used.
-   */
-  isFor(request: CallRequest): boolean {
-    const { method, input, outcomes = 0 } = this.#request;
+  /** Whether `request` may take this call over, or get its outcome, without running the method. */
+  isReusableFor(request: CallRequest): boolean {
+    return this.#acceptsCaller(request) && this.#isSameWork(request) && this.#isStillOfUse(request);
+  }
+
+  /** `outcomes` counts a task's attempts that stored an outcome, which a lost one does not. */
+  #acceptsCaller(request: CallRequest): boolean {
     if (this.#state === "refused") return false;
-    const hasEnded = this.#state === "ended";
-    // A running recorded call can be joined even after an abort, until an outcome is stored. Any
-    // other call must be kept and not aborted.
-    const isFollowed = this.isRecorded && !hasEnded && outcomes === request.outcomes;
-    if (!isFollowed && (!this.isKept || request.keep !== true || this.signal.aborted)) return false;
-    if (request.method !== method || !this.#isOfEdition(request)) return false;
-    if (request.repeat !== this.#request.repeat) return false;
-    if (hasEnded ? digestOf(request) !== this.digest : !request.input.equals(input)) return false;
+    const { outcomes = 0 } = this.#request;
+    // A running recorded call can be joined even after an abort, until an outcome is stored.
+    if (this.isRecorded && this.#state !== "ended" && outcomes === request.outcomes) return true;
+    return this.isKept && request.keep === true && !this.signal.aborted;
+  }
+
+  #isSameWork(request: CallRequest): boolean {
+    const { method, repeat, input } = this.#request;
+    if (request.method !== method || request.repeat !== repeat) return false;
+    if (!this.#isOfEdition(request)) return false;
+    return this.#state === "ended"
+      ? digestOf(request) === this.digest
+      : request.input.equals(input);
+  }
+
+  /** Whether the method still runs, or has an outcome that the task has not used yet. */
+  #isStillOfUse(request: CallRequest): boolean {
     const { last, sent } = this.#outbox;
-    // The work is the same. It can be shared if it is still running, or if the task has stored no
-    // outcome since this call's attempt.
-    if (!last || this.isOfCaller(request) || this.#request.outcomes === request.outcomes) {
-      return true;
-    }
+    const { outcomes } = this.#request;
+    if (!last || this.isOfCaller(request) || request.outcomes === outcomes) return true;
     // A lower count means that the store has lost outcomes, so this one is needed again.
-    if (this.predatesLoss && (request.outcomes ?? 0) < outcomes) return true;
+    if (this.predatesLoss && (request.outcomes ?? 0) < (outcomes ?? 0)) return true;
     // A later outcome exists, so only a result that no caller has received is still of use.
     return last.event === "result" && !sent;
   }
@@ -211,14 +221,13 @@ export class ServedCall {
     this.#listen(stream);
   }
 
-  /** Restarts the grace period in which it continues without a caller. */
-  prolong(): void {
-    this.#waitsUntil = this.#deps.clock.monotonic() + this.#deps.graceMs;
+  restartGracePeriod(): void {
+    this.#graceEndsAt = this.#deps.clock.monotonic() + this.#deps.graceMs;
   }
 
   /** Records again that its method ends the agent, if it does. Throws what the store throws. */
-  async renewPromise(): Promise<void> {
-    if (this.#state === "rebooting") await this.#agentEnd?.renew();
+  async storeRestartAgain(): Promise<void> {
+    if (this.#state === "rebooting") await this.#restart?.storeAgain();
   }
 
   /** Tells the handler to stop; only the first reason counts. */
@@ -233,15 +242,12 @@ export class ServedCall {
    * method, by a timeout or a cancel: it stays connected to learn how the method ends.
    */
   supersede(): void {
-    const { reason } = (this.signal.reason ?? {}) as Partial<CallAbortedError>;
-    const isAwaited = reason === "timeout" || reason === "cancelled";
+    const isAwaited = this.#abortReason === "timeout" || this.#abortReason === "cancelled";
     if (!isAwaited || !this.isRecorded || this.#state !== "begun") this.refuse(STALE);
     this.abort("superseded");
   }
 
-  /**
-   * Ends the caller's stream with an error. A running method continues; a waiting one never begins.
-   */
+  /** Ends the caller's stream with an error. A running method continues; no other will begin. */
   refuse(refusal: Refusal): void {
     if (!isBegun(this.#state)) this.change("refuse");
     this.#outbox.refuse(refusal, this.#state === "refused");
@@ -256,19 +262,17 @@ export class ServedCall {
 
   /**
    * Runs the method, unless the call was refused, and sends the outcome to the caller. Resolves to
-   * the outcome for the call's record, or to `undefined` if the method ends the agent. Never
-   * rejects.
+   * the outcome for the call's record, which a reboot does not have yet. Never rejects.
    */
   async run(method: AgentMethod): Promise<MethodEnd | undefined> {
     // The agent may have begun to stop while it waited for the call's record.
-    const stop =
-      this.signal.aborted && STOP_REFUSALS[(this.signal.reason as CallAbortedError).reason];
-    if (stop) this.refuse(stop);
+    const refusal = this.#abortReason && STOP_REFUSALS[this.#abortReason];
+    if (refusal) this.refuse(refusal);
     if (!this.change("begin")) return NOT_BEGUN;
     // Let the `accepted` message go out first, because the method may block the event loop.
     await nextTurn(this.#deps.clock);
-    const end = await this.#invoke(method);
-    if (!end) this.refuse(GONE);
+    const outcome = await this.#invoke(method);
+    if (outcome === "rebooting") this.refuse(GONE);
     this.change("end");
     this.#callerWait?.abort();
     // Free the input, which may be large. Its digest is enough to recognize a repeated request.
@@ -276,32 +280,32 @@ export class ServedCall {
       this.#digest = this.digest;
       this.#request = { ...this.#request, input: encodeValue(undefined) };
     }
-    return end && this.#withLog(end);
+    return outcome === "rebooting" ? undefined : this.#withLog(outcome);
   }
 
   /** Adds the last log lines to an outcome, unless both together are too large for one commit. */
   #withLog(end: MethodEnd): MethodEnd {
-    // Beside a result of the largest size, the lines would not fit into a commit.
     const fits = this.#outbox.bytes <= MESSAGE_PAYLOAD_BYTES_MAX;
     return { ...end, log: this.#log.from(fits ? 0 : this.#log.count) };
   }
 
-  /** Invokes the method and queues its result or failure. `undefined`: the agent is ending. */
-  async #invoke(method: AgentMethod): Promise<MethodEnd | undefined> {
+  async #invoke(method: AgentMethod): Promise<MethodEnd | "rebooting"> {
     try {
       this.signal.throwIfAborted();
       if (this.hasExpired)
         throw new FinalError("The task expired while its call was being recorded.");
       const input = decodeValue(this.request.input);
+      // `outside` runs it without the async context of the code that has admitted the call.
       const returned = await outside(() => method(input, this.#context()));
       const rules = { ...RESULT_RULES, task: this.request.method };
       const result = copyResult(returned, rules, checkGetters);
-      await this.#agentEnd?.follow(result, this.signal);
-      if (this.#agentEnd) return undefined;
+      await this.#restart?.afterReturn(result, this.signal);
+      if (this.#restart) return "rebooting";
       this.#outbox.end({ event: "result", result: { output: encodeValue(result) } });
       return { is: "result", result };
     } catch (error) {
-      return (await this.#agentEnd?.isUnderWay(this.signal)) ? undefined : this.#fail(error);
+      const restart = await this.#restart?.afterThrow(this.signal);
+      return restart === "rebooting" ? restart : this.#fail(error);
     }
   }
 
@@ -310,31 +314,28 @@ export class ServedCall {
    * fault, the call ends as `stopped`. Any other error is sent to the caller as a failure.
    */
   #fail(error: unknown): MethodEnd {
-    const reason = this.signal.aborted
-      ? (this.signal.reason as CallAbortedError).reason
-      : undefined;
-    const stop =
-      reason &&
-      (STOP_REFUSALS[reason] ?? (this.isRecorded ? RECORDED_STOP_REFUSALS[reason] : undefined));
+    const reason = this.#abortReason;
+    const refusals = this.isRecorded ? RECORDED_STOP_REFUSALS : STOP_REFUSALS;
+    const stop = reason && refusals[reason];
     if (stop) {
       const exit = exitIn(failureOf(error));
       this.refuse({ ...stop, ...(exit && { exit }) });
       return { is: "stopped", ...(exit && { failure: exit }) };
     }
     const isAbandoned = reason === "disconnected" && this.isRecorded;
-    const failure = failureMessage(isAbandoned ? withoutWorker(error) : error);
+    const failure = failureMessage(isAbandoned ? noWorkerError(error) : error);
     this.#outbox.end({ event: "failure", failure });
     return { is: "failure", failure: failure as TaskFailure };
   }
 
   #listen(stream: CallStream): void {
     // gRPC also emits this after a regular end, where it is harmless.
-    stream.on("cancelled", () => this.#disconnected(stream));
+    stream.on("cancelled", () => this.#onDisconnect(stream));
     this.#outbox.attach(stream, reportOf(this.#state));
-    if (stream.cancelled) this.#disconnected(stream);
+    if (stream.cancelled) this.#onDisconnect(stream);
   }
 
-  #disconnected(stream: CallStream): void {
+  #onDisconnect(stream: CallStream): void {
     if (!this.#outbox.detach(stream) || this.#state === "ended") return;
     if (this.isKept) this.#awaitCaller();
     else {
@@ -349,11 +350,11 @@ export class ServedCall {
     const caller = new AbortController();
     this.#callerWait = caller;
     const { signal } = caller;
-    this.prolong();
+    this.restartGracePeriod();
     while (!signal.aborted) {
-      const left = this.#waitsUntil - clock.monotonic();
-      if (left <= 0) return this.abort("disconnected");
-      await untilOver({ ms: Math.min(left, POLL_MS), clock, signals: [signal] });
+      const leftMs = this.#graceEndsAt - clock.monotonic();
+      if (leftMs <= 0) return this.abort("disconnected");
+      await untilOver({ ms: Math.min(leftMs, POLL_MS), clock, signals: [signal] });
       if (signal.aborted) return;
       const wanted = await isWanted(this).catch(() => true);
       if (!wanted && !signal.aborted) return this.abort("cancelled");
@@ -379,8 +380,8 @@ export class ServedCall {
         return call.request.headers;
       },
       signal: this.signal,
-      progress: (reported, given) => {
-        const detail = encodeValue(detailOf(given));
+      progress: (reported, reportedDetail) => {
+        const detail = encodeValue(detailOf(reportedDetail));
         percent = clampPercent(percentIn(reported) ?? percent);
         this.#outbox.progress(percent, detail);
       },
@@ -390,9 +391,9 @@ export class ServedCall {
       },
       endsAgent: async (options = {}) => {
         requireKnownKeys("call.endsAgent", options, ["within"]);
-        const end = new AgentEnd(this.#deps, this.request, options.within ?? "10m");
-        await end.promise(this.signal);
-        this.#agentEnd = end;
+        const restart = new AnnouncedRestart(this.#deps, this.request, options.within ?? "10m");
+        await restart.store(this.signal);
+        this.#restart = restart;
         const warning = this.change("announce") && this.#onAnnounce(this);
         if (warning) this.#outbox.log(warning);
       },
@@ -407,14 +408,15 @@ const STOP_REFUSALS: Partial<Record<CallAbortReason, Refusal>> = {
   preempted: busy("The agent has no capacity for idle tasks."),
 };
 
-/** Further such reasons for recorded calls, whose next attempt reads the stop from the record. */
+/** A recorded call has more such reasons, because its next attempt reads the record. */
 const RECORDED_STOP_REFUSALS: Partial<Record<CallAbortReason, Refusal>> = {
+  ...STOP_REFUSALS,
   shutdown: busy("The call was stopped along with its worker."),
   "lease-lost": busy("The call was stopped along with its worker."),
   superseded: STALE,
 };
 
-function withoutWorker(cause: unknown): Error {
+function noWorkerError(cause: unknown): Error {
   const text =
     "The method was aborted because no worker reattached to its call within callerGrace.";
   return new RpcUnavailableError(text, { cause });

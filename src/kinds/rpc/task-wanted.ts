@@ -1,7 +1,4 @@
-/**
- * Lets an agent check in the store whether a task still needs its work. The agent uses this to
- * abort a method whose worker has disconnected, and to clean up records of tasks that have ended.
- */
+/** Lets an agent check in the store whether a task still needs its work. */
 import type { Store } from "../../store/store.ts";
 import { mustKeepEntries, readRecords } from "../../task/read/task-reader.ts";
 import { editionOf } from "../../task/records/current.ts";
@@ -15,11 +12,7 @@ export interface WantedCall {
   readonly predatesLoss: boolean;
 }
 
-/**
- * Whether a task still needs its attempt: it has not ended, and nobody has cancelled it.
- *
- * @throws what the store throws.
- */
+/** Whether a task has neither ended nor been cancelled. Throws the store's errors. */
 export async function isTaskWanted(store: Store, id: string): Promise<boolean> {
   const read = await readRecords(store, id);
   // A task whose records cannot be read may still be active.

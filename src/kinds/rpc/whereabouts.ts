@@ -11,8 +11,7 @@
  */
 import type { ServiceError } from "@grpc/grpc-js";
 import { untilOver, within } from "../../base/async/within.ts";
-import type { TlsFiles } from "../../base/security/tls-files.ts";
-import type { AgentDirectory } from "./agent-directory.ts";
+import type { CallOptions } from "./call-options.ts";
 import { errorTextOf } from "./grpc-client.ts";
 import type { KnownAgent } from "./known-agent.ts";
 
@@ -23,41 +22,37 @@ const EXPIRY_LATE_MS = 2_000;
 /** How long an agent without a key may be cut off. */
 const SILENT_MS = 20_000;
 /** How long to wait for the agent to register again, to tell a restart from a final exit. */
-const NEXT_LIFE_MS = 500;
+const REGISTRATION_MS = 500;
 
-/** `"unknown"` if it has a key but does not answer, or the attempt has to stop. */
-export type Whereabouts = "alive" | "restarted" | "gone" | "unknown";
+/** It is also `"unknown"` if the attempt has to stop. */
+export type AgentStatus = "alive" | "restarted" | "gone" | "unknown";
 
-/**
- * Finds out the state of an agent. `expected` says that the agent is expected to end, in which case
- * the first unanswered health check means `"gone"`.
- */
-export async function whereabouts(
-  { directory, tls }: { readonly directory: AgentDirectory; readonly tls: TlsFiles | undefined },
+/** Finds out the status of an agent. If it `isRebooting`, one unanswered check means `"gone"`. */
+export async function askAgentStatus(
+  { directory, tls }: CallOptions,
   agent: KnownAgent,
   signal: AbortSignal,
-  expected: boolean,
-): Promise<Whereabouts> {
+  isRebooting: boolean,
+): Promise<AgentStatus> {
   const { clock } = directory.runtime;
   const begunAt = clock.monotonic();
   while (!signal.aborted) {
-    if (agent.trust !== "lost") agent.trust = "suspect";
-    if (agent.replaced) return "restarted";
+    agent.noteUnresponsive();
+    if (agent.isReplaced) return "restarted";
     const asked = agent.connection(tls).health(clock, PROBE_MS);
     const answer = asked.catch((error: ServiceError) => error);
     const health = await within(answer, { signals: [signal] });
     if (health && "incarnation" in health) {
-      const isSameLife = health.incarnation === agent.record.incarnation;
-      agent.trust = isSameLife ? "trusted" : "lost";
-      return isSameLife ? "alive" : "restarted";
+      const isSameRun = health.incarnation === agent.record.incarnation;
+      agent.health = isSameRun ? "responsive" : "ended";
+      return isSameRun ? "alive" : "restarted";
     }
-    if (expected) return "gone";
+    if (isRebooting) return "gone";
     const silentMs = clock.monotonic() - begunAt;
-    // The signal `gone` aborts when the agent's key disappears.
-    if (agent.gone.aborted) {
+    if (!agent.hasKey) {
       const isRefused = health !== undefined && REFUSED.test(errorTextOf(health));
       if (isRefused || silentMs > SILENT_MS) {
-        const next = await awaitRegistration(agent, directory);
+        const next = await directory.waitFor(() => directory.get(agent.name), REGISTRATION_MS);
         // If the same incarnation has registered again, keep checking.
         if (next !== agent) return next ? "restarted" : "gone";
       }
@@ -68,18 +63,3 @@ export async function whereabouts(
 }
 
 const REFUSED = /ECONNREFUSED/;
-
-/** Waits briefly for an agent with this name to be registered, and returns that agent. */
-async function awaitRegistration(
-  agent: KnownAgent,
-  directory: AgentDirectory,
-): Promise<KnownAgent | undefined> {
-  const { clock } = directory.runtime;
-  const until = clock.monotonic() + NEXT_LIFE_MS;
-  for (;;) {
-    const found = directory.get(agent.name);
-    const ms = until - clock.monotonic();
-    if (found || ms <= 0) return found;
-    await within(directory.changed, { ms, clock });
-  }
-}

@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
 import { createWorld } from "../../../test/support/world.ts";
 import type { CallOptions } from "./call-options.ts";
-import { type Called, putOff, untilPresent } from "./put-off.ts";
 import { AgentBusyError, NotAccepted } from "./rpc-errors.ts";
+import { type CalledAgent, snoozeOrThrow, snoozeUntilPresent } from "./snoozes.ts";
 
 const HOUR_MS = 3_600_000;
 
@@ -16,12 +16,12 @@ test("a task that the Beat will release checks daily, unless its agent must be p
     context: { store: world.store, signal: new AbortController().signal, calls: { refused: 20 } },
     directory: { find: () => [], runtime: { random: { next: () => 0.5 } } },
   } as unknown as CallOptions;
-  const full = { agent: { name: "a", record: { free: 0 }, refused() {} }, seen: 1 };
+  const full = { agent: { name: "a", record: { free: 0 }, noteRefusal() {} }, keyRevision: 1 };
   const busy = new NotAccepted(new AgentBusyError("It is full."));
   const waits = await Promise.all([
-    untilPresent(call),
-    putOff(busy, call, full as unknown as Called),
-    putOff(busy, { ...call, ifAbsent: "fail" }, full as unknown as Called),
+    snoozeUntilPresent(call),
+    snoozeOrThrow(busy, call, full as unknown as CalledAgent),
+    snoozeOrThrow(busy, { ...call, ifAbsent: "fail" }, full as unknown as CalledAgent),
   ]);
   expect(waits.map(({ delayMs }) => delayMs / HOUR_MS)).toEqual([24, 24, 1]);
 });
