@@ -5,20 +5,18 @@
  *
  * A turn (one call of `runAgent`) normally needs one call of `streamText`. But `streamText` returns
  * when a tool needs a person's approval. The loop then waits for the answers, appends them to the
- * messages, and calls `streamText` again.
- *
- * In this file, a `Step` is the SDK's step, not a workflow's: one response of the model with its
- * tool results. A "part" is an event of the SDK's stream, and a "chunk" is the same event in the
- * format that browsers get.
+ * messages, and calls `streamText` again, which first runs the approved tools. If `stopWhen` is met
+ * by then, the model must not be called afterwards. The SDK checks that only after a model call, so
+ * our `prepareStep` ends that last call of `streamText` by throwing `SKIP_MODEL`.
  */
 
 import { FinalError } from "../task/failure.ts";
 import {
   type ApprovalRequest,
   answerTo,
-  approvalIdOf,
   durablePolicy,
   requireAnswerable,
+  stableApprovalId,
 } from "./approvals.ts";
 import { ModelSteps } from "./model-steps.ts";
 import type { AgentResult } from "./options.ts";
@@ -28,14 +26,11 @@ import { ai, jsonCopy, type SdkCall, type SdkPart } from "./sdk.ts";
 import type { Turn } from "./turn.ts";
 import { UiChunks } from "./ui-chunks.ts";
 
+/** The SDK's step, not a workflow's: one response of the model with its tool results. */
 type Step = ai.StepResult<ai.ToolSet>;
 type StepRequest = Parameters<NonNullable<SdkCall["prepareStep"]>>[0];
 
-/**
- * Thrown from `prepareStep` to end a call of `streamText` after the approved tools have run, but
- * before it calls the model again. See `#isStopping`.
- */
-const STOP = new Error("The stop condition is met.");
+const SKIP_MODEL = new Error("The stop condition is met.");
 
 const NO_MESSAGES = "runAgent got no messages. Store the user's message before its turn starts.";
 
@@ -55,10 +50,7 @@ const APPLIED_BY_STEPS = {
 
 /** Calls `streamText` as often as one turn needs, and collects the results. */
 export class AgentLoop {
-  /**
-   * The chunks of the assistant's message so far. A response appears here only once its step is
-   * recorded, so failed tries of a model call are left out.
-   */
+  /** The message so far, as events for browsers. Failed tries of a model call are left out. */
   readonly chunks: ai.UIMessageChunk[] = [];
   readonly #turn: Turn;
   readonly #tools: RecordedTools;
@@ -66,69 +58,67 @@ export class AgentLoop {
   readonly #ui: UiChunks;
   /** The steps and response messages of the `streamText` calls that have ended. */
   readonly #steps: Step[] = [];
-  readonly #responses: ai.ModelMessage[] = [];
-  /** Maps the SDK's id of an approval, which differs in each replay, to our recorded id. */
-  readonly #approvalIds = new Map<string, string>();
+  readonly #responseMessages: ai.ModelMessage[] = [];
+  /** By the SDK's id of an approval, which differs in each replay. */
+  readonly #stableApprovalIds = new Map<string, string>();
   /**
    * The messages, instructions and contexts for the next call of `streamText`, including the
    * changes that the user's `prepareStep` has made.
    */
-  #carried: Partial<StepRequest> & { messages: ai.ModelMessage[] };
-  /**
-   * Set if `stopWhen` is already met when the approvals are answered. The next call of `streamText`
-   * then only runs the approved tools.
-   */
-  #isStopping = false;
+  #nextCall: Partial<StepRequest> & { messages: ai.ModelMessage[] };
+  /** Whether this call of `streamText` only runs the approved tools. */
+  #skipsModel = false;
 
   constructor(turn: Turn) {
     this.#turn = turn;
     this.#tools = new RecordedTools(turn);
     this.#models = new ModelSteps(turn, this.#tools);
     this.#ui = new UiChunks(turn);
-    const { messages = [] } = turn.call;
-    this.#carried = { messages };
+    const { messages = [] } = turn.settings;
+    this.#nextCall = { messages };
   }
 
   async run(): Promise<Omit<AgentResult<unknown>, "message">> {
     const turn = this.#turn;
-    if (this.#carried.messages.length === 0) throw new FinalError(NO_MESSAGES);
+    if (this.#nextCall.messages.length === 0) throw new FinalError(NO_MESSAGES);
     const settings = {
-      ...turn.call,
+      ...turn.settings,
       ...APPLIED_BY_STEPS,
       ...this.#tools.settings,
       ...turn.browserCalls.settings,
       toolApproval: durablePolicy(turn),
-      experimental_download: turn.downloads.note,
-      prepareStep: (request: StepRequest) => this.#prepare(request),
+      experimental_download: turn.downloads.noteUrls,
+      prepareStep: (request: StepRequest) => this.#prepareStep(request),
       stopWhen: ({ steps }: { steps: Step[] }) =>
         this.#isStopConditionMet([...this.#steps, ...steps]),
     };
     await this.#show(this.#ui.start());
     for (;;) {
-      const call = { ...settings, ...this.#carried, ...turn.callbacks.after(this.#steps) };
+      const callbacks = turn.callbacks.settingsAfter(this.#steps);
+      const call = { ...settings, ...this.#nextCall, ...callbacks };
       const result = ai.streamText(call as unknown as SdkCall);
-      // Runs until the model is done, or until tools need approval.
-      const requests = await this.#read(result.stream);
-      if (!this.#isStopping) {
+      const requests = await this.#showStream(result.stream);
+      // A call that was ended by `SKIP_MODEL` has no result; `#prepareStep` has saved its messages.
+      if (!this.#skipsModel) {
         this.#steps.push(...(await result.steps));
-        this.#responses.push(...(await result.responseMessages));
+        this.#responseMessages.push(...(await result.responseMessages));
       }
       const last = this.#steps.at(-1) as Step;
       await this.#show(this.#ui.finish(this.#steps));
-      await turn.callbacks.idle;
+      await turn.callbacks.allReturned;
       if (requests.length === 0 || !canResume(last, requests)) {
-        const isParsed = last.finishReason === "stop" && !this.#isStopping;
-        const output = isParsed ? await this.#models.output(last, () => result.output) : undefined;
+        const hasOutput = last.finishReason === "stop" && !this.#skipsModel;
+        const output = hasOutput ? await this.#models.output(last, () => result.output) : undefined;
         const turnResult = this.#result(last, output);
-        await turn.callbacks.end(this.#steps, turnResult.responseMessages);
+        await turn.callbacks.callOnEnd(this.#steps, turnResult.responseMessages);
         return turnResult;
       }
       // The workflow sleeps here until each approval has been answered or has timed out.
-      const content = await turn.ctx.all(requests.map((request) => this.#answer(request)));
+      const content = await turn.ctx.all(requests.map((request) => this.#waitForAnswer(request)));
       const answers = { role: "tool", content } as const;
-      this.#responses.push(answers);
-      this.#carried.messages = [...this.#carried.messages, ...last.response.messages, answers];
-      this.#isStopping = await this.#isStopConditionMet(this.#steps);
+      this.#responseMessages.push(answers);
+      this.#nextCall.messages = [...this.#nextCall.messages, ...last.response.messages, answers];
+      this.#skipsModel = await this.#isStopConditionMet(this.#steps);
     }
   }
 
@@ -137,48 +127,46 @@ export class AgentLoop {
    * `prepareStep` as if the whole turn were one call of `streamText`, and wraps the chosen model so
    * that its call becomes a workflow step.
    */
-  async #prepare(request: StepRequest) {
-    if (this.#isStopping) {
-      this.#responses.push(...request.responseMessages);
-      throw STOP;
+  async #prepareStep(request: StepRequest) {
+    if (this.#skipsModel) {
+      this.#responseMessages.push(...request.responseMessages);
+      throw SKIP_MODEL;
     }
-    await this.#turn.callbacks.idle;
+    await this.#turn.callbacks.allReturned;
     this.#tools.reset();
-    const { prepareStep, messages: initialMessages } = this.#turn.call;
+    const { prepareStep, messages: initialMessages } = this.#turn.settings;
     const steps = [...this.#steps, ...request.steps];
     const prepared = await prepareStep?.({
       ...request,
       steps,
       stepNumber: steps.length,
       initialMessages,
-      initialInstructions: this.#turn.call.instructions ?? this.#turn.call.system,
-      responseMessages: [...this.#responses, ...request.responseMessages],
+      initialInstructions: this.#turn.settings.instructions ?? this.#turn.settings.system,
+      responseMessages: [...this.#responseMessages, ...request.responseMessages],
     } as StepRequest);
-    this.#carried = {
+    this.#nextCall = {
       messages: prepared?.messages ?? request.messages,
       instructions: prepared?.instructions ?? prepared?.system ?? request.instructions,
       runtimeContext: prepared?.runtimeContext ?? request.runtimeContext,
       toolsContext: prepared?.toolsContext ?? request.toolsContext,
     };
-    this.#turn.transcript.responses = steps.length + 1;
+    this.#turn.transcript.modelCalls = steps.length + 1;
     return { ...prepared, model: this.#models.durable(prepared?.model ?? request.model) };
   }
 
   /** Evaluates the user's `stopWhen`. The default stops after one step. */
   async #isStopConditionMet(steps: Step[]): Promise<boolean> {
-    const conditions = [this.#turn.call.stopWhen ?? ai.isStepCount(1)].flat();
+    const conditions = [this.#turn.settings.stopWhen ?? ai.isStepCount(1)].flat();
     return (await Promise.all(conditions.map((isMet) => isMet({ steps })))).some(Boolean);
   }
 
-  /**
-   * Writes the parts of one `streamText` call to the chat. Resolves to the approval requests that a
-   * person must answer.
-   */
-  async #read(parts: AsyncIterable<SdkPart>): Promise<ApprovalRequest[]> {
+  /** Shows the events of one `streamText` call. Resolves to the approvals that need a person. */
+  async #showStream(parts: AsyncIterable<SdkPart>): Promise<ApprovalRequest[]> {
     const turn = this.#turn;
     const requests: ApprovalRequest[] = [];
     for await (let part of parts) {
-      if (part.type === "error" && part.error !== STOP) throw part.error;
+      if (part.type === "error" && part.error !== SKIP_MODEL) throw part.error;
+      // `run` shows its own `start` and `finish`.
       if (part.type === "error" || part.type === "start" || part.type === "finish") continue;
       if (part.type === "tool-approval-request" && !part.isAutomatic) {
         const needs = `The tool ${part.toolCall.toolName} needs approval`;
@@ -186,14 +174,14 @@ export class AgentLoop {
         requests.push(part);
       }
       if (part.type === "tool-approval-request" || part.type === "tool-approval-response") {
-        const approvalId = approvalIdOf(turn, part);
-        this.#approvalIds.set(part.approvalId, approvalId);
-        part = { ...part, approvalId };
+        const stableId = stableApprovalId(turn, part);
+        this.#stableApprovalIds.set(part.approvalId, stableId);
+        part = { ...part, approvalId: stableId };
       }
-      const shown = this.#tools.asShown(part);
-      const chunk = this.#ui.of(shown.part, shown.tools);
-      if (chunk) await this.#show(turn.browserCalls.marked(chunk));
-      turn.browserCalls.note(part);
+      const forChat = this.#tools.forChat(part);
+      const chunk = this.#ui.of(forChat.part, forChat.tools);
+      if (chunk) await this.#show(turn.browserCalls.withBrowserFlag(chunk));
+      turn.browserCalls.trackProgress(part);
     }
     return requests;
   }
@@ -207,27 +195,23 @@ export class AgentLoop {
     if (!LIVE.test(chunk.type)) await this.#turn.unlessFailed(() => this.#turn.write(chunk));
   }
 
-  /**
-   * Waits for the answer to one approval request, shows it in the chat, and returns it in the form
-   * that the SDK expects.
-   */
-  async #answer(request: ApprovalRequest): Promise<ai.ToolApprovalResponse> {
+  /** Waits for the answer to one approval, shows it in the chat, and returns it for the SDK. */
+  async #waitForAnswer(request: ApprovalRequest): Promise<ai.ToolApprovalResponse> {
     const { providerExecuted } = request.toolCall;
     const answer = await answerTo(this.#turn, request);
     const response = { type: "tool-approval-response", ...answer, providerExecuted };
-    const approvalId = approvalIdOf(this.#turn, request);
-    await this.#show({ ...response, approvalId } as ai.UIMessageChunk);
+    const stableId = stableApprovalId(this.#turn, request);
+    await this.#show({ ...response, approvalId: stableId } as ai.UIMessageChunk);
     this.#turn.browserCalls.noteAnswer(request.toolCall.toolCallId);
     return { ...response, approvalId: request.approvalId } as ai.ToolApprovalResponse;
   }
 
-  /** Builds the result of the turn from its last step and the token usage of all steps. */
   #result({ text, finishReason }: Step, output: unknown) {
     const sum = (count: keyof AgentResult["usage"]) =>
       this.#steps.reduce((total, { usage }) => total + (usage[count] ?? 0), 0);
-    const responseMessages = jsonCopy(this.#responses);
+    const responseMessages = jsonCopy(this.#responseMessages);
     for (const part of responseMessages.flatMap<unknown>(({ content }) => content).map(Object)) {
-      part.approvalId &&= this.#approvalIds.get(part.approvalId) ?? part.approvalId;
+      part.approvalId &&= this.#stableApprovalIds.get(part.approvalId) ?? part.approvalId;
     }
     const [inputTokens, outputTokens] = [sum("inputTokens"), sum("outputTokens")];
     const usage = { inputTokens, outputTokens, totalTokens: sum("totalTokens") };

@@ -5,8 +5,6 @@
  * tool's `needsApproval`) whether the call may run or needs a person's consent. We evaluate the
  * policy in a workflow step, so a replay gets the same decision. If a person must decide, the
  * workflow sleeps until the browser sends the answer as a signal.
- *
- * A `Turn` is the state of one call of `runAgent`, and `turn.name(…)` builds the name of a step.
  */
 
 import { type ApprovalAnswer, approvalSignal, CHAT_STREAM } from "../client/chat-stream.ts";
@@ -14,18 +12,15 @@ import { StepMisusedError } from "../task/define/steps.ts";
 import { storable } from "./failures.ts";
 import { type ai, type SdkCall, validated } from "./sdk.ts";
 import { TASK_TOOL_PREFIX } from "./tool-call.ts";
-import type { ToolCallFacts, Turn } from "./turn.ts";
+import type { ToolCallInfo, Turn } from "./turn.ts";
 
 type Policy = Extract<SdkCall["toolApproval"], (...given: never[]) => unknown>;
 
 /** The SDK's request to approve a tool call. */
 export type ApprovalRequest = ai.ToolApprovalRequestOutput<ai.ToolSet>;
 
-/**
- * The names of the tools that have an approval policy, or `"all"` if one function decides for every
- * tool.
- */
-export function guardedTools({ toolApproval = {}, tools = {} }: SdkCall): ToolCallFacts["guarded"] {
+/** The names of the tools that have an approval policy; `"all"` if one function decides for all. */
+export function guardedTools({ toolApproval = {}, tools = {} }: SdkCall): ToolCallInfo["guarded"] {
   if (typeof toolApproval === "function") return "all";
   return Object.keys(tools).filter(
     (name) => Object.hasOwn(toolApproval, name) || tools[name]?.needsApproval,
@@ -44,9 +39,10 @@ export function durablePolicy(turn: Turn): Policy {
     if (guarded !== "all" && !guarded.includes(toolName)) return undefined;
     // The SDK asks a second time before it runs a tool that a person has approved. That evaluation
     // needs a step name of its own.
-    const name = turn.name(evaluatedCallIds.has(toolCallId) ? "recheck" : "policy", toolCallId);
+    const name = turn.stepName(evaluatedCallIds.has(toolCallId) ? "recheck" : "policy", toolCallId);
     evaluatedCallIds.add(toolCallId);
-    const work = () => decide(turn.call, request).catch((error) => Promise.reject(storable(error)));
+    const work = () =>
+      decide(turn.settings, request).catch((error) => Promise.reject(storable(error)));
     return turn.unlessFailed(() => turn.ctx.step(name, work)) as Promise<ai.ToolApprovalStatus>;
   };
 }
@@ -81,7 +77,7 @@ async function decide(
  * The id of an approval as browsers see it. It is recorded with the model's response, whereas the
  * SDK's own id differs in each replay.
  */
-export function approvalIdOf(
+export function stableApprovalId(
   turn: Turn,
   { approvalId, toolCall }: Omit<ApprovalRequest, "type">,
 ): string {
@@ -112,9 +108,9 @@ export function requireAnswerable(turn: Turn, needs: string, instead: string): v
 /** Waits for the signal that answers a request. After `approvalTimeout`, returns a denial. */
 export async function answerTo(turn: Turn, request: ApprovalRequest): Promise<ApprovalAnswer> {
   const { approvalTimeout: timeout } = turn.options;
-  const signal = { name: approvalSignal(approvalIdOf(turn, request)) };
+  const signal = { name: approvalSignal(stableApprovalId(turn, request)) };
   const answer = await turn.ctx.waitFor(signal, {
-    as: turn.name("approval", request.toolCall.toolCallId),
+    as: turn.stepName("approval", request.toolCall.toolCallId),
     ...(timeout !== undefined && { timeout }),
   });
   if (answer === undefined) return { approved: false, reason: "Nobody answered in time." };

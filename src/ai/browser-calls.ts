@@ -7,9 +7,6 @@
  * or waits for an approval. The request ends the browser's stream, because a browser sends outputs
  * only after that. So asking earlier would hide the results of the other calls, and would count
  * their running time toward the browser tool's timeout.
- *
- * The agent's loop reports each event ("part") of the AI SDK's stream to `note`, and a browser tool
- * calls `ask` when the SDK executes it.
  */
 
 import { createDeferred, type Deferred } from "../base/async/deferred.ts";
@@ -23,9 +20,9 @@ import type { ToolCall } from "./tool-call.ts";
 /** What this file needs of a turn, which is one call of `runAgent`. */
 interface TurnDeps {
   /** The user's settings for the SDK. */
-  readonly call: SdkCall;
-  /** All tool calls that the model has made, by id. `call` is set once one is known to be valid. */
-  readonly toolCalls: ReadonlyMap<string, { readonly call?: ToolCall }>;
+  readonly settings: SdkCall;
+  /** All tool calls that the model has made, by id. */
+  readonly toolCalls: ReadonlyMap<string, { readonly validCall?: ToolCall }>;
   /** Writes to the stream that browsers read. */
   write(chunk: { readonly type: string }): Promise<void>;
 }
@@ -52,7 +49,7 @@ export class BrowserCalls {
 
   constructor(turn: TurnDeps) {
     this.#turn = turn;
-    const { tools = {}, toolCallConcurrency: concurrency } = turn.call;
+    const { tools = {}, toolCallConcurrency: concurrency } = turn.settings;
     if (concurrency === undefined || !Object.values(tools).some(browserOptionsOf)) return;
     this.#limit = new Turnstile(requireInteger("toolCallConcurrency", concurrency, 1, 1e9));
   }
@@ -63,7 +60,7 @@ export class BrowserCalls {
   }
 
   /** Runs a call when `toolCallConcurrency` allows it. Browser tools do not count. */
-  limited<Out>(toolCallId: string, run: () => Promise<Out>): Promise<Out> {
+  runWithinLimit<Out>(toolCallId: string, run: () => Promise<Out>): Promise<Out> {
     const executor = this.#executorOf(toolCallId);
     return this.#limit && executor && executor !== "browser" ? this.#limit.pass(run) : run();
   }
@@ -72,14 +69,14 @@ export class BrowserCalls {
    * Adds the flag `inBrowser` to a chunk that announces a call of a browser tool, so that the
    * browser does not run the call before it is asked to. Returns other chunks unchanged.
    */
-  marked(chunk: ai.UIMessageChunk): ai.UIMessageChunk {
+  withBrowserFlag(chunk: ai.UIMessageChunk): ai.UIMessageChunk {
     const isCall = chunk.type === "tool-input-available";
     const inBrowser = isCall && this.#executorOf(chunk.toolCallId) === "browser";
     return inBrowser ? ({ ...chunk, inBrowser } as ai.UIMessageChunk) : chunk;
   }
 
-  /** Updates the state of a tool call from a part that has just been shown in the chat. */
-  note(part: SdkPart): void {
+  /** Updates the state of a tool call from an event that has just been shown in the chat. */
+  trackProgress(part: SdkPart): void {
     if (part.type === "tool-call") {
       this.#isUnfinished.set(part.toolCallId, this.#executorOf(part.toolCallId) !== undefined);
     } else if (part.type === "tool-approval-request" && !part.isAutomatic) {
@@ -108,7 +105,7 @@ export class BrowserCalls {
    * as when the model's provider does.
    */
   #executorOf(toolCallId: string) {
-    const { call } = this.#turn.toolCalls.get(toolCallId) ?? {};
+    const { validCall: call } = this.#turn.toolCalls.get(toolCallId) ?? {};
     return call?.part.providerExecuted ? undefined : call?.record.tool?.runs;
   }
 

@@ -1,9 +1,6 @@
 /**
- * Defines tools for `runAgent` that run in the user's browser instead of the worker. When the model
- * calls one, the workflow sleeps until the browser sends the output.
- *
- * `browserTool` only marks a tool: it adds a placeholder `execute`, by which `runAgent` recognizes
- * the tool and which it never calls. `checkedOutput` validates the browser's answer.
+ * Defines tools for `runAgent` that run in the user's browser. `browserTool` only marks a tool: it
+ * adds a placeholder `execute`, by which `runAgent` recognizes the tool and which it never calls.
  */
 
 import { InvalidOptionsError } from "../base/errors.ts";

@@ -1,10 +1,9 @@
 /**
  * Calls the callbacks that the user has passed to `runAgent`, such as `onStepEnd` and `onEnd`.
  *
- * One call of `runAgent` (a turn) may call the AI SDK's `streamText` several times, because each
- * wait for an approval ends that call. The user should not notice this. So `onStart` and `onEnd`
- * are called once, and step numbers continue from one `streamText` call to the next. A `Step` here
- * is the SDK's: one response of the model with its tool results.
+ * One call of `runAgent` may call the AI SDK's `streamText` several times, because each wait for an
+ * approval ends that call. The user should not notice this. So `onStart` and `onEnd` are called
+ * once, and the numbers of the SDK's steps continue from one `streamText` call to the next.
  */
 
 import type { ai, SdkCall } from "./sdk.ts";
@@ -29,38 +28,36 @@ const COLLECTED = [
 /** The callbacks of one turn. */
 export class TurnCallbacks {
   /** Resolves when all callbacks so far have returned. They run one at a time on this chain. */
-  idle: Promise<unknown> = Promise.resolve();
-  readonly #call: SdkCall;
+  allReturned: Promise<unknown> = Promise.resolve();
+  readonly #settings: SdkCall;
   /** The SDK's latest `onEnd` event, which is held back until the turn ends. */
   #lastEnd: object = {};
 
-  constructor(call: SdkCall) {
-    this.#call = call;
+  constructor(settings: SdkCall) {
+    this.#settings = settings;
   }
 
   /** The callback settings for the next `streamText` call, given the steps of the earlier ones. */
-  after(earlier: readonly Step[]): object {
-    const call = this.#call;
+  settingsAfter(earlier: readonly Step[]): object {
+    const user = this.#settings;
+    const onToolStart = user.onToolExecutionStart ?? user.experimental_onToolCallStart;
+    const onToolEnd = user.onToolExecutionEnd ?? user.experimental_onToolCallFinish;
     const { length } = earlier;
     const stepNumberInTurn = (event: { stepNumber: number }) => event.stepNumber + length;
     return {
       ...(length > 0 && { onStart: undefined, experimental_onStart: undefined }),
-      onChunk: this.#queued(call.onChunk),
-      onToolExecutionStart: this.#queued(
-        call.onToolExecutionStart ?? call.experimental_onToolCallStart,
-      ),
-      onToolExecutionEnd: this.#queued(
-        call.onToolExecutionEnd ?? call.experimental_onToolCallFinish,
-      ),
+      onChunk: this.#queued(user.onChunk),
+      onToolExecutionStart: this.#queued(onToolStart),
+      onToolExecutionEnd: this.#queued(onToolEnd),
       onStepStart: (event: { stepNumber: number; steps: Step[] }) =>
-        this.#notify(call.onStepStart ?? call.experimental_onStepStart, {
+        this.#notify(user.onStepStart ?? user.experimental_onStepStart, {
           ...event,
           stepNumber: stepNumberInTurn(event),
           steps: [...earlier, ...event.steps],
         }),
       onStepEnd: (step: Step) =>
         this.#notify(
-          call.onStepEnd ?? call.onStepFinish,
+          user.onStepEnd ?? user.onStepFinish,
           Object.assign(step, { stepNumber: stepNumberInTurn(step) }),
         ),
       onEnd: (event: object) => {
@@ -70,17 +67,17 @@ export class TurnCallbacks {
   }
 
   /** Calls the user's `onEnd` with the steps, messages and token usage of the whole turn. */
-  end(steps: readonly Step[], responseMessages: readonly ai.ModelMessage[]): Promise<unknown> {
+  callOnEnd(steps: readonly Step[], messages: readonly ai.ModelMessage[]): Promise<unknown> {
     const lists = COLLECTED.map((name) => [
       name,
       steps.flatMap((step) => Object(step)[name] ?? []),
     ]);
     const usage = totalUsageOf(steps);
-    return this.#notify(this.#call.onEnd ?? this.#call.onFinish, {
+    return this.#notify(this.#settings.onEnd ?? this.#settings.onFinish, {
       ...this.#lastEnd,
       ...Object.fromEntries(lists),
       steps,
-      responseMessages,
+      responseMessages: messages,
       usage,
       totalUsage: usage,
     });
@@ -97,8 +94,8 @@ export class TurnCallbacks {
   /** Runs a callback after the earlier ones. Like the SDK, this ignores what it throws. */
   #notify(callback: Callback, event: object): Promise<unknown> {
     if (!callback) return Promise.resolve();
-    this.idle = this.idle.then(() => callback(event as never)).catch(() => {});
-    return this.idle;
+    this.allReturned = this.allReturned.then(() => callback(event as never)).catch(() => {});
+    return this.allReturned;
   }
 }
 

@@ -3,12 +3,12 @@
  *
  * The AI SDK normally downloads them before each model call. In a workflow it would do that again
  * in every replay, when the URL may be gone. So the SDK gets a download function that only notes
- * the URLs (`Downloads.note`), and the real download happens inside the workflow step of the model
- * call (`Downloads.prompt`), which a replay skips.
+ * the URLs (`noteUrls`), and the real download happens inside the workflow step of the model
+ * call (`withDownloadedFiles`), which a replay skips.
  *
  * An attachment is a file whose URL a chat's user has sent from the browser. If an attachment of an
  * earlier message is permanently unavailable, a short text replaces it, so that the chat can
- * continue. A "part" is one item of a message's content, such as a text or a file.
+ * continue.
  */
 
 import { FinalError } from "../task/failure.ts";
@@ -74,14 +74,14 @@ export class Downloads {
   }
 
   /** Passed to the SDK as `experimental_download`. Notes the URLs, and downloads nothing. */
-  readonly note: ai.Experimental_DownloadFunction = async (requests) =>
+  readonly noteUrls: ai.Experimental_DownloadFunction = async (requests) =>
     requests.map(({ url, isUrlSupportedByModel }) => {
       this.#notedUrls.set(url.href, isUrlSupportedByModel);
       return null;
     });
 
   /** Downloads the noted URLs, and returns the prompt with the files' contents in their place. */
-  async prompt({ prompt }: ModelParams, signal: AbortSignal): Promise<Prompt> {
+  async withDownloadedFiles({ prompt }: ModelParams, signal: AbortSignal): Promise<Prompt> {
     if (this.#notedUrls.size === 0) return prompt;
     const earlier = earlierAttachments(prompt);
     return withFiles(prompt, async (part) => {
@@ -123,7 +123,7 @@ export class Downloads {
   }
 
   /** If a part of the model's response is a file given by URL, returns it with the content. */
-  async part(part: ModelPart, signal: AbortSignal): Promise<ModelPart> {
+  async withDownloadedContent(part: ModelPart, signal: AbortSignal): Promise<ModelPart> {
     const isUrl = "data" in part && part.data.type === "url";
     return isUrl ? ((await this.#download(part, false, signal)) as ModelPart) : part;
   }

@@ -1,12 +1,7 @@
 /**
- * Classifies and cleans the errors of model calls and tools in `runAgent`. The functions here
- * answer four questions:
- *
- * - What may be stored? Errors of the AI SDK and of HTTP clients carry the whole request, with its
- *   credentials and the prompt, which must be removed first (`storable`).
- * - Should a failed model call be retried, and when (`modelFailure`)?
- * - Has the provider done any work, so that tokens must be charged to a budget (`isRejection`)?
- * - Is the error a tool's own, which the model should be told about (`thrownByTool`)?
+ * Classifies and cleans the errors of model calls and tools in `runAgent`. Errors of the AI SDK and
+ * of HTTP clients carry the whole request, with its credentials and the prompt, which must be
+ * removed before they are stored.
  */
 
 import { isEtaskError } from "../base/errors.ts";
@@ -32,7 +27,6 @@ const QUOTABLE = /[^"\\\n\r\t]{16,32}/g;
 const METADATA_FIELDS = ["type", "toolName", "toolCallId", "providerOptions"];
 const MESSAGE_LENGTH_MAX = 4_096;
 
-/** The error and its causes. */
 function causeChainOf(error: unknown): Record<string, unknown>[] {
   const chain = [];
   for (let each = error; each && chain.length < CAUSES_MAX; each = Object(each).cause) {
@@ -41,12 +35,10 @@ function causeChainOf(error: unknown): Record<string, unknown>[] {
   return chain;
 }
 
-/** The error's HTTP status, if that is 4xx or 5xx. */
-function statusOf(error: unknown): number | undefined {
+function errorStatusOf(error: unknown): number | undefined {
   const { statusCode } = Object(error);
-  return Number.isInteger(statusCode) && statusCode >= 400 && statusCode < 600
-    ? statusCode
-    : undefined;
+  const isErrorStatus = Number.isInteger(statusCode) && statusCode >= 400 && statusCode < 600;
+  return isErrorStatus ? statusCode : undefined;
 }
 
 /**
@@ -57,7 +49,7 @@ function withoutExchange(error: unknown): Error {
   const { name = "Error", message = error, stack } = Object(error);
   const copy = new Error(typeof message === "string" ? message : "The provider sent an error.");
   const code = causeChainOf(error).find((each) => typeof each.code === "string")?.code;
-  return Object.assign(copy, { name, code, statusCode: statusOf(error) }, stack && { stack });
+  return Object.assign(copy, { name, code, statusCode: errorStatusOf(error) }, stack && { stack });
 }
 
 /** The texts of a message and of its tool calls and results, without files, types and ids. */
@@ -104,7 +96,9 @@ export function isRejection(error: unknown): boolean {
   const isNotConnected = causeChainOf(error).some(({ code }) =>
     NOT_CONNECTED_CODES.includes(String(code)),
   );
-  return statusOf(error) !== undefined || isNotConnected || NOT_SENT_NAMES.test(Object(error).name);
+  return (
+    errorStatusOf(error) !== undefined || isNotConnected || NOT_SENT_NAMES.test(Object(error).name)
+  );
 }
 
 /**
@@ -120,7 +114,7 @@ export async function modelFailure(
 ): Promise<Error> {
   if (isEtaskError(error)) return error;
   const { name, isRetryable, responseHeaders, cause } = Object(error);
-  const status = statusOf(error);
+  const status = errorStatusOf(error);
   const failure = withoutPrompt(error, params);
   if (status === undefined) return Object.assign(failure, { final: NOT_SENT_NAMES.test(name) });
   // The SDK's gateway provider keeps the response's headers in the cause.

@@ -53,7 +53,7 @@ async function resultsOfChildren(turn: Turn, calls: readonly Call[]): Promise<Ch
   const steps = await storedSteps(turn.ctx);
   const chunks: Chunk[] = [];
   for (const { toolName, toolCallId } of calls) {
-    const step = TASK_TOOL_PREFIX + turn.name(toolName, toolCallId);
+    const step = TASK_TOOL_PREFIX + turn.stepName(toolName, toolCallId);
     const listed = steps.findLast(({ name }) => name === step)?.tasks[0]?.task;
     // The task is read again, because `tasks.tree` omits the results if the tree is large.
     const child = listed && (await turn.ctx.app.tasks.get(listed.id));
@@ -62,7 +62,6 @@ async function resultsOfChildren(turn: Turn, calls: readonly Call[]): Promise<Ch
   return chunks;
 }
 
-/** The tool calls among `chunks` that have no result there. */
 function callsWithoutResult(chunks: readonly Chunk[]): Call[] {
   const results = chunks.filter(isResult);
   return chunks

@@ -1,15 +1,12 @@
-/**
- * Builds the assistant's message that `runAgent` returns and saves, from the chunks (the AI SDK's
- * UI events) that were streamed.
- */
+/** Builds the assistant's message that `runAgent` returns and saves, from the SDK's UI events. */
 
 import { ai, jsonCopy } from "./sdk.ts";
-import { validParts } from "./valid-parts.ts";
+import { repairParts } from "./valid-parts.ts";
 
 type Part = ai.UIMessage["parts"][number];
 
 /**
- * Builds a message from its chunks. They may stop anywhere, as after a cancel, so `validParts`
+ * Builds a message from its chunks. They may stop anywhere, as after a cancel, so `repairParts`
  * repairs or drops whatever a provider would refuse when the message is sent back as history.
  */
 export async function uiMessageOf(
@@ -24,7 +21,7 @@ export async function uiMessageOf(
       for (const chunk of chunks) writer.write(chunk);
     },
     onEnd: ({ responseMessage }) => {
-      parts = validParts(responseMessage.parts, chunks);
+      parts = repairParts(responseMessage.parts, chunks);
       metadata = responseMessage.metadata;
     },
   });

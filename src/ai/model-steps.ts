@@ -8,21 +8,19 @@
  * 2. The recorded response is handed to the SDK as if the provider were streaming it.
  *
  * So the SDK only ever sees recorded responses, and behaves alike in the first run and in a replay.
- * A "part" is one event of the provider's stream, a turn is one call of `runAgent`, and an `Offer`
- * is the user's settings with the names of the tools that the model was offered.
  */
 
 import { digestOf } from "../base/values/digest.ts";
 import { systemRandom } from "../base/values/random.ts";
 import { guardedTools } from "./approvals.ts";
+import { reconstructLegacyCall } from "./legacy-calls.ts";
 import { tryModel } from "./model-try.ts";
 import type { RecordedTools } from "./recorded-tools.ts";
 import { streamOf } from "./response.ts";
 import { ai, type Model, type ModelParams, type ModelPart } from "./sdk.ts";
 import { type OutputRecord, parseOutput, restoreOutput } from "./structured-output.ts";
-import { type Offer, ToolCall, type ToolCallRecord } from "./tool-call.ts";
-import type { ToolCallFacts, Turn } from "./turn.ts";
-import { unparsedCall } from "./unparsed-calls.ts";
+import { ToolCall, type ToolCallRecord, type ToolSetup } from "./tool-call.ts";
+import type { ToolCallInfo, Turn } from "./turn.ts";
 
 /** The result of a model call's step. */
 interface ResponseRecord {
@@ -30,7 +28,7 @@ interface ResponseRecord {
   /** A random value from which the approval ids of the response's tool calls are derived. */
   readonly secret: string;
   /** The tools that had an approval policy when the response was recorded. */
-  readonly guarded: ToolCallFacts["guarded"];
+  readonly guarded: ToolCallInfo["guarded"];
   /** The parsed form of each tool call, in order. compat(data): 0.5.0 did not record this. */
   readonly calls?: readonly ToolCallRecord[];
   /** The parsed structured output, if the user asked for one and this is the final response. */
@@ -81,10 +79,10 @@ export class ModelSteps {
   }
 
   /** Wraps a model so that each of its calls is a step. */
-  durable(given: ai.LanguageModel): Model {
+  durable(chosen: ai.LanguageModel): Model {
     const provider = globalThis.AI_SDK_DEFAULT_PROVIDER ?? ai.gateway;
     const model = ai.wrapLanguageModel({
-      model: typeof given === "string" ? provider.languageModel(given) : given,
+      model: typeof chosen === "string" ? provider.languageModel(chosen) : chosen,
       // With `stream: false`, the provider is called without streaming.
       middleware: this.#turn.stream === false ? ai.simulateStreamingMiddleware() : [],
     });
@@ -99,24 +97,28 @@ export class ModelSteps {
   /** Runs or replays one model call, and returns its recorded response as a stream. */
   async #step(model: Model, params: ModelParams) {
     const turn = this.#turn;
-    const { maxRetries = RETRIES_DEFAULT, timeout: limits } = turn.call;
+    const { maxRetries = RETRIES_DEFAULT, timeout: limits } = turn.settings;
     const { retry = { ...BACKOFF, attempts: maxRetries + 1 }, estimate = this.#estimate(params) } =
       turn.options;
     const timeout = typeof limits === "object" ? (limits.stepMs ?? limits.totalMs) : limits;
     this.#callCount += 1;
-    const offer = { settings: turn.call, names: params.tools?.map(({ name }) => name) ?? [] };
+    const setup = {
+      settings: turn.settings,
+      activeTools: params.tools?.map(({ name }) => name) ?? [],
+    };
     // Set only if the step runs now. It saves parsing the response a second time.
-    let fresh: Awaited<ReturnType<typeof parseResponse>> | undefined;
+    let justParsed: Awaited<ReturnType<typeof parseResponse>> | undefined;
     const recorded: unknown = await turn.ctx.step(
-      turn.name("model", this.#callCount),
+      turn.stepName("model", this.#callCount),
       async (step): Promise<unknown> => {
-        fresh = await parseResponse(offer, await tryModel(turn, { model, params, estimate }, step));
+        const response = await tryModel(turn, { model, params, estimate }, step);
+        justParsed = await parseResponse(setup, response);
         return {
-          parts: fresh.parts,
+          parts: justParsed.parts,
           secret: systemRandom.hex(16),
-          guarded: guardedTools(turn.call),
-          calls: fresh.calls.map(({ record }) => record),
-          ...(fresh.output && { output: fresh.output.record }),
+          guarded: guardedTools(turn.settings),
+          calls: justParsed.calls.map(({ record }) => record),
+          ...(justParsed.output && { output: justParsed.output.record }),
         };
       },
       { retry, cost: estimate, largeResult: true, ...(timeout !== undefined && { timeout }) },
@@ -130,20 +132,20 @@ export class ModelSteps {
         part.type === "tool-call" ? digestOf([secret, part.toolCallId]) : part.approvalId;
       turn.toolCalls.set(part.toolCallId, { approvalId, guarded });
     }
-    this.#output = { record: output, value: fresh?.output?.value };
-    return { stream: streamOf(await this.#forSdk(offer, parts, calls, fresh?.calls)) };
+    this.#output = { record: output, value: justParsed?.output?.value };
+    return { stream: streamOf(await this.#forSdk(setup, parts, calls, justParsed?.calls)) };
   }
 
   /**
    * Prepares the recorded parts for the SDK. Each tool call is registered with `RecordedTools`,
    * which makes the SDK use the recorded input instead of parsing it again. A call that has no
-   * record is reconstructed by `unparsedCall`.
+   * record is reconstructed by `reconstructLegacyCall`.
    */
   async #forSdk(
-    offer: Offer,
+    setup: ToolSetup,
     parts: readonly ModelPart[],
     records: readonly ToolCallRecord[] = [],
-    fresh: readonly ToolCall[] = [],
+    justParsed: readonly ToolCall[] = [],
   ): Promise<ModelPart[]> {
     const sdkParts = [...parts];
     let callIndex = 0;
@@ -151,8 +153,8 @@ export class ModelSteps {
       if (part.type !== "tool-call") continue;
       const record = records[callIndex];
       const call = record
-        ? ToolCall.recorded(offer, part, record, fresh[callIndex])
-        : await unparsedCall(this.#turn, offer, part, "model");
+        ? ToolCall.fromRecord(setup, part, record, justParsed[callIndex])
+        : await reconstructLegacyCall(this.#turn, setup, part, "model");
       sdkParts[index] = this.#tools.add(call);
       callIndex += 1;
     }
@@ -173,16 +175,15 @@ export class ModelSteps {
   }
 }
 
-/** Parses the tool calls and the output of a new response. */
-async function parseResponse(offer: Offer, response: readonly ModelPart[]) {
+async function parseResponse(setup: ToolSetup, response: readonly ModelPart[]) {
   const parts: ModelPart[] = [];
   const calls: ToolCall[] = [];
   for (const part of response) {
-    const call = part.type === "tool-call" ? await ToolCall.parse(offer, part) : undefined;
+    const call = part.type === "tool-call" ? await ToolCall.fromModel(setup, part) : undefined;
     if (call) calls.push(call);
     parts.push(call?.part ?? part);
   }
-  return { parts, calls, output: await parseOutput(offer.settings, parts) };
+  return { parts, calls, output: await parseOutput(setup.settings, parts) };
 }
 
 /**

@@ -18,8 +18,7 @@ import type { Turn } from "./turn.ts";
 
 type Finish = Extract<ModelPart, { type: "finish" }>;
 
-/** The model call that a step makes. */
-export interface ModelCall {
+interface ModelCall {
   readonly model: Model;
   readonly params: ModelParams;
   /** The tokens that are charged until the provider reports its usage. */
@@ -32,14 +31,11 @@ export async function tryModel(
   { model, params, estimate }: ModelCall,
   step: StepContext,
 ): Promise<ModelPart[]> {
-  const { abortSignal: callerSignal, tools = {}, timeout } = turn.call;
+  const { abortSignal: callerSignal, tools = {}, timeout } = turn.settings;
   const { firstChunkMs, chunkMs } = typeof timeout === "object" ? timeout : {};
   const ownAbort = new AbortController();
-  const abortSignal = AbortSignal.any([
-    step.signal,
-    ownAbort.signal,
-    ...(callerSignal ? [callerSignal] : []),
-  ]);
+  const signals = [step.signal, ownAbort.signal];
+  const abortSignal = AbortSignal.any(callerSignal ? [...signals, callerSignal] : signals);
   const abortAfter = (ms: number | undefined) => {
     const abort = () => ownAbort.abort(new Error(`The model sent nothing for ${ms} ms.`));
     return ms === undefined ? undefined : systemClock.after(ms, abort);
@@ -52,13 +48,13 @@ export async function tryModel(
   let failure: { error: unknown } | undefined;
   try {
     abortSignal.throwIfAborted();
-    const prompt = await turn.downloads.prompt(params, abortSignal);
+    const prompt = await turn.downloads.withDownloadedFiles(params, abortSignal);
     state = "sent";
     const { stream } = await turn.downloads.send(model, { ...params, prompt, abortSignal });
     state = "served";
     await turn.write({ type: "start-step" });
-    for await (const given of transformed(stream, turn.call)) {
-      const part = await turn.downloads.part(given, abortSignal);
+    for await (const received of transformed(stream, turn.settings)) {
+      const part = await turn.downloads.withDownloadedContent(received, abortSignal);
       if (part.type.endsWith("-delta")) {
         cancelTimer?.();
         cancelTimer = abortAfter(chunkMs);

@@ -98,7 +98,6 @@ const REFUSED = {
   onStepFinish: USE_SAVE,
 };
 const AGENT_STEPS_DEFAULT = 20;
-/** Matches the names of an agent's callback settings, such as `onStepEnd`. */
 const CALLBACK = /^(experimental_)?on[A-Z]/;
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed. */
@@ -120,17 +119,17 @@ export function checkOptions(options: RunAgentOptions): void {
   for (const name of FLAGS) requireType(name, options[name], "boolean");
 }
 
-function requireType(name: string, given: unknown, type: "function" | "boolean"): void {
-  if (given === undefined || typeof given === type) return;
-  throw new InvalidOptionsError(`${name} must be a ${type}; got ${shown(given)}.`);
+function requireType(name: string, value: unknown, type: "function" | "boolean"): void {
+  if (value === undefined || typeof value === type) return;
+  throw new InvalidOptionsError(`${name} must be a ${type}; got ${shown(value)}.`);
 }
 
 /**
  * Builds the argument for `streamText` from the user's call. An `agent` is replaced by its
  * settings, and a prompt or UI messages are converted to model messages.
  */
-export async function sdkCallOf(given: object): Promise<SdkCall & { messages: ai.ModelMessage[] }> {
-  const call = "agent" in Object(given) ? await callOfAgent(given) : await withModelMessages(given);
+export async function sdkCallOf(input: object): Promise<SdkCall & { messages: ai.ModelMessage[] }> {
+  const call = "agent" in Object(input) ? await callOfAgent(input) : await withModelMessages(input);
   const { prompt, messages = prompt, ...settings } = call;
   if (!call.model || !messages || (prompt !== undefined && call.messages)) {
     throw new InvalidOptionsError(
@@ -151,20 +150,18 @@ export async function sdkCallOf(given: object): Promise<SdkCall & { messages: ai
  * Copies the call. UI messages, which have `parts`, are converted to model messages. Before that,
  * etask's markers are removed from them, and unfinished answers are repaired.
  */
-async function withModelMessages(given: object, tools = Object(given).tools): Promise<SdkCall> {
-  const { messages } = Object(given);
+async function withModelMessages(input: object, tools = Object(input).tools): Promise<SdkCall> {
+  const { messages } = Object(input);
   const isUi = Array.isArray(messages) && messages.some((message) => "parts" in Object(message));
-  if (!isUi) return { ...given } as SdkCall;
-  const modelMessages = await ai.convertToModelMessages(validHistory(messages.map(unmarked)), {
-    tools,
-  });
-  return { ...given, messages: modelMessages } as SdkCall;
+  if (!isUi) return { ...input } as SdkCall;
+  const history = validHistory(messages.map(unmarked));
+  return { ...input, messages: await ai.convertToModelMessages(history, { tools }) } as SdkCall;
 }
 
 /** Does what a `ToolLoopAgent` does before it calls `streamText`. */
-async function callOfAgent(given: object): Promise<SdkCall> {
-  requireKnownKeys("a call of an agent", given, ["agent", "prompt", "messages", "options"]);
-  const { agent, options, ...prompt } = Object(given);
+async function callOfAgent(input: object): Promise<SdkCall> {
+  requireKnownKeys("a call of an agent", input, ["agent", "prompt", "messages", "options"]);
+  const { agent, options, ...prompt } = Object(input);
   if (!agent?.settings) {
     throw new InvalidOptionsError(`agent must be a ToolLoopAgent; got ${shown(agent)}.`);
   }

@@ -43,7 +43,7 @@ export function recordValue(value: unknown, text: string): ValueRecord {
  * Builds a record after the fact, for a value of which only the `json` in the chat is known. `like`
  * is the record of what the current schema makes of `text`, and tells which paths hold instances.
  */
-export function recordShown(json: unknown, like: ValueRecord, text: string): ValueRecord {
+export function recordFromChat(json: unknown, like: ValueRecord, text: string): ValueRecord {
   const instances = like.instances?.map(([path, stamp]): Instance => {
     const shown = valueAt(json, path);
     if (digestOf(shown) === digestOf(valueAt(jsonOf(like, text), path))) return [path, stamp];

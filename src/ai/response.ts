@@ -7,8 +7,7 @@
  * 3. converted to a "chunk", the format for browsers, if it can be shown live (`liveChunkOf`).
  *
  * After the step, and in each replay, `streamOf` turns the recorded parts back into a stream for
- * the AI SDK. A `ModelPart` is a part as the provider sends it, and an `SdkPart` is one as the SDK
- * passes it on.
+ * the AI SDK.
  */
 
 import { ai, jsonCopy, type ModelPart, type SdkCall, type SdkPart } from "./sdk.ts";
@@ -86,7 +85,6 @@ export class Recording {
   readonly #deltas = new Map<string, Delta>();
   /** For the tool calls whose input is still arriving: our unique ids, by the provider's id. */
   readonly #streamingCallIds = new Map<string, string[]>();
-  /** The tool call ids that are taken. */
   readonly #usedIds: Set<string>;
 
   /** `usedIds` are the ids of the earlier tool calls in this call of `runAgent`. */
@@ -95,8 +93,8 @@ export class Recording {
   }
 
   /** Records a part. Returns it for display, with its tool call id made unique. */
-  add(given: ModelPart): ModelPart {
-    const part = this.#withUniqueId(given);
+  add(received: ModelPart): ModelPart {
+    const part = this.#withUniqueId(received);
     const key = "id" in part ? `${part.type.split("-")[0]} ${part.id}` : "";
     const earlier = this.#deltas.get(key);
     if (isDelta(part) && earlier) {
@@ -134,13 +132,8 @@ export class Recording {
   /** Reserves and returns `wanted`, or a generated id if `wanted` is empty, too long or taken. */
   #reserveId(wanted: string): string {
     let id = wanted;
-    for (
-      let n = this.#usedIds.size;
-      !id || id.length > ID_LENGTH_MAX || this.#usedIds.has(id);
-      n += 1
-    ) {
-      id = `call_etask_${n}`;
-    }
+    const isUsable = () => id && id.length <= ID_LENGTH_MAX && !this.#usedIds.has(id);
+    for (let n = this.#usedIds.size; !isUsable(); n += 1) id = `call_etask_${n}`;
     this.#usedIds.add(id);
     return id;
   }
@@ -164,8 +157,6 @@ export function streamOf(parts: readonly ModelPart[]): ReadableStream<ModelPart>
 
 /** Restores the timestamp, which was stored as a string. */
 function revived(part: ModelPart): ModelPart {
-  if (part.type === "response-metadata" && part.timestamp) {
-    return { ...part, timestamp: new Date(part.timestamp) };
-  }
-  return part;
+  if (part.type !== "response-metadata" || !part.timestamp) return part;
+  return { ...part, timestamp: new Date(part.timestamp) };
 }

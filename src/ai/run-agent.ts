@@ -80,7 +80,7 @@ export async function runAgent(
   message.saveOnUndo();
   try {
     const result = await turn.watch(loop.run()).catch(async (error) => {
-      await turn.call.onError?.({ error });
+      await turn.settings.onError?.({ error });
       // `storable` copies an SDK error without its request, which has the prompt. This error is
       // exempt: callers catch it by its class, and it does not hold the prompt.
       throw ai.NoObjectGeneratedError.isInstance(error) ? error : storable(error);

@@ -1,12 +1,11 @@
 /**
- * Builds the assistant's message of one call of `runAgent` (a turn), and passes it to the user's
- * `save` option. The message is built from chunks, the AI SDK's UI events, which the turn's
- * `Transcript` reads back from the task's stream.
+ * Builds the assistant's message of one call of `runAgent` from its chunks, the AI SDK's UI events,
+ * and passes it to the user's `save` option.
  *
  * The message is saved on three occasions:
  *
  * - Normally, in a step at the end of the turn (`finish`).
- * - Again when `messageWriter` adds a chunk that is not transient after the turn (`adder`).
+ * - Again when `messageWriter` adds a chunk that is not transient after the turn (`appWriter`).
  * - As far as it got, in an undo, if the workflow is cancelled or fails (`saveOnUndo`).
  */
 
@@ -14,6 +13,8 @@ import { hidden, isReasoning, isTransient } from "../client/chat-parts.ts";
 import { storedSteps, withLateResults } from "./late-results.ts";
 import { uiMessageOf } from "./message.ts";
 import type { ai } from "./sdk.ts";
+import { RETURN_MARKER } from "./transcript.ts";
+import { chunksSoFar, finishedChunks } from "./transcript-reader.ts";
 import type { Turn } from "./turn.ts";
 
 type Chunks = readonly ai.UIMessageChunk[];
@@ -49,29 +50,28 @@ export class SavedMessage {
     const undo = async () => {
       if (this.#finished && this.#addedCount === 0) return;
       if (await this.#wouldShorten()) return;
-      const stored = await turn.transcript.partial(this.#loopChunks);
+      const stored = await chunksSoFar(turn, this.#loopChunks);
       const message = await this.#messageOf(await withLateResults(turn, stored, this.#loopChunks));
       const hasContent = message.parts.some(({ type }) => !["step-start", "custom"].includes(type));
       if (hasContent) await turn.options.save?.(message);
     };
     const undoing = { undo, undoIfUnsure: true, undoRetry: SAVE_RETRY } as const;
     // An empty step that only carries the undo. A manual retry repeats it, and nothing else.
-    this.#undoStep = turn.ctx.step(turn.name("partial"), () => {}, undoing);
+    this.#undoStep = turn.ctx.step(turn.stepName("partial"), () => {}, undoing);
     this.#undoStep.catch(() => {});
   }
 
-  /** Saves the finished message, and resolves to it. */
   async finish(): Promise<ai.UIMessage> {
-    const { ctx, transcript, options } = this.turn;
+    const { ctx, options } = this.turn;
     await this.#undoStep;
     // All chunks must be stored before they are read back. An empty step ensures that, because the
     // stream is flushed before a step's result. compat(data): `ctx.since` skips the step in a
     // workflow that has already passed this point without it.
-    const name = this.turn.name("shown");
+    const name = this.turn.stepName("shown");
     if (ctx.since(name)) await ctx.step(name, () => {});
-    const chunks = await transcript.whole(this.#loopChunks);
+    const chunks = await finishedChunks(this.turn, this.#loopChunks);
     const message = await this.#messageOf(chunks);
-    if (options.save) await this.#saveStep(this.turn.name("save"), async () => message);
+    if (options.save) await this.#saveStep(this.turn.stepName("save"), async () => message);
     this.#finished = chunks;
     return message;
   }
@@ -81,19 +81,19 @@ export class SavedMessage {
    * them to the stream. After the turn, each chunk that is not transient also saves the message
    * again, in a step.
    */
-  adder(): (chunk: ai.UIMessageChunk) => Promise<void> {
+  appWriter(): (chunk: ai.UIMessageChunk) => Promise<void> {
     const { transcript, options } = this.turn;
-    const write = transcript.adder();
+    const write = transcript.appWriter();
     return (chunk) => {
       const finished = this.#finished;
       if (!finished || isTransient(chunk)) return write(chunk);
       // The marker keeps these late chunks out of the message that `finish` builds in a replay.
-      if (this.#addedCount === 0) transcript.markReturn();
+      if (this.#addedCount === 0) void transcript.appWriter()(RETURN_MARKER);
       this.#addedCount += 1;
       const written = write(chunk);
       if (!options.save) return written;
       finished.push(chunk);
-      return this.#saveStep(this.turn.name("save", this.#addedCount), () =>
+      return this.#saveStep(this.turn.stepName("save", this.#addedCount), () =>
         this.#messageOf(finished),
       );
     };
@@ -107,7 +107,7 @@ export class SavedMessage {
     const { turn } = this;
     if (this.#finished || turn.stream !== false) return false;
     const steps = await storedSteps(turn.ctx);
-    return steps.some(({ name, state }) => name === turn.name("save") && state === "done");
+    return steps.some(({ name, state }) => name === turn.stepName("save") && state === "done");
   }
 
   #saveStep(name: string, messageOf: () => Promise<ai.UIMessage>): Promise<void> {

@@ -10,14 +10,11 @@ import type { StreamEvent, TaskContext } from "../index.ts";
 /** The events read so far, by the handler's context and the stream's name. */
 const CACHED_EVENTS = new WeakMap<TaskContext, Map<string, Promise<StreamEvent[]>>>();
 
-/**
- * All stored events of a stream. There are none under the test helper `runHandler`, which stores no
- * task.
- */
+/** All stored events of a stream. */
 export function storedEvents(ctx: TaskContext, stream: string): Promise<StreamEvent[]> {
   const copies = CACHED_EVENTS.get(ctx) ?? new Map<string, Promise<StreamEvent[]>>();
-  const known = copies.get(stream) ?? Promise.resolve([]);
-  const read = known
+  const cached = copies.get(stream) ?? Promise.resolve([]);
+  const read = cached
     .then((events) => withNewEvents(ctx, stream, events))
     // Start from the beginning if the cursor is too old, or the previous read has failed.
     .catch(() => withNewEvents(ctx, stream, []));
@@ -25,18 +22,23 @@ export function storedEvents(ctx: TaskContext, stream: string): Promise<StreamEv
   return read;
 }
 
-/** The `known` events, followed by those that were stored after the last of them. */
-async function withNewEvents(ctx: TaskContext, stream: string, known: readonly StreamEvent[]) {
-  const events = [...known];
-  const options = { follow: false, after: known.at(-1)?.cursor };
+/** The `cached` events, followed by those that were stored after the last of them. */
+async function withNewEvents(ctx: TaskContext, stream: string, cached: readonly StreamEvent[]) {
+  const events = [...cached];
+  const options = { follow: false, after: cached.at(-1)?.cursor };
   try {
     for await (const event of appOf(ctx)?.tasks.stream(ctx.id, stream, options) ?? []) {
       events.push(event);
     }
   } catch (error) {
-    if (!isEtaskError(error) || error.code !== "TASK_NOT_FOUND") throw error;
+    ignoreMissingTask(error);
   }
   return events;
+}
+
+/** Rethrows all other errors. The test helper `runHandler` stores no task. */
+export function ignoreMissingTask(error: unknown): undefined {
+  if (!isEtaskError(error) || error.code !== "TASK_NOT_FOUND") throw error;
 }
 
 /** The handler's app; `undefined` in a test with `runHandler` that has none. */

@@ -1,14 +1,10 @@
 /**
  * A model's call of a tool in `runAgent`, together with the record that makes it replayable.
  *
- * A call is parsed once, inside the workflow step of the model call that made it
- * (`ToolCall.parse`). The record says whether the call is valid, what its input is, and whether it
- * runs as a step, as a child task or in the browser. Replays use the record (`ToolCall.recorded`),
- * even if a deploy has changed the tool. For a call that has not run yet, `runnable` checks that
- * the current tool can still run it.
- *
- * A call's `part` is the event in the provider's stream, with the tool's name and the input as JSON
- * text. "Shown" means as users have seen it in the chat.
+ * A call is parsed once, inside the workflow step of the model call that made it (`fromModel`).
+ * The record says whether the call is valid, what its input is, and whether it runs as a step, as a
+ * child task or in the browser. Replays use the record (`fromRecord`), even if a deploy has changed
+ * the tool. For a call that has not run yet, `requireRunnable` checks the current tool.
  */
 
 import { digestOf } from "../base/values/digest.ts";
@@ -18,7 +14,7 @@ import { browserOptionsOf } from "./browser-tools.ts";
 import { jsonOf, recordValue, restoreValue, type ValueRecord } from "./parsed-value.ts";
 import { ai, type ModelPart, type SdkCall, validated } from "./sdk.ts";
 
-/** A tool call as the model has sent it. */
+/** A tool call as the model has sent it: the tool's name, and the input as JSON text. */
 export type CallPart = Extract<ModelPart, { type: "tool-call" }>;
 
 /** The settings of a tool that decide how its calls are shown and run. */
@@ -43,9 +39,9 @@ export interface ToolCallRecord extends ValueRecord {
 }
 
 /** What a model call was made with: the user's settings, and the names of the active tools. */
-export interface Offer {
+export interface ToolSetup {
   readonly settings: SdkCall;
-  readonly names: readonly string[];
+  readonly activeTools: readonly string[];
 }
 
 /**
@@ -55,7 +51,7 @@ export interface Offer {
 export const TASK_TOOL_PREFIX = "tool@";
 
 /** The tools from `taskTool`, keyed by `execute`, so that a copy of a tool is recognized too. */
-export const TASK_TOOLS: WeakMap<object, { task: AnyTask; input(given: unknown): unknown }> =
+export const TASK_TOOLS: WeakMap<object, { task: AnyTask; input(toolInput: unknown): unknown }> =
   new WeakMap();
 
 /**
@@ -69,64 +65,66 @@ export function toolNamed(tools: ai.ToolSet | undefined, name: string): ai.Tool 
   return tools && Object.hasOwn(tools, name) ? (tools[name] as ai.Tool) : undefined;
 }
 
-/** One tool call: what the model sent, its record, and the current tools (`offer`). */
+/** One tool call: what the model sent, its record, and the current tools. */
 export class ToolCall {
-  readonly offer: Offer;
+  readonly setup: ToolSetup;
   readonly part: CallPart;
   readonly record: ToolCallRecord;
   /** The input as the current schema parses it. Computed when it is first needed. */
-  #parsed: Promise<unknown> | undefined;
+  #currentInput: Promise<unknown> | undefined;
 
-  constructor(offer: Offer, part: CallPart, record: ToolCallRecord, parsed?: Promise<unknown>) {
-    this.offer = offer;
+  constructor(setup: ToolSetup, part: CallPart, record: ToolCallRecord, parsed?: Promise<unknown>) {
+    this.setup = setup;
     this.part = part;
     this.record = record;
-    this.#parsed = parsed;
+    this.#currentInput = parsed;
   }
 
-  /** Parses a new call with the current tools. */
-  static async parse(offer: Offer, part: CallPart): Promise<ToolCall> {
-    const tool = recordTool(toolNamed(offer.settings.tools, part.toolName));
-    const parsed = parseInput(offer, part);
+  /**
+   * Parses a new call with the current tools. If the model sends `{"n":1}`, and the schema
+   *
+   * - changes nothing, that text is stored.
+   * - adds a default, `{"n":1,"unit":"m"}` is stored in its place, since it parses to itself. A
+   *   later schema then gets the default too.
+   * - doubles `n`, the text is stored, and `{ n: 2 }` beside it as the record's `json`.
+   */
+  static async fromModel(setup: ToolSetup, part: CallPart): Promise<ToolCall> {
+    const tool = recordTool(toolNamed(setup.settings.tools, part.toolName));
+    const parsed = parseInput(setup, part);
     try {
-      const { json, ...input } = recordValue(await parsed, part.input);
-      const record = { ...input, ...(tool && { tool }) };
-      if (json === undefined) return new ToolCall(offer, part, record, parsed);
-      // The schema has changed the input, as by adding defaults. If the changed input parses to
-      // itself, it replaces the model's text. It is then stored only once, and a later schema gets
-      // the defaults too. Otherwise both the text and the changed input are stored.
-      const filled = { ...part, input: JSON.stringify(json) };
-      const reparsedDigest = await parseInput(offer, filled)
-        .then((value) => digestOf(recordValue(value, filled.input)))
-        .catch(() => undefined);
-      if (reparsedDigest === digestOf(input)) return new ToolCall(offer, filled, record, parsed);
-      return new ToolCall(offer, part, { ...record, json }, parsed);
+      const { json: changedInput, ...withoutJson } = recordValue(await parsed, part.input);
+      const record = { ...withoutJson, ...(tool && { tool }) };
+      if (changedInput === undefined) return new ToolCall(setup, part, record, parsed);
+      const changedPart = { ...part, input: JSON.stringify(changedInput) };
+      const parsesToItself = await parseInput(setup, changedPart)
+        .then((value) => digestOf(recordValue(value, changedPart.input)) === digestOf(withoutJson))
+        .catch(() => false);
+      if (parsesToItself) return new ToolCall(setup, changedPart, record, parsed);
+      return new ToolCall(setup, part, { ...record, json: changedInput }, parsed);
     } catch (error) {
-      const { repairToolCall, experimental_repairToolCall } = offer.settings;
-      const repairs =
+      const { repairToolCall, experimental_repairToolCall } = setup.settings;
+      const needsRepair =
         (repairToolCall ?? experimental_repairToolCall) &&
         (ai.NoSuchToolError.isInstance(error) || ai.InvalidToolInputError.isInstance(error));
       const record: ToolCallRecord = {
         error: recordError(error),
         ...(tool && { tool }),
-        ...(repairs && { repairs: true }),
+        ...(needsRepair && { repairs: true }),
       };
-      return new ToolCall(offer, part, record, parsed);
+      return new ToolCall(setup, part, record, parsed);
     }
   }
 
-  /**
-   * Rebuilds a call from a step's result. If the step has just run, `fresh` is the call that it
-   * parsed, which saves running the schema again.
-   */
-  static recorded(
-    offer: Offer,
+  /** Rebuilds a call from a step's result. Passing `justParsed` saves running the schema again. */
+  static fromRecord(
+    setup: ToolSetup,
     part: CallPart,
     record: ToolCallRecord,
-    fresh?: ToolCall,
+    justParsed?: ToolCall,
   ): ToolCall {
-    const isSame = fresh?.part.input === part.input && fresh.part.toolName === part.toolName;
-    return new ToolCall(offer, part, record, isSame ? fresh.#parsed : undefined);
+    const isSame =
+      justParsed?.part.input === part.input && justParsed.part.toolName === part.toolName;
+    return new ToolCall(setup, part, record, isSame ? justParsed.#currentInput : undefined);
   }
 
   /**
@@ -134,13 +132,13 @@ export class ToolCall {
    * of any step, so a slow schema must finish before the response's first tool starts. Otherwise a
    * replay could see the tools' results in another order.
    */
-  async prepare(): Promise<void> {
-    if (this.record.tool?.runs === "task") await this.#parse().catch(() => {});
+  async preparseTaskInput(): Promise<void> {
+    if (this.record.tool?.runs === "task") await this.#applyCurrentSchema().catch(() => {});
   }
 
   /** The recorded input, for callbacks and messages. Plain JSON if it cannot be fully restored. */
-  async shownInput(): Promise<unknown> {
-    const restored = await this.#restore();
+  async recordedInput(): Promise<unknown> {
+    const restored = await this.#restoreRecordedInput();
     return restored ? restored.value : jsonOf(this.record, this.part.input);
   }
 
@@ -151,10 +149,14 @@ export class ToolCall {
   async error(): Promise<unknown> {
     const { name, message = "" } = this.record.error ?? {};
     const { toolName, input: toolInput } = this.part;
-    const thrown = await this.#parsed?.catch((error) => error);
+    const thrown = await this.#currentInput?.catch((error) => error);
     if (thrown instanceof Error && thrown.message === message) return thrown;
     if (name === "AI_NoSuchToolError") {
-      return new ai.NoSuchToolError({ toolName, availableTools: [...this.offer.names], message });
+      return new ai.NoSuchToolError({
+        toolName,
+        availableTools: [...this.setup.activeTools],
+        message,
+      });
     }
     if (name !== "AI_InvalidToolInputError") return Object.assign(new Error(message), { name });
     const { cause } = Object(thrown);
@@ -166,34 +168,35 @@ export class ToolCall {
    * recorded input.
    *
    * @throws FinalError if the tool is gone, runs in another way now, or would get another input
-   * than the one that was shown.
+   * than the one that the chat has shown.
    */
-  async runnable(): Promise<{ tool: ai.Tool; input: unknown }> {
+  async requireRunnable(): Promise<{ tool: ai.Tool; input: unknown }> {
     const { toolName } = this.part;
     const refusal = (why: string) =>
       new FinalError(`The tool ${toolName} was not run, because ${why}`);
-    const tool = toolNamed(this.offer.settings.tools, toolName);
-    if (!tool || !this.offer.names.includes(toolName)) throw refusal("it is no longer available.");
+    const tool = toolNamed(this.setup.settings.tools, toolName);
+    if (!tool || !this.setup.activeTools.includes(toolName))
+      throw refusal("it is no longer available.");
     const [current, recorded] = [recordTool(tool), this.record.tool];
     if (current?.runs !== recorded?.runs || current?.task !== recorded?.task) {
       throw refusal("it was replaced after this call. Call it again.");
     }
-    await this.#parse().catch((error) => {
+    await this.#applyCurrentSchema().catch((error) => {
       throw refusal(`it no longer accepts this input. ${recordError(error).message}`);
     });
-    const restored = await this.#restore();
+    const restored = await this.#restoreRecordedInput();
     if (!restored) throw refusal("its schema now changes the input that was shown. Call it again.");
     return { tool, input: restored.value };
   }
 
-  #parse(): Promise<unknown> {
-    this.#parsed ??= parseInput(this.offer, this.part);
-    return this.#parsed;
+  #applyCurrentSchema(): Promise<unknown> {
+    this.#currentInput ??= parseInput(this.setup, this.part);
+    return this.#currentInput;
   }
 
   /** Rebuilds the recorded input; `undefined` if that needs the schema, and the schema differs. */
-  #restore() {
-    return restoreValue(this.record, this.part.input, () => this.#parse());
+  #restoreRecordedInput() {
+    return restoreValue(this.record, this.part.input, () => this.#applyCurrentSchema());
   }
 }
 
@@ -219,11 +222,11 @@ function recordError(error: unknown): { name: string; message: string } {
  * Finds the tool, then parses, validates and refines the input as the AI SDK would, with the same
  * errors.
  */
-async function parseInput({ settings, names }: Offer, part: CallPart): Promise<unknown> {
+async function parseInput({ settings, activeTools }: ToolSetup, part: CallPart): Promise<unknown> {
   const { toolName, input: toolInput } = part;
-  const tool = names.includes(toolName) ? toolNamed(settings.tools, toolName) : undefined;
+  const tool = activeTools.includes(toolName) ? toolNamed(settings.tools, toolName) : undefined;
   if (!tool && !(part.providerExecuted && part.dynamic)) {
-    throw new ai.NoSuchToolError({ toolName, availableTools: [...names] });
+    throw new ai.NoSuchToolError({ toolName, availableTools: [...activeTools] });
   }
   const check = (value: unknown) =>
     validated(tool?.inputSchema, value).catch((cause) => {

@@ -8,8 +8,7 @@
  * - A tool from `taskTool` runs as a child task.
  * - A tool from `browserTool` runs in the user's browser, while the workflow waits for a signal.
  *
- * An error that the tool throws goes to the model. Any other error fails the turn, which is the
- * whole call of `runAgent`.
+ * An error that the tool throws goes to the model. Any other error fails the whole `runAgent`.
  */
 
 import { types } from "node:util";
@@ -24,23 +23,12 @@ import { requireAnswerable } from "./approvals.ts";
 import { browserOptionsOf, checkedOutput } from "./browser-tools.ts";
 import { storable, thrownByTool } from "./failures.ts";
 import { ai, jsonCopy, type SdkCall } from "./sdk.ts";
-import {
-  recordTool,
-  TASK_TOOL_PREFIX,
-  TASK_TOOLS,
-  ToolCall,
-  type ToolCallRecord,
-  toolNamed,
-} from "./tool-call.ts";
+import { recordTool, TASK_TOOL_PREFIX, TASK_TOOLS, toolNamed } from "./tool-call.ts";
 import type { Turn } from "./turn.ts";
-import { unparsedCall } from "./unparsed-calls.ts";
 import { TURN } from "./writer.ts";
 
 type Execution = ai.ToolExecutionOptions<unknown>;
 type Execute = (input: unknown, execution: Execution) => unknown;
-
-/** What the SDK passes to `repairToolCall`. */
-export type RepairRequest = Parameters<NonNullable<SdkCall["repairToolCall"]>>[0];
 
 /** Options of {@link taskTool}. */
 export interface TaskToolOptions<Input, TaskInput> {
@@ -51,10 +39,7 @@ export interface TaskToolOptions<Input, TaskInput> {
   readonly input?: (input: Input) => TaskInput;
 }
 
-/**
- * Each time a tool has streamed this much preliminary output, the share of its values that are
- * shown is halved.
- */
+/** After each such amount of a tool's preliminary output, half as many of its values are shown. */
 const PREVIEW_CHARACTERS = 131_072;
 
 /**
@@ -66,7 +51,7 @@ export function taskTool<Task extends AnyTask, Input = InputOf<Task>>(
   options: TaskToolOptions<Input, InputOf<Task>>,
 ): ai.Tool<Input, ResultOf<Task>> {
   requireKnownKeys("taskTool", options, ["description", "inputSchema", "input"]);
-  const { input = (given: unknown) => given, ...tool } = options;
+  const { input = (same: unknown) => same, ...tool } = options;
   if (typeof Object(task).delay !== "function" || !tool.inputSchema) {
     throw new InvalidOptionsError(
       `taskTool takes a task and { description, inputSchema }; got ${shown(task)} and ` +
@@ -96,7 +81,7 @@ export function toolCallKey(execution: { readonly toolCallId: string }): string 
 
 /** The tools, each with an `execute` that runs as a step or a child task. */
 export function durableTools(turn: Turn): ai.ToolSet {
-  const entries = Object.entries(turn.call.tools ?? {}).map(([name, tool]) => {
+  const entries = Object.entries(turn.settings.tools ?? {}).map(([name, tool]) => {
     if (!tool.execute) return [name, tool];
     return [name, { ...tool, execute: durableExecute(turn, name) }];
   });
@@ -114,53 +99,15 @@ export function durableExecute(turn: Turn, name: string): Execute {
       turn.outputs.set(execution.toolCallId, output);
       return output;
     };
-    return turn.browserCalls.limited(execution.toolCallId, run);
+    return turn.browserCalls.runWithinLimit(execution.toolCallId, run);
   };
-}
-
-/**
- * Passes an invalid call to the user's `repairToolCall`, and returns the repaired call, or the
- * original if there is no repair. This is a step, because a repair may ask a model.
- */
-export async function repaired(
-  turn: Turn,
-  call: ToolCall,
-  request: RepairRequest,
-): Promise<ToolCall> {
-  const { offer, part } = call;
-  const { toolCallId } = part;
-  const repair = turn.call.repairToolCall ?? turn.call.experimental_repairToolCall;
-  // Set only if the step runs now, and not in a replay.
-  let fresh: ToolCall | undefined;
-  const work = async ({ signal: abortSignal }: StepContext) => {
-    const active = Object.entries(turn.call.tools ?? {}).filter(([name]) =>
-      offer.names.includes(name),
-    );
-    const tools = Object.fromEntries(active);
-    const inputSchema: RepairRequest["inputSchema"] = async ({ toolName }) =>
-      ai.asSchema(toolNamed(tools, toolName)?.inputSchema).jsonSchema;
-    const error = (await call.error()) as RepairRequest["error"];
-    const changes = await repair?.({ ...request, tools, inputSchema, error, abortSignal });
-    if (!changes) return null;
-    fresh = await ToolCall.parse(offer, { ...part, ...changes, toolCallId });
-    return { ...fresh.part, parsed: fresh.record };
-  };
-  const result = await withToolErrorsOnly(turn, () =>
-    toolStep(turn, turn.name("repair", toolCallId), work),
-  );
-  if (!result) return call;
-  const { parsed, ...changes } = result as { parsed?: ToolCallRecord };
-  const changed = { ...part, ...changes, toolCallId };
-  if (parsed) return ToolCall.recorded(offer, changed, parsed, fresh);
-  // compat(data): 0.5.0 recorded a repair without its parsed form.
-  return unparsedCall(turn, offer, changed, "repair").catch((error) => turn.fail(error));
 }
 
 /**
  * Runs `step` on behalf of the SDK, which reports every rejection to the model. So this rejects
  * only with what the tool itself has thrown. Any other error fails the turn.
  */
-function withToolErrorsOnly(turn: Turn, step: () => Promise<unknown>): Promise<unknown> {
+export function withToolErrorsOnly(turn: Turn, step: () => Promise<unknown>): Promise<unknown> {
   return turn.unlessFailed(step).catch((error) => {
     const thrown = thrownByTool(error);
     return thrown ? Promise.reject(thrown) : turn.fail(error);
@@ -168,13 +115,17 @@ function withToolErrorsOnly(turn: Turn, step: () => Promise<unknown>): Promise<u
 }
 
 /** Runs `work` as a step with the `toolRetry` policy, and makes its result or error storable. */
-async function toolStep(turn: Turn, name: string, work: (step: StepContext) => Promise<unknown>) {
+export async function toolStep(
+  turn: Turn,
+  name: string,
+  work: (step: StepContext) => Promise<unknown>,
+): Promise<unknown> {
   const run = async (step: StepContext) => {
     const output = await work(step).catch((error) => Promise.reject(storable(error)));
     try {
       return storedOutput(output, name, turn.ctx.name);
     } catch {
-      // The step fails with an error that names the field.
+      // It is not JSON. `ctx.step` then refuses it with a better error, which names the field.
       return output;
     }
   };
@@ -220,27 +171,30 @@ async function runTool(
   const { toolCallId } = execution;
   // A call has no record if it was approved in the history that was passed to `runAgent`, or if
   // another tool makes it. It then uses the current tool, and the input from the SDK.
-  const call = turn.toolCalls.get(toolCallId)?.call;
-  const current = toolNamed(turn.call.tools, toolName) as ai.Tool;
-  const runnable = async () => call?.runnable() ?? { tool: current, input: sdkInput };
-  const { task, runs } = (call ? call.record.tool : recordTool(current)) ?? {};
-  if (runs === "browser") return runInBrowser(turn, toolName, toolCallId);
-  if (task !== undefined) {
-    const as = TASK_TOOL_PREFIX + turn.name(toolName, toolCallId);
+  const call = turn.toolCalls.get(toolCallId)?.validCall;
+  const currentTool = toolNamed(turn.settings.tools, toolName) as ai.Tool;
+  const toolRecord = call ? call.record.tool : recordTool(currentTool);
+  const toolAndInput = async () =>
+    call?.requireRunnable() ?? { tool: currentTool, input: sdkInput };
+  if (toolRecord?.runs === "browser") return runInBrowser(turn, toolName, toolCallId);
+  const taskName = toolRecord?.task;
+  if (taskName !== undefined) {
+    const as = TASK_TOOL_PREFIX + turn.stepName(toolName, toolCallId);
     await turn.write(childChunk(as, toolCallId));
     const options = { as, streams: turn.stream !== false, largeResult: true };
-    const child = await runnable()
+    const child = await toolAndInput()
       .then(childOf)
-      .catch((error) => ({ task: unstartable(task, error), input: null }));
+      .catch((error) => ({ task: unstartableTask(taskName, error), input: null }));
     return turn.ctx.run(child.task as BaseTask<unknown, unknown>, child.input, options);
   }
-  return toolStep(turn, turn.name("tool", toolName, toolCallId), async (step) => {
-    const { tool, input } = await runnable();
-    await turn.callbacks.idle;
-    const abortSignal = signalOf(turn.call, toolName, step);
+  return toolStep(turn, turn.stepName("tool", toolName, toolCallId), async (step) => {
+    const { tool, input } = await toolAndInput();
+    // Lets the user's `onToolExecutionStart` finish first.
+    await turn.callbacks.allReturned;
+    const abortSignal = signalOf(turn.settings, toolName, step);
     // `toolCallKey` and `messageWriter` read the last two fields.
-    const given = { ...execution, abortSignal, idempotencyKey: step.id, [TURN]: turn };
-    const result = (tool.execute as Execute).call(tool, input, given);
+    const toolOptions = { ...execution, abortSignal, idempotencyKey: step.id, [TURN]: turn };
+    const result = (tool.execute as Execute).call(tool, input, toolOptions);
     if (!(Symbol.asyncIterator in Object(result))) return result;
     return streamPreviews(turn, toolCallId, result as AsyncIterable<unknown>);
   });
@@ -257,15 +211,17 @@ async function runInBrowser(turn: Turn, toolName: string, toolCallId: string): P
   // when a manual retry repeats the model call.
   const id = turn.toolCalls.get(toolCallId)?.approvalId;
   if (id === undefined) throw new StepMisusedError(`${subject}, so only the model may call it.`);
-  const tool = toolNamed(turn.call.tools, toolName);
+  const tool = toolNamed(turn.settings.tools, toolName);
   const { timeout } = browserOptionsOf(tool) ?? {};
   await turn.browserCalls.ask({ id, toolCallId });
   const received = await turn.ctx.waitFor(
     { name: outputSignal(id) },
-    { as: turn.name("output", toolCallId), ...(timeout !== undefined && { timeout }) },
+    { as: turn.stepName("output", toolCallId), ...(timeout !== undefined && { timeout }) },
   );
   const answer: BrowserOutput = Object(received ?? { errorText: "No page answered in time." });
-  return toolStep(turn, turn.name("tool", toolName, toolCallId), () => checkedOutput(tool, answer));
+  return toolStep(turn, turn.stepName("tool", toolName, toolCallId), () =>
+    checkedOutput(tool, answer),
+  );
 }
 
 /** The task behind a `taskTool`, and that task's input. */
@@ -282,7 +238,7 @@ function childOf({ tool, input }: { tool: ai.Tool; input: unknown }) {
  * The error is not passed to the model, because nothing records it: after a rollback of the deploy,
  * the replay would start the child instead.
  */
-function unstartable(name: string, error: unknown): AnyTask {
+function unstartableTask(name: string, error: unknown): AnyTask {
   const validate = () => Promise.reject(error);
   const input = { "~standard": { version: 1, vendor: "etask", validate } } as const;
   return defineTask({ name, input, run() {} });

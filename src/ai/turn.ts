@@ -17,7 +17,7 @@ import type { ToolCall } from "./tool-call.ts";
 import { Transcript } from "./transcript.ts";
 
 /** What is known of one tool call, from the recorded response that contains it. */
-export interface ToolCallFacts {
+export interface ToolCallInfo {
   /** The id by which browsers answer the call. It is the same in each replay. */
   readonly approvalId: string;
   /**
@@ -26,7 +26,7 @@ export interface ToolCallFacts {
    */
   readonly guarded: readonly string[] | "all";
   /** The parsed call, once it has been handed to the SDK as valid. */
-  readonly call?: ToolCall;
+  validCall?: ToolCall;
 }
 
 /** Builds the name of a turn's step from the option `as` and `parts`, as in `agent:model:1`. */
@@ -38,36 +38,35 @@ export function stepName({ as = "agent" }: RunAgentOptions, ...parts: (string | 
 export class Turn {
   readonly ctx: TaskContext;
   /** The user's settings for the SDK's `streamText`. */
-  readonly call: SdkCall;
+  readonly settings: SdkCall;
   readonly options: RunAgentOptions;
   /** The name of the task's stream for live output, or `false` for none. */
   readonly stream: string | false;
-  /** Writes the assistant's message to the stream, and reads it back. */
+  /** Writes the assistant's message to the task's streams. */
   readonly transcript: Transcript;
   readonly downloads: Downloads;
   readonly callbacks: TurnCallbacks;
   /** By id: the tool calls of the recorded responses. */
-  readonly toolCalls: Map<string, ToolCallFacts> = new Map();
+  readonly toolCalls: Map<string, ToolCallInfo> = new Map();
   /** By id: the outputs of tool calls, which the SDK may not have passed on yet. */
   readonly outputs: Map<string, unknown> = new Map();
   readonly browserCalls: BrowserCalls;
   readonly #failure = createDeferred<never>();
   #hasFailed = false;
 
-  constructor(ctx: TaskContext, call: SdkCall, options: RunAgentOptions, messageId: string) {
+  constructor(ctx: TaskContext, settings: SdkCall, options: RunAgentOptions, messageId: string) {
     this.ctx = ctx;
-    this.call = call;
+    this.settings = settings;
     this.options = options;
     this.transcript = new Transcript(ctx, messageId, options);
     this.stream = this.transcript.stream;
-    this.downloads = new Downloads(call.experimental_download);
-    this.callbacks = new TurnCallbacks(call);
+    this.downloads = new Downloads(settings.experimental_download);
+    this.callbacks = new TurnCallbacks(settings);
     this.browserCalls = new BrowserCalls(this);
     this.#failure.promise.catch(() => {});
   }
 
-  /** Builds the name of one of this turn's steps. */
-  name(...parts: (string | number)[]): string {
+  stepName(...parts: (string | number)[]): string {
     return stepName(this.options, ...parts);
   }
 

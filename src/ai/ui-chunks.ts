@@ -26,7 +26,6 @@ export class UiChunks {
     this.#turn = turn;
   }
 
-  /** The first chunk of the message. */
   start(): ai.UIMessageChunk {
     this.#collectMetadata({ type: "start" });
     return this.#withPendingMetadata({ type: "start", messageId: this.#turn.transcript.id });
@@ -67,7 +66,7 @@ export class UiChunks {
     const messageMetadata = jsonCopy(options.messageMetadata?.({ part }));
     if (messageMetadata === undefined || messageMetadata === null) return;
     const chunk = { type: "message-metadata", messageMetadata };
-    if (transcript.stream === false) void transcript.adder()(chunk);
+    if (transcript.stream === false) void transcript.appWriter()(chunk);
     else this.#metadata.push(messageMetadata);
   }
 

@@ -10,9 +10,15 @@
  * - a reference to an item of a response that they did not finish,
  * - reasoning without the item that followed it, and such an item without its reasoning.
  *
- * So each step is kept as it is up to its first flaw (see `firstFlaw`). The parts from there on
- * lose their references to the provider's items, or are dropped. A call of one of the app's tools
- * gets an error if it has no result.
+ * So a step is kept as it is up to its first flaw. The parts from there on lose their references to
+ * items, or are dropped. A call of one of the app's tools gets an error if it has no result:
+ *
+ *     before: reasoning(item 1), text(item 2), reasoning(item 3), text(item 4, still streaming)
+ *     after:  reasoning(item 1), text(item 2), reasoning,         text
+ *
+ * Other providers have no items, but sign their reasoning, and refuse a tool call without it. A
+ * signature stays valid after a flaw, so there all finished parts before the last call are kept
+ * too.
  */
 
 import { ai } from "./sdk.ts";
@@ -26,14 +32,15 @@ const NO_RESULT = "The turn ended before this tool call had a result.";
  * Repairs the parts of a message that is about to be saved. `chunks` are the stream events from
  * which they were built, and tell whether the last response was aborted.
  */
-export function validParts(parts: readonly Part[], chunks: readonly { type: string }[]): Part[] {
+export function repairParts(parts: readonly Part[], chunks: readonly { type: string }[]): Part[] {
   const count = (type: string) => chunks.filter((chunk) => chunk.type === type).length;
   const steps = stepsOf(parts);
   const unfinishedStep = count("finish-step") < count("start-step") ? steps.at(-1) : undefined;
-  // The last step may be unfinished only because its tools were still running. A tool call gets its
-  // whole input only once the response is recorded, so such a call proves a complete response.
-  const isRecorded = unfinishedStep?.some((part) => ai.isToolUIPart(part) && !isStreaming(part));
-  return steps.flatMap((step) => validStep(step, step === unfinishedStep && !isRecorded));
+  // The last step may be unfinished only because its tools were still running. `runAgent` shows a
+  // tool call's whole input only after the response has ended, so such a call proves that it has.
+  const hasWholeCall = unfinishedStep?.some((part) => ai.isToolUIPart(part) && !isStreaming(part));
+  const abortedStep = hasWholeCall ? undefined : unfinishedStep;
+  return steps.flatMap((step) => repairStep(step, step === abortedStep));
 }
 
 /**
@@ -45,7 +52,7 @@ export function validHistory(messages: readonly ai.UIMessage[]): ai.UIMessage[] 
   return messages.map((message, index) => {
     const isAnswer = index < lastUserIndex && message?.role === "assistant";
     if (!isAnswer || !Array.isArray(message.parts)) return message;
-    const steps = stepsOf(message.parts).map((step) => validStep(step, looksAborted(step)));
+    const steps = stepsOf(message.parts).map((step) => repairStep(step, looksAborted(step)));
     return { ...message, parts: steps.flatMap(withoutPlainReasoning) };
   });
 }
@@ -60,15 +67,13 @@ function stepsOf(parts: readonly Part[]): Part[][] {
 }
 
 /** Repairs one step. If its response was aborted, all of its parts count as flawed. */
-function validStep(step: readonly Part[], isAborted: boolean): Part[] {
+function repairStep(step: readonly Part[], isAborted: boolean): Part[] {
   const flaw = isAborted ? 0 : firstFlaw(step);
-  // A provider without item ids signs its reasoning instead, and refuses a tool call that lacks the
-  // signed reasoning. A signature refers to nothing stored, so it stays valid after a flaw. The
-  // finished parts before the last tool call are therefore kept.
-  const signedCallIndex = step.some(hasItemId) ? -1 : step.findLastIndex(isAppToolCall);
+  const usesItems = step.some(hasItemId);
+  const lastCall = step.findLastIndex(isAppToolCall);
   return step.flatMap((part, index) => {
-    const isKept = index < flaw || (index < signedCallIndex && !isUnfinished(part));
-    if (!isKept) return withoutProviderRefs(part);
+    const mayCarrySignature = !usesItems && index < lastCall && !isUnfinished(part);
+    if (index >= flaw && !mayCarrySignature) return withoutProviderRefs(part);
     return isAppToolCall(part) ? withResult(part as ToolPart) : part;
   });
 }
@@ -85,10 +90,7 @@ function firstFlaw(step: readonly Part[]): number {
   return reasoning < 0 ? before.length : reasoning;
 }
 
-/**
- * Removes everything that ties a part to the provider's response. Returns no part if nothing useful
- * is left.
- */
+/** Removes what ties a part to the provider's response. Drops it if nothing useful is left. */
 function withoutProviderRefs(part: Part): Part[] {
   if (part.type === "text" || part.type === "reasoning") {
     return part.text.trim() ? [{ type: part.type, text: part.text, state: "done" }] : [];
@@ -102,7 +104,6 @@ function withoutProviderRefs(part: Part): Part[] {
   return [{ ...call, callProviderMetadata, resultProviderMetadata } as Part];
 }
 
-/** Gives a tool call that has no result an error as its result. */
 function withResult(call: ToolPart): ToolPart {
   if (hasResult(call)) return call;
   const dropped = { approval: undefined, output: undefined, preliminary: undefined };

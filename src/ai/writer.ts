@@ -1,7 +1,6 @@
 /**
  * `messageWriter`, with which a handler and its tools add data, metadata, sources and files to the
- * assistant's message that `runAgent` produces. A chunk is one of the AI SDK's UI events, and a
- * turn is one call of `runAgent`.
+ * assistant's message that `runAgent` produces. A turn is one call of `runAgent`.
  *
  * Each turn registers its message here (`beginMessage`). A tool writes to the message of the turn
  * that called it. A handler may have several turns, so `currentMessage` chooses one. If it finds
@@ -67,7 +66,7 @@ export function messageWriter<Message extends ai.UIMessage = ai.UIMessage>(
   const turn: Turn | undefined = Object(from)[TURN];
   const toolMessage = turn && MESSAGES.get(turn.ctx)?.find((each) => each.turn === turn);
   if (toolMessage) {
-    const add = toolMessage.adder();
+    const add = toolMessage.appWriter();
     return { write: (chunk) => add(checkedChunk(chunk)) };
   }
   if (typeof Object(from).stream !== "function") {
@@ -79,10 +78,9 @@ export function messageWriter<Message extends ai.UIMessage = ai.UIMessage>(
   const ctx = from as TaskContext;
   return {
     write(chunk) {
-      const add = currentMessage(ctx)?.adder();
-      return add
-        ? add(checkedChunk(chunk))
-        : writeChunk(ctx.stream(CHAT_STREAM), checkedChunk(chunk));
+      const add = currentMessage(ctx)?.appWriter();
+      if (add) return add(checkedChunk(chunk));
+      return writeChunk(ctx.stream(CHAT_STREAM), checkedChunk(chunk));
     },
   };
 }
@@ -103,7 +101,6 @@ function currentMessage(ctx: TaskContext): SavedMessage | undefined {
   );
 }
 
-/** Validates a user's chunk, and returns a JSON copy of it. */
 function checkedChunk(given: unknown): ai.UIMessageChunk {
   const chunk = jsonCopy(Object(given));
   const { type, id } = chunk;
