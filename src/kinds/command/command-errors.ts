@@ -44,6 +44,11 @@ export class CommandNotExecutableError extends EtaskError implements FailureHint
   readonly final = true;
 }
 
+/** Whether an error says that the program is missing or cannot be executed. */
+export function isUnstartable(error: unknown): error is Error {
+  return error instanceof CommandNotFoundError || error instanceof CommandNotExecutableError;
+}
+
 /** The program succeeded, but its output does not have the format named by `result`. */
 export class CommandBadOutputError extends EtaskError implements FailureHints {
   readonly code = "COMMAND_BAD_OUTPUT";

@@ -17,16 +17,12 @@ import { requireKnownKeys } from "../../base/values/options.ts";
 import type { AgentCall, AgentMethod } from "../rpc/agent-method.ts";
 import type { CallAbortedError } from "../rpc/rpc-errors.ts";
 import { markNotStarted } from "../rpc/start-failures.ts";
-import {
-  CommandBadOutputError,
-  CommandFailedError,
-  CommandNotExecutableError,
-  CommandNotFoundError,
-} from "./command-errors.ts";
+import { CommandBadOutputError, CommandFailedError, isUnstartable } from "./command-errors.ts";
 import {
   type CommandOutput,
   type CommandResults,
   type CommandTaskOptions,
+  METHOD_OPTIONS,
   type ResolvedCommandOptions,
   requireCommand,
   resolveCommandOptions,
@@ -54,17 +50,6 @@ export interface CommandMethodOptions
   readonly result?: keyof CommandResults;
 }
 
-const OPTIONS = [
-  "command",
-  "cwd",
-  "env",
-  "result",
-  "outputBytesMax",
-  "exitCodes",
-  "killGrace",
-  "zeroMeansDone",
-  "limits",
-];
 const SHUTDOWN_SIGNALS = ["SIGHUP", "SIGKILL", "SIGTERM"];
 /** The exit codes of a shell whose child was killed by one of these signals. */
 const SHUTDOWN_EXIT_CODES = [129, 137, 143];
@@ -72,17 +57,17 @@ const SHUTDOWN_EXIT_CODES = [129, 137, 143];
 const STOPPING_GRACE_MS = 4_000;
 
 /**
- * Creates a method of `agent`, after checking that its program can be started. Paths in `given` are
- * relative to `folder`, which is also the default working directory.
+ * Creates a method of `agent`, after checking that its program can be started. Paths in
+ * `methodOptions` are relative to `folder`, which is also the default working directory.
  *
  * @throws InvalidOptionsError, CommandNotFoundError or CommandNotExecutableError.
  */
 export async function commandMethod(
-  given: CommandMethodOptions,
+  methodOptions: CommandMethodOptions,
   { agent, folder, clock }: { agent: string; folder: string; clock: Clock },
 ): Promise<AgentMethod> {
-  requireKnownKeys("A method", given, OPTIONS);
-  const options = resolveCommandOptions({ name: agent, result: "text", ...given });
+  requireKnownKeys("A method", methodOptions, METHOD_OPTIONS);
+  const options = resolveCommandOptions({ name: agent, result: "text", ...methodOptions });
   const [name, ...args] = requireCommand(options.command);
   const cwd = resolve(folder, options.cwd ?? ".");
   const { PATH, PYTHONUNBUFFERED = "1" } = commandVariables(options);
@@ -104,11 +89,10 @@ export async function commandMethod(
     const stdin = `${JSON.stringify(input ?? null)}\n`;
     const command = () => ({ program, args, cwd, env, stdin });
     const printed = (output: CommandOutput) => printedResult(output, (text) => call.log(text));
-    return serve({ ...options, command, result: given.result ?? printed }, call, clock);
+    return serve({ ...options, command, result: methodOptions.result ?? printed }, call, clock);
   };
 }
 
-/** Runs the program for one call, and returns its result. */
 async function serve(
   options: ResolvedCommandOptions,
   call: AgentCall,
@@ -138,17 +122,12 @@ async function serve(
 
 /** `runCommand` throws these errors only if the program has not started. */
 function rethrowMarkingNotStarted(error: unknown): never {
-  const isNotStarted =
-    error instanceof CommandNotFoundError ||
-    error instanceof CommandNotExecutableError ||
-    error instanceof CommandFailedError;
+  const isNotStarted = isUnstartable(error) || error instanceof CommandFailedError;
   throw isNotStarted ? markNotStarted(error) : error;
 }
 
-function wasInterrupted(end: ProcessEnd): boolean {
-  return (
-    SHUTDOWN_SIGNALS.includes(end.signal ?? "") || SHUTDOWN_EXIT_CODES.includes(end.exitCode ?? 0)
-  );
+function wasInterrupted({ signal, exitCode = 0 }: ProcessEnd): boolean {
+  return SHUTDOWN_SIGNALS.includes(signal ?? "") || SHUTDOWN_EXIT_CODES.includes(exitCode);
 }
 
 /** Kills the program shortly before a stopping agent gives up. Returns a function that cancels. */

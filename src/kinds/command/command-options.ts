@@ -130,21 +130,11 @@ export interface ResolvedCommandOptions {
   readonly limits: ProcessLimits;
 }
 
-const OPTIONS = [
-  "name",
-  "input",
-  "command",
-  "cwd",
-  "env",
-  "result",
-  "outputBytesMax",
-  "progress",
-  "exitCodes",
-  "killGrace",
-  "zeroMeansDone",
-  "limits",
-  ...TASK_OPTIONS,
-];
+const START_OPTIONS = ["command", "cwd", "env", "result", "outputBytesMax"];
+const END_OPTIONS = ["exitCodes", "killGrace", "zeroMeansDone", "limits"];
+const OPTIONS = ["name", "input", ...START_OPTIONS, "progress", ...END_OPTIONS, ...TASK_OPTIONS];
+/** The options that also apply to a program that runs as an agent's method. */
+export const METHOD_OPTIONS: readonly string[] = [...START_OPTIONS, ...END_OPTIONS];
 const PASS_DEFAULT = ["PATH", "HOME", "LANG", "TZ", "TMPDIR"];
 const MEANINGS = ["succeeded", "retry", "final"] as const;
 const RESULTS = ["text", "lines", "json"] as const;
@@ -170,10 +160,7 @@ export function resolveCommandOptions<Parsed, In>(
   if (result !== undefined && typeof result !== "function") requireOneOf("result", result, RESULTS);
   return {
     definition,
-    command:
-      typeof command === "function"
-        ? command
-        : requireCommand(typeof command === "string" ? [command] : command),
+    command: typeof command === "function" ? command : requireCommand(asList(command)),
     cwd: cwd === undefined ? undefined : requireArgument("cwd", cwd),
     env: resolveEnvironment(env),
     result,
@@ -185,6 +172,8 @@ export function resolveCommandOptions<Parsed, In>(
     limits: resolveLimits(limits),
   };
 }
+
+const asList = (command: unknown) => (typeof command === "string" ? [command] : command);
 
 function resolveZeroMeansDone(given: boolean, ofZero: ExitMeaning = "succeeded"): boolean {
   if (!requireBoolean("zeroMeansDone", given) || ofZero === "succeeded") return given;

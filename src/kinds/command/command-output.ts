@@ -1,12 +1,9 @@
 /**
- * Processes a program's standard output or standard error while it runs. Each chunk is used in
- * three ways.
+ * Processes a program's standard output or standard error while it runs. Each chunk is:
  *
- * The last bytes are kept for the task's result (`TailBuffer`). The text is rendered into lines as
- * a terminal would show them (`Terminal`), and logged without the intermediate versions of a
- * progress bar (`Redraws`). And progress is extracted: by matching a pattern against each line, or
- * from JSON lines on standard output, called *reports*, which are left out of the result and the
- * log.
+ * - kept for the task's result, if it is among the last bytes (`TailBuffer`);
+ * - logged as a terminal would show it (`Terminal`), without a progress bar's redraws (`Redraws`);
+ * - searched for progress, by a pattern or as JSON lines, which stay out of the result and the log.
  */
 import { StringDecoder } from "node:string_decoder";
 import type { Clock } from "../../base/time/clock.ts";
@@ -36,10 +33,8 @@ export interface KeptOutput {
 
 /** Processes one output stream while the program writes: logs it, finds progress, keeps its end. */
 export interface OutputStream {
-  /** What has been kept until now. */
   kept(): KeptOutput;
   push(chunk: Buffer): void;
-  /** The stream has ended. */
   end(): void;
 }
 

@@ -1,9 +1,8 @@
 /**
  * Defines `commandTask`, a task that runs a program without a shell.
  *
- * An attempt computes the command from the input, finds the program, and starts it in its own POSIX
- * session. It logs the output, keeps the end of it, and looks for progress. When the program has
- * exited, any processes that it left behind are killed, and the exit code decides the outcome.
+ * An attempt computes the command from the input, and starts it in its own POSIX session. When the
+ * program has exited, whatever it left behind is killed, and the exit code decides the outcome.
  *
  * If the attempt has to stop (a cancel, a timeout, a shutdown, a lost lease), the session gets
  * SIGTERM, and SIGKILL after `killGrace`. The attempt then ends with the reason for the stop,

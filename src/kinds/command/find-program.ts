@@ -52,17 +52,9 @@ export async function findProgram(
 }
 
 async function kindOf(path: string): Promise<"directory" | "program" | "file" | undefined> {
-  try {
-    const stats = await stat(path);
-    if (stats.isDirectory()) return "directory";
-    if (!stats.isFile()) return undefined;
-  } catch {
-    return undefined;
-  }
-  try {
-    await access(path, constants.X_OK);
-    return "program";
-  } catch {
-    return "file";
-  }
+  const stats = await stat(path).catch(() => undefined);
+  if (stats?.isDirectory()) return "directory";
+  if (!stats?.isFile()) return undefined;
+  const refusal = await access(path, constants.X_OK).catch((error: Error) => error);
+  return refusal ? "file" : "program";
 }

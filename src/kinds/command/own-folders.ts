@@ -5,7 +5,7 @@
 import { existsSync } from "node:fs";
 import { packageFolder } from "../../base/package-folder.ts";
 import { asWorkerTrouble } from "../../task/define/task-kind.ts";
-import { CommandNotExecutableError, CommandNotFoundError } from "./command-errors.ts";
+import { CommandNotFoundError, isUnstartable } from "./command-errors.ts";
 
 /** @throws CommandNotFoundError if the directory was deleted before Node had cached its path. */
 export function workingDirectory(): string {
@@ -21,9 +21,7 @@ export function workingDirectory(): string {
  * first marked as a problem of the worker.
  */
 export function blameDeletedFolder(error: unknown): never {
-  const isUnstarted =
-    error instanceof CommandNotFoundError || error instanceof CommandNotExecutableError;
-  throw isUnstarted && areFoldersGone() ? asWorkerTrouble(error) : error;
+  throw isUnstartable(error) && areFoldersGone() ? asWorkerTrouble(error) : error;
 }
 
 function areFoldersGone(): boolean {

@@ -12,8 +12,11 @@ import { CommandBadOutputError } from "./command-errors.ts";
 import type { CommandOutput } from "./command-options.ts";
 import { withoutRedraws } from "./redraws.ts";
 
-/** A line that begins or ends an object or a list, unlike a tool's `[ OK ]` or `[3/3] done`. */
-const LOOKS_LIKE_JSON = /^\{|\}$|^"[^"]*":|^\[["'{[]|["'}]\]$|^\[[^\]]*,[^\]]*\]$|^\]$/;
+/** These match `{'a': 1}`, `"a": 1` and `[a, b]`, but no tool's `[ OK ]` or `[3/3] done`. */
+const LOOKS_LIKE_OBJECT = /^\{|\}$|^"[^"]*":/;
+const LOOKS_LIKE_LIST = /^\[["'{[]|["'}]\]$|^\[[^\]]*,[^\]]*\]$|^\]$/;
+/** Matches a line after which a member must follow, such as `[`, `"a": {`, `"a": 1,` or `},`. */
+const EXPECTS_MEMBER = /^\s*(?:[[{]|["{[\]}].*[[{,])\s*$/;
 /** Bell, backspace and escape. Valid JSON has none of them. */
 const TERMINAL_CONTROLS = ["\x07", "\b", "\x1b"];
 /** The size is checked where the result is stored. */
@@ -40,17 +43,18 @@ export function printedResult(
   // A last line that only resets the colour does not count.
   while (lines.at(-1)?.trim() === "") lines.pop();
   const start = startOfLastValue(lines);
-  if (isCut && start === -1) {
+  if (isCut && start === "before the output") {
     throw new CommandBadOutputError(
       "The program succeeded, but its result is longer than outputBytesMax. Write large data to " +
         "a file, and print its path.",
     );
   }
-  const isWhole = start !== undefined && !isMember(lines, start);
+  const isWhole = typeof start === "number" && !isMember(lines, start);
   const value = isWhole ? storableJson(lines.slice(start).join("\n")) : undefined;
   if (value !== undefined) return value;
   const last = lines.at(-1)?.trim() ?? "";
-  if (LOOKS_LIKE_JSON.test(withoutMiddle(last))) {
+  const shortened = withoutMiddle(last);
+  if (LOOKS_LIKE_OBJECT.test(shortened) || LOOKS_LIKE_LIST.test(shortened)) {
     log(
       `etask: the result is the text ${shown(last)}, because the output does not end with valid ` +
         "JSON. For an object, print JSON on a line of its own, in Python with " +
@@ -63,36 +67,32 @@ export function printedResult(
 /** Renders a line that has terminal controls as a terminal would. Other lines stay unchanged. */
 function shownLine(line: string): string {
   if (!TERMINAL_CONTROLS.some((control) => line.includes(control))) return line;
-  // Lines that are too long for the log are split there, but a result has to stay whole.
+  // `withoutRedraws` breaks a very long line into several, which are joined again.
   return withoutRedraws(line).replaceAll("\n", "");
 }
 
-/**
- * The index of the line on which the last JSON value starts, found by going backwards until the
- * brackets balance. Returns -1 if they never do, and `undefined` if the lines cannot be JSON.
- */
-function startOfLastValue(lines: readonly string[]): number | undefined {
-  let [depth, next] = [0, ""];
+/** The line on which the last JSON value starts: going backwards, where the brackets balance. */
+function startOfLastValue(lines: readonly string[]): number | "before the output" | "not JSON" {
+  let [depth, lineBelow] = [0, ""];
   for (let index = lines.length - 1; index >= 0; index -= 1) {
     const syntax = withoutStrings(lines[index] ?? "")?.replace(/true|false|null/g, "");
-    if (syntax === undefined || /[^\s\d{}[\],:.eE+-]/.test(syntax)) return undefined;
+    if (syntax === undefined || /[^\s\d{}[\],:.eE+-]/.test(syntax)) return "not JSON";
     const line = lines[index]?.trim() ?? "";
-    // Two values follow each other without a comma, so these lines are not one JSON value.
-    if (/[^,:[{]$/.test(line) && /^[^,:\]}]/.test(next)) return undefined;
-    next = line || next;
-    // Adds the line's closing brackets, and subtracts its opening ones.
-    depth += syntax.replace(/[^}\]]+/g, "").length - syntax.replace(/[^{[]+/g, "").length;
+    const lacksComma = /[^,:[{]$/.test(line) && /^[^,:\]}]/.test(lineBelow);
+    if (lacksComma) return "not JSON";
+    lineBelow = line || lineBelow;
+    const closingBrackets = syntax.replace(/[^}\]]+/g, "").length;
+    const openingBrackets = syntax.replace(/[^{[]+/g, "").length;
+    depth += closingBrackets - openingBrackets;
     if (depth <= 0) return index;
   }
-  return -1;
+  return "before the output";
 }
 
 /** Whether the value at `start` is only an indented member of an unfinished list or object. */
 function isMember(lines: readonly string[], start: number): boolean {
-  return (
-    /^\s/.test(lines[start] ?? "") &&
-    /^\s*(?:[[{]|["{[\]}].*[[{,])\s*$/.test(withoutMiddle(lines[start - 1] ?? ""))
-  );
+  const isIndented = /^\s/.test(lines[start] ?? "");
+  return isIndented && EXPECTS_MEMBER.test(withoutMiddle(lines[start - 1] ?? ""));
 }
 
 /** Removes the quoted strings from a line. Returns `undefined` if a string is not closed. */

@@ -5,24 +5,16 @@
  * Two small processes of `/bin/sh` help with that. Their scripts are constant; the program and its
  * arguments are passed as arguments and are never part of a script.
  *
- * - The *gate* becomes the program. It starts the session, waits for a go-ahead line on file
- *   descriptor 3, sets the limits, closes the descriptor and calls `exec`. So the program keeps the
- *   gate's process id, is our own child, and its exit code or signal reaches us unchanged.
- * - The *warden* waits for the end of its standard input, then kills the whole session. Only this
- *   process holds the other end of that pipe, and the kernel closes it when this process dies. The
- *   warden ignores the signals that usually end programs, and has a session of its own.
+ * - The launcher waits for a go-ahead, sets the limits and calls `exec`. So the program keeps the
+ *   launcher's process id, is our own child, and its exit code or signal reaches us unchanged.
+ * - The watchdog kills the whole session when its standard input ends. Only this process holds the
+ *   other end of that pipe, and the kernel closes it when this process dies.
  *
- * The order: start the warden; start the gate; send its id to the warden; open the other ends of
- * the pipes that the gate has created (see `real-pipes.ts`); send the go-ahead. If this process
- * dies before that, the gate reads the end of its pipe and exits without starting the program. If
- * it dies later, the warden notices. There is no moment in between.
- *
- * The end: the program exits → the rest of its output is read for a short while, since a child of
- * its own may still be writing → what is left of the session is killed → an empty line dismisses
- * the warden. To stop a program early, the session gets SIGTERM, and SIGKILL after a grace period.
+ * The go-ahead is sent only after the watchdog has the session's id. If this process dies before
+ * that, the launcher exits without starting the program. So there is no unguarded moment.
  *
  * Processes that leave the session (by `setsid`, as daemons do) cannot be reached; even then the
- * wait for their output is bounded. Limits apply to each process separately.
+ * wait for their output is bounded.
  */
 
 import {
@@ -45,7 +37,7 @@ import { type LiveProcess, pipeAt } from "./process-table.ts";
 import { MAKE_PIPES, openPipes, TAKE_PIPES } from "./real-pipes.ts";
 
 /** What {@link startProcessGroup} should start. */
-export interface ProcessOrder {
+export interface LaunchOptions {
   /** Absolute path. */
   readonly program: string;
   readonly args: readonly string[];
@@ -72,22 +64,25 @@ export interface ProcessEnd {
 }
 
 /** Whether what each stream received after the program had exited belongs to its output. */
-export interface LateOutput {
-  readonly stdout: boolean;
-  readonly stderr: boolean;
-}
+export type LateOutput = Readonly<Record<"stdout" | "stderr", boolean>>;
 
 const SHELL = "/bin/sh";
 
 /**
- * The gate's script. It creates the pipes, reports on descriptor 3 that it is ready, waits for the
+ * The launcher's script. Besides the standard streams, it has these descriptors:
+ *
+ * - 3: the handshake socket. It writes a line when it is ready, and reads the go-ahead. If it
+ *   cannot set one of the limits in `$1` to `$4` (`-` for none), it writes that limit's name and
+ *   exits.
+ * - 4 to 6: the pipes for the program's standard streams (`real-pipes.ts`).
+ * - 7: the control socket, if there is one, which the program gets as 3.
  * go-ahead, and applies the limits in `$1` to `$4` (`-` for none). If a limit cannot be set, it
  * writes the limit's name to descriptor 3 and exits.
  *
  * `ETASK_WORD` is a name that no program's environment uses, so `read` overwrites nothing. The soft
  * CPU limit sends SIGXCPU; a program that ignores it is killed at the hard limit.
  */
-const GATE = `${MAKE_PIPES}
+const LAUNCHER = `${MAKE_PIPES}
 echo >&3
 IFS= read -r ETASK_WORD <&3 || exit 125
 ${TAKE_PIPES}
@@ -97,14 +92,12 @@ ${TAKE_PIPES}
 shift 4
 `;
 const EXEC = 'exec "$@" 3<&-';
-/** The gate uses descriptors 3 to 6 itself, so it receives the control socket as 7. */
+const [HANDSHAKE_FD, INPUT_PIPE_FD] = [3, 4];
 const CONTROL_FD = 7;
 const CONTROL_STDIO = ["ignore", "ignore", "ignore", "pipe"] as const;
 const EXEC_WITH_CONTROL = 'exec "$@" 3<&7 7<&-';
-/**
- * The warden's script. Its first input line is the session's id, and a second line dismisses it.
- */
-const WARDEN = `
+/** The watchdog's script. Its first input line is the session's id, and a second dismisses it. */
+const WATCHDOG = `
 trap '' TERM INT HUP QUIT USR2
 read -r session || exit
 read -r dismissed && exit
@@ -116,19 +109,19 @@ const DRAIN_MS = 500;
 /** How long to wait for killed processes to disappear. */
 const KILL_MS = 5_000;
 
-/** The processes started by {@link startProcessGroup}, and our ends of the gate's pipes. */
+/** The processes started by {@link startProcessGroup}, and our ends of the launcher's pipes. */
 interface Started {
   readonly leader: ChildProcess;
-  readonly warden: ChildProcess;
+  readonly watchdog: ChildProcess;
   readonly stdin: Writable | null | undefined;
   /** Identifies the pipe of the program's standard input. */
   readonly inputPipe: string | undefined;
   readonly stdout: Readable;
   readonly stderr: Readable;
-  readonly gate: Duplex;
+  readonly handshake: Duplex;
   readonly control: Duplex | undefined;
-  /** The gate's output so far. */
-  readonly errorOutput: () => string;
+  /** What the launcher has written to the handshake socket so far. */
+  readonly handshakeText: () => string;
 }
 
 /** A started program with its descendants. Always dispose of it, however it ended. */
@@ -141,7 +134,6 @@ export class ProcessGroup implements AsyncDisposable {
   readonly exited: Promise<ProcessEnd>;
   readonly #started: Started;
   readonly #clock: Clock;
-  /** Settles when all output has been read. */
   readonly #outputEnded: Promise<unknown>;
   readonly #session: ProcessSession;
   /** Ends the process-wide note that work is going on outside of this process. */
@@ -150,7 +142,7 @@ export class ProcessGroup implements AsyncDisposable {
 
   /** Use {@link startProcessGroup}. */
   constructor(started: Started, clock: Clock) {
-    const { leader, stdout, stderr, gate, control } = started;
+    const { leader, stdout, stderr, handshake, control } = started;
     this.control = control;
     this.stdout = stdout;
     this.stderr = stderr;
@@ -160,10 +152,10 @@ export class ProcessGroup implements AsyncDisposable {
     this.#outputEnded = Promise.allSettled([
       finished(stdout),
       finished(stderr),
-      finished(gate, { writable: false }),
+      finished(handshake, { writable: false }),
       control && finished(control, { writable: false }),
     ]);
-    this.exited = ended(leader).then(() => ({
+    this.exited = untilExited(leader).then(() => ({
       exitCode: leader.exitCode ?? undefined,
       signal: leader.signalCode ?? undefined,
     }));
@@ -195,37 +187,49 @@ export class ProcessGroup implements AsyncDisposable {
   /**
    * Reads the rest of the output. Call this as soon as the program has exited.
    *
-   * Other processes may still hold the streams open. Output from a *filter* such as `tee`, which is
+   * Other processes may still hold the streams open. Output from a filter such as `tee`, which is
    * in the session and closes the stream soon, belongs to the program. Output from a daemon, which
-   * keeps the stream open or has left the session, does not.
-   *
-   * So if a stream is still open, `onRead` is called once the program's own output has been read,
-   * and again once any filters have passed theirs on. The caller takes a snapshot each time. The
-   * result says for each stream whether to use all of its output (true) or the last snapshot.
+   * keeps the stream open or has left the session, does not. So `takeSnapshot` is called whenever
+   * all output so far belongs to the program, and the result says where later output does too.
    */
-  async drain(onRead: () => void): Promise<LateOutput> {
-    const { stdout, stderr } = this;
-    const closed = () => ({ stdout: stdout.readableEnded, stderr: stderr.readableEnded });
-    // Checked before reading, so that a filter that has gone by now has written all its output.
-    const wasInUse = !(stdout.readableEnded && stderr.readableEnded) && this.#session.seemsInUse();
+  async drain(takeSnapshot: () => void): Promise<LateOutput> {
+    // 1. Read the program's own output. The session is checked first, so that a filter that has
+    //    gone
+    // by then has written all of its output.
+    const hadMembers = this.#hasOpenStream && this.#session.seemsInUse();
     await readWhatIsReady();
-    const early = closed();
-    const isOpen = !early.stdout || !early.stderr;
-    if (isOpen) onRead();
-    const hasMembers = isOpen && (wasInUse || (await this.#session.members()).length > 0);
+    let closedInTime = this.#closedStreams;
+    const isOpen = this.#hasOpenStream;
+    if (isOpen) takeSnapshot();
+    // 2. If other processes of the session may hold a stream, give them time to close it.
+    const hasMembers = isOpen && (hadMembers || (await this.#session.members()).length > 0);
     const drained = within(this.#outputEnded, { ms: DRAIN_MS, clock: this.#clock });
-    if (hasMembers && (await this.#session.flushFilters(this.#started.inputPipe, DRAIN_MS))) {
-      await readWhatIsReady();
-      onRead();
-    }
-    // A stream that outlasts the session is held by a daemon, which may have left it only now.
-    if (hasMembers) await Promise.race([drained, this.#session.remainingAfter(DRAIN_MS)]);
+    if (hasMembers) await this.#waitForMembers(drained, takeSnapshot);
     // The timer may have fired first only because the event loop was blocked.
     await readWhatIsReady();
-    const late = hasMembers ? closed() : early;
+    if (hasMembers) closedInTime = this.#closedStreams;
+    // 3. Read what a daemon writes in the remaining time. It goes only to the log.
     await drained;
     await readWhatIsReady();
-    return late;
+    return closedInTime;
+  }
+
+  get #closedStreams(): LateOutput {
+    return { stdout: this.stdout.readableEnded, stderr: this.stderr.readableEnded };
+  }
+
+  get #hasOpenStream(): boolean {
+    return !this.stdout.readableEnded || !this.stderr.readableEnded;
+  }
+
+  async #waitForMembers(drained: Promise<unknown>, takeSnapshot: () => void): Promise<void> {
+    const hasFilters = await this.#session.waitForFilters(this.#started.inputPipe, DRAIN_MS);
+    if (hasFilters) {
+      await readWhatIsReady();
+      takeSnapshot();
+    }
+    // A stream that outlasts the session is held by a daemon, which may have left it only now.
+    await Promise.race([drained, this.#session.remainingAfter(DRAIN_MS)]);
   }
 
   /**
@@ -237,7 +241,7 @@ export class ProcessGroup implements AsyncDisposable {
   async close(): Promise<readonly LiveProcess[]> {
     this.#closed ??= this.#release();
     const survivors = await this.#closed;
-    const limit = this.#started.errorOutput().trim();
+    const limit = this.#started.handshakeText().trim();
     if (limit === "") return survivors;
     throw new CommandNotExecutableError(
       `limits.${limit} cannot be set on this system, or exceeds the worker's own limit.`,
@@ -249,16 +253,15 @@ export class ProcessGroup implements AsyncDisposable {
   }
 
   async #release(): Promise<readonly LiveProcess[]> {
-    const { warden, stdin, stdout, stderr, gate } = this.#started;
+    const { watchdog, stdin, stdout, stderr, handshake } = this.#started;
     await this.#session.kill();
     const survivors = await this.#remainingAfter(KILL_MS);
-    // Survivors are not watched any further, so their work counts as ongoing until this process
-    // ends.
+    // Survivors are not watched any further, so their work counts as ongoing for good.
     if (survivors.length === 0) this.#endExternalWork();
-    warden.stdin?.end("\n");
-    await within(ended(warden), { ms: KILL_MS, clock: this.#clock });
+    watchdog.stdin?.end("\n");
+    await within(untilExited(watchdog), { ms: KILL_MS, clock: this.#clock });
     await readWhatIsReady();
-    for (const stream of [stdin, stdout, stderr, gate, this.control]) stream?.destroy();
+    for (const stream of [stdin, stdout, stderr, handshake, this.control]) stream?.destroy();
     return survivors;
   }
 
@@ -284,47 +287,47 @@ async function readWhatIsReady(): Promise<void> {
  *   arguments are too long for it.
  * @throws CommandFailedError when the host lacks processes, files or memory for it; worth a retry.
  */
-export async function startProcessGroup(order: ProcessOrder, clock: Clock): Promise<ProcessGroup> {
-  const { program, stdin, limits } = order;
+export async function startProcessGroup(plan: LaunchOptions, clock: Clock): Promise<ProcessGroup> {
+  const { program, stdin, limits } = plan;
   // Other systems accept the limit but do not enforce it.
   if (limits.memoryBytes !== undefined && process.platform !== "linux") {
     throw new CommandNotExecutableError(
       `limits.memoryBytes works on Linux only; this is ${process.platform}.`,
     );
   }
-  const warden = await spawned(program, () =>
-    spawnShell([WARDEN], { cwd: "/", env: {} }, ["pipe", "ignore", "ignore"]),
+  const watchdog = await startChild(program, () =>
+    spawnShell([WATCHDOG], { cwd: "/", env: {} }, ["pipe", "ignore", "ignore"]),
   );
-  const leader = await spawned(program, () => spawnGate(order, warden)).catch((error: unknown) => {
-    warden.stdin?.destroy();
+  const startLauncher = () => spawnLauncher(plan, watchdog);
+  const leader = await startChild(program, startLauncher).catch((error: unknown) => {
+    watchdog.stdin?.destroy();
     throw error;
   });
-  warden.stdin?.write(`${leader.pid}\n`);
-  const gate = leader.stdio[3] as Duplex;
-  const control = order.control ? (leader.stdio.at(CONTROL_FD) as Duplex) : undefined;
-  const { isReady, errorOutput } = listen(gate);
+  watchdog.stdin?.write(`${leader.pid}\n`);
+  const handshake = leader.stdio[HANDSHAKE_FD] as Duplex;
+  const control = plan.control ? (leader.stdio.at(CONTROL_FD) as Duplex) : undefined;
+  const { isReady, handshakeText } = listen(handshake);
   await isReady;
   const pipes = openPipes(leader.pid as number, stdin !== undefined);
   if (pipes) for (const socket of leader.stdio.slice(0, 3)) socket?.destroy();
   const sockets = leader as ChildProcessByStdio<Writable | null, Readable, Readable>;
   const { stdin: input, stdout, stderr } = pipes ?? sockets;
-  const inputPipe = pipeAt(leader.pid as number, 4);
-  const group = new ProcessGroup(
-    { leader, warden, stdin: input, inputPipe, stdout, stderr, gate, control, errorOutput },
-    clock,
-  );
+  const inputPipe = pipeAt(leader.pid as number, INPUT_PIPE_FD);
+  const streams = { stdin: input, stdout, stderr, handshake, control };
+  const group = new ProcessGroup({ leader, watchdog, inputPipe, handshakeText, ...streams }, clock);
   // A program need not read its input.
   if (stdin !== undefined) input?.on("error", () => {}).end(stdin);
-  gate.end(`${pipes?.word ?? ""}\n`);
+  // The go-ahead.
+  handshake.end(`${pipes?.descriptors ?? ""}\n`);
   return group;
 }
 
-function spawnGate(order: ProcessOrder, warden: ChildProcess): ChildProcess {
-  const { program, args, cwd, env, stdin, limits, control } = order;
-  const script = GATE + (control ? EXEC_WITH_CONTROL : EXEC);
+function spawnLauncher(plan: LaunchOptions, watchdog: ChildProcess): ChildProcess {
+  const { program, args, cwd, env, stdin, limits, control } = plan;
+  const script = LAUNCHER + (control ? EXEC_WITH_CONTROL : EXEC);
   const input = stdin === undefined ? "ignore" : "pipe";
-  const own: Stdio = [input, "pipe", "pipe", "pipe", ...(control ? CONTROL_STDIO : [])];
-  return withoutInheritedFiles(warden.pid as number, own, (stdio) =>
+  const streams: Stdio = [input, "pipe", "pipe", "pipe", ...(control ? CONTROL_STDIO : [])];
+  return withoutInheritedFiles(watchdog.pid as number, streams, (stdio) =>
     spawnShell([script, "etask", ...limitArgs(limits), program, ...args], { cwd, env }, stdio),
   );
 }
@@ -339,9 +342,9 @@ function limitArgs({ cpuSeconds, memoryBytes, openFiles }: ProcessLimits): reado
   return [cpuSeconds, hardSeconds, kibibytes, openFiles].map((each) => `${each ?? "-"}`);
 }
 
-async function spawned(program: string, start: () => ChildProcess): Promise<ChildProcess> {
+async function startChild(program: string, spawnChild: () => ChildProcess): Promise<ChildProcess> {
   try {
-    const child = start();
+    const child = spawnChild();
     // Errors of these streams show elsewhere.
     for (const stream of child.stdio ?? []) stream?.on("error", () => {});
     await once(child, "spawn");
@@ -360,22 +363,18 @@ async function spawned(program: string, start: () => ChildProcess): Promise<Chil
   }
 }
 
-/** Resolves when the process has exited, or immediately if it already has. */
-async function ended(child: ChildProcess): Promise<void> {
+async function untilExited(child: ChildProcess): Promise<void> {
   if (child.exitCode === null && child.signalCode === null) await once(child, "exit");
 }
 
-/**
- * Collects the short output of the gate; `isReady` resolves at the first output or when the gate is
- * gone.
- */
-function listen(gate: Readable): { isReady: Promise<void>; errorOutput: () => string } {
+/** `isReady` resolves at the launcher's first output, or when the launcher is gone. */
+function listen(handshake: Readable): { isReady: Promise<void>; handshakeText: () => string } {
   const { promise: isReady, resolve } = createDeferred<void>();
   let text = "";
-  gate.on("data", (chunk: Buffer) => {
+  handshake.on("data", (chunk: Buffer) => {
     text += chunk.toString("latin1");
     resolve();
   });
-  gate.once("close", resolve);
-  return { isReady, errorOutput: () => text };
+  handshake.once("close", resolve);
+  return { isReady, handshakeText: () => text };
 }

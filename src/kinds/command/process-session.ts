@@ -22,13 +22,11 @@ const POLL_MS_MIN = 2;
 const POLL_MS_MAX = 250;
 
 /**
- * Shell script that kills the session `$session`, for when this process is dead. It starts no
- * program, and repeats its search until it finds no new group.
+ * Shell script that finds the other process groups of `$session` in `/proc`, and kills them. It
+ * splits each `stat` file after the process's name, so that `$3` is the group and `$4` the session.
+ * It starts no program, and repeats its search until it finds no new group.
  */
-export const KILL_SESSION: string = `kill -s KILL -- "-$session"${
-  !HAS_PROCESS_TABLE
-    ? ""
-    : `
+const KILL_OTHER_GROUPS = `
 killed=" $session "
 for pass in 1 2 3 4 5 6 7 8; do
   before=$killed
@@ -41,8 +39,10 @@ for pass in 1 2 3 4 5 6 7 8; do
     case $killed in *" $3 "*) ;; *) killed="$killed$3 ";; esac
   done
   [ "$killed" != "$before" ] || break
-done`
-}`;
+done`;
+
+/** Shell script that kills the session `$session`, for when this process is dead. */
+export const KILL_SESSION: string = `kill -s KILL -- "-$session"${HAS_PROCESS_TABLE ? KILL_OTHER_GROUPS : ""}`;
 
 /** The session of a process that was started with `detached`. */
 export class ProcessSession {
@@ -58,9 +58,7 @@ export class ProcessSession {
     this.#clock = clock;
   }
 
-  /**
-   * Quickly guesses whether the session has processes. It may count a zombie, or miss a process.
-   */
+  /** Quickly guesses whether the session has processes. It may count a zombie, or miss one. */
   seemsInUse(): boolean {
     return !this.#isEmpty && (signalGroup(this.#id, 0) || hasRecentProcess(this.#id));
   }
@@ -79,26 +77,26 @@ export class ProcessSession {
   }
 
   /**
-   * Waits at most `ms` until the session's *filters*, such as a `tee` behind the program's output,
-   * have passed on their data, which is assumed once they all sleep. A filter is a process whose
-   * standard input is a pipe other than `input`, the program's own. Returns whether there are any.
+   * Waits at most `ms` until the session's filters, such as a `tee` behind the program's output,
+   * have passed on their data, which is assumed once they all sleep. Returns whether there are any.
    */
-  async flushFilters(input: string | undefined, ms: number): Promise<boolean> {
+  async waitForFilters(programInput: string | undefined, ms: number): Promise<boolean> {
     const deadline = this.#clock.monotonic() + ms;
-    const isFilter = ({ pid }: LiveProcess) => (pipeAt(pid, 0) ?? input) !== input;
-    for (let quiet = 0; ; ) {
+    const isFilter = ({ pid }: LiveProcess) => {
+      const inputPipe = pipeAt(pid, 0);
+      return inputPipe !== undefined && inputPipe !== programInput;
+    };
+    for (let quietScans = 0; ; await sleepInRealTime(POLL_MS_MIN)) {
       const members = await this.members();
       const filters = members.filter(isFilter);
       // A process that has just forked may be about to become a filter, so it counts as busy too.
       const isBusy =
         filters.some(({ activity }) => activity) || members.some((it) => it.activity === "forking");
-      // Filters need two quiet scans in a row, because one may wake another that was already
-      // scanned.
-      quiet = isBusy ? 0 : quiet + 1;
-      if (quiet > Math.min(filters.length, 1) || this.#clock.monotonic() >= deadline) {
+      quietScans = isBusy ? 0 : quietScans + 1;
+      // One filter may wake another that was already scanned.
+      const scansNeeded = filters.length > 0 ? 2 : 1;
+      if (quietScans >= scansNeeded || this.#clock.monotonic() >= deadline)
         return filters.length > 0;
-      }
-      await new Promise<void>((resolve) => unfakedClock.after(POLL_MS_MIN, resolve));
     }
   }
 
@@ -122,9 +120,14 @@ export class ProcessSession {
       if (this.#isKilled) signalGroups(members, "SIGKILL");
       const leftMs = deadline - this.#clock.monotonic();
       if (members.length === 0 || leftMs <= 0) return members;
-      await new Promise<void>((resolve) => unfakedClock.after(Math.min(pauseMs, leftMs), resolve));
+      await sleepInRealTime(Math.min(pauseMs, leftMs));
     }
   }
+}
+
+/** Processes run in real time, so they are polled even while a test's clock stands still. */
+function sleepInRealTime(ms: number): Promise<void> {
+  return new Promise((resolve) => unfakedClock.after(ms, resolve));
 }
 
 function signalGroups(members: readonly LiveProcess[], ...signals: NodeJS.Signals[]): void {

@@ -20,7 +20,6 @@ export interface LiveProcess {
  */
 export const HAS_PROCESS_TABLE: boolean = process.platform === "linux" && showsThisProcess();
 
-/** How many processes are read in one turn of the event loop. */
 const PROCESSES_PER_TURN = 256;
 const LISTINGS_MAX = 4;
 /** The kernel's flag for a process that has forked but not yet called `exec`. */

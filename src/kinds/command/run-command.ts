@@ -1,9 +1,8 @@
 /**
  * Runs a program once, for a command task or for the method of an agent.
  *
- * {@link runCommand} builds the `ProcessOrder` (program, arguments, environment and input), starts
- * the program, collects its output, and cleans up its processes. {@link commandResultOf} then turns
- * the exit code and output into a result or an error.
+ * {@link runCommand} starts the program, collects its output, and cleans up its processes.
+ * {@link commandResultOf} then turns the exit code and output into a result or an error.
  */
 
 import { basename, isAbsolute, resolve } from "node:path";
@@ -30,14 +29,14 @@ import { findProgram } from "./find-program.ts";
 import { refuseWindowsText } from "./interpreter.ts";
 import { workingDirectory } from "./own-folders.ts";
 import {
+  type LaunchOptions,
   type ProcessEnd,
   type ProcessGroup,
-  type ProcessOrder,
   startProcessGroup,
 } from "./process-group.ts";
 import type { LiveProcess } from "./process-table.ts";
 import { withoutRedraws } from "./redraws.ts";
-import { stoppedError, stoppedText } from "./stopped-error.ts";
+import { exitText, stoppedError, stoppedText } from "./stopped-error.ts";
 
 type CommandContext = CommandReporter &
   Pick<TaskContext, "id" | "idempotencyKey" | "attempt" | "fence" | "headers" | "signal">;
@@ -62,41 +61,46 @@ export async function runCommand(
   clock: Clock,
   onControl?: (socket: Duplex, group: ProcessGroup) => void,
 ): Promise<FinishedCommand> {
-  const order = { ...(await orderOf(options, input, context)), control: onControl !== undefined };
+  const launch = {
+    ...(await launchOptionsOf(options, input, context)),
+    control: onControl !== undefined,
+  };
   const { signal } = context;
   if (signal.aborted) throw signal.reason;
   const { outputBytesMax, progress, killGraceMs } = options;
   const stdout = createOutputStream("stdout", outputBytesMax, progress, context, clock);
   const stderr = createOutputStream("stderr", outputBytesMax, progress, context, clock);
-  await using group = await startProcessGroup(order, clock);
+  await using group = await startProcessGroup(launch, clock);
   group.stdout.on("data", stdout.push);
   group.stderr.on("data", stderr.push);
   if (group.control) onControl?.(group.control, group);
-  const wasToldToStop = await untilGone(group, context, killGraceMs);
+  await within(group.exited, { signals: [signal] });
+  const wasToldToStop = signal.aborted;
+  const logSurvivors = (survivors: readonly LiveProcess[]) => context.log(survivorsNote(survivors));
+  if (wasToldToStop) await group.terminate(killGraceMs, logSurvivors);
   const end = await group.exited;
   const wasStopped = wasToldToStop && !(options.zeroMeansDone && end.exitCode === 0);
   // Background processes may write after the program has exited. `atExit` is the output without
-  // that, and `late` says for each stream whether the later output belongs to the program after
-  // all.
+  // that, and `late` says for each stream whether the later output belongs to the program.
   let atExit: Record<"stdout" | "stderr", KeptOutput> | undefined;
   const late = await group.drain(() => {
     atExit = { stdout: stdout.kept(), stderr: stderr.kept() };
   });
   const survivors = await group.close();
   for (const stream of [stdout, stderr]) stream.end();
-  if (survivors.length > 0) context.log(survivorsNote(survivors));
+  if (survivors.length > 0) logSurvivors(survivors);
   const out = (!late.stdout && atExit?.stdout) || stdout.kept();
   const err = (!late.stderr && atExit?.stderr) || stderr.kept();
   if (!late.stdout && out.text !== stdout.kept().text) context.log(LATE_OUTPUT_NOTE);
   // An attempt that is requeued, as at a shutdown, stores no error, so the stop is logged as well.
-  if (wasStopped) context.log(`etask: ${stoppedText(order.program, end)}`);
+  if (wasStopped) context.log(`etask: ${stoppedText(launch.program, end)}`);
   const output = {
     exitCode: end.exitCode ?? 0,
     stdout: out.text,
     stderr: err.text,
     cutBytes: { stdout: out.cutBytes, stderr: err.cutBytes },
   };
-  return { program: order.program, end, wasStopped, output };
+  return { program: launch.program, end, wasStopped, output };
 }
 
 const LATE_OUTPUT_NOTE =
@@ -115,11 +119,12 @@ function survivorsNote(survivors: readonly LiveProcess[]): string {
 /** The result of a run. Throws if the program failed, or if `signal` stopped it. */
 export async function commandResultOf(
   options: ResolvedCommandOptions,
-  { program, end, wasStopped, output }: FinishedCommand,
+  finished: FinishedCommand,
   signal: AbortSignal,
 ): Promise<unknown> {
+  const { program, end, wasStopped, output } = finished;
   if (wasStopped) throw stoppedError(signal.reason, program, end, output);
-  requireSuccess(options, program, end, output.stderr);
+  requireSuccess(options, finished);
   return parseCommandOutput(options.result, output);
 }
 
@@ -133,48 +138,30 @@ export function commandVariables({ env }: ResolvedCommandOptions): Record<string
   };
 }
 
-/**
- * Waits for the program to exit, and returns false. If the signal aborts first, stops all of the
- * program's processes and returns true.
- */
-async function untilGone(
-  group: ProcessGroup,
-  context: CommandContext,
-  killGraceMs: number,
-): Promise<boolean> {
-  const { signal } = context;
-  await within(group.exited, { signals: [signal] });
-  if (!signal.aborted) return false;
-  await group.terminate(killGraceMs, (survivors) => context.log(survivorsNote(survivors)));
-  return true;
-}
-
-async function orderOf(
+async function launchOptionsOf(
   options: ResolvedCommandOptions,
   input: unknown,
   context: CommandContext,
-): Promise<ProcessOrder> {
+): Promise<LaunchOptions> {
   const { command, limits } = options;
   const call = typeof command === "function" ? command(input as never) : fixedCall(command, input);
   // `computed` makes a validation error final, since a retry would compute the same values.
-  const { order, variables } = computed(() => {
+  const { launch, variables } = computed(() => {
     const { program, args = [], cwd = options.cwd ?? "." } = call;
     const [name, ...texts] = requireCommand(Array.isArray(args) ? [program, ...args] : args);
     const own = requireVariables("env", call.env ?? {});
     const stdin = stdinOf(call.stdin);
     const given = requireArgument("cwd", cwd);
     const folder = isAbsolute(given) ? resolve(given) : resolve(workingDirectory(), given);
-    return { order: { program: name, args: texts, cwd: folder, stdin }, variables: own };
+    return { launch: { program: name, args: texts, cwd: folder, stdin }, variables: own };
   });
   const environment = { ...commandVariables(options), ...variables, ...ownVariables(context) };
-  const program = await findProgram(order.program, order.cwd, environment.PATH);
+  const program = await findProgram(launch.program, launch.cwd, environment.PATH);
   await refuseWindowsText(program);
-  return { ...order, program, env: environment, limits };
+  return { ...launch, program, env: environment, limits };
 }
 
-/**
- * The call for a constant `command`. A string input is quoted, or it would be passed as raw text.
- */
+/** The call for a constant `command`. A string input is quoted, or it would be sent as raw text. */
 function fixedCall(
   [program, ...args]: readonly [string, ...string[]],
   input: unknown,
@@ -197,31 +184,24 @@ function ownVariables(context: CommandContext): Record<string, string> {
     ETASK_IDEMPOTENCY_KEY: idempotencyKey,
     ETASK_ATTEMPT: `${attempt}`,
     ETASK_FENCE: `${fence}`,
-    ...(traceparent === undefined ? undefined : { TRACEPARENT: traceparent }),
-    ...(traceparent === undefined || tracestate === undefined
-      ? undefined
-      : { TRACESTATE: tracestate }),
+    ...(traceparent !== undefined && { TRACEPARENT: traceparent }),
+    ...(traceparent !== undefined && tracestate !== undefined && { TRACESTATE: tracestate }),
   };
 }
 
 const STDERR_SHOWN_MAX = 1_000;
 
-function requireSuccess(
-  { exitCodes, limits }: ResolvedCommandOptions,
-  program: string,
-  { exitCode, signal }: ProcessEnd,
-  stderr: string,
-): void {
+function requireSuccess({ exitCodes, limits }: ResolvedCommandOptions, finished: FinishedCommand) {
+  const { program, end, output } = finished;
+  const { exitCode, signal } = end;
   const known = exitCode === undefined ? undefined : exitCodes[exitCode];
   const meaning = known ?? (exitCode === 0 ? "succeeded" : (exitCodes.others ?? "retry"));
   if (meaning === "succeeded" && exitCode !== undefined) return;
   const overused = signal === "SIGXCPU" && limits.cpuSeconds !== undefined;
   const how = overused
     ? `used its ${limits.cpuSeconds} s of CPU time (limits.cpuSeconds)`
-    : signal === undefined
-      ? `exited with code ${exitCode}`
-      : `was killed by ${signal}`;
-  const stderrTail = withoutRedraws(stderr).trim().slice(-STDERR_SHOWN_MAX);
+    : exitText(end);
+  const stderrTail = withoutRedraws(output.stderr).trim().slice(-STDERR_SHOWN_MAX);
   const message = `${basename(program)} ${how}${stderrTail === "" ? "." : `: ${stderrTail}`}`;
   const final = meaning === "final";
   throw new CommandFailedError(message, { exitCode, signal, stderr: stderrTail, final });

@@ -14,11 +14,15 @@ import { withoutRedraws } from "./redraws.ts";
 /** Characters shown of each stream. Few, because a stored attempt keeps only 500 of a message. */
 const OUTPUT_SHOWN_MAX = 100;
 
+/** Says how a program has ended, as in "exited with code 1". */
+export function exitText({ exitCode, signal }: ProcessEnd): string {
+  return signal === undefined ? `exited with code ${exitCode}` : `was killed by ${signal}`;
+}
+
 /** Says how a program ended after it was told to stop. */
-export function stoppedText(program: string, { exitCode, signal }: ProcessEnd): string {
-  const how = signal === undefined ? `exited with code ${exitCode}` : `was killed by ${signal}`;
-  const doubt = exitCode === 0 ? ", so it may have finished" : "";
-  return `${basename(program)} was told to stop and ${how}${doubt}.`;
+export function stoppedText(program: string, end: ProcessEnd): string {
+  const doubt = end.exitCode === 0 ? ", so it may have finished" : "";
+  return `${basename(program)} was told to stop and ${exitText(end)}${doubt}.`;
 }
 
 /** The reason for which a program was stopped, with its exit and last output as the cause. */

@@ -28,7 +28,6 @@ export class TailBuffer {
     }
   }
 
-  /** Number of bytes dropped from the beginning. */
   get cutBytes(): number {
     return this.#cutBytes + Math.max(0, this.#bytes - this.#bytesMax);
   }

@@ -4,7 +4,7 @@
  * It keeps the current line and a cursor column. Backspaces, and the escape sequences that move
  * within the line or erase it, take effect. Colours, titles and all other controls are dropped. A
  * line that has ended cannot be changed. Before a short line is overwritten, as by a progress bar,
- * its current *version* is returned with a final `\r`, so that the caller can read progress from
+ * its current version is returned with a final `\r`, so that the caller can read progress from
  * it.
  */
 import { columnsOf } from "../../base/text/columns.ts";

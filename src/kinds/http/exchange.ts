@@ -1,8 +1,4 @@
-/**
- * Follows HTTP redirects for an HTTP task. Each hop is a separate request through `HttpClient`,
- * which checks its address. A request's `privateHeaders` (those from the task's definition, which
- * may be credentials) and its signature are dropped when a redirect leaves the origin.
- */
+/** Follows redirects. Each hop is a separate request, whose address `HttpClient` checks. */
 import {
   describeRequest,
   type HttpAnswer,
@@ -60,7 +56,6 @@ export function getOf(request: HttpRequest, location: string): HttpRequest {
   };
 }
 
-/** Removes the headers that describe a body: its type, encoding, digest. */
 function withoutBody(headers: Readonly<Record<string, string>>): Record<string, string> {
   const others = Object.entries(headers).filter(([name]) => !name.startsWith("content-"));
   return Object.fromEntries(others);

@@ -1,6 +1,6 @@
 /**
  * The low-level HTTP client: it sends one request with undici and reads the response, within limits
- * of size and time. An optional address *guard* keeps untrusted URLs from reaching private
+ * of size and time. An optional address guard keeps untrusted URLs from reaching private
  * networks. Redirects, polling and parsing are left to the callers.
  */
 import { BlockList, isIP } from "node:net";

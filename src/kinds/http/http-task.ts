@@ -55,7 +55,7 @@ export function httpTask<Parsed = unknown, Out = unknown, In = Parsed>(
   requireKnownKeys("The second argument of httpTask", runtime, ["clock"]);
   const { clock } = runtime;
   const resolved = resolveHttpOptions(options);
-  const { url, allowAll, guard, responseTimeoutMs, responseBytesMax } = resolved;
+  const { url, allowAll, guard, redirects, responseTimeoutMs, responseBytesMax } = resolved;
   // A constant URL was written by the programmer, so its origin may be a private address.
   const trusted = url instanceof URL ? url.origin : undefined;
   preloadParser();
@@ -68,24 +68,16 @@ export function httpTask<Parsed = unknown, Out = unknown, In = Parsed>(
   });
   return defineTask<never, unknown>({
     ...resolved.definition,
-    run: (input, context) => call(resolved, client, input, context, clock),
+    async run(input, context) {
+      const request = await requestOf(resolved, input, context, clock);
+      let answer = await exchange(client, request, redirects, context.signal);
+      if (resolved.poll && isPending(answer)) {
+        const rules = { ...resolved.poll, redirectsMax: redirects };
+        answer = await poll(client, answer, rules, context, clock);
+      }
+      return readAnswer(answer, resolved.output, clock.now());
+    },
   }) as BaseTask<In, Out>;
-}
-
-async function call(
-  options: ResolvedHttpOptions,
-  client: HttpClient,
-  input: unknown,
-  context: TaskContext,
-  clock: Clock,
-): Promise<unknown> {
-  const request = await requestOf(options, input, context, clock);
-  const { redirects } = options;
-  const first = await exchange(client, request, redirects, context.signal);
-  if (!options.poll || !isPending(first)) return readAnswer(first, options.output, clock.now());
-  const rules = { ...options.poll, redirectsMax: redirects };
-  const last = await poll(client, first, rules, context, clock);
-  return readAnswer(last, options.output, clock.now());
 }
 
 async function requestOf(
@@ -95,11 +87,11 @@ async function requestOf(
   clock: Clock,
 ): Promise<HttpRequest> {
   const { url, headers, sign, method } = options;
-  const given = typeof headers === "function" ? await headers(input as never) : headers;
+  const userHeaders = typeof headers === "function" ? await headers(input as never) : headers;
   const payload = payloadOf(options, input);
   const secret = typeof sign?.secret === "function" ? await sign.secret() : sign?.secret;
   return computed(() => {
-    const { "content-type": type = payload?.type, ...rest } = requireHeaders(given);
+    const { "content-type": type = payload?.type, ...rest } = requireHeaders(userHeaders);
     return {
       method,
       url: url instanceof URL ? url : requireUrl(url(input as never)),
@@ -125,8 +117,7 @@ function ownHeaders(context: TaskContext & MayBeKeyed): Record<string, string> {
     accept: "application/json, text/*;q=0.9, */*;q=0.1",
     "accept-encoding": "identity",
     "user-agent": `etask/${VERSION}`,
-    // A workflow step sends its `idempotencyKey` if its parent's record has the flag `keyed`. Any
-    // other task sends its id.
+    // A workflow step sends its `idempotencyKey` if its parent is `keyed`, any other task its id.
     "idempotency-key": context.isKeyedStep ? context.idempotencyKey : id,
     "etask-attempt": `${attempt}`,
     "etask-fence": `${fence}`,

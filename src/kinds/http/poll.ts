@@ -55,46 +55,28 @@ export async function poll(
   const endsAt = clock.monotonic() + rules.maxMs;
   let next = getOf(accepted.request, accepted.header("location") ?? "");
   // The last response, whose `Retry-After` sets the next pause.
-  let seen: HttpAnswer = accepted;
+  let last: HttpAnswer = accepted;
   for (let failedPolls = 0; ; ) {
     const leftMs = endsAt - clock.monotonic();
     if (leftMs <= 0) throw stillPending(next, rules);
-    await clock.sleep(Math.min(pauseOf(seen, rules, clock), leftMs), context.signal);
-    const answer = await pollOnce(
-      client,
-      next,
-      rules,
-      context.signal,
-      failedPolls < FAILED_POLLS_MAX,
-    );
+    await clock.sleep(Math.min(pauseOf(last, rules, clock), leftMs), context.signal);
+    const { signal } = context;
+    const answer = await exchange(client, next, rules.redirectsMax, signal).catch((error) => {
+      if (failedPolls < FAILED_POLLS_MAX && error instanceof HttpUnreachableError) return undefined;
+      throw error;
+    });
     if (answer === undefined || (isRetryable(answer.status) && answer.status !== 202)) {
       failedPolls += 1;
       if (failedPolls > FAILED_POLLS_MAX && answer) return answer;
-      seen = answer ?? seen;
+      last = answer ?? last;
       continue;
     }
     if (answer.status !== 202) return answer;
     failedPolls = 0;
-    seen = answer;
+    last = answer;
     report(answer, context);
     const location = answer.header("location");
     if (location !== undefined) next = getOf(answer.request, location);
-  }
-}
-
-/** Sends one poll. Returns `undefined` if the server is unreachable and that is still tolerated. */
-async function pollOnce(
-  client: HttpClient,
-  next: HttpRequest,
-  { redirectsMax }: PollRules,
-  signal: AbortSignal,
-  toleratesFailure: boolean,
-): Promise<HttpAnswer | undefined> {
-  try {
-    return await exchange(client, next, redirectsMax, signal);
-  } catch (error) {
-    if (toleratesFailure && error instanceof HttpUnreachableError) return undefined;
-    throw error;
   }
 }
 

@@ -1,7 +1,4 @@
-/**
- * Turns the final response of an HTTP task into the task's result, or into an error that says
- * whether a retry can help.
- */
+/** Turns the final response of an HTTP task into the task's result, or into an error. */
 import { STATUS_CODES } from "node:http";
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { bodyText } from "../../base/text/body.ts";

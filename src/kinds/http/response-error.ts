@@ -6,7 +6,6 @@ import { requireKnownKeys, shown } from "../../base/values/options.ts";
 import { EXCERPT_LENGTH_MAX, HttpStatusError } from "./http-errors.ts";
 import { retryAfterMs } from "./retry-after.ts";
 
-/** Longest wait for the beginning of the body. */
 const BODY_MS_MAX = 1_000;
 
 /** Options of {@link responseError}. */
@@ -44,8 +43,8 @@ export async function responseError(
   // A query may contain a secret.
   const from = url?.split("?")[0] || "The server";
   const said = `${from} returned ${status} ${STATUS_CODES[status] ?? ""}`.trimEnd();
-  const facts = { status, body, retryAfterMs: waitMs, pausesLimit };
-  return new HttpStatusError(body === "" ? `${said}.` : `${said}: ${body}`, facts);
+  const details = { status, body, retryAfterMs: waitMs, pausesLimit };
+  return new HttpStatusError(body === "" ? `${said}.` : `${said}: ${body}`, details);
 }
 
 async function excerptOf({ body, headers }: Response): Promise<string> {
