@@ -13,6 +13,7 @@ import { keyRange } from "../store/range.ts";
 import { replay } from "../store/replay.ts";
 import type { Entry, Revision, Store, WatchEvent } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
+import { TaskNotFoundError } from "../task/failure.ts";
 import { readOr } from "../task/read/task-reader.ts";
 import { decodeSent, type SentRecord } from "../task/records/mail.ts";
 
@@ -27,8 +28,31 @@ export interface Asked {
   readonly key: string;
   /** The revision at which the signal was sent. */
   readonly at: Revision;
-  /** The store's epoch at that time: a period without lost writes, which a restore ends. */
+  /** The store's epoch at that time. */
   readonly epoch?: Epoch | undefined;
+}
+
+/**
+ * Waits for the answer to a signal, or for the task's end, which `untilTaskEnds` awaits. Returns
+ * `undefined` if the task has ended without answering.
+ */
+export function answerBeforeEnd(
+  deps: { readonly store: Store; readonly clock: Clock },
+  asked: Asked,
+  signal: AbortSignal,
+  untilTaskEnds: (signal: AbortSignal) => Promise<unknown>,
+): Promise<SentRecord["answer"]> {
+  const decided = new AbortController();
+  const until = AbortSignal.any([signal, decided.signal]);
+  // The task may have answered just before it ended or was removed, so read once more then.
+  const readOnce = () => answerUnder(deps, asked);
+  const answerAtEnd = untilTaskEnds(until).then(readOnce, async (error: unknown) => {
+    const answer = error instanceof TaskNotFoundError && (await readOnce());
+    return answer || Promise.reject(error);
+  });
+  // If the watch stops without an answer, the other wait supplies the result or the error.
+  const watchedAnswer = answerUnder(deps, asked, until).then((answer) => answer ?? answerAtEnd);
+  return Promise.race([watchedAnswer, answerAtEnd]).finally(() => decided.abort());
 }
 
 /**

@@ -82,11 +82,14 @@ export class Attendance {
   begin(): void {
     if (this.#cancelCheck || !hasListeners(EVENT)) return;
     this.#cancelCheck = this.#runtime.clock.after(CHECK_INTERVAL_MS, async () => {
-      const awaited = new Set([...first(TASKS_MAX, this.#awaited()), ...this.#noticed]);
+      const awaited = new Set([...[...this.#awaited()].slice(0, TASKS_MAX), ...this.#noticed]);
       const stillAwaited = [...awaited].filter((id) => this.#awaitedBefore.has(id));
       for (const id of stillAwaited) this.#noticed.delete(id);
       this.#awaitedBefore = awaited;
-      const occupants = occupantsOf(this.#workers());
+      const occupants = new Map<string, string>();
+      for (const { id, occupants: ids } of this.#workers()) {
+        if (id !== undefined && ids.length > 0) occupants.set(id, ids.join(", "));
+      }
       const stuck = new Map([...occupants].filter(([id, by]) => this.#occupants.get(id) === by));
       this.#occupants = occupants;
       await this.#check(stillAwaited, stuck).catch(() => {});
@@ -119,24 +122,6 @@ export class Attendance {
       if (!this.#reported.has(subject)) publish(EVENT, { id, name, queue, why });
     }
     this.#reported = reported;
-  }
-}
-
-function occupantsOf(workers: Iterable<OwnWorker>): Map<string, string> {
-  const all = new Map<string, string>();
-  for (const { id, occupants } of workers) {
-    if (id !== undefined && occupants.length > 0) all.set(id, occupants.join(", "));
-  }
-  return all;
-}
-
-/** Replaces `Iterator.prototype.take`, which Node has from 22 on. */
-function* first<T>(count: number, all: Iterable<T>): Generator<T, void> {
-  let left = count;
-  for (const each of all) {
-    yield each;
-    left -= 1;
-    if (left === 0) return;
   }
 }
 

@@ -1,22 +1,24 @@
 /**
  * The handle that `delay` and `enqueue` return, with which a program awaits, watches, reads and
- * changes one task. Waits go to `Waiters`, reads to the store, and changes to `TaskControl`.
+ * changes one task. Waits go to `Waiters`, reads to the store, and changes to `TaskControl`. If the
+ * handle's app closes and another app has the same store open, the handle repeats its call there.
  *
- * Most of the private methods deal with one complication: on PostgreSQL, a task can be enqueued in
- * the user's own transaction. Only a store that has an `inbox` supports that.
+ * The private methods at the end serve an enqueue within the user's own PostgreSQL transaction,
+ * which only a store with an `inbox` supports. `delay(input, { tx, unique: "k" })` goes through
+ * these stages:
  *
- * - Such a task is *deposited*: it exists only once that transaction commits, and never if it rolls
- *   back. Until then the transaction is *undecided*.
- * - With options such as `unique`, the deposit is a *request*, which a process still has to carry
- *   out after the commit. It may then *join* an existing task, whose id the handle adopts.
+ * 1. The transaction is uncommitted. The enqueue is a *deposit*, which a rollback would discard.
+ * 2. It has committed. Because of `unique`, the deposit is a *request* that a process still has to
+ *    carry out. A plain enqueue skips this stage.
+ * 3. The request has created the task, or has joined an existing one, whose id the handle adopts.
  *
- * A handle can also outlive its app. If the app closes and another app has the same store open, the
- * handle repeats its call there.
+ * A wait goes on through all stages. Reads and changes never wait for the commit, because their
+ * caller may be the one who has to make it.
  */
 
 import { holdProcess, releaseProcess } from "../base/async/hold-process.ts";
 import { awaited, limitWait, waitMs } from "../base/async/wait-limit.ts";
-import { within } from "../base/async/within.ts";
+import { untilOver, within } from "../base/async/within.ts";
 import type { Clock } from "../base/time/clock.ts";
 import { isEnvelope } from "../base/values/envelope.ts";
 import { requireKnownKeys, requireNoOptions } from "../base/values/options.ts";
@@ -60,10 +62,11 @@ import { isBeingRemoved, readTask, type StoredTask } from "../task/read/task-rea
 import { type TaskView, viewOf } from "../task/read/view.ts";
 import { isFinal } from "../task/records/state.ts";
 import type { StateRecord } from "../task/records/state-record.ts";
-import { answerUnder } from "./answer.ts";
+import { answerBeforeEnd } from "./answer.ts";
 import type { Attendance } from "./attendance.ts";
-import { undecidedTask, untilDecided } from "./deposited.ts";
-import { readerOfEvents, type StreamEvents, streamEvents } from "./stream-reader.ts";
+import { uncommittedTask, untilTransactionEnds } from "./deposited.ts";
+import type { StreamEvents } from "./stream-pass.ts";
+import { readerOfEvents, streamEvents } from "./stream-reader.ts";
 import type { StreamWatch } from "./stream-watch.ts";
 import type { Waiters } from "./waiters.ts";
 import { watchTask } from "./watch-task.ts";
@@ -78,16 +81,13 @@ const ROLLED_BACK =
 export interface BackendHandleDeps {
   readonly store: PlainStore;
   readonly clock: Clock;
-  /** Waits for the ends of tasks. */
   readonly waiters: Waiters;
   readonly streams: StreamWatch;
-  /** Decodes results and errors with the app's codec. */
   readonly coder: Coder;
   /** Warns if somebody waits for a task that no worker will take. */
   readonly attendance: Attendance;
-  /** Tasks that are currently watched individually. */
+  /** The ids of the tasks on which a handle's `watch` is running. */
   readonly watched: string[];
-  /** Changes tasks: cancels, signals, edits and retries them. */
   readonly control: TaskControl;
 }
 
@@ -114,34 +114,28 @@ export class BackendHandle implements TaskHandle {
   /** A function, because the handle may outlive its app and then uses the next one. */
   readonly #backend: () => BackendHandleDeps;
   /** A revision at which the task is known to exist and not to have ended. */
-  #openAt: Revision | undefined;
+  #unfinishedAt: Revision | undefined;
+  /** The epoch of that revision, which means nothing once a restore has ended the epoch. */
+  #unfinishedEpoch: Epoch | undefined;
   /**
-   * The store's epoch at `#openAt`. An epoch is a period without lost writes. A restore ends it,
-   * and its revisions then mean nothing.
+   * An enqueue in a user's transaction, until the stored task is known to be the one that it made.
+   * Another enqueue may have got the id first.
    */
-  #openIn: Epoch | undefined;
+  #unverifiedEnqueue: DepositedCall | undefined;
+  /** Whether a request with this id is waiting; `"maybe"` for a handle made from an id alone. */
+  #hasRequest: "yes" | "maybe" | "no";
   /**
-   * The enqueue of a deposited task, until that task is found. It is compared with the stored task,
-   * because another task may have got the id first.
+   * True until the first wait, if this handle's call has just started the task, and so came after
+   * all earlier requests. A task with `retention: 0` could end and be removed during a needless
+   * lookup.
    */
-  #deposited: DepositedCall | undefined;
-  /**
-   * Whether the id belongs to a request that may still be waiting. `"maybe"` for a handle that was
-   * made from an id alone. Becomes `"no"` once a lookup finds no waiting request.
-   */
-  #fromRequest: "yes" | "maybe" | "no";
-  /**
-   * True until the first wait, if this handle's call has just started the task. That call came
-   * after all earlier requests, so the wait need not look for any. Skipping the lookup matters: a
-   * task with `retention: 0` could end and be removed during it.
-   */
-  #isNew: boolean;
+  #skipsRequestLookup: boolean;
 
   constructor(
     backend: () => BackendHandleDeps,
     { id, revision, created, replaced = false, deposited, requested }: HandleFacts,
-    openAt: Revision | undefined,
-    openIn: Epoch | undefined,
+    unfinishedAt: Revision | undefined,
+    epoch: Epoch | undefined,
   ) {
     this.#backend = backend;
     this.id = id;
@@ -149,16 +143,15 @@ export class BackendHandle implements TaskHandle {
     this.created = created;
     const how = created ? "created" : replaced ? "replaced" : "joined";
     this.enqueued = requested ? "requested" : how;
-    this.#fromRequest = requested ? "yes" : revision === 0 ? "maybe" : "no";
-    this.#openAt = openAt;
-    this.#openIn = openIn;
-    this.#isNew = openAt !== undefined && this.#fromRequest === "no";
-    this.#deposited = deposited;
+    this.#hasRequest = requested ? "yes" : revision === 0 ? "maybe" : "no";
+    this.#unfinishedAt = unfinishedAt;
+    this.#unfinishedEpoch = epoch;
+    this.#skipsRequestLookup = unfinishedAt !== undefined && this.#hasRequest === "no";
+    this.#unverifiedEnqueue = deposited;
   }
 
-  /** `#openAt`, unless the store has lost writes since. */
-  get #knownOpenAt(): Revision | undefined {
-    return this.#openIn?.ended.aborted ? undefined : this.#openAt;
+  get #validUnfinishedAt(): Revision | undefined {
+    return this.#unfinishedEpoch?.ended.aborted ? undefined : this.#unfinishedAt;
   }
 
   toJSON(): string {
@@ -168,16 +161,10 @@ export class BackendHandle implements TaskHandle {
   async result(options: WaitOptions = {}): Promise<unknown> {
     requireKnownKeys("result", options, WAIT_OPTIONS);
     const end = await this.#wait(options);
-    switch (end.state) {
-      case "succeeded":
-        return end.result;
-      case "failed":
-        throw new TaskFailedError(this.id, end.error);
-      case "cancelled":
-        throw new TaskCancelledError(`Task ${this.id} was cancelled.`);
-      case "expired":
-        throw new TaskExpiredError(`Task ${this.id} was not started in time.`);
-    }
+    if (end.state === "succeeded") return end.result;
+    if (end.state === "failed") throw new TaskFailedError(this.id, end.error);
+    if (end.state === "cancelled") throw new TaskCancelledError(`Task ${this.id} was cancelled.`);
+    throw new TaskExpiredError(`Task ${this.id} was not started in time.`);
   }
 
   async settle(options: WaitOptions = {}): Promise<Settlement> {
@@ -188,35 +175,34 @@ export class BackendHandle implements TaskHandle {
   /** Not async, to save the memory of a promise and a stack frame for each wait. */
   #wait({ timeout, signal }: WaitOptions): Promise<Settlement> {
     const ms = waitMs(timeout);
-    return ms === undefined ? this.#settled(signal) : this.#settledWithin(ms, signal);
+    return ms === undefined ? this.#untilSettled(signal) : this.#untilSettledWithin(ms, signal);
   }
 
-  async #settledWithin(ms: number, signal: AbortSignal | undefined): Promise<Settlement> {
+  async #untilSettledWithin(ms: number, signal: AbortSignal | undefined): Promise<Settlement> {
     const { clock } = this.#backend();
-    const late = () =>
+    const timeoutText = () =>
       `Timed out after ${ms} ms waiting for task ${this.id}. The task itself continues.`;
-    using limit = limitWait({ clock, ms, signal, late });
-    return await this.#settled(limit.signal);
+    using limit = limitWait({ clock, ms, signal, late: timeoutText });
+    return await this.#untilSettled(limit.signal);
   }
 
-  /** Waits until the task has ended, and returns its outcome. */
-  async #settled(signal: AbortSignal | undefined): Promise<Settlement> {
+  async #untilSettled(signal: AbortSignal | undefined): Promise<Settlement> {
     const backend = this.#backend();
     backend.attendance.begin();
     try {
-      const seenAt = backend.store.inbox ? await this.#awaitTransaction(backend, signal) : 0;
-      const ended = await backend.waiters.wait(this.id, this.#knownOpenAt, signal, seenAt);
+      const stateAt = backend.store.inbox ? await this.#awaitTransaction(backend, signal) : 0;
+      const ended = await backend.waiters.wait(this.id, this.#validUnfinishedAt, signal, stateAt);
       if (ended === undefined) throw new TaskNotFoundError(this.id);
       return await settlementOf(ended, backend.coder);
     } catch (error) {
       if (!this.#canRetryInNextApp(backend, error)) throw error;
-      return this.#settled(signal);
+      return this.#untilSettled(signal);
     }
   }
 
   async state(...extra: []): Promise<TaskView> {
     requireNoOptions("state", extra);
-    const task = await this.#read(readTask, (undecided) => undecided);
+    const task = await this.#read(readTask, (uncommitted) => uncommitted);
     if (!task || isBeingRemoved(task)) throw new TaskNotFoundError(this.id);
     return viewOf(task);
   }
@@ -238,8 +224,8 @@ export class BackendHandle implements TaskHandle {
     attendance.begin();
     try {
       if (store.inbox) await handle.#awaitTransaction(backend, signal);
-      const openAt = () => handle.#knownOpenAt;
-      const changes = watchTask(backend.store, handle.id, { signal, openAt });
+      const options = { signal, openAt: () => handle.#validUnfinishedAt };
+      const changes = watchTask(store, handle.id, options);
       for await (const task of awaited(changes, signal)) {
         yield task;
         if (task.state && isFinal(task.state.state)) return;
@@ -306,20 +292,12 @@ export class BackendHandle implements TaskHandle {
     const asked = { key: receipt.key, at: receipt.at, epoch };
     const { store, clock, coder } = this.#backend();
     const name = typeof signal === "string" ? signal : signal.name;
-    const late = () =>
+    const timeoutText = () =>
       `Timed out after ${ms} ms waiting for task ${this.id} to answer the signal ${name}. The ` +
       "signal was sent. To wait again, ask with the same id; etask tasks tree shows unread signals.";
-    using limit = limitWait({ clock, ms, signal: abort, late });
-    const answered = new AbortController();
-    const until = AbortSignal.any([limit.signal, answered.signal]);
-    // Wait for the answer and for the task's end at once. If the task ends or is removed, look for
-    // an answer one last time, because it may have been written just before.
-    const lastAnswer = () => answerUnder({ store, clock }, asked);
-    const ended = this.#settled(until).then(lastAnswer, async (error: unknown) => {
-      return (error instanceof TaskNotFoundError && (await lastAnswer())) || Promise.reject(error);
-    });
-    const reply = answerUnder({ store, clock }, asked, until).then((found) => found ?? ended);
-    const answer = await Promise.race([reply, ended]).finally(() => answered.abort());
+    using limit = limitWait({ clock, ms, signal: abort, late: timeoutText });
+    const untilEnd = (until: AbortSignal) => this.#untilSettled(until);
+    const answer = await answerBeforeEnd({ store, clock }, asked, limit.signal, untilEnd);
     if (answer?.error) throw new SignalRefusedError(this.id, name, shownFailure(answer.error));
     if (answer) return (await coder.decode(answer.value)) as never;
     throw new TaskEndedError(`Task ${this.id} has ended without answering the signal ${name}.`);
@@ -353,68 +331,57 @@ export class BackendHandle implements TaskHandle {
     // A dry run returns the plan.
     if ("reruns" in answer) return answer;
     const { id, revision, warnings } = answer;
-    this.#openAt = revision;
-    this.#openIn = epoch;
-    const facts = { id, revision, created: false };
-    const next = new BackendHandle(this.#backend, facts, revision, epoch);
+    this.#unfinishedAt = revision;
+    this.#unfinishedEpoch = epoch;
+    const receipt = { id, revision, created: false };
+    const next = new BackendHandle(this.#backend, receipt, revision, epoch);
     return Object.assign(next, { warnings });
   }
 
-  /**
-   * Reads the task with `read`. While its transaction is undecided, `meanwhile` answers instead,
-   * from the task as it will be after the commit.
-   */
-  #read<T>(read: Read<T>, meanwhile: (undecided: StoredTask) => T | Promise<T>): Promise<T> {
-    return this.#unlessUndecided(meanwhile, async (backend) => {
-      const found = await this.#find(backend, read, "briefly");
+  /** Reads the task. Before the commit, `preview` answers from the task as it will be. */
+  #read<T>(read: Read<T>, preview: (task: StoredTask) => T | Promise<T>): Promise<T> {
+    return this.#unlessUncommitted(preview, async (backend) => {
+      const found = await this.#locate(backend, read, "briefly");
       // While the request waits, its task does not exist yet. An ended task with this id is an
       // earlier run, and must not be mistaken for it.
-      const isTaskToCome = found.isRequested && (!found.value || this.#fromRequest === "yes");
-      if (isTaskToCome && !(await isOpen(backend.store, found.id))) throw notFound(found);
-      await this.#requireOwn(backend.store, found.isRequested, undefined);
+      const awaitsCreation = found.isRequested && (!found.value || this.#hasRequest === "yes");
+      if (awaitsCreation && !(await isOpen(backend.store, found.id))) throw notFound(found);
+      await this.#verifyEnqueue(backend.store, found.isRequested, undefined);
       return found.value;
     });
   }
 
-  /**
-   * Changes the task with `use`. This waits for no request, because `use` carries out the earlier
-   * ones itself.
-   */
+  /** Changes the task with `use`, which itself carries out the requests that came before it. */
   #change<T>(use: (backend: BackendHandleDeps) => Promise<T>): Promise<T> {
-    return this.#unlessUndecided(undefined, async (backend) => {
+    return this.#unlessUncommitted(undefined, async (backend) => {
       if (!backend.store.inbox) return use(backend);
-      const mayWait = this.#fromRequest === "yes";
-      const found = mayWait ? await this.#find(backend, stateRevision, "never") : undefined;
-      await this.#requireOwn(backend.store, found?.isRequested === true, undefined);
+      const mayHaveJoined = this.#hasRequest === "yes";
+      const found = mayHaveJoined ? await this.#locate(backend, stateRevision, "never") : undefined;
+      await this.#verifyEnqueue(backend.store, found?.isRequested === true, undefined);
       return use(backend);
     });
   }
 
-  /**
-   * Calls `use`, unless the task's transaction is undecided. In that case it calls `meanwhile` if
-   * it can, and otherwise throws. It does not wait for the transaction, because the caller may be
-   * the one who has to commit it.
-   */
-  async #unlessUndecided<T>(
-    meanwhile: ((undecided: StoredTask) => T | Promise<T>) | undefined,
+  /** Calls `use`. Before the task's transaction has committed, calls `preview` or throws. */
+  async #unlessUncommitted<T>(
+    preview: ((task: StoredTask) => T | Promise<T>) | undefined,
     use: (backend: BackendHandleDeps) => Promise<T>,
   ): Promise<T> {
     const backend = this.#backend();
     const { store } = backend;
     try {
       if (store.inbox) {
-        const undecided = await undecidedTask(store, this.id);
-        if (undecided && meanwhile) return await meanwhile(undecided);
-        const request =
-          this.#fromRequest === "yes" && store.inbox.pending(REQUEST_PREFIX + this.id);
-        if (undecided || (request && (await request.isOpen()))) {
+        const uncommitted = await uncommittedTask(store, this.id);
+        if (uncommitted && preview) return await preview(uncommitted);
+        const request = this.#hasRequest === "yes" && store.inbox.pending(REQUEST_PREFIX + this.id);
+        if (uncommitted || (request && (await request.isOpen()))) {
           throw new TaskNotFoundError(this.id, STILL_OPEN);
         }
       }
       return await use(backend);
     } catch (error) {
       if (!this.#canRetryInNextApp(backend, error)) throw error;
-      return this.#unlessUndecided(meanwhile, use);
+      return this.#unlessUncommitted(preview, use);
     }
   }
 
@@ -429,46 +396,44 @@ export class BackendHandle implements TaskHandle {
   ): Promise<Revision> {
     const { store, clock } = backend;
     const epoch = store.epochs?.current;
-    await untilDecided(store, this.id, signal, this.#fromRequest === "yes");
+    await untilTransactionEnds(store, this.id, signal, this.#hasRequest === "yes");
     const signals = signal ? [signal] : [];
-    const requests = this.#isNew ? undefined : store.inbox?.requests;
-    this.#isNew = false;
+    const requests = this.#skipsRequestLookup ? undefined : store.inbox?.requests;
+    this.#skipsRequestLookup = false;
+    const pauseIfUnavailable = async (error: unknown): Promise<undefined> => {
+      if (!isUnavailable(error)) throw error;
+      await untilOver({ ms: OUTAGE_PAUSE_MS, clock, signals });
+    };
     let found: Located<Revision> | undefined;
-    while (!found && requests && (requests.isUsed || this.#fromRequest !== "no")) {
-      const finding = this.#find(backend, stateRevision, signal ?? new AbortController().signal);
-      // Keep the process alive during the lookup. If the store is unavailable, pause and try again.
+    while (!found && requests && (requests.isUsed || this.#hasRequest !== "no")) {
+      const lookup = this.#locate(backend, stateRevision, signal ?? new AbortController().signal);
       holdProcess();
-      found = await within(finding, { signals })
-        .catch((error: unknown) => {
-          if (!isUnavailable(error)) throw error;
-          return within(new Promise<never>(() => {}), { ms: OUTAGE_PAUSE_MS, clock, signals });
-        })
-        .finally(releaseProcess);
+      found = await within(lookup, { signals }).catch(pauseIfUnavailable).finally(releaseProcess);
       signal?.throwIfAborted();
     }
-    await this.#requireOwn(store, false, signal);
+    await this.#verifyEnqueue(store, false, signal);
     return epoch?.ended.aborted ? 0 : (found?.value ?? 0);
   }
 
   /** Looks the task up. If its request has joined another task, adopts that task's id. */
-  async #find<T>(
+  async #locate<T>(
     backend: BackendHandleDeps,
     read: Read<T>,
     wait: RequestWait,
   ): Promise<Located<T>> {
     const found = await locateTask(backend, this.id, read, wait);
-    if (found.id !== this.id) this.#deposited = undefined;
+    if (found.id !== this.id) this.#unverifiedEnqueue = undefined;
     this.id = found.id;
-    if (!found.isRequested) this.#fromRequest = "no";
+    if (!found.isRequested) this.#hasRequest = "no";
     return found;
   }
 
   /**
-   * For a deposited task: throws if the task does not exist although no request for it is waiting
+   * Throws if an enqueue in a user's transaction has left neither a task nor a waiting request
    * (`isRequested`), or if its id belongs to a task from another enqueue.
    */
-  async #requireOwn(store: Store, isRequested: boolean, signal: AbortSignal | undefined) {
-    const call = this.#deposited;
+  async #verifyEnqueue(store: Store, isRequested: boolean, signal: AbortSignal | undefined) {
+    const call = this.#unverifiedEnqueue;
     if (call === undefined) return;
     // `null` means that the read failed. The check is then skipped, and the caller reports the
     // outage or waits it out.
@@ -478,7 +443,7 @@ export class BackendHandle implements TaskHandle {
     if (spec === undefined && !isRequested) throw new TaskNotFoundError(this.id, ROLLED_BACK);
     if (!spec) return;
     await requireOwnTask(store, call, spec);
-    if (!isRequested) this.#deposited = undefined;
+    if (!isRequested) this.#unverifiedEnqueue = undefined;
   }
 
   /** Whether a call failed only because its app closed, and another app can repeat it. */
@@ -497,22 +462,12 @@ async function stateRevision(store: Store, id: string): Promise<Revision> {
  * Converts a task's final state into its outcome. The result or error is decoded only here, because
  * the watch of `Waiters` may see the ends of all tasks, also those that nobody awaits.
  */
-async function settlementOf(
-  { state, result, error }: StateRecord,
-  coder: Coder,
-): Promise<Settlement> {
-  switch (state) {
-    case "succeeded":
-      return { state, result: isEnvelope(result) ? await coder.decode(result) : result };
-    case "cancelled":
-    case "expired":
-      return { state };
-    default:
-      return {
-        state: "failed",
-        error: error
-          ? await coder.decodeFailure(error)
-          : { name: "Error", message: "No error was recorded." },
-      };
+async function settlementOf(end: StateRecord, coder: Coder): Promise<Settlement> {
+  const { state, result, error } = end;
+  if (state === "cancelled" || state === "expired") return { state };
+  if (state === "succeeded") {
+    return { state, result: isEnvelope(result) ? await coder.decode(result) : result };
   }
+  if (error) return { state: "failed", error: await coder.decodeFailure(error) };
+  return { state: "failed", error: { name: "Error", message: "No error was recorded." } };
 }

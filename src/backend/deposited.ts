@@ -22,7 +22,7 @@ import { joinTask, type StoredTask } from "../task/read/task-reader.ts";
  * Pass `isRequested` if the deposit is a *request*: not the task's ready-made records, but an order
  * that a process still has to carry out. Requests are listed under a different key.
  */
-export async function untilDecided(
+export async function untilTransactionEnds(
   store: Store,
   id: string,
   signal: AbortSignal | undefined,
@@ -35,12 +35,8 @@ export async function untilDecided(
   signal?.throwIfAborted();
 }
 
-/**
- * Returns the task as it will be after the commit, or `undefined` unless its transaction is open
- * now. The task is built from its deposited spec (the record of what was enqueued), and its
- * revisions are 0 because nothing is stored yet.
- */
-export async function undecidedTask(store: Store, id: string): Promise<StoredTask | undefined> {
+/** While its transaction is open: the task as it will be after the commit, with revisions of 0. */
+export async function uncommittedTask(store: Store, id: string): Promise<StoredTask | undefined> {
   const key = taskKey(id, "spec");
   const pending = store.inbox?.pending(key);
   if (!pending || !(await pending.isOpen())) return undefined;

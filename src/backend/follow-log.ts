@@ -1,12 +1,7 @@
 /**
- * Implements `app.tasks.followLog`, which follows a task's log like `tail -f`.
- *
- * It reads the stored lines, watches the log's keys, and reads the new lines after each change.
- * When the task ends, it reads once more and stops.
- *
- * An *epoch* is a period in which the store has lost no writes; a restore or a lossy failover ends
- * it. Lines that were already yielded may then be gone, and their numbers reused. So in a new epoch
- * the log is read again from the start, and lines are recognized by number and time.
+ * Implements `app.tasks.followLog`, which follows a task's log like `tail -f`. It reads the stored
+ * lines, watches the log's keys, and reads the new lines after each change. When the task ends, it
+ * reads once more and stops.
  */
 
 import { onAbort } from "../base/async/aborted.ts";
@@ -32,52 +27,62 @@ export async function* followLog(
 ): AsyncGenerator<LogLine, void> {
   const { store, waiters } = deps;
   const locateSignal = signal ?? new AbortController().signal;
-  const found = await locateTask(deps, givenId, logRevision, locateSignal).catch(
-    (error: unknown) => {
-      if (error !== signal?.reason) throw error;
-    },
-  );
+  const ignoreAbort = (error: unknown) => {
+    if (error !== signal?.reason) throw error;
+  };
+  const found = await locateTask(deps, givenId, logRevision, locateSignal).catch(ignoreAbort);
   if (!found) return;
   const { id } = found;
-  let watchAfter: Revision | undefined = found.value;
-  let last: LogLine | undefined;
-  let epoch = store.epochs?.current;
-  const newLines = async function* (): AsyncGenerator<LogLine, void> {
-    const isSameEpoch = !epoch?.ended.aborted;
-    const current = store.epochs?.current;
-    const page = await readLog(store, id, { after: isSameEpoch ? (last?.line ?? after) : after });
-    // The store lost writes during the read, so the result cannot be trusted.
-    if (current?.ended.aborted) return yield* newLines();
-    epoch = current;
-    const isSeen = ({ line, at }: LogLine) => last && line <= last.line && at <= last.at;
-    const seen = page.lines.filter(isSeen);
-    // Continue after the last yielded line that has survived the loss.
-    if (!isSameEpoch) last = seen.at(-1);
-    for (const line of page.lines.slice(seen.length)) {
-      last = line;
-      yield line;
-    }
-  };
-  const ended = new AbortController();
-  const stop = new AbortController();
-  const removeAbortListener = signal && onAbort(signal, () => stop.abort());
-  const taskEnd = waiters.wait(id, undefined, stop.signal, watchAfter).finally(() => ended.abort());
-  // A failed wait also ends the loop, and its error is handled below.
+  const newLines = createLineReader(store, id, after);
+  const waitIsOver = new AbortController();
+  const stopWaiting = new AbortController();
+  const removeAbortListener = signal && onAbort(signal, () => stopWaiting.abort());
+  const taskEnd = waiters
+    .wait(id, undefined, stopWaiting.signal, found.value)
+    .finally(() => waitIsOver.abort());
+  // A failed wait also ends the loop, and its error is thrown below.
   taskEnd.catch(() => {});
   try {
-    while (!ended.signal.aborted) {
-      // The loop repeats only if the watch lost its history; then it needs a new start revision.
-      watchAfter ??= await readAfterLoss(store, () => logRevision(store, id));
-      const changes = changesOf(store, id, watchAfter, ended.signal);
-      watchAfter = undefined;
-      for await (const _change of changes) yield* newLines();
+    // The loop repeats only if the watch has lost its history, and needs a new start revision.
+    for (let isFirst = true; !waitIsOver.signal.aborted; isFirst = false) {
+      const start = isFirst
+        ? found.value
+        : await readAfterLoss(store, () => logRevision(store, id));
+      for await (const _change of changesOf(store, id, start, waitIsOver.signal)) yield* newLines();
     }
     if (!signal?.aborted) await taskEnd;
     yield* newLines();
   } finally {
     removeAbortListener?.();
-    stop.abort();
+    stopWaiting.abort();
   }
+}
+
+/**
+ * Returns a function that yields the lines which its earlier calls have not yielded.
+ *
+ * A restore or a lossy failover ends the store's epoch. Lines that were yielded may then be gone,
+ * and their numbers reused. So the log is read again from `after`, and lines are recognized by
+ * number and time.
+ */
+function createLineReader(store: PlainStore, id: string, after: number) {
+  let last: LogLine | undefined;
+  let epochOfLast = store.epochs?.current;
+  const wasYielded = ({ line, at }: LogLine) => last && line <= last.line && at <= last.at;
+  return async function* newLines(): AsyncGenerator<LogLine, void> {
+    const isAfterLoss = epochOfLast?.ended.aborted;
+    const epochOfRead = store.epochs?.current;
+    const page = await readLog(store, id, { after: isAfterLoss ? after : (last?.line ?? after) });
+    // The store lost writes during the read, so the result cannot be trusted.
+    if (epochOfRead?.ended.aborted) return yield* newLines();
+    epochOfLast = epochOfRead;
+    const oldLines = page.lines.filter(wasYielded);
+    if (isAfterLoss) last = oldLines.at(-1);
+    for (const line of page.lines.slice(oldLines.length)) {
+      last = line;
+      yield line;
+    }
+  };
 }
 
 /** Returns the store's current revision, by the cheapest possible read of the log. */
@@ -92,9 +97,9 @@ async function* changesOf(
   after: Revision,
   signal: AbortSignal,
 ): AsyncGenerator<void> {
-  const ended = store.epochs?.current.ended;
+  const epoch = store.epochs?.current;
   yield;
-  if (ended?.aborted) return;
+  if (epoch?.ended.aborted) return;
   try {
     for await (const _batch of watchChanges(store, logRange(id), { after, signal })) yield;
   } catch (error) {

@@ -1,9 +1,6 @@
 /**
- * Lists the undos of a workflow that have not finished, for the dashboard to show what a cancel
- * with `undo: false` would skip.
- *
- * An *undo* is the compensation that a step registers, such as a refund for a charge. The list
- * covers the workflow and its descendant tasks, and is cut off for very large workflows.
+ * Lists the unfinished undos (compensations of steps) of a workflow and its descendants, for the
+ * dashboard to show what a cancel with `undo: false` would skip.
  */
 
 import type { Store } from "../store/store.ts";
@@ -15,19 +12,15 @@ import { takeForgotten } from "../task/steps/forgotten-steps.ts";
 import { readRaces } from "../task/steps/step-record.ts";
 import { undosIn } from "../task/steps/undo.ts";
 
-/** The most undos that are returned. */
 const UNDOS_MAX = 100;
 /** The most descendant tasks that are read. */
 const TASKS_MAX = 20_000;
 
-/** Unfinished undos, by task id and step name. `partial` means that there may be more. */
-export interface OpenUndos {
-  readonly undos: readonly { readonly task: string; readonly step: string }[];
-  readonly partial: boolean;
-}
-
-/** The undos that a cancel with `undo: false` would skip, in a task and below it. */
-export async function readOpenUndos(store: Store, root: StoredTask): Promise<OpenUndos> {
+/** Returns the undos by task id and step name. `partial` means that there may be more. */
+export async function readOpenUndos(
+  store: Store,
+  root: StoredTask,
+): Promise<{ undos: { task: string; step: string }[]; partial: boolean }> {
   let undos = await openUndosOf(store, root);
   let tasksRead = 0;
   const isOverLimit = () => undos.length > UNDOS_MAX || tasksRead > TASKS_MAX;
@@ -39,7 +32,7 @@ export async function readOpenUndos(store: Store, root: StoredTask): Promise<Ope
   return { undos: undos.slice(0, UNDOS_MAX), partial: isOverLimit() };
 }
 
-/** The undos of one task that have not finished, the newest first. */
+/** The newest first. */
 async function openUndosOf(store: Store, { id, spec, state }: StoredTask) {
   if (!state?.undo || isFinal(state.state)) return [];
   // Undo records are stored in the same key range as the records of races.

@@ -1,14 +1,12 @@
 /**
- * Remembers the store revisions at which an app's own commits were applied. The code that waits for
- * a task's result (`waiters.ts`) uses them in two ways:
+ * Remembers the revisions of an app's own commits, for the code that waits for results
+ * (`waiters.ts`).
  *
- * Right after an enqueue, it can skip reading the task, because the caller cannot have heard of any
- * later change (`isCurrent`). And after the app has changed a task, for example by a manual retry,
- * it must not trust an older final state that a lagging watch delivers (`changedAt`).
- *
- * A `Part` is one conditional transaction: guards (conditions on keys) and writes. An *epoch* is a
- * period in which the store has lost no writes; a restore or a lossy failover ends it, and makes
- * the remembered revisions meaningless.
+ * - `isCurrent` saves a read. In `await (await task.delay()).result()`, the wait begins in the same
+ *   turn of the event loop in which the enqueue was acknowledged. The caller cannot have heard of a
+ *   later change by then, so the watch may start at the enqueue's revision.
+ * - `changedAt` prevents an outdated result. If the app retries a failed task at revision 20, a
+ *   lagging watch may still deliver the failure of revision 10, which the wait must not trust.
  */
 
 import type { Clock } from "../base/time/clock.ts";
@@ -21,8 +19,8 @@ import { parseTaskKey } from "../task/keys/keyspace.ts";
 
 const TASKS_MAX = 4_096;
 
-/** Counts the writes of all apps in this process, which may share one turn of the event loop. */
-let writesInProcess = 0;
+/** The `#identity` of the app that wrote last in this process. */
+let lastWriter: symbol | undefined;
 
 /** Remembers the app's last write, and its last change of each of 4,096 tasks. */
 export class OwnWrites {
@@ -30,33 +28,21 @@ export class OwnWrites {
   last: Revision = 0;
   readonly #changedAtById = new Map<string, Revision>();
   readonly #clock: Clock;
-  /** The newest revision that was evicted from `#changedAtById`. */
   #newestEvicted: Revision = 0;
   /** The revision at which the store's epoch began, if the store has ever lost writes. */
   #epochSince: Revision | undefined;
-  /**
-   * The revision of the app's first write that was acknowledged in this turn of the event loop. A
-   * write by another app of the process restarts this; the next turn clears it.
-   */
+  readonly #identity = Symbol();
+  /** The first of the app's consecutive writes in this turn of the event loop. */
   #firstOfTurn: Revision | undefined;
-  /** {@link writesInProcess} after this app's last write. */
-  #countAtLastWrite = 0;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /**
-   * Whether `revision` is at least that of a write which was acknowledged in this very turn of the
-   * event loop. If so, the caller cannot know of a later write by anybody else.
-   */
+  /** Whether the caller cannot know of a write by anybody else after `revision`. */
   isCurrent(revision: Revision): boolean {
-    return this.#hasJustWrittenLast && revision >= (this.#firstOfTurn as Revision);
-  }
-
-  /** Whether this app has written in this turn of the event loop, and no other app since. */
-  get #hasJustWrittenLast(): boolean {
-    return this.#firstOfTurn !== undefined && this.#countAtLastWrite === writesInProcess;
+    const first = this.#firstOfTurn;
+    return first !== undefined && lastWriter === this.#identity && revision >= first;
   }
 
   /**
@@ -85,14 +71,13 @@ export class OwnWrites {
   /** Records a transaction that was applied at `revision`. */
   note({ guards }: Part, revision: Revision): void {
     this.last = Math.max(this.last, revision);
-    if (!this.#hasJustWrittenLast) {
+    if (this.#firstOfTurn === undefined || lastWriter !== this.#identity) {
       this.#firstOfTurn = revision;
       this.#clock.nextTurn(() => {
         this.#firstOfTurn = undefined;
       });
     }
-    writesInProcess += 1;
-    this.#countAtLastWrite = writesInProcess;
+    lastWriter = this.#identity;
     for (const { is, key } of guards) {
       // A transaction that changes a task's state is recognized by its guard on the state key.
       const id = is === "unchanged" && key.endsWith("#state") && parseTaskKey(key)?.id;
@@ -109,7 +94,11 @@ export class OwnWrites {
     }
   }
 
-  /** Whether a write of the app at this revision may belong to an epoch that has ended. */
+  /**
+   * Whether a write of the app at this revision may belong to an epoch that has ended. The lost
+   * history may have been ahead of the new one, but only writes of the new epoch have raised
+   * `last`.
+   */
   mayBeLost(revision: Revision): boolean {
     return this.#epochSince !== undefined && (revision <= this.#epochSince || revision > this.last);
   }

@@ -40,7 +40,7 @@ test("recent states: only changes up to its revision were forgotten", () => {
         last.set(id, index + 1);
       }
       for (const [id, revision] of last) {
-        if (revision > recent.since) expect(recent.of(id)?.revision).toBe(revision);
+        if (revision > recent.completeAfter) expect(recent.of(id)?.revision).toBe(revision);
       }
       const kept = [...last.keys()].map((id) => recent.of(id)?.state?.value.byteLength ?? 0);
       expect(kept.reduce((sum, bytes) => sum + bytes, 0)).toBeLessThanOrEqual(4 * 1_048_576);
@@ -51,7 +51,7 @@ test("recent states: only changes up to its revision were forgotten", () => {
 test("recent states: no more than 4,096 tasks are remembered", () => {
   const recent = new RecentStates(0);
   for (let n = 1; n <= 5_000; n += 1) recent.note(put(String(n), "state", n));
-  expect(recent.since).toBe(5_000 - 4_096);
+  expect(recent.completeAfter).toBe(5_000 - 4_096);
   expect(recent.of("904")).toBeUndefined();
   expect(recent.of("905")?.revision).toBe(905);
 });

@@ -2,9 +2,6 @@
  * A cache of the task states that a watch has delivered recently, used by `waiters.ts`. A caller
  * who starts to wait for a task a moment after it has ended finds the final state here, and need
  * not read the store.
- *
- * A task has several keys, which `key.part` tells apart. Two matter here: `spec` (what was
- * enqueued), whose deletion means that the task was removed, and `state` (where the task is now).
  */
 
 import type { Entry, Revision, WatchEvent } from "../store/store.ts";
@@ -24,16 +21,12 @@ export interface RecentState {
 export class RecentStates {
   readonly #states = new Map<string, RecentState>();
   #bytes = 0;
-  #since: Revision;
+  /** Every change after this revision is remembered. */
+  completeAfter: Revision;
 
   /** `after`: the revision after which the watch began. */
   constructor(after: Revision) {
-    this.#since = after;
-  }
-
-  /** Every change after this revision is remembered. */
-  get since(): Revision {
-    return this.#since;
+    this.completeAfter = after;
   }
 
   /**
@@ -44,7 +37,6 @@ export class RecentStates {
     return this.#states.get(id);
   }
 
-  /** Applies one event of the watch to the cache. */
   note(event: WatchEvent): void {
     const key = parseTaskKey(event.key);
     if (key?.part !== "spec" && key?.part !== "state") return;
@@ -61,12 +53,11 @@ export class RecentStates {
     this.#trim();
   }
 
-  /** Evicts the oldest entries until the cache is within its limits, and advances `since`. */
   #trim(): void {
     for (const [id, { revision }] of this.#states) {
       if (this.#states.size <= TASKS_MAX && this.#bytes <= BYTES_MAX) return;
       this.#forget(id);
-      this.#since = revision;
+      this.completeAfter = revision;
     }
   }
 

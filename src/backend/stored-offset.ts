@@ -1,11 +1,12 @@
 /**
  * When a stream reader resumes from a cursor, this checks that the store still has the events that
- * the reader has already seen. An *offset* identifies an event within a task's streams.
+ * the reader has already got. A failover or restore loses only the newest writes, so it is enough
+ * to check the last one.
  *
- * A failover or restore loses only the newest writes. So if the last event that a reader has got
- * was stored in this history, all earlier ones were too. Its offset identifies the event, because
- * each attempt counts from a start of its own (`task/keys/stream-keys.ts`). An attempt stores its
- * events in order, so any later offset of the same attempt proves it as well.
+ * An event is identified by its *offset*: a revision and a counter, of fixed width so that offsets
+ * sort as text (`task/keys/stream-keys.ts`). Each attempt starts the counter at a pseudo-random
+ * number, so an attempt after a restore does not repeat the offsets of a lost one. And an attempt
+ * stores its events in order: if (revision 7, count 905) is stored, then (7, 903) was stored too.
  */
 import type { Store } from "../store/store.ts";
 import {
@@ -21,25 +22,18 @@ import {
 import type { StoredTask } from "../task/read/task-reader.ts";
 import { readStreams, type StoredStreams, streamFloor } from "../task/steps/stream-records.ts";
 
-/** A stream of a task. `streams` holds the task's stream records, if they were read already. */
-export interface KnownStream {
-  readonly task: StoredTask;
-  readonly name: string;
-  readonly streams: StoredStreams | undefined;
-}
-
 /**
- * Whether an event was ever stored at this offset, in the stream or in `LINKS`, the task's internal
- * stream that lists the children whose streams it shows. Looks at the known records first, then at
- * the stream's entries, and then at freshly read records.
+ * Whether an event was ever stored at this offset, in the stream `name` or in `LINKS`, the internal
+ * list of the children whose streams are included. `streams` are the task's stream records, if they
+ * were read already.
  */
 export async function wasStored(
   store: Store,
-  { task, name, streams }: KnownStream,
+  { task, name, streams }: { task: StoredTask; name: string; streams: StoredStreams | undefined },
   offset: string,
 ): Promise<boolean> {
-  // compat(data): offsets of older workers do not identify their attempt, nor do those of resets
-  // that readers derive from the task's end. For these, only the revision can be compared.
+  // compat(data): older workers count from 0, which identifies no attempt. So do the resets that a
+  // reader supplies (`missing-resets.ts`). For these, only the revision can be compared.
   if (!hasOwnStart(offset)) {
     return revisionOfOffset(offset) <= (task.state ? task.stateRevision : task.readRevision);
   }
@@ -53,21 +47,22 @@ export async function wasStored(
 }
 
 /**
- * Whether the task's stream records show that `offset` was reached. Each *part* (the chunks of one
- * piece of work) has a record with the offsets of its last chunk (`last`), of the reset that
- * cancelled it (`reset`), and of its last chunk in each attempt (`ends`).
+ * Whether the task's stream records show that `offset` was reached. There is a record for each
+ * *part* of a stream, which is the chunks that one piece of work has written.
  */
 function isRecorded({ head, parts }: StoredStreams, name: string, offset: string): boolean {
-  const proves = (other: string | undefined) =>
+  const isLaterInAttempt = (other: string | undefined) =>
     other !== undefined && other >= offset && isOfSameAttempt(other, offset);
-  // Entries below the floor may be deleted. There the reader itself checks whether it may go on.
-  if (offset <= (streamFloor(head, name) ?? "") || proves(streamFloor(head, LINKS))) return true;
-  return [...parts].some(([id, part]) => {
-    const { last, reset, ends } = part;
-    if ([last, reset, ...(ends ?? [])].some(proves)) return true;
-    // compat(data): an older worker deletes the batches of an earlier attempt without recording
-    // their ends.
-    const isUnrecorded = reset !== undefined && !ends && [name, LINKS].includes(part.name);
-    return isUnrecorded && id < offset && offset < reset;
+  // Entries below a stream's floor may be deleted. There the reader itself checks if it may go on.
+  const isBelowFloor = offset <= (streamFloor(head, name) ?? "");
+  if (isBelowFloor || isLaterInAttempt(streamFloor(head, LINKS))) return true;
+  // A part's id sorts like an offset, before its chunks.
+  return [...parts].some(([partStart, part]) => {
+    const { last: lastChunk, reset, ends: lastChunkOfEachAttempt } = part;
+    if ([lastChunk, reset, ...(lastChunkOfEachAttempt ?? [])].some(isLaterInAttempt)) return true;
+    // compat(data): an older worker deletes the chunks of a reset part without recording `ends`.
+    // Then any offset between the part's start and its reset is accepted.
+    const lacksEnds = reset !== undefined && !part.ends && [name, LINKS].includes(part.name);
+    return lacksEnds && partStart < offset && offset < reset;
   });
 }

@@ -3,11 +3,21 @@
  * that this reader still needs. Each event carries the cursor as text, which the user can pass as
  * `after` to resume.
  *
- * An *offset* is a sortable string that identifies an event. A *part* is the chunks of one piece of
- * work, such as a step's try; its id sorts like an offset, before its chunks. A *reset* tells the
- * reader to drop a part's chunks. A part is *hidden* if it was already invalid when the reader
- * began, so its chunks are skipped. Entries below the stream's *floor* offset may have been
- * deleted.
+ * An *offset* is a sortable string that identifies an event. Entries below the stream's *floor*
+ * offset may have been deleted. Here a *part* is the chunks of one piece of work, such as a step's
+ * try, and a *reset* tells the reader to drop them. A part's id sorts like an offset, before its
+ * chunks.
+ *
+ * The text begins with a digest of the stream, and has one of these forms:
+ *
+ *     DIGEST-OFFSET              usually
+ *     DIGEST-OFFSET-FLOOR        the reader began with this floor, so it needs nothing below it
+ *     DIGEST-OFFSET-FLOOR-RESET  it has skipped chunks because of a reset that it has not reached;
+ *                                a restore could lose that reset. FLOOR may be empty here.
+ *
+ * If the task includes the streams of its children, `_POSITION_DELETIONS` or
+ * `_POSITION_DELETIONS_RESET` follows, which says the same about them. OFFSET is then empty until
+ * the task itself has written.
  */
 import { InvalidOptionsError } from "../base/errors.ts";
 import { digestOf } from "../base/values/digest.ts";
@@ -18,72 +28,69 @@ import type { StreamEvent } from "../task/define/stream.ts";
 import { isStreamOffset, parseStreamEntryKey, shiftedOffset } from "../task/keys/stream-keys.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 
-/** Splits a cursor's text into the task's own section, `position`, `gaps` and `positionAhead`. */
 const CURSOR_PATTERN = /^([^_]+)(?:_([0-9a-z]+)_([0-9a-f]*)(?:_([0-9a-z]+))?)?$/;
 
-/** The hidden parts by id, each with the offset of its reset; "" if no reset is stored. */
-export type HiddenParts = ReadonlyMap<string, string>;
+/** Splits a cursor's text into its fields. Missing ones are "". */
+function parseCursor(text: unknown) {
+  const match = typeof text === "string" ? CURSOR_PATTERN.exec(text) : null;
+  const [, ofTask = "", position = "", deletions = "", childResetAhead = ""] = match ?? [];
+  const [digest, ...offsets] = ofTask.split("-", 5);
+  const [offset = "", floor = "", resetAhead = ""] = offsets;
+  const hasOffsets = offsets.length >= 1 && offsets.length <= 3;
+  const endsWithDash = offsets.length > 1 && offsets.at(-1) === "";
+  const isWellFormed = hasOffsets && !endsWithDash && offsets.filter(Boolean).every(isStreamOffset);
+  const isValid = isWellFormed && (offset !== "" || position !== "");
+  return { isValid, digest, offset, floor, resetAhead, position, deletions, childResetAhead };
+}
 
-/**
- * How far a reader has got. Usually its text is `{stream digest}-{offset}`. Three things may be
- * appended.
- *
- * `-{floor}`, while the reader is still below the floor at which it began. That shows that the
- * entries deleted up to there are none that it needs.
- *
- * `-{offset of a reset}` after the floor, while the reader has skipped chunks because of a reset
- * that it has not reached. A restore could lose that reset, and the reader must then notice.
- *
- * `_{position}_{gaps}`, once the task shows the streams of its children (`shown-reading.ts`), and
- * then `_{positionAhead}` for a child's reset that the reader has not reached.
- */
+/** The error for a reader that has to start over. */
+export function startOverError(reason: string): HistoryLostError {
+  return new HistoryLostError(`${reason} Discard its chunks, and read again without after.`, 0);
+}
+
+/** How far a reader has got. */
 export class StreamCursor {
   /** Everything up to here is delivered or skipped. */
-  offset = "";
-  /** Like `offset`, but in the merged order of the children's streams that the task shows. */
-  position = "";
-  /** A digest of the children's entries that were already deleted at that position. */
-  gaps = "";
-  /** The position of the newest reset ahead for which chunks of children may have been skipped. */
-  positionAhead = "";
-  /** Whether the cursor was found to point at events that the store has lost; see {@link lost}. */
-  isRefuted = false;
+  offset: string;
+  // `stream-merge.ts` maintains these three for the children's streams.
+  position: string;
+  deletions: string;
+  childResetAhead: string;
+  isLost = false;
   readonly #taskId: string;
   readonly #label: string;
   readonly #streamDigest: string;
   /** The stream's floor when the reader began. */
-  #floor = "";
+  #floor: string;
   /** The offset of the newest reset for which chunks may have been skipped. */
-  #resetAhead = "";
-  /** The reader may have chunks of the parts up to this id, except for those in `#hidden`. */
-  #lastPart = "";
+  #resetAhead: string;
+  /** The reader may have chunks of the parts up to this id, except for those in `#skippedParts`. */
+  #lastPart: string;
   readonly #resumedAt: string;
-  #hidden: HiddenParts = new Map();
-  /** The hidden parts that begin after the offset, latest first. */
-  #unreached: string[] = [];
+  /** The parts that were invalid when the reader began, with the offsets of their resets or "". */
+  #skippedParts: ReadonlyMap<string, string> = new Map();
+  /** Those of them that begin after the offset, latest first. */
+  #skippedPartsAhead: string[] = [];
 
   /** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `after` is a cursor of this stream. */
   constructor({ id, createRevision }: StoredTask, name: string, after: unknown) {
     this.#taskId = id;
     this.#label = `the stream ${name} of task ${id}`;
     this.#streamDigest = digestOf([id, createRevision, name]).slice(0, 12);
-    const fields = (typeof after === "string" && CURSOR_PATTERN.exec(after)) || [];
-    const [, own, position = "", gaps = "", positionAhead = ""] = fields;
-    const [stream, ...offsets] = own?.split("-", 5) ?? [];
-    // `offsets` is [offset, floor, reset ahead]. The offset may be empty if only children's events
-    // were read, and the floor if a reset follows it.
-    const mayBeEmpty = [position !== "", offsets.length === 3];
-    const isOffset = (text: string, at: number) => (text ? isStreamOffset(text) : mayBeEmpty[at]);
-    const isValid = [1, 2, 3].includes(offsets.length) && offsets.every(isOffset);
-    if (after !== undefined && !(isValid && stream === this.#streamDigest)) {
-      const whose = isValid ? ", which belongs to another stream or task" : "";
+    const parsed = parseCursor(after);
+    if (after !== undefined && !(parsed.isValid && parsed.digest === this.#streamDigest)) {
+      const whose = parsed.isValid ? ", which belongs to another stream or task" : "";
       throw new InvalidOptionsError(
         `after must be a cursor of ${this.#label}; got ${shown(after)}${whose}. Omit it to read ` +
           "from the beginning.",
       );
     }
-    [this.offset = "", this.#floor = "", this.#resetAhead = ""] = offsets;
-    [this.position, this.gaps, this.positionAhead] = [position, gaps, positionAhead];
+    this.offset = parsed.offset;
+    this.#floor = parsed.floor;
+    this.#resetAhead = parsed.resetAhead;
+    this.position = parsed.position;
+    this.deletions = parsed.deletions;
+    this.childResetAhead = parsed.childResetAhead;
     this.#resumedAt = this.offset;
     this.#lastPart = this.offset;
   }
@@ -94,35 +101,37 @@ export class StreamCursor {
   }
 
   /** The newest offset that the cursor relies on: its own, or that of a reset ahead; or "". */
-  get reach(): string {
-    return [this.#resetAhead, this.offset].sort()[1] as string;
+  get newestOffset(): string {
+    return this.#isBeforeReset ? this.#resetAhead : this.offset;
+  }
+
+  get #isBeforeReset(): boolean {
+    return this.#resetAhead > this.offset;
   }
 
   /** Sets the stream's current floor and the parts to skip. Throws if the floor shows a loss. */
-  begin(floor: string, hidden: HiddenParts): void {
+  begin(floor: string, skippedParts: ReadonlyMap<string, string>): void {
     if (this.isFresh) this.#floor = floor;
     // A floor only rises, unless the store has lost writes.
-    if (floor < this.#floor) throw this.lost();
-    this.#hidden = hidden;
-    this.#unreached = [...hidden.keys()].sort().reverse();
+    if (floor < this.#floor) throw this.markLost();
+    this.#skippedParts = skippedParts;
+    this.#skippedPartsAhead = [...skippedParts.keys()].sort().reverse();
   }
 
   /** Whether the reader can go on although the entries below `floor` may be deleted. */
-  isAbove(floor: string): boolean {
+  canContinueWith(floor: string): boolean {
     return this.offset >= floor || this.#floor >= floor;
   }
 
-  /** Returns the error for a reader that needs entries which were deleted. */
-  tooOld(): HistoryLostError {
-    const text = `The cursor is older than what is kept of ${this.#label}.`;
-    return new HistoryLostError(`${text} Discard its chunks, and read again without after.`, 0);
+  tooOldError(): HistoryLostError {
+    return startOverError(`The cursor is older than what is kept of ${this.#label}.`);
   }
 
   /** Marks the cursor as pointing at lost events, and returns the error for that. */
-  lost(): HistoryLostError {
-    this.isRefuted = true;
+  markLost(): HistoryLostError {
+    this.isLost = true;
     const text = `A failover or restore has lost events of ${this.#label} that the cursor follows.`;
-    return new HistoryLostError(`${text} Discard its chunks, and read again without after.`, 0);
+    return startOverError(text);
   }
 
   /**
@@ -136,7 +145,7 @@ export class StreamCursor {
       const offset = shiftedOffset(last, index + 1 - values.length);
       if (offset <= this.offset) continue;
       this.#moveTo(offset);
-      if (this.#hidden.has(part)) continue;
+      if (this.#skippedParts.has(part)) continue;
       if (part > this.#lastPart) this.#lastPart = part;
       yield { type: "chunk", value, part, task: this.#taskId, cursor: this.text };
     }
@@ -146,26 +155,27 @@ export class StreamCursor {
   *resetAt(offset: string, part: string): Generator<StreamEvent, void> {
     if (offset <= this.offset) return;
     this.#moveTo(offset);
-    // Chunks of a hidden part can only have been delivered before the reader resumed.
-    const lastKnown = this.#hidden.has(part) ? this.#resumedAt : this.#lastPart;
+    // Chunks of a skipped part can only have been delivered before the reader resumed.
+    const lastKnown = this.#skippedParts.has(part) ? this.#resumedAt : this.#lastPart;
     if (part <= lastKnown) yield { type: "reset", part, task: this.#taskId, cursor: this.text };
   }
 
   #moveTo(offset: string): void {
     this.offset = offset;
-    // The batches of a hidden part may be deleted, so passing its id counts as skipping them.
-    while ((this.#unreached.at(-1) ?? offset) < offset) {
-      const reset = this.#hidden.get(this.#unreached.pop() as string) ?? "";
+    // The batches of a skipped part may be deleted, so passing its id counts as skipping them.
+    while ((this.#skippedPartsAhead.at(-1) ?? offset) < offset) {
+      const reset = this.#skippedParts.get(this.#skippedPartsAhead.pop() as string) ?? "";
       if (reset > this.#resetAhead) this.#resetAhead = reset;
     }
   }
 
-  /** The cursor as users get it; the class comment has the format. */
   get text(): string {
     const floor = this.#floor > this.offset ? this.#floor : "";
-    const later =
-      this.#resetAhead > this.offset ? `-${floor}-${this.#resetAhead}` : floor && `-${floor}`;
-    const shown = `_${this.position}_${this.gaps}${this.positionAhead && `_${this.positionAhead}`}`;
-    return `${this.#streamDigest}-${this.offset}${later}${this.position && shown}`;
+    let text = `${this.#streamDigest}-${this.offset}`;
+    if (this.#isBeforeReset) text += `-${floor}-${this.#resetAhead}`;
+    else if (floor) text += `-${floor}`;
+    if (!this.position) return text;
+    text += `_${this.position}_${this.deletions}`;
+    return this.childResetAhead ? `${text}_${this.childResetAhead}` : text;
   }
 }

@@ -15,7 +15,7 @@ import type { Runtime } from "../base/async/loop.ts";
 import { Wakeup } from "../base/async/wakeup.ts";
 import type { SharedWatch } from "../coordination/shared-watch.ts";
 import { TopicWatches } from "../coordination/topic-watches.ts";
-import type { Entry, KeyRange, Revision, Store } from "../store/store.ts";
+import type { Entry, Revision, Store } from "../store/store.ts";
 import { streamsRange, streamsTreeRange, taskOfStreamKey } from "../task/keys/stream-keys.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
 
@@ -53,16 +53,6 @@ export class StreamSubscription {
   }
 }
 
-/** What a reader follows. */
-export interface StreamSource {
-  /** The task. */
-  readonly id: string;
-  /**
-   * The key prefixes of the wanted streams. Default: all streams of the task and its descendants.
-   */
-  readonly prefixes?: readonly string[];
-}
-
 type Listener = Pick<StreamSubscription, "add" | "skipTo">;
 
 /**
@@ -74,10 +64,6 @@ function topicsOf(key: string): string[] {
   const id = taskOfStreamKey(key);
   const path = id.split("/");
   return [`${id}#`, ...path.map((_, index) => path.slice(0, index + 1).join("/"))];
-}
-
-function rangeOf(topic: string): KeyRange {
-  return topic.endsWith("#") ? streamsRange(topic.slice(0, -1)) : streamsTreeRange(topic);
 }
 
 function skipAll({ topics }: Pick<SharedWatch<Listener>, "topics">, revision: Revision): void {
@@ -97,7 +83,8 @@ export class StreamWatch {
     this.#watches = new TopicWatches(store, runtime, {
       name: "streams",
       range: streamsRange(),
-      rangeOf,
+      rangeOf: (topic) =>
+        topic.endsWith("#") ? streamsRange(topic.slice(0, -1)) : streamsTreeRange(topic),
       background: true,
       currentRevision: () => currentRevision(store),
       apply: (events, { topics }) => {
@@ -117,8 +104,14 @@ export class StreamWatch {
     });
   }
 
-  /** Feeds the subscription until the result is disposed. */
-  subscribe({ id, prefixes }: StreamSource, subscription: StreamSubscription): Disposable {
+  /**
+   * Feeds the subscription until the result is disposed: with the streams of task `id` that have
+   * these key `prefixes`, or by default with all streams of the task and its descendants.
+   */
+  subscribe(
+    { id, prefixes }: { id: string; prefixes?: readonly string[] },
+    subscription: StreamSubscription,
+  ): Disposable {
     const topic = prefixes ? `${id}#` : id;
     const listener: Listener = {
       add: (entry) => {

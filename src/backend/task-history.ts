@@ -4,11 +4,11 @@
  * removed. Both reach back only as far as the history has not been compacted.
  */
 import type { Clock } from "../base/time/clock.ts";
+import { ignoreLostHistory } from "../coordination/until-keys.ts";
 import { PastStore } from "../store/past-store.ts";
 import { keyRange } from "../store/range.ts";
 import { replay } from "../store/replay.ts";
 import type { Entry, Revision, Store, WatchEvent } from "../store/store.ts";
-import { HistoryLostError } from "../store/store-errors.ts";
 import { taskKey, taskRange } from "../task/keys/keyspace.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
 import { joinTask, readTask, type StoredTask } from "../task/read/task-reader.ts";
@@ -42,11 +42,8 @@ export async function replayTask(
   const earliestRevision = Math.max(0, task.revision - REVISIONS_MAX);
   const span = { after: earliestRevision, until: task.revision, silenceMs: SILENCE_MS };
   const { after, events } = await replay(store, clock, taskRange(id), span);
-  const entries = new Map<string, Entry>();
-  if (after > 0) {
-    const before = await store.range(taskRange(id), { revision: after });
-    for (const entry of before.entries) entries.set(entry.key, entry);
-  }
+  const before = after > 0 ? (await store.range(taskRange(id), { revision: after })).entries : [];
+  const entries = new Map(before.map((entry) => [entry.key, entry]));
   return {
     before: viewAt(entries, after),
     changes: changesOf(entries, events),
@@ -86,8 +83,7 @@ export async function endOfRemoved(
     const task = await readTask(store, id);
     return task && { task, store };
   } catch (error) {
-    if (error instanceof HistoryLostError) return undefined;
-    throw error;
+    return ignoreLostHistory(error);
   }
 }
 

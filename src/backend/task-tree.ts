@@ -1,28 +1,26 @@
 /**
  * Builds the tree that shows a workflow to people: a task, its steps, the tasks of those steps, and
  * so on, all as of one revision. `readTree` reads the descendant tasks and each workflow's step
- * records into `Node`s, and `treeOf` turns those into views. An *undo* is the compensation that a
- * step has registered; it is shown as a step of its own.
+ * records into `Node`s, and `treeOf` turns those into views.
  *
- * Steps that are tasks have records of their own; the results of other steps are stored with their
- * task. A function that runs for the first time has left no trace yet and is not shown. If one step
- * consists of many tasks, only some are shown, the most interesting ones first. Inputs and results
- * of the others are dropped, because there may be a thousand large ones.
+ * A function that runs for the first time has no record yet, and is not shown. Of a step with many
+ * tasks, only some are shown. Inputs and results of the others are dropped, because there may be a
+ * thousand large ones.
  */
 
 import { isDeepStrictEqual } from "node:util";
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { groupBy } from "../base/collections/group-by.ts";
 import { shownPayload } from "../base/values/envelope.ts";
+import { ignoreLostHistory } from "../coordination/until-keys.ts";
 import { PastStore } from "../store/past-store.ts";
 import { sizeOf } from "../store/range.ts";
 import type { Revision, Store } from "../store/store.ts";
-import { HistoryLostError } from "../store/store-errors.ts";
 import { shownFailure, type TaskFailure } from "../task/failure.ts";
 import { signalInKey, signalsRange } from "../task/keys/step-keys.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
 import { LISTED_BYTES_MAX } from "../task/read/outline.ts";
-import { type TaskBelow, tasksBelow } from "../task/read/steps-of.ts";
+import { tasksBelow } from "../task/read/steps-of.ts";
 import { type ShownState, shownStateOf } from "../task/read/summary.ts";
 import { isBeingRemoved, readTask, type StoredTask } from "../task/read/task-reader.ts";
 import { type ResolvedView, resolvedOf, type TaskView, viewOf } from "../task/read/view.ts";
@@ -45,13 +43,12 @@ import {
   type StoredStep,
 } from "../task/steps/step-record.ts";
 import { type TryView, tryViews } from "../task/steps/step-tries.ts";
-import { hasSkippedUndos, isUndoInDoubt, isUndoOwed, undosIn } from "../task/steps/undo.ts";
+import { undosAsSteps } from "./undo-steps.ts";
 
 /** Most tasks that are read; of a larger workflow only the first ones are shown. */
 const TASKS_MAX = 20_000;
 /** Most tasks that are shown for one step. */
 const SHOWN_MAX = 10;
-/** Most unread signals that are listed for one task. */
 const UNREAD_MAX = 100;
 /** Larger tasks are held without input and result, and read again only if they are shown. */
 const SMALL_TASK_BYTES_MAX = 4_096;
@@ -115,16 +112,20 @@ export interface StepView {
   readonly tasks: readonly TaskTree[];
 }
 
-/** A task with its child tasks (`below`) and its step records by key. */
+/** A task with what was read about it. The records are by key. */
 interface Node {
   readonly stored: StoredTask;
-  readonly below: Node[];
+  children: Node[];
   steps: ReadonlyMap<string, StoredStep>;
+  racesAndUndos: ReadonlyMap<string, StoredStep>;
   /** The recorded steps that the handler no longer asks for, because its code has changed. */
-  passed: PassedSteps["steps"];
+  obsoleteSteps: PassedSteps["steps"];
   unread: readonly string[];
-  /** The records of its races and undos. */
-  special?: ReadonlyMap<string, StoredStep>;
+}
+
+function nodeOf(stored: StoredTask): Node {
+  const none = new Map<string, StoredStep>();
+  return { stored, children: [], steps: none, racesAndUndos: none, obsoleteSteps: {}, unread: [] };
 }
 
 /** Reads a task with its steps; `undefined` if it does not exist. */
@@ -132,58 +133,54 @@ export async function readTree(store: Store, id: string): Promise<WholeTree | un
   const task = await readTask(store, id);
   if (!task || isBeingRemoved(task)) return undefined;
   const revision = Math.max(task.readRevision, await currentRevision(store));
-  const root: Node = { stored: task, below: [], steps: new Map(), passed: {}, unread: [] };
+  const root = nodeOf(task);
   const nodes = new Map([[id, root]]);
   // Ids below a task without steps may belong to unrelated tasks.
-  const below = hasSteps(task.state) ? tasksBelow(store, id, revision) : [];
-  const large = new Map<string, number>();
-  for await (const { task: whole, entries } of below) {
+  const descendants = hasSteps(task.state) ? tasksBelow(store, id, revision) : [];
+  const largeTaskBytes = new Map<string, number>();
+  for await (const { task: descendant, entries } of descendants) {
     if (nodes.size > TASKS_MAX) break;
     const isLarge = sizeOf(entries) > SMALL_TASK_BYTES_MAX;
-    if (isLarge) large.set(whole.id, sizeOf(entries));
-    const stored = isLarge ? withoutPayloads(whole) : whole;
-    const node: Node = { stored, below: [], steps: new Map(), passed: {}, unread: [] };
-    nodes.get(parentOf(stored))?.below.push(node);
-    nodes.set(stored.id, node);
+    if (isLarge) largeTaskBytes.set(descendant.id, sizeOf(entries));
+    const node = nodeOf(isLarge ? withoutPayloads(descendant) : descendant);
+    nodes.get(descendant.spec.parent?.id ?? "")?.children.push(node);
+    nodes.set(descendant.id, node);
   }
-  const parents = [...nodes.values()].filter(({ stored }) => hasSteps(stored.state));
-  await mapConcurrent(parents, async (node) => {
-    const { id } = node.stored;
-    const [{ steps, passed }, unread, raced] = await Promise.all([
-      readJournal(store, id, revision),
-      unreadSignalsOf(store, node.stored.spec, revision),
-      readRaces(store, id, revision),
-    ]);
-    const [own, special] = [new Map(steps), new Map(raced.steps)];
-    // Leave out "forgotten" steps, which were discarded so that they run again, and their tasks.
-    const forgotten = new Map(takeForgotten(node.stored.spec, own));
-    takeForgotten(node.stored.spec, special);
-    const isKept = ({ stored }: Node) =>
-      !forgotten.has(stepOfTask(stored.id.slice(id.length + 1), steps));
-    const below = node.below.filter(isKept);
-    Object.assign(node, { steps: own, passed: passed.steps, unread, special, below });
-  });
-  const tree = await withLargeValues(store, treeOf(root), large, revision);
-  return { ...tree, ...(nodes.size > TASKS_MAX && { partial: true }) };
-}
-
-/**
- * Restores the inputs and results of the large tasks that appear in the tree, up to
- * `LISTED_BYTES_MAX` in total. `large` has the size of each such task by id.
- */
-async function withLargeValues(
-  store: Store,
-  outline: TaskTree,
-  large: ReadonlyMap<string, number>,
-  revision: Revision,
-): Promise<WholeTree> {
+  const workflows = [...nodes.values()].filter(({ stored }) => hasSteps(stored.state));
+  await mapConcurrent(workflows, (node) => loadSteps(store, node, revision));
+  // Only the large tasks that appear in the tree get their inputs and results back, up to a total.
   let bytes = 0;
-  const tree = await withPayloads(outline, (shown) => {
-    bytes += large.get(shown.id) ?? 0;
-    const isRead = large.has(shown.id) && bytes <= LISTED_BYTES_MAX;
+  const tree = await withPayloads(treeOf(root), (shown) => {
+    bytes += largeTaskBytes.get(shown.id) ?? 0;
+    const isRead = largeTaskBytes.has(shown.id) && bytes <= LISTED_BYTES_MAX;
     return isRead ? readView(store, shown, revision) : shown;
   });
-  return { ...tree, revision, ...(bytes > LISTED_BYTES_MAX && { valuesOmitted: true }) };
+  return {
+    ...tree,
+    revision,
+    ...(bytes > LISTED_BYTES_MAX && { valuesOmitted: true }),
+    ...(nodes.size > TASKS_MAX && { partial: true }),
+  };
+}
+
+/** Fills in a workflow's node, without the steps that were discarded so that they run again. */
+async function loadSteps(store: Store, node: Node, revision: Revision): Promise<void> {
+  const { id, spec } = node.stored;
+  const [journal, unread, races] = await Promise.all([
+    readJournal(store, id, revision),
+    unreadSignalsOf(store, spec, revision),
+    // Undos are stored in the same key range as races.
+    readRaces(store, id, revision),
+  ]);
+  const [steps, racesAndUndos] = [new Map(journal.steps), new Map(races.steps)];
+  // These calls delete the discarded records from the maps.
+  const discarded = new Map(takeForgotten(spec, steps));
+  takeForgotten(spec, racesAndUndos);
+  const children = node.children.filter(
+    ({ stored }) => !discarded.has(stepOfTask(stored.id.slice(id.length + 1), journal.steps)),
+  );
+  const obsoleteSteps = journal.passed.steps;
+  Object.assign(node, { children, steps, racesAndUndos, obsoleteSteps, unread });
 }
 
 /** The result of the step that has ended at `endedAt`, or the value of its signal. */
@@ -234,27 +231,19 @@ async function withPayloads(
 
 /** Reads a task with its input and result. Returns `shown` if the revision was compacted. */
 async function readView(store: Store, shown: TaskView, revision: Revision): Promise<TaskView> {
-  try {
-    const task = await readTask(new PastStore(store, () => Promise.resolve(revision)), shown.id);
-    return task ? viewOf(task) : shown;
-  } catch (error) {
-    if (error instanceof HistoryLostError) return shown;
-    throw error;
-  }
-}
-
-function parentOf({ spec }: TaskBelow["task"]): string {
-  return spec.parent?.id ?? "";
+  const past = new PastStore(store, () => Promise.resolve(revision));
+  const task = await readTask(past, shown.id).catch(ignoreLostHistory);
+  return task ? viewOf(task) : shown;
 }
 
 /** Builds the view of a task. Its steps come from its step records and from its child tasks. */
 function treeOf(node: Node): TaskTree {
-  const { stored, below, steps, special = new Map() } = node;
-  const races = racesIn(special);
+  const { stored, children, steps, racesAndUndos } = node;
+  const races = racesIn(racesAndUndos);
   const lost = new Set(races.flatMap((race) => race.lost));
   const stepNameOf = (child: Node) =>
     stepOfTask(child.stored.id.slice(stored.id.length + 1), steps);
-  const byName = groupBy(below, stepNameOf);
+  const byName = groupBy(children, stepNameOf);
   const names = [...new Set([...steps.keys(), ...byName.keys()])].filter(
     // The progress of a chunk is an internal detail.
     (name) => !(stored.spec.chunk && name === chunkKey(stored.spec)),
@@ -263,27 +252,28 @@ function treeOf(node: Node): TaskTree {
   const revisionOf = (name: string) =>
     firstOf(name)?.specRevision ?? steps.get(name)?.revision ?? 0;
   const sequenceOf = (name: string) => firstOf(name)?.spec.sequence ?? "";
-  // Steps of the same millisecond are sorted by revision, and within one revision by their
-  // sequence.
+  // This orders the steps of the same millisecond, because the sort by time below is stable.
   names.sort(
     (a, b) => revisionOf(a) - revisionOf(b) || sequenceOf(a).localeCompare(sequenceOf(b), "en"),
   );
   const views = names.map((name) => ({
     ...stepViewOf(name, steps.get(name), byName.get(name) ?? []),
-    instead: node.passed[name]?.instead,
+    instead: node.obsoleteSteps[name]?.instead,
     ...(lost.has(name) && { lost: true as const }),
   }));
+  const undos = undosAsSteps(stored, racesAndUndos, steps).map(({ undoes, step }) => {
+    return { ...stepViewOf(undoes, step, []), instead: undefined, undoes };
+  });
   const task = viewOf(stored);
   return {
     task,
     ...startTimesOf(node, task),
     unread: node.unread,
     ...(races.some(({ continues }) => continues) && { loserContinues: true }),
-    steps: [...views, ...undoViews(node)].sort((a, b) => a.at.getTime() - b.at.getTime()),
+    steps: [...views, ...undos].sort((a, b) => a.at.getTime() - b.at.getTime()),
   };
 }
 
-/** When the task entered its queue, and when it first started. */
 function startTimesOf({ stored: { spec }, steps }: Node, task: TaskView) {
   // compat(data): of a workflow that 0.3.0 has run, only the steps know the first start.
   const first = [...steps.values()].reduce(
@@ -296,85 +286,38 @@ function startTimesOf({ stored: { spec }, steps }: Node, task: TaskView) {
   };
 }
 
-const CUT_OFF: TaskFailure = {
-  name: "NotUndone",
-  message: "The step was stopped without a result. Check manually what it has done.",
-};
-
-const SKIPPED: TaskFailure = {
-  name: "UndoSkipped",
-  message: "The undo did not run, because the task was cancelled without undos.",
-};
-
-const IN_DOUBT: TaskFailure = {
-  name: "UndoInDoubt",
-  message: "The undo had begun when the task was cancelled. Check manually what it has done.",
-};
-
-/**
- * Returns the undos that have run, are due or were skipped, in the order in which they run. An undo
- * that was only registered, or turned out to be needless, is left out.
- */
-function undoViews({ stored: { spec, state }, special = new Map(), steps }: Node): StepView[] {
-  const isSkipped = hasSkippedUndos(state);
-  const undos = [...undosIn(special)]
-    .filter(
-      ([key, { record }]) =>
-        !isSkipped || record.done || isUndoOwed(record, steps.get(key)?.record),
-    )
-    .map(([, stored]) => stored);
-  // Finished undos come first, as they ended. The others follow, the last registered one first.
-  const rank = ({ record, revision, created }: StoredStep) =>
-    record.done ? revision : Number.MAX_SAFE_INTEGER - created;
-  const lastAt = Math.max(spec.ending?.at ?? 0, ...undos.map(({ record }) => record.at));
-  return undos
-    .filter(({ record }) =>
-      record.done ? record.result !== "needless" : isSkipped || (spec.ending ?? record.until),
-    )
-    .sort((one, other) => rank(one) - rank(other))
-    .map((stored) => {
-      const { name: undoes = "", done, result } = stored.record;
-      const isInDoubt = isUndoInDoubt(stored.record, state);
-      const error = isInDoubt ? IN_DOUBT : SKIPPED;
-      // For display, a skipped or interrupted undo becomes a failed step, and an undo that is still
-      // to run becomes an open step.
-      const open = state && isSkipped ? { done: 1, at: state.at, error } : { since: lastAt };
-      const more = done && !isInDoubt ? result === "cut-off" && { error: CUT_OFF } : open;
-      const record = { ...stored.record, name: `undo of ${undoes}`, ...more };
-      return { ...stepViewOf(undoes, { ...stored, record }, []), instead: undefined, undoes };
-    });
-}
-
 /** Builds the view of one step from its record, if it has one, and from its tasks (`nodes`). */
 function stepViewOf(
   name: string,
-  storedSteps: StoredStep | undefined,
+  step: StoredStep | undefined,
   nodes: readonly Node[],
 ): Omit<StepView, "instead"> {
-  const record: Partial<StepRecord> = storedSteps?.record ?? {};
+  const record: Partial<StepRecord> = step?.record ?? {};
   const { kind = nodes.length > 1 ? "tasks" : "task", at, since = at, done } = record;
-  const { failure, until } = record;
+  const { failure: errorOfLastTry, until } = record;
   const error = errorOf(record);
   const counts = countsOf(nodes.map(stateOf));
   const shownCounts = countsOf(nodes.map(({ stored }) => shownStateOf(stored)));
   const [first] = nodes;
   const tries = kind === "function" ? tryViews(record) : [];
   // For a step that is a single task, the task's state decides instead of the step's record.
-  const own = kind === "task" && first ? currentState(first.stored.spec, first.stored.state) : null;
-  const hasEnded = own ? isFinal(own.state) : done === 1;
-  const succeeded = !own || own.state === "succeeded";
-  const endedAt = hasEnded ? (own?.at ?? at) : undefined;
+  const onlyTask = kind === "task" ? first?.stored : undefined;
+  const child = onlyTask && currentState(onlyTask.spec, onlyTask.state);
+  const hasEnded = child ? isFinal(child.state) : done === 1;
+  const hasChildFailed = child && hasEnded && child.state !== "succeeded";
+  const endState = hasChildFailed || error ? "failed" : "done";
+  const endedAt = hasEnded ? (child?.at ?? at) : undefined;
   return {
     name: record.name ?? name,
     kind,
     ...(kind === "signal" && { signal: record.of ?? record.name ?? name }),
-    state: hasEnded ? (succeeded && !error ? "done" : "failed") : "open",
+    state: hasEnded ? endState : "open",
     at: new Date(first?.stored.spec.createdAt ?? record.firstAt ?? since ?? 0),
     endedAt: endedAt === undefined ? undefined : new Date(endedAt),
     until: until === undefined ? undefined : new Date(until),
-    error: shownFailure(error ?? (hasEnded && !succeeded ? own?.error : failure)),
+    error: shownFailure(error ?? (hasChildFailed ? child.error : errorOfLastTry)),
     ...(tries.length > 0 && { tries }),
-    ...resolvedOf(own ?? record),
+    ...resolvedOf(child ?? record),
     counts: nodes.length === 0 ? undefined : counts,
     ...(kind === "tasks" && !isDeepStrictEqual(counts, shownCounts) && { shownCounts }),
     tasks: nodes
@@ -409,5 +352,5 @@ function displayRank(node: Node): number {
   if (state === "succeeded") return 3;
   if (isFinal(state)) return 0;
   // In a rollout, the few items under way must not be hidden by those that still wait.
-  return state === "running" || node.below.length > 0 ? 1 : 2;
+  return state === "running" || node.children.length > 0 ? 1 : 2;
 }

@@ -2,9 +2,8 @@
  * Records progress for a task that the caller has taken by hand, as with `app.broker.dequeue`.
  *
  * It reads the task, computes the new progress, and commits it on the condition that neither the
- * task's state nor its progress has changed; after a conflict it starts again. The attempt's
- * `fence` is the revision at which it took the task, so the attempt still holds the task exactly
- * while the task's state has that revision.
+ * task's state nor its progress has changed; after a conflict it starts again. The attempt
+ * still holds the task exactly while the task's state has the revision of its fence.
  */
 
 import { InvalidOptionsError } from "../base/errors.ts";
@@ -48,11 +47,7 @@ export async function updateProgress(
   requireKnownKeys("update", given, ["percent", "advance", "detail"]);
   const percent = given.percent === undefined ? undefined : percentIn(given.percent);
   const advance = given.advance === undefined ? undefined : percentIn(given.advance);
-  const update = {
-    ...(percent !== undefined && { percent }),
-    ...(advance !== undefined && { advance }),
-    detail: detailOf(given.detail),
-  };
+  const update = { percent, advance, detail: detailOf(given.detail) };
   if (typeof attempt === "string") {
     throw new InvalidOptionsError(
       "Only the holder of a task can update its progress. " +
@@ -64,12 +59,14 @@ export async function updateProgress(
     const task = await readTask(store, id);
     if (!task) throw new TaskNotFoundError(id);
     const { state, stateRevision, progressRevision } = task;
-    if (stateRevision !== attempt.fence || state?.state !== "running") throw staleError(id);
+    if (stateRevision !== attempt.fence || state?.state !== "running") {
+      throw new AttemptStaleError(`The attempt no longer holds task ${id}; nothing was written.`);
+    }
     // Progress reported before this attempt was taken belongs to an earlier attempt.
     const previous = progressRevision > attempt.fence ? task.progress : undefined;
     const next = progressAfter(previous, update, state.attempt);
     if (!next) return undefined;
-    // A part is one conditional transaction. The added guard detects a concurrent report.
+    // The added guard detects a concurrent report.
     const part = progressPart(attempt, { ...next, at: clock.now() });
     const unchanged = keyUnchanged(taskKey(id, "progress"), progressRevision);
     const guarded = { ...part, guards: [...part.guards, unchanged] };
@@ -83,9 +80,10 @@ export async function updateProgress(
 /** The new progress of an attempt; `undefined` if nothing changes. */
 function progressAfter(
   previous: ProgressRecord | undefined,
-  { percent, advance, detail }: ProgressUpdate,
+  update: { percent: number | undefined; advance: number | undefined; detail: unknown },
   attempt: number,
 ): Omit<ProgressRecord, "at"> | undefined {
+  const { percent, advance, detail } = update;
   const base = percent ?? previous?.percent ?? 0;
   const next = clampPercent(percentIn(base + (advance ?? 0)) ?? base);
   const setsPercent = percent !== undefined || advance !== undefined;
@@ -93,8 +91,4 @@ function progressAfter(
   if (detail === undefined && isPercentUnchanged) return undefined;
   const shownDetail = detail ?? previous?.detail;
   return { percent: next, ...(shownDetail === undefined ? {} : { detail: shownDetail }), attempt };
-}
-
-function staleError(id: string): AttemptStaleError {
-  return new AttemptStaleError(`The attempt no longer holds task ${id}; nothing was written.`);
 }

@@ -1,28 +1,24 @@
 /**
- * Waits for tasks to end, for example when a user awaits a result. A *waiter* is one such wait.
- * Normally it is registered with a watch of the store, the task's state is read once, and the
- * waiter resolves when the read or the watch shows a final state (an *end*) or the task's removal.
- * A task that has not ended is *open*.
+ * Waits for tasks to end, for example when a user awaits a result. An *end* is a final state or the
+ * task's removal. Each awaited task has a *narrow* watch of its own, unless there are so many that
+ * they share one *wide* watch of all tasks. `TopicWatches` switches between the two; its topics are
+ * task ids here.
  *
- * Each awaited task has a *narrow* watch of its own, unless there are so many that they share one
- * *wide* watch of all tasks. `TopicWatches` switches between the two; its topics are task ids here.
+ * A waiter cannot miss the end. It is registered with the watch first, and then the task's state is
+ * read. The read shows an end up to its own revision, and the watch, which began no later, delivers
+ * any later one.
  *
- * A waiter cannot miss the end. It is registered first, and then the task's state is read. The read
- * shows an end up to its own revision, and the watch, which began no later, delivers any later one.
+ * The read is skipped if the task is known to have been unfinished at a revision that the watch
+ * still covers, as after an enqueue. For that, the watch starts a little in the past and remembers
+ * what it has delivered (`recent-states.ts`).
  *
- * The read is skipped if the task is known to have been open at a revision that the watch still
- * covers, as after an enqueue. For that, the watch starts a little in the past and remembers what
- * it has delivered (`recent-states.ts`).
+ * An end from the watch may be outdated. Say a task fails at revision 10 and is retried manually at
+ * 20, while the watch lags. A waiter that knows the task to be unfinished at 20 ignores the
+ * failure. If it only has reason to doubt it (`validAtMin`, `replayedUpTo`), the task is read
+ * instead.
  *
- * A task may be retried manually while the watch lags. So an end that is older than what a waiter
- * knows is ignored. If it is older than the watch, or than the app's own last change of the task,
- * the task is read instead.
- *
- * The watch of one task begins with a read of its state, unless the enqueue has just returned.
- *
- * If history is lost, all awaited tasks are read again, with retries while the store is away. If
- * the store has lost writes, all known revisions are forgotten first. Only the waiters keep the
- * process alive, not the watches.
+ * If history is lost, all awaited tasks are read again, with retries while the store is away. Only
+ * the waiters keep the process alive, not the watches.
  */
 
 import { onAbort } from "../base/async/aborted.ts";
@@ -37,12 +33,7 @@ import { untilAnswered } from "../coordination/until-answered.ts";
 import { keyRange } from "../store/range.ts";
 import { getSince, requireSince } from "../store/read-since.ts";
 import type { Entry, Revision, Store, WatchEvent } from "../store/store.ts";
-import {
-  HistoryLostError,
-  StoreClosedError,
-  type StoreError,
-  StoreRefusedError,
-} from "../store/store-errors.ts";
+import { HistoryLostError, StoreClosedError, StoreRefusedError } from "../store/store-errors.ts";
 import { parseTaskKey, specAndStateRange, taskKey, tasksRange } from "../task/keys/keyspace.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
 import { readOr } from "../task/read/task-reader.ts";
@@ -63,31 +54,33 @@ const REPLAYED_MAX = 4_000;
 /** How many revisions a narrow watch may go back. It receives no events of other tasks. */
 const REPLAYED_NARROW = 100;
 
+/** Stands for the revision of what has just been read: it is newer than all that a waiter knows. */
+const NOW = Number.POSITIVE_INFINITY;
+
 /** The result of a wait: the final state, or `undefined` if the task was removed. */
 export type LastState = StateRecord | undefined;
 
 interface Waiter extends Deferred<LastState> {
-  /** A revision at which the task is known to have been open; 0 if none is known. */
-  openAt: Revision;
-  /** An end from before this revision may have been undone by a retry, so it must be confirmed. */
-  since: Revision;
-  /** Whether the wait was given up. */
-  left: boolean;
+  /** A revision at which the task is known to have been unfinished; 0 if none is known. */
+  unfinishedAt: Revision;
+  /** An end counts only if it still held at this revision, such as that of the app's own retry. */
+  validAtMin: Revision;
+  /** Whether the caller has stopped waiting. */
+  isOver: boolean;
   /** The watch that began with a read of the task's state. Under it the waiter needs no read. */
-  readFor?: Watch | undefined;
+  coveredBy?: Watch | undefined;
   /** Aborts the read that serves only this waiter. */
   reading?: AbortController;
 }
 
 type Watch = SharedWatch<Waiter>;
 
-/** What is known of the changes that a watch has passed. */
 interface WatchHistory {
   /**
    * The store's revision when the watch was opened. An end that the watch replays up to here may
    * have been undone by a retry since, so the task has to be read.
    */
-  readonly openedAt: Revision;
+  readonly replayedUpTo: Revision;
   readonly recent: RecentStates;
 }
 
@@ -100,10 +93,8 @@ export class Waiters {
   readonly #watches: TopicWatches<Waiter>;
   readonly #stopListening: (() => void) | undefined;
   #histories = new WeakMap<Watch, WatchHistory>();
-  /**
-   * `openedAt` of the watch of all tasks. The watches of single tasks that replace it inherit it.
-   */
-  #wideOpenedAt: Revision = 0;
+  /** The narrow watches that replace the wide one inherit its `replayedUpTo`. */
+  #wideReplayedUpTo: Revision = 0;
 
   constructor(store: Store, runtime: Runtime, writes?: OwnWrites) {
     this.#ownWrites = writes;
@@ -125,16 +116,16 @@ export class Waiters {
         return this.#readEach(watch.topics);
       },
       catchUp: (revision, { topics }) => this.#catchUp(topics, revision),
-      knownAt: ({ openAt }) => openAt,
+      knownAt: ({ unfinishedAt }) => unfinishedAt,
       failed: (error, watch) => {
         if (error instanceof HistoryLostError) {
           publish("etask:watch:relisted", { range: "task/", reason: error.message });
-          // No failure: the position of a quiet watch is old, and is compacted sooner or later.
+          // This is routine for a narrow watch: its position gets old, and is compacted.
           if (!this.#watches.isWide(watch)) return;
         }
         // The store stays unusable, so waiters would wait for ever.
         if (error instanceof StoreRefusedError) this.#rejectAll(error);
-        // The pause keeps all processes from reading their tasks at the same moment.
+        // Throwing makes the watch pause, so that not all processes read their tasks at once.
         throw error;
       },
     });
@@ -145,37 +136,33 @@ export class Waiters {
     return Array.from(this.#watches.topics(), ([id]) => id);
   }
 
-  /** Number of current waiters. */
   get size(): number {
     let size = 0;
     for (const [, waiters] of this.#watches.topics()) size += waiters.size;
     return size;
   }
 
-  /**
-   * Waits until the task has ended or was removed. `openAt`, if given, is a revision at which it is
-   * known to exist and not to have ended. An end from before `seenAt` counts only if it still
-   * holds. Rejects with the signal's reason when it aborts.
-   */
+  /** Rejects with the signal's reason when it aborts. {@link Waiter} explains the revisions. */
   async wait(
     id: string,
-    openAt: Revision | undefined,
+    unfinishedAt: Revision | undefined,
     signal?: AbortSignal,
-    seenAt: Revision = 0,
+    validAtMin: Revision = 0,
   ): Promise<LastState> {
     signal?.throwIfAborted();
     if (this.#closing.signal.aborted) throw new StoreClosedError();
-    const waiter = waiterOf(openAt ?? 0, Math.max(seenAt, this.#ownWrites?.changedAt(id) ?? 0));
-    const forget = signal && onAbort(signal, waiter.reject);
+    const changedAt = this.#ownWrites?.changedAt(id) ?? 0;
+    const waiter = waiterOf(unfinishedAt ?? 0, Math.max(validAtMin, changedAt));
+    const removeAbortListener = signal && onAbort(signal, waiter.reject);
     if (this.#holdsProcess(signal)) holdProcess();
     this.#watches.add(id, waiter);
     try {
       this.#ensureDelivery(id, waiter).catch(waiter.reject);
       return await waiter.promise;
     } finally {
-      forget?.();
+      removeAbortListener?.();
       if (this.#holdsProcess(signal)) releaseProcess();
-      waiter.left = true;
+      waiter.isOver = true;
       waiter.reading?.abort();
       this.#watches.delete(id, waiter);
     }
@@ -202,40 +189,34 @@ export class Waiters {
     return this.#store.url !== undefined;
   }
 
-  /**
-   * Called when the store has lost writes, which makes all known revisions meaningless. The watches
-   * restart by themselves, and then the awaited tasks are read again.
-   */
+  /** After the store has lost writes, revisions mean nothing. The watches restart by themselves. */
   #forgetRevisions(): void {
     this.#histories = new WeakMap();
-    this.#wideOpenedAt = 0;
-    for (const [, waiters] of this.#watches.topics()) {
-      for (const waiter of waiters) {
-        waiter.openAt = 0;
-        waiter.since = 0;
-        waiter.readFor = undefined;
-      }
+    this.#wideReplayedUpTo = 0;
+    for (const waiter of this.#allWaiters()) {
+      waiter.unfinishedAt = 0;
+      waiter.validAtMin = 0;
+      waiter.coveredBy = undefined;
     }
   }
 
-  #rejectAll(error: StoreError): void {
-    for (const [, waiters] of this.#watches.topics()) {
-      for (const waiter of waiters) waiter.reject(error);
-    }
+  #rejectAll(error: StoreClosedError | StoreRefusedError): void {
+    for (const waiter of this.#allWaiters()) waiter.reject(error);
   }
 
-  /**
-   * Starts the task's watch if necessary, and then reads the task unless the watch is certain to
-   * deliver its end.
-   */
+  *#allWaiters(): Generator<Waiter, void> {
+    for (const [, waiters] of this.#watches.topics()) yield* waiters;
+  }
+
+  /** Starts the task's watch if necessary, and reads the task unless the watch is enough. */
   async #ensureDelivery(id: string, waiter: Waiter): Promise<void> {
     while (!this.#watches.of(id)?.isRunning) {
       await this.#watches.open(id, (watch) => this.#findStart(watch, id));
-      if (waiter.left || this.#closing.signal.aborted) return;
+      if (waiter.isOver || this.#closing.signal.aborted) return;
     }
     const watch = this.#watches.of(id);
-    if (!watch || watch === waiter.readFor) return;
-    if (waiter.openAt > 0 && isCoveredByWatch(this.#historyOf(watch), id, waiter)) return;
+    if (!watch || watch === waiter.coveredBy) return;
+    if (waiter.unfinishedAt > 0 && serveFromHistory(this.#historyOf(watch), id, waiter)) return;
     waiter.reading = new AbortController();
     await untilAnswered(() => this.#read(id, [waiter]), this.#runtime, waiter.reading.signal);
   }
@@ -245,24 +226,25 @@ export class Waiters {
     // Waiters that arrive during the read may know of a later revision and make their own.
     const waiters = [...all];
     if (!this.#watches.of(id)) return;
-    // `openAt` may come from an enqueue in another process, so the read must be at least that new.
-    const since = Math.max(0, ...openRevisionsOf(waiters));
-    const ended = this.#store.epochs?.current.ended;
+    // `unfinishedAt` may come from another process, so the read must be at least that new.
+    const since = Math.max(0, ...unfinishedRevisionsOf(waiters));
+    const epoch = this.#store.epochs?.current;
     const entry = await getSince(this.#store, taskKey(id, "state"), since);
     // The store lost writes during the read.
-    if (ended?.aborted) return this.#read(id, waiters);
+    if (epoch?.ended.aborted) return this.#read(id, waiters);
     const state = entry && finalStateIn(entry);
-    if (entry && state) deliver(waiters, state, entry.modRevision);
+    if (entry && state) deliver(waiters, state, entry.modRevision, NOW);
     else if (entry) {
-      for (const waiter of waiters) waiter.openAt = Math.max(waiter.openAt, entry.modRevision);
+      for (const waiter of waiters)
+        waiter.unfinishedAt = Math.max(waiter.unfinishedAt, entry.modRevision);
     } else if (!(await this.#store.get(taskKey(id, "spec")))) {
       // Without a state the task may not have been taken yet; without a spec it was removed.
-      deliver(waiters, undefined);
+      deliver(waiters, undefined, NOW, NOW);
     }
   }
 
   /**
-   * Reads tasks whose watch may have missed changes, and returns whether all are still open. It
+   * Reads tasks whose watch may have missed changes, and returns whether all are unfinished. It
    * delivers an end that it finds. It does not report a removal: only a replay shows whether the
    * task had ended first, as with `retention: 0`.
    */
@@ -291,52 +273,53 @@ export class Waiters {
   }
 
   async #findWideStart(watch: Watch): Promise<Revision> {
-    const openedAt = await currentRevision(this.#store);
+    const replayedUpTo = await currentRevision(this.#store);
     const replayed = Math.min(REPLAYED_MAX, REPLAYED_PER_WAITER * this.size);
-    const position = earliestOpen(watch, openedAt, replayed);
-    this.#resetHistory(watch, openedAt, position);
+    const position = earliestUsefulStart(watch, replayedUpTo, replayed);
+    this.#resetHistory(watch, replayedUpTo, position);
     return position;
   }
 
   async #findNarrowStart(watch: Watch, id: string): Promise<Revision> {
     const waiters = [...(watch.topics.get(id) ?? [])];
-    const openAt = Math.max(0, ...openRevisionsOf(waiters));
+    const unfinishedAt = Math.max(0, ...unfinishedRevisionsOf(waiters));
     // The enqueue has only just returned, so the watch can start there without a read.
-    if (this.#ownWrites?.isCurrent(openAt)) {
-      this.#resetHistory(watch, openAt, openAt);
-      return openAt;
+    if (this.#ownWrites?.isCurrent(unfinishedAt)) {
+      this.#resetHistory(watch, unfinishedAt, unfinishedAt);
+      return unfinishedAt;
     }
-    const ended = this.#store.epochs?.current.ended;
+    const epoch = this.#store.epochs?.current;
     const range = keyRange(taskKey(id, "state"));
     const { entries, revision } = await this.#store.range(range, { limit: 1 });
-    if (ended?.aborted) return this.#findNarrowStart(watch, id);
-    requireSince(openAt, revision);
+    if (epoch?.ended.aborted) return this.#findNarrowStart(watch, id);
+    requireSince(unfinishedAt, revision);
     const [entry] = entries;
     const state = entry && finalStateIn(entry);
     if (entry && state) deliver(waiters, state, entry.modRevision, revision);
-    else if (entry) for (const waiter of waiters) waiter.readFor = watch;
+    else if (entry) for (const waiter of waiters) waiter.coveredBy = watch;
     // A task without a state may have been removed. A replay shows that without reading its input.
-    const position = entry ? revision : earliestOpen(watch, revision, REPLAYED_NARROW);
+    const position = entry ? revision : earliestUsefulStart(watch, revision, REPLAYED_NARROW);
     this.#resetHistory(watch, revision, position);
     return position;
   }
 
   #historyOf(watch: Watch): WatchHistory {
     return (
-      this.#histories.get(watch) ?? this.#resetHistory(watch, this.#wideOpenedAt, watch.position)
+      this.#histories.get(watch) ??
+      this.#resetHistory(watch, this.#wideReplayedUpTo, watch.position)
     );
   }
 
-  #resetHistory(watch: Watch, openedAt: Revision, position: Revision): WatchHistory {
-    const past = { openedAt, recent: new RecentStates(position) };
+  #resetHistory(watch: Watch, replayedUpTo: Revision, position: Revision): WatchHistory {
+    const past = { replayedUpTo, recent: new RecentStates(position) };
     this.#histories.set(watch, past);
-    if (this.#watches.isWide(watch)) this.#wideOpenedAt = openedAt;
+    if (this.#watches.isWide(watch)) this.#wideReplayedUpTo = replayedUpTo;
     return past;
   }
 
   /** Delivers the ends among the events. Returns the waiters whose tasks must be read instead. */
   #apply(watch: Watch, events: readonly WatchEvent[]): Map<string, ReadonlySet<Waiter>> {
-    const { openedAt, recent } = this.#historyOf(watch);
+    const { replayedUpTo, recent } = this.#historyOf(watch);
     const needRead = new Map<string, ReadonlySet<Waiter>>();
     for (const event of events) {
       recent.note(event);
@@ -346,8 +329,9 @@ export class Waiters {
       const state =
         event.type === "put" && key.part === "state" ? finalStateIn(event.entry) : undefined;
       if (!state && !(event.type === "delete" && key.part === "spec")) continue;
-      const at = event.modRevision;
-      if (at <= openedAt || !deliver(waiters, state, at, at)) needRead.set(key.id, waiters);
+      const endedAt = event.modRevision;
+      const isDecided = endedAt > replayedUpTo && deliver(waiters, state, endedAt, endedAt);
+      if (!isDecided) needRead.set(key.id, waiters);
     }
     return needRead;
   }
@@ -363,34 +347,32 @@ export class Waiters {
 }
 
 /**
- * Whether the waiter needs no read, because the watch has seen every change since the task was
- * known to be open. If the watch has delivered the end already, this resolves the waiter.
+ * Resolves the waiter if the watch has delivered its task's end already. Returns true if the waiter
+ * needs no read, because the watch has seen every change since the task was known to be unfinished.
  */
-function isCoveredByWatch({ recent, openedAt }: WatchHistory, id: string, waiter: Waiter): boolean {
-  if (waiter.openAt < recent.since) return false;
+function serveFromHistory(history: WatchHistory, id: string, waiter: Waiter): boolean {
+  const { recent, replayedUpTo } = history;
+  if (waiter.unfinishedAt < recent.completeAfter) return false;
   const last = recent.of(id);
-  if (!last || last.revision <= waiter.openAt) return true;
-  if (last.revision <= openedAt || last.revision < waiter.since) return false;
+  if (!last || last.revision <= waiter.unfinishedAt) return true;
+  if (last.revision <= replayedUpTo || last.revision < waiter.validAtMin) return false;
   const state = last.state && finalStateIn(last.state);
   if (state || !last.state) waiter.resolve(state);
   return true;
 }
 
-/**
- * The lowest `openAt` of the watch's waiters that is at most `replayed` revisions before `newest`;
- * otherwise `newest`.
- */
-function earliestOpen(watch: Watch, newest: Revision, replayed: number): Revision {
-  return Array.from(watch.topics.values(), openRevisionsOf)
+/** The lowest `unfinishedAt` of the waiters, but at most `replayed` revisions before `newest`. */
+function earliestUsefulStart(watch: Watch, newest: Revision, replayed: number): Revision {
+  return Array.from(watch.topics.values(), unfinishedRevisionsOf)
     .flat()
-    .filter((openAt) => openAt > 0 && openAt >= newest - replayed)
-    .reduce((first, openAt) => Math.min(first, openAt), newest);
+    .filter((unfinishedAt) => unfinishedAt > 0 && unfinishedAt >= newest - replayed)
+    .reduce((first, unfinishedAt) => Math.min(first, unfinishedAt), newest);
 }
 
 /** Creates a waiter. It avoids a spread, because fields that follow one take more memory. */
-function waiterOf(openAt: Revision, since: Revision): Waiter {
+function waiterOf(unfinishedAt: Revision, validAtMin: Revision): Waiter {
   const { promise, resolve, reject } = createDeferred<LastState>();
-  return { promise, resolve, reject, openAt, since, left: false };
+  return { promise, resolve, reject, unfinishedAt, validAtMin, isOver: false };
 }
 
 function finalStateIn(entry: Entry): StateRecord | undefined {
@@ -398,31 +380,31 @@ function finalStateIn(entry: Entry): StateRecord | undefined {
   return state && isFinal(state.state) ? state : undefined;
 }
 
-function openRevisionsOf(waiters: Iterable<Waiter>): Revision[] {
-  return Array.from(waiters, ({ openAt }) => openAt);
+function unfinishedRevisionsOf(waiters: Iterable<Waiter>): Revision[] {
+  return Array.from(waiters, ({ unfinishedAt }) => unfinishedAt);
 }
 
 /**
- * Resolves waiters with an end that was written at `revision` and still stood at `heldAt`.
- *
- * A waiter that knows the task to be open at or after `revision` keeps waiting. So does one whose
- * `since` is later than `heldAt`; then the result is false, and the task must be read.
+ * Resolves waiters with an end that was written at `endedAt` and still held at `validAt`. Returns
+ * false if that is too early for one of them, so that the task must be read.
  */
 function deliver(
   waiters: Iterable<Waiter>,
-  ended: LastState,
-  revision: Revision = Number.POSITIVE_INFINITY,
-  heldAt: Revision = Number.MAX_SAFE_INTEGER,
+  end: LastState,
+  endedAt: Revision,
+  validAt: Revision,
 ): boolean {
-  let own = ended;
-  let isSure = true;
+  let result = end;
+  let isDecided = true;
   for (const waiter of waiters) {
-    if (revision <= waiter.openAt) continue;
-    isSure &&= heldAt >= waiter.since;
-    if (heldAt < waiter.since) continue;
-    waiter.resolve(own);
-    // Copied, because the caller may change the result.
-    own = copyJson(ended);
+    // The task has been retried since this end.
+    if (endedAt <= waiter.unfinishedAt) continue;
+    if (validAt < waiter.validAtMin) isDecided = false;
+    else {
+      waiter.resolve(result);
+      // The next waiter gets a copy, because a caller may change its result.
+      result = copyJson(end);
+    }
   }
-  return isSure;
+  return isDecided;
 }

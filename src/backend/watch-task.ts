@@ -4,13 +4,11 @@
  * A task is stored as several keys. They are read once, kept up to date from a watch, and joined
  * into a task after each revision. If the watch loses its history, everything starts again, and the
  * changes in between are recovered by reads at past revisions.
- *
- * An *epoch* is a period in which the store has lost no writes. Its signal `ended` aborts after a
- * restore or a lossy failover.
  */
 
 import { isDeepStrictEqual } from "node:util";
 import { ignoreLostHistory } from "../coordination/until-keys.ts";
+import type { Epoch } from "../store/epochs.ts";
 import { readAfterLoss } from "../store/fresh-reads.ts";
 import type { KeyRange } from "../store/range.ts";
 import type { Entry, Revision, Store } from "../store/store.ts";
@@ -26,10 +24,10 @@ interface WatchTaskOptions {
   openAt(): Revision | undefined;
 }
 
-/** How far a task has been followed. A revision means nothing once its epoch has `ended`. */
+/** How far a task has been followed. The revision means nothing once its epoch has ended. */
 interface Position {
   revision?: Revision | undefined;
-  ended?: AbortSignal | undefined;
+  epoch?: Epoch | undefined;
 }
 
 /**
@@ -48,6 +46,7 @@ export async function* watchTask(
   while (!options.signal?.aborted) {
     try {
       for await (const task of watchOnce(store, id, options, position)) {
+        if (!task) continue;
         if (!last || !isUnchanged(last, task)) yield task;
         last = task;
       }
@@ -69,50 +68,58 @@ function isUnchanged(before: StoredTask, now: StoredTask): boolean {
 
 /**
  * Yields the changes missed since `position`, the current task, and then each change from one
- * watch. Advances `position` as it goes. Throws `HistoryLostError` when it must be called again.
+ * watch. An outdated state is yielded as `undefined`. Throws `HistoryLostError` when it must be
+ * called again.
  */
 async function* watchOnce(
   store: Store,
   id: string,
   { signal = new AbortController().signal, openAt }: WatchTaskOptions,
   position: Position,
-): AsyncGenerator<StoredTask, void> {
+): AsyncGenerator<StoredTask | undefined, void> {
   const range = taskRange(id);
-  const ended = store.epochs?.current.ended;
+  const epoch = store.epochs?.current;
+  const throwIfHistoryLost = () => epoch?.ended.throwIfAborted();
   const read = () => store.range(range, { limit: TASK_KEYS_MAX });
-  const { entries, revision: after } = await readAfterLoss(store, read);
-  // If the store has gone back in time, the old position is meaningless.
-  if (position.ended?.aborted || after < (position.revision ?? 0)) position.revision = undefined;
-  position.ended = ended;
-  function* yieldTaskAt(revision: Revision, records: readonly Entry[]): Generator<StoredTask> {
-    ended?.throwIfAborted();
+  const { entries, revision: readRevision } = await readAfterLoss(store, read);
+  const hasStoreGoneBack = position.epoch?.ended.aborted || readRevision < (position.revision ?? 0);
+  if (hasStoreGoneBack) position.revision = undefined;
+  position.epoch = epoch;
+  const advanceTo = (revision: Revision, records: readonly Entry[]) => {
+    throwIfHistoryLost();
     position.revision = revision;
-    const task = joinTask(records, after);
-    const isGone = !task || isBeingRemoved(task);
-    const hasEnded = isGone || (task.state && isFinal(task.state.state));
-    // `openAt` may come from another process and be ahead of this read. Then "missing" or "ended"
-    // is outdated, and the watch will deliver the task's creation or retry.
-    if (hasEnded && revision < (openAt() ?? 0)) return;
-    if (isGone) throw new TaskNotFoundError(id);
-    yield task;
-  }
+    return taskToReport(id, joinTask(records, readRevision), revision < (openAt() ?? 0));
+  };
   for (const revision of await missedRevisions(store, range, entries, position.revision)) {
     const options = { limit: TASK_KEYS_MAX, revision };
     const past = await store.range(range, options).catch(ignoreLostHistory);
-    if (past) yield* yieldTaskAt(revision, past.entries);
+    if (past) yield advanceTo(revision, past.entries);
   }
-  yield* yieldTaskAt(after, entries);
-  ended?.throwIfAborted();
-  const known = new Map<string, Entry>(entries.map((entry) => [entry.key, entry]));
-  for await (const { events } of store.watch(range, { after, signal })) {
+  yield advanceTo(readRevision, entries);
+  throwIfHistoryLost();
+  const records = new Map<string, Entry>(entries.map((entry) => [entry.key, entry]));
+  for await (const { events } of store.watch(range, { after: readRevision, signal })) {
     for (const [index, event] of events.entries()) {
-      if (event.type === "put") known.set(event.key, event.entry);
-      else known.delete(event.key);
-      const isLast = events[index + 1]?.modRevision !== event.modRevision;
-      if (isLast) yield* yieldTaskAt(event.modRevision, [...known.values()]);
-      ended?.throwIfAborted();
+      if (event.type === "put") records.set(event.key, event.entry);
+      else records.delete(event.key);
+      const endsRevision = events[index + 1]?.modRevision !== event.modRevision;
+      if (endsRevision) yield advanceTo(event.modRevision, [...records.values()]);
+      throwIfHistoryLost();
     }
   }
+}
+
+/**
+ * Throws if the task is gone. But the caller may know from another process that the task is
+ * unfinished at a later revision. Then "gone" or "ended" is outdated, and the watch will deliver
+ * its creation or retry.
+ */
+function taskToReport(id: string, task: StoredTask | undefined, isUnfinishedLater: boolean) {
+  const isGone = !task || isBeingRemoved(task);
+  const hasEnded = isGone || (task.state && isFinal(task.state.state));
+  if (hasEnded && isUnfinishedLater) return undefined;
+  if (isGone) throw new TaskNotFoundError(id);
+  return task;
 }
 
 /**

@@ -1,7 +1,6 @@
 /**
  * Reports the changes of all tasks whose id starts with a prefix: as an endless iterator
- * (`watchTasks`), or one page per call (`pollChanges`). A task is stored as several *records*, each
- * under its own key: its spec (what was enqueued), its state, its progress and others.
+ * (`watchTasks`), or one page per call (`pollChanges`).
  *
  * The store's events concern single records, but readers want tasks. Everything that one revision
  * did to one task is one change, so an outcome and the last progress written with it stay together.
@@ -19,7 +18,7 @@ import { remember } from "../base/collections/remember.ts";
 import type { Clock } from "../base/time/clock.ts";
 import { requireInteger } from "../base/values/options.ts";
 import { watchChanges } from "../coordination/heartbeats.ts";
-import { untilKeys } from "../coordination/until-keys.ts";
+import { ignoreLostHistory, untilKeys } from "../coordination/until-keys.ts";
 import { inRange } from "../store/range.ts";
 import type { Entry, Revision, Store, WatchEvent } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
@@ -198,7 +197,7 @@ async function* taskChanges(
   const changes = changesIn(events);
   for (const [index, change] of changes.entries()) {
     const { id, kind, revision } = change;
-    const last = changes[index + 1]?.revision !== revision;
+    const endsRevision = changes[index + 1]?.revision !== revision;
     const before = wanted && kind === "removed" && (await taskBefore(store, cache, change));
     if (kind === "removed") cache.delete(id);
     const task = kind === "removed" ? undefined : await taskAfter(store, cache, change);
@@ -207,7 +206,7 @@ async function* taskChanges(
       if (pendingChange) yield pendingChange;
       pendingChange = { revision, resumeAfter: revision - 1, id, kind, task };
     }
-    if (!last || !pendingChange) continue;
+    if (!endsRevision || !pendingChange) continue;
     yield { ...pendingChange, resumeAfter: revision };
     pendingChange = undefined;
   }
@@ -231,47 +230,35 @@ function changesIn(events: readonly WatchEvent[]): RecordChange[] {
     const kind = key && kindOf(event, key.part);
     if (!kind) continue;
     if (changes.at(-1)?.revision !== event.modRevision) byId = new Map();
-    const change = byId.get(key.id);
-    if (!change) {
-      const first = { id: key.id, revision: event.modRevision, events: [event], kind };
-      byId.set(key.id, first);
-      changes.push(first);
-    } else {
-      change.events.push(event);
-      if (KINDS_BY_PRECEDENCE.indexOf(kind) < KINDS_BY_PRECEDENCE.indexOf(change.kind))
-        change.kind = kind;
-    }
+    const { id } = key;
+    const change: RecordChange = byId.get(id) ?? {
+      id,
+      revision: event.modRevision,
+      events: [],
+      kind,
+    };
+    if (change.events.length === 0) changes.push(change);
+    byId.set(id, change);
+    change.events.push(event);
+    if (PRECEDENCE.indexOf(kind) < PRECEDENCE.indexOf(change.kind)) change.kind = kind;
   }
   return changes;
 }
 
-const KINDS_BY_PRECEDENCE: readonly ChangeKind[] = [
-  "removed",
-  "enqueued",
-  "state",
-  "edited",
-  "progress",
-];
+const PRECEDENCE: readonly ChangeKind[] = ["removed", "enqueued", "state", "edited", "progress"];
 
 /** Classifies an event by the record (`part`) that it concerns; `undefined` to ignore it. */
 function kindOf(event: WatchEvent, part: TaskKeySuffix | "attempt"): ChangeKind | undefined {
   // Deleting the spec removes the task. Other records are deleted together with a change of state,
   // so they get the lowest kind, "progress", and the other event decides.
   if (event.type === "delete") return part === "spec" ? "removed" : "progress";
-  switch (part) {
-    case "spec":
-      return event.entry.version === 1 ? "enqueued" : "edited";
-    case "cancel":
-      return "edited";
-    // A progress record with `removing` only marks the start of a removal, which is reported later.
-    case "progress":
-      return readOr(event.entry, decodeProgress)?.removing ? undefined : part;
-    // This record is written together with a state, whose kind takes precedence.
-    case "attempt":
-      return "progress";
-    default:
-      return part;
-  }
+  if (part === "spec") return event.entry.version === 1 ? "enqueued" : "edited";
+  if (part === "cancel") return "edited";
+  // This record is written together with a state, whose kind takes precedence.
+  if (part === "attempt") return "progress";
+  // The start of a removal is marked in the progress record. The removal is reported later.
+  if (part === "progress" && readOr(event.entry, decodeProgress)?.removing) return undefined;
+  return part;
 }
 
 /**
@@ -282,33 +269,25 @@ async function taskAfter(
   cache: Map<string, Records>,
   { id, kind, revision, events }: RecordChange,
 ): Promise<TaskView | undefined> {
-  let records = cache.get(id);
-  if (kind === "enqueued") records = new Map();
-  records ??= await recordsAt(store, id, revision);
+  const known = kind === "enqueued" ? new Map<string, Entry>() : cache.get(id);
+  const records = known ?? (await recordsAt(store, id, revision));
   for (const event of events) {
     if (event.type === "put") records.set(event.key, event.entry);
     else records.delete(event.key);
   }
-  cacheRecords(cache, id, records);
-  const task = joinTask([...records.values()], revision);
+  const entries = [...records.values()];
+  const bytes = entries.reduce((sum, { value }) => sum + value.byteLength, 0);
+  if (bytes > CACHED_BYTES_MAX) cache.delete(id);
+  else remember(cache, id, records, CACHED_MAX);
+  const task = joinTask(entries, revision);
   return task && viewOf(task);
 }
 
 async function recordsAt(store: Store, id: string, revision: Revision): Promise<Records> {
   const range = taskRange(id);
-  try {
-    const { entries } = await store.range(range, { limit: TASK_KEYS_MAX, revision });
-    return new Map(entries.map((entry) => [entry.key, entry]));
-  } catch (error) {
-    if (!(error instanceof HistoryLostError)) throw error;
-    const { entries } = await store.range(range, { limit: TASK_KEYS_MAX });
-    return new Map(entries.map((entry) => [entry.key, entry]));
-  }
-}
-
-function cacheRecords(cache: Map<string, Records>, id: string, records: Records): void {
-  let bytes = 0;
-  for (const { value } of records.values()) bytes += value.byteLength;
-  if (bytes > CACHED_BYTES_MAX) cache.delete(id);
-  else remember(cache, id, records, CACHED_MAX);
+  const past = await store
+    .range(range, { limit: TASK_KEYS_MAX, revision })
+    .catch(ignoreLostHistory);
+  const { entries } = past ?? (await store.range(range, { limit: TASK_KEYS_MAX }));
+  return new Map(entries.map((entry) => [entry.key, entry]));
 }
