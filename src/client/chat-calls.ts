@@ -10,21 +10,9 @@
 
 import { type BrowserOutput, browserCallsIn, type ChatChunk, isResult } from "./chat-stream.ts";
 
-/**
- * A tool output that the browser has added to a message. `id` identifies the turn's request for the
- * output, and is `undefined` if the turn has not requested it.
- */
-export interface AddedOutput {
-  readonly id: string | undefined;
-  readonly toolCallId: string;
-  readonly answer: BrowserOutput;
-}
-
 /** The tool calls that have no result in the part of a turn's stream that was read so far. */
 export class OpenCalls {
-  /**
-   * By tool call id: its `tool-input-available` chunk, and the id of the request for its output.
-   */
+  /** By tool call: its `tool-input-available` chunk, and the id of the request for its output. */
   readonly #calls = new Map<unknown, { readonly input: ChatChunk; id?: string }>();
   /** By tool call: the id of its approval. */
   readonly #approvals = new Map<unknown, unknown>();
@@ -81,14 +69,19 @@ export class OpenCalls {
     return parts.some((part) => this.#calls.has(Object(part).toolCallId));
   }
 
-  /** The outputs that a message's parts have for open calls, which the browser must have added. */
-  addedIn(parts: readonly object[]): AddedOutput[] {
+  /**
+   * The outputs that a message's parts have for open calls, which the browser must have added.
+   * `requestId` is that of the turn's request for the output, if it has requested it.
+   */
+  addedIn(
+    parts: readonly object[],
+  ): { requestId: string | undefined; toolCallId: string; answer: BrowserOutput }[] {
     return parts.map(Object).flatMap(({ toolCallId, state, preliminary, output, errorText }) => {
       const call = this.#calls.get(toolCallId);
       const isError = state === "output-error";
       if (!call || preliminary || (!isError && state !== "output-available")) return [];
       const answer = isError ? { errorText: String(errorText) } : { output };
-      return { id: call.id, toolCallId, answer };
+      return { requestId: call.id, toolCallId, answer };
     });
   }
 }

@@ -38,12 +38,12 @@ export interface ChatSource {
   turns(signal: AbortSignal): AsyncIterable<{ readonly items: readonly ListedTask[] }>;
   /** Whether the page is sending, or is being shown a turn. */
   isBusy(): boolean;
-  /** Changes whenever the page sends something. */
-  sends(): number;
+  /** How often the page has sent something. */
+  sendCount(): number;
   /** Called when the loaded chat replaces the page's messages. */
-  onShown(opened: OpenedChat): void;
-  /** Whether the page's error caused this reload, and so must stay visible after it. */
-  keepsError(opened: OpenedChat): boolean;
+  onShown(loaded: OpenedChat): void;
+  /** Carries the error of a failed edit over this reload. Returns whether there is one. */
+  carryOverEditError(loaded: OpenedChat): boolean;
 }
 
 const RETRY_MS = 5_000;
@@ -55,22 +55,22 @@ export class ChatFollower {
   readonly #stop = new AbortController();
   /** The newest turn, as the page knows it. */
   #shownTurn: { readonly id: string; readonly ended: boolean } | undefined;
+  /** The id of the last message that was loaded. */
+  #lastMessageId: string | undefined;
+  /** Whether a reload is due. It may become due again while one is in progress. */
   #isOutdated = true;
   #isLoading = false;
-  #isResuming = false;
-  /** The loaded chat, kept from the call of `resumeStream` until the transport takes it. */
-  #opened: OpenedChat | undefined;
-  /** The id of the last message that was loaded. */
-  #lastId: string | undefined;
+  /** Set from the call of `resumeStream` until a transport takes it. A failed load has no chat. */
+  #resume: { readonly loaded: OpenedChat | undefined } | undefined;
   readonly #onTurn: FollowChatOptions["onTurn"];
-  /** The newest turn, if it has ended and `onTurn` has yet to get it. */
-  #unreported: ListedTask | undefined;
+  /** An ended turn that `onTurn` gets only once a reload has confirmed that it is the newest. */
+  #unconfirmedTurn: ListedTask | undefined;
 
   constructor(chat: FollowedChat, source: ChatSource, { onTurn }: FollowChatOptions) {
     this.#chat = chat;
     this.#source = source;
     this.#onTurn = onTurn;
-    void this.update();
+    void this.reloadIfDue();
     void this.#watch();
   }
 
@@ -79,17 +79,17 @@ export class ChatFollower {
   }
 
   /** The id of the turn that is in progress, as far as the page knows. */
-  get openTurn(): string | undefined {
+  get runningTurnId(): string | undefined {
     return this.#shownTurn?.ended === false ? this.#shownTurn.id : undefined;
   }
 
   /** Whether `resumeStream` has been called, and the SDK has yet to call a transport. */
   get isResuming(): boolean {
-    return this.#isResuming;
+    return this.#resume !== undefined;
   }
 
   /** Whether this very object, compared by identity, is among the chat's messages. */
-  shows(message: object): boolean {
+  hasMessage(message: object): boolean {
     let { messages } = this.#chat;
     // The `messages` of `useChat` are those of one render. Only an updater gets the current ones.
     const read = (current: readonly unknown[]) => {
@@ -107,62 +107,77 @@ export class ChatFollower {
   }
 
   /** Notes which turn the page has been shown, and whether it has seen its end. */
-  know(id: string, ended: boolean): void {
+  setShownTurn(id: string, ended: boolean): void {
     this.#shownTurn = { id, ended };
   }
 
   /** Hands the transport the chat that was loaded for `resumeStream`, to save a second request. */
-  takeOpened(): OpenedChat | undefined {
-    const opened = this.#opened;
-    this.#opened = undefined;
-    this.#isResuming = false;
-    return opened;
+  takeLoadedChat(): OpenedChat | undefined {
+    const loaded = this.#resume?.loaded;
+    this.#resume = undefined;
+    return loaded;
   }
 
-  /** Replaces the page's messages with the loaded ones, and makes a postponed call of `onTurn`. */
-  show(opened: OpenedChat): void {
+  /** Replaces the page's messages with the loaded ones. */
+  showChat(loaded: OpenedChat): void {
     if (this.signal.aborted) return;
-    const { messages, turn } = opened;
-    this.#source.onShown(opened);
+    const { messages, turn } = loaded;
+    this.#source.onShown(loaded);
     this.#shownTurn = turn;
-    this.#lastId = messages.at(-1)?.id;
+    this.#lastMessageId = messages.at(-1)?.id;
     if (this.#chat.setMessages) this.#chat.setMessages([...messages] as never[]);
     else this.#chat.messages = [...messages];
-    const listed = this.#unreported;
-    if (!listed || (turn && turn.id !== listed.id)) return;
-    if (turn) this.#unreported = undefined;
-    this.#onTurn?.(turn && listed);
+    const unconfirmed = this.#unconfirmedTurn;
+    if (!unconfirmed) return;
+    if (!turn) this.#onTurn?.(undefined);
+    else if (turn.id === unconfirmed.id) {
+      this.#unconfirmedTurn = undefined;
+      this.#onTurn?.(unconfirmed);
+    }
   }
 
-  /** Loads the chat if it is outdated. Never rejects: `resumeStream` reports errors to the chat. */
-  async update(isOutdated = false): Promise<void> {
-    this.#isOutdated ||= isOutdated;
+  /** Loads the chat as soon as the page is idle. */
+  requestReload(): Promise<void> {
+    this.#isOutdated = true;
+    return this.reloadIfDue();
+  }
+
+  /** Never rejects: `resumeStream` reports errors to the chat. */
+  async reloadIfDue(): Promise<void> {
     if (!this.#isOutdated || this.#isLoading || this.#source.isBusy()) return;
     if (this.signal.aborted) return;
     this.#isOutdated = false;
     this.#isLoading = true;
-    const sends = this.#source.sends();
-    const opened = await this.#source.open(this.signal).catch(() => undefined);
+    const sendCount = this.#source.sendCount();
+    const loaded = await this.#source.open(this.signal).catch(() => undefined);
     this.#isLoading = false;
     if (this.signal.aborted) return;
-    // The page became active during the load, so the result may be outdated. Load again later.
-    if (this.#source.isBusy() || sends !== this.#source.sends()) return this.update(true);
-    const turn = opened?.turn;
-    // An error that the page shows is cleared once the conversation has moved past it.
-    const hasMovedOn = turn
-      ? turn.id !== this.#shownTurn?.id
-      : opened?.messages.at(-1)?.id !== this.#lastId;
-    const keepsError = !opened || this.#source.keepsError(opened);
-    if (!keepsError && this.#shownTurn && hasMovedOn) this.#chat.clearError?.();
-    const hasSeenEnd = this.#shownTurn?.ended && this.#shownTurn.id === turn?.id;
-    // A running turn, a failure not yet shown, or a failed load goes through `resumeStream`.
-    if (opened && (!turn || (turn.ended && (!turn.failed || hasSeenEnd)))) this.show(opened);
+    // The page became active during the load, so the result may be outdated.
+    const isOvertaken = this.#source.isBusy() || sendCount !== this.#source.sendCount();
+    if (isOvertaken) return this.requestReload();
+    if (loaded) this.#clearOutdatedError(loaded);
+    if (loaded && !this.#needsResume(loaded)) this.showChat(loaded);
     else {
-      this.#opened = opened;
-      this.#isResuming = true;
+      this.#resume = { loaded };
       void this.#chat.resumeStream();
     }
-    return this.update();
+    return this.reloadIfDue();
+  }
+
+  /** Clears the error that the page shows, once the conversation has moved past it. */
+  #clearOutdatedError(loaded: OpenedChat): void {
+    const hasMovedOn = loaded.turn
+      ? loaded.turn.id !== this.#shownTurn?.id
+      : loaded.messages.at(-1)?.id !== this.#lastMessageId;
+    const hasEditError = this.#source.carryOverEditError(loaded);
+    if (!hasEditError && this.#shownTurn && hasMovedOn) this.#chat.clearError?.();
+  }
+
+  /** Whether the newest turn is running, or has failed without the page having shown that. */
+  #needsResume({ turn }: OpenedChat): boolean {
+    if (!turn) return false;
+    const hasShownEnd = this.#shownTurn?.ended && this.#shownTurn.id === turn.id;
+    return !turn.ended || (turn.failed && !hasShownEnd);
   }
 
   /** Watches the chat's turns until the follower stops, and triggers a reload when they change. */
@@ -171,17 +186,16 @@ export class ChatFollower {
       try {
         for await (const { items } of this.#source.turns(this.signal)) {
           const turn = items.find(({ ended }) => !ended) ?? items[0];
-          void this.update(
-            turn?.id !== this.#shownTurn?.id || turn?.ended !== this.#shownTurn?.ended,
-          );
-          // An ended turn that the page does not know may be an old one, listed because later turns
-          // were removed. So `onTurn` gets it only after a reload has confirmed it.
-          this.#unreported = turn?.ended && turn.id !== this.#shownTurn?.id ? turn : undefined;
-          if (!this.#unreported) this.#onTurn?.(turn);
+          const isShown = turn?.id === this.#shownTurn?.id;
+          if (!isShown || turn?.ended !== this.#shownTurn?.ended) this.#isOutdated = true;
+          void this.reloadIfDue();
+          // An unknown ended turn may be an old one, listed because later turns were removed.
+          this.#unconfirmedTurn = turn?.ended && !isShown ? turn : undefined;
+          if (!this.#unconfirmedTurn) this.#onTurn?.(turn);
         }
       } catch {
         // The reload fails with the same error, and reports it to the page.
-        void this.update(true);
+        void this.requestReload();
         await waitOrAbort(RETRY_MS, this.signal);
       }
     }

@@ -1,9 +1,9 @@
 /**
- * Helpers for two kinds of content in the AI SDK's chat messages, used on servers and in browsers.
+ * Classifies and marks the content of the AI SDK's chat messages, on servers and in browsers. The
+ * SDK builds a message and its *parts* from a stream of *chunks*.
  *
- * *Additions* are what an application adds to the model's answer: data parts (`data-…`) and message
- * metadata. *Hidden* parts are stored with a message and given to the model, but never sent to a
- * browser. A *chunk* is one value in the stream from which the SDK builds a message and its parts.
+ * An application can add data parts (`data-…`) and metadata to the model's reply. And it can hide
+ * parts: these are stored with a message and given to the model, but never sent to a browser.
  */
 
 interface Typed {
@@ -39,34 +39,8 @@ export function unpacked<Chunk extends Typed>(chunk: Chunk): Chunk[] {
   const { etaskMetadata: values, ...rest } = Object(chunk);
   if (!Array.isArray(values)) return [chunk];
   const metadata = values.map((messageMetadata) => ({ type: "message-metadata", messageMetadata }));
+  // Metadata must lie within its message, so after the chunk that starts it.
   return rest.type === "start" ? [rest, ...metadata] : [...metadata, rest];
-}
-
-/**
- * Whether a retry takes back more than the SDK's `reset-step` chunk can undo. Here `part` is not a
- * part of a message, but the id of a group of stream chunks that a retry discards together.
- * `reset-step` only undoes the last step, which begins at the index `stepStart` of `entries`. It
- * cannot undo metadata, or the replacement of a data part from an earlier step.
- */
-export function outlastsReset(
-  entries: readonly { readonly part: string; readonly chunk: Typed }[],
-  part: string,
-  stepStart: number,
-): boolean {
-  const earlier = new Set(
-    entries.slice(0, Math.max(stepStart, 0)).map(({ chunk }) => keyOf(chunk)),
-  );
-  earlier.delete(undefined);
-  return entries.some(
-    ({ part: each, chunk }) =>
-      each === part && (chunk.type === "message-metadata" || earlier.has(keyOf(chunk))),
-  );
-}
-
-/** The identity of a data part with an id. A later part with the same identity replaces it. */
-function keyOf(chunk: Typed): string | undefined {
-  const { id = null } = Object(chunk);
-  return isData(chunk) && id !== null ? JSON.stringify([chunk.type, id]) : undefined;
 }
 
 /** Whether a chunk or part is a model's reasoning. */

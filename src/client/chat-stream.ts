@@ -5,15 +5,16 @@
  *
  * The worker writes the SDK's `UIMessageChunk`s, plus two types of our own: `etask-child` links a
  * tool call to the child task that executes it, and `etask-piece` carries a slice of a chunk that
- * is too large for one write. Readers feed the stream's events into a `ChatLog`.
+ * is too large for one write.
  *
- * Every event belongs to a *part*: a group of chunks that a `reset` event discards together when
- * the work that wrote them is retried. "Step" has two meanings here: the SDK's `start-step` and
- * `reset-step` refer to one call of the model, while a `step` field names a step of the workflow.
+ * Every event belongs to a *group* (its field `part`), which a `reset` event discards when the work
+ * that wrote it is retried. The SDK's chunks `start-step` and `reset-step` refer to one *model
+ * call*. Any other "step" here is a workflow's.
  */
 
 import type { StreamEvent } from "../task/define/stream.ts";
-import { isAddition, isData, isTransient, outlastsReset, unpacked } from "./chat-parts.ts";
+import { isAddition, isData, isTransient, unpacked } from "./chat-parts.ts";
+import { ToolPreviews } from "./chat-previews.ts";
 
 /** The name of the stream. */
 export const CHAT_STREAM = "chat";
@@ -80,7 +81,7 @@ const PIECE = /.{1,60000}/gsu;
 
 /**
  * The values to write for a chunk: normally only the chunk, or else its JSON in pieces, where
- * `left` counts the pieces that follow. They must be written in order and to the same part.
+ * `left` counts the pieces that follow. They must be written in order and to the same group.
  */
 export function piecesOf(chunk: { readonly type: string }): ChatChunk[] {
   const json = JSON.stringify(chunk);
@@ -102,134 +103,118 @@ export function isResult({ type, preliminary }: ChatChunk): boolean {
   return type.startsWith("tool-output-") && !preliminary;
 }
 
+type LogEntry = { readonly group: string; readonly chunk: ChatChunk };
+
 /**
- * Converts a turn's events, one at a time, into chunks for the SDK. Most chunks pass through
- * unchanged. The text that a child task streams becomes a preliminary output of its tool call.
+ * Converts a turn's events, one at a time, into chunks for the SDK. Most pass through unchanged.
  *
- * The log remembers all chunks in order to handle a reset. If the reset affects only the model's
- * last step, the SDK gets `reset-step` and then the surviving chunks of that step. The SDK cannot
- * undo anything earlier, so in that case the reader must start again.
+ * It remembers all chunks in order to handle a reset, because the SDK can take back only the whole
+ * last model call. Say that call has the chunks `start-step a1 b1 a2`, from the groups a and b. For
+ * a reset of a, the SDK gets `reset-step b1`. If a had a chunk in an earlier call, the reader must
+ * start again.
  */
 export class ChatLog {
-  /** The chunks so far that no reset has discarded, each with its part. */
-  #entries: { readonly part: string; readonly chunk: ChatChunk }[] = [];
-  /** By part: the beginning of a value that is written in pieces. */
-  readonly #pieces = new Map<string, string>();
-  /** By step and part: the text of a child task. */
-  readonly #texts = new Map<string, Map<string, string>>();
-  /** By part: the step of the child task that has written text to it. */
-  readonly #stepsOfParts = new Map<string, string>();
-  /** The parts that have entries. */
-  readonly #parts = new Set<string>();
-  /** By tool call: the step of its child task. */
-  readonly #stepsOfCalls = new Map<unknown, string>();
-  /** By workflow step: the id of the tool call that waits for that step's child task. */
-  readonly #calls = new Map<string, unknown>();
+  /** The chunks so far that no reset has discarded, and their groups. */
+  #entries: LogEntry[] = [];
+  readonly #groups = new Set<string>();
+  /** By group: the pieces so far of a large chunk. */
+  readonly #partialJson = new Map<string, string>();
+  readonly #previews = new ToolPreviews();
+  /** The SDK keeps its `start-step` after a `reset-step`, even if it was discarded here. */
+  #hasSpareCallStart = false;
   /**
-   * Whether the SDK still has a `start-step` that a reset discarded, so the next one is skipped.
+   * Holds back data parts and metadata until the message has started, because the SDK would put
+   * them into another message. `undefined` from then on.
    */
-  #hasEmptyStep = false;
-  /**
-   * Holds back data parts and metadata that arrive before the message's first start chunk, because
-   * the SDK would put them into another message. `undefined` once the message has started.
-   */
-  #beforeStart: { readonly part: string; readonly chunk: ChatChunk }[] | undefined = [];
+  #beforeStart: LogEntry[] | undefined = [];
 
   /** The chunks to send for an event; `undefined` if the reader must start again after a reset. */
   add(event: StreamEvent): ChatChunk[] | undefined {
     if (event.type === "reset") return this.#reset(event.part);
-    const { part, step } = event as { part: string; step?: string };
-    const chunk = this.#joinPieces(part, event.value);
+    const { part: group, step } = event;
+    const chunk = this.#chunkOf(group, event.value);
     if (!chunk) return [];
     // An event without a `step` comes from the turn itself, any other from a child task.
-    if (step === undefined)
-      return unpacked(chunk).flatMap((each) => this.#addToMessage(part, each));
-    const isChildDataPart = isData(chunk) && this.#calls.has(step);
-    return isChildDataPart ? this.#addToMessage(part, chunk) : this.#addText(step, part, chunk);
+    if (step === undefined) return unpacked(chunk).flatMap((each) => this.#append(group, each));
+    if (isData(chunk) && this.#previews.hasCallFor(step)) return this.#append(group, chunk);
+    const isText = chunk.type === "text-delta" || chunk.type === "etask-text";
+    return isText ? this.#previews.addText(step, group, chunk.delta) : [];
   }
 
   /** Adds a chunk to the message itself, and returns what the SDK gets for it. */
-  #addToMessage(part: string, chunk: ChatChunk): ChatChunk[] {
+  #append(group: string, chunk: ChatChunk): ChatChunk[] {
     if (isTransient(chunk)) return [chunk];
-    const early = this.#beforeStart;
-    if (early && isAddition(chunk)) {
-      early.push({ part, chunk });
+    const held = this.#beforeStart;
+    if (held && isAddition(chunk)) {
+      held.push({ group, chunk });
       return [];
     }
-    if (early && chunk.type.includes("start")) {
+    // Any of `start`, `start-step`, `text-start` and so on starts the message.
+    if (held && chunk.type.includes("start")) {
       this.#beforeStart = undefined;
-      return [{ part, chunk }, ...early].flatMap((each) =>
-        this.#addToMessage(each.part, each.chunk),
-      );
+      return [{ group, chunk }, ...held].flatMap((each) => this.#append(each.group, each.chunk));
     }
-    this.#entries.push({ part, chunk });
-    this.#parts.add(part);
-    if (chunk.type === "start-step" && this.#hasEmptyStep) {
-      this.#hasEmptyStep = false;
+    this.#entries.push({ group, chunk });
+    this.#groups.add(group);
+    if (chunk.type === "start-step" && this.#hasSpareCallStart) {
+      this.#hasSpareCallStart = false;
       return [];
     }
     if (chunk.type === "etask-child") {
-      this.#calls.set(String(chunk.step), chunk.toolCallId);
-      this.#stepsOfCalls.set(chunk.toolCallId, String(chunk.step));
-      return this.#preview(String(chunk.step));
+      return this.#previews.addCall(String(chunk.step), chunk.toolCallId);
     }
-    if (isResult(chunk)) this.#calls.delete(this.#stepsOfCalls.get(chunk.toolCallId) ?? "");
+    if (isResult(chunk)) this.#previews.endCall(chunk.toolCallId);
     return [chunk];
   }
 
   /** The chunks that no reset has discarded, from index `from` on, then the preliminary outputs. */
   chunks(from = 0): ChatChunk[] {
-    const own = [...this.#entries.slice(from), ...(this.#beforeStart ?? [])].map(
-      ({ chunk }) => chunk,
-    );
-    const previews = [...this.#calls.keys()].flatMap((step) => this.#preview(step));
-    return [...own.filter(({ type }) => type !== "etask-child"), ...previews];
+    const entries = [...this.#entries.slice(from), ...(this.#beforeStart ?? [])];
+    const chunks = entries.map(({ chunk }) => chunk).filter(({ type }) => type !== "etask-child");
+    return [...chunks, ...this.#previews.all()];
   }
 
   /** Turns a stream value into a chunk; `undefined` if it is no chunk, or more pieces must come. */
-  #joinPieces(part: string, value: unknown): ChatChunk | undefined {
+  #chunkOf(group: string, value: unknown): ChatChunk | undefined {
     if (typeof value === "string") return { type: "etask-text", delta: value };
     const chunk = typeof Object(value).type === "string" ? (value as ChatChunk) : undefined;
     if (chunk?.type !== "etask-piece") return chunk;
-    const json = (this.#pieces.get(part) ?? "") + chunk.text;
-    this.#pieces.set(part, chunk.left ? json : "");
+    const json = (this.#partialJson.get(group) ?? "") + chunk.text;
+    this.#partialJson.set(group, chunk.left ? json : "");
     return chunk.left ? undefined : JSON.parse(json);
   }
 
-  /** Appends a child task's text, and returns the updated preliminary output of its tool call. */
-  #addText(step: string, part: string, { type, delta }: ChatChunk): ChatChunk[] {
-    if (type !== "text-delta" && type !== "etask-text") return [];
-    const texts = this.#texts.get(step) ?? new Map<string, string>();
-    this.#texts.set(step, texts.set(part, (texts.get(part) ?? "") + delta));
-    this.#stepsOfParts.set(part, step);
-    return this.#preview(step);
-  }
-
-  /** The text of a step's child task so far, as a preliminary output of the waiting tool call. */
-  #preview(step: string): ChatChunk[] {
-    const [toolCallId, texts] = [this.#calls.get(step), this.#texts.get(step)];
-    if (toolCallId === undefined || !texts) return [];
-    const output = [...texts.values()].join("");
-    return [{ type: "tool-output-available", toolCallId, output, preliminary: true }];
-  }
-
-  /** Discards a part. Returns the chunks that correct the message, or `undefined` if none can. */
-  #reset(part: string): ChatChunk[] | undefined {
-    this.#pieces.delete(part);
-    this.#beforeStart &&= this.#beforeStart.filter((entry) => entry.part !== part);
-    const step = this.#stepsOfParts.get(part) ?? "";
-    const previews = this.#texts.get(step)?.delete(part) ? this.#preview(step) : [];
-    if (!this.#parts.delete(part)) return previews;
-    const first = this.#entries.findIndex((entry) => entry.part === part);
-    const stepStart = this.#entries.findLastIndex(({ chunk }) => chunk.type === "start-step");
-    const isInLastStep =
-      first >= stepStart && !this.#hasEmptyStep && !outlastsReset(this.#entries, part, stepStart);
-    for (const { part: each, chunk } of this.#entries) {
-      if (each === part && chunk.type === "etask-child") this.#calls.delete(String(chunk.step));
+  /** Discards a group. Returns the chunks that correct the message, or `undefined` if none can. */
+  #reset(group: string): ChatChunk[] | undefined {
+    this.#partialJson.delete(group);
+    this.#beforeStart &&= this.#beforeStart.filter((entry) => entry.group !== group);
+    const previews = this.#previews.dropText(group);
+    if (!this.#groups.delete(group)) return previews;
+    const groupStart = this.#entries.findIndex((entry) => entry.group === group);
+    const callStart = this.#entries.findLastIndex(({ chunk }) => chunk.type === "start-step");
+    const discarded = this.#entries.filter((entry) => entry.group === group);
+    const earlierCalls = this.#entries.slice(0, Math.max(callStart, 0));
+    // With a spare start, the SDK's last call is an empty one, which comes after `callStart`.
+    const isInLastCall = groupStart >= callStart && !this.#hasSpareCallStart;
+    for (const { chunk } of discarded) {
+      if (chunk.type === "etask-child") this.#previews.dropCallFor(String(chunk.step));
     }
-    this.#entries = this.#entries.filter((entry) => entry.part !== part);
-    if (!isInLastStep) return undefined;
-    this.#hasEmptyStep = first === stepStart;
-    return [{ type: "reset-step" }, ...this.chunks(first === stepStart ? first : stepStart + 1)];
+    this.#entries = this.#entries.filter((entry) => entry.group !== group);
+    if (!isInLastCall || hasLastingEffect(discarded, earlierCalls)) return undefined;
+    this.#hasSpareCallStart = groupStart === callStart;
+    const firstToResend = this.#hasSpareCallStart ? callStart : callStart + 1;
+    return [{ type: "reset-step" }, ...this.chunks(firstToResend)];
   }
+}
+
+/**
+ * Whether chunks have done what `reset-step` cannot take back: they have set metadata, or replaced
+ * a data part of an earlier model call, by repeating its type and id.
+ */
+function hasLastingEffect(entries: readonly LogEntry[], earlier: readonly LogEntry[]): boolean {
+  const keyOf = ({ chunk: { type, id = null } }: LogEntry) =>
+    isData({ type }) && id !== null ? [JSON.stringify([type, id])] : [];
+  const earlierKeys = new Set(earlier.flatMap(keyOf));
+  const setsMetadata = entries.some(({ chunk }) => chunk.type === "message-metadata");
+  return setsMetadata || entries.flatMap(keyOf).some((key) => earlierKeys.has(key));
 }

@@ -3,24 +3,15 @@
  * server's `createChatHandler`. It does not import the SDK.
  *
  * When the user sends a message, the transport posts it, and the server starts a *turn*: the
- * workflow that answers the message. The transport then opens a *view* (`TurnView`), which reads
- * the turn's stream and passes the chunks to the SDK. If the turn pauses for an approval or a
- * browser tool, the view closes the SDK's stream. The SDK later sends the *answers*, and a new view
- * continues.
+ * workflow that replies to the message. A reader (`TurnView`) then passes the turn's chunks to the
+ * SDK. If the turn pauses for an approval or a browser tool, the reader closes the SDK's stream.
+ * The SDK later sends these *answers*, and a new reader continues.
  *
- * `follow` adds a *follower* (`ChatFollower`), which reloads the chat when it changes on the
- * server. All state of a chat is in its *activity* (`ChatActivity`), which outlives this object
- * because a component may create a new transport in each render.
+ * `follow` adds a `ChatFollower`, which reloads the chat when it changes on the server. A component
+ * may create a new transport in each render, so all that is known of a chat is in its
+ * `ClientState`, which outlives this object.
  */
 
-import {
-  activitiesOf,
-  type ChatActivity,
-  createActivity,
-  type DurableChatOptions,
-  senderOf,
-  shareActivity,
-} from "./chat-activity.ts";
 import { ChatFollower, type FollowChatOptions, type FollowedChat } from "./chat-follower.ts";
 import {
   askChat,
@@ -29,7 +20,21 @@ import {
   type OpenedChat,
   type StartedTurn,
 } from "./chat-requests.ts";
-import { answersIn, CHAT_CHANGED, hasOutput, type PageAnswer, rewriteOf } from "./chat-sends.ts";
+import {
+  answersIn,
+  CHAT_CHANGED,
+  hasNewOutput,
+  type PageAnswer,
+  rewriteRequest,
+} from "./chat-sends.ts";
+import {
+  type ClientState,
+  createClientState,
+  type DurableChatOptions,
+  registerState,
+  stateOfSender,
+  statesOfChat,
+} from "./chat-state.ts";
 import { CHAT_STREAM, type ChatChunk } from "./chat-stream.ts";
 import { TURN_FAILED, TurnView } from "./chat-turn.ts";
 import { checkClientOptions } from "./events.ts";
@@ -59,6 +64,7 @@ export interface SendCall extends ChatCall {
  * in for it, being assignable to any type.
  */
 type ChunkStream = ReadableStream<never>;
+type Message = SendCall["messages"][number];
 
 const TOO_LATE = "The assistant no longer waits for this answer.";
 const NOT_SHOWN =
@@ -76,7 +82,7 @@ export class DurableChatTransport {
   /** For the SDK: a resumed turn starts from its beginning. */
   readonly resumeStreamIsReplay = true;
   readonly #options: DurableChatOptions;
-  readonly #chats = new Map<string, ChatActivity>();
+  readonly #states = new Map<string, ClientState>();
 
   constructor(options: DurableChatOptions) {
     if (typeof options?.api !== "string") {
@@ -93,248 +99,235 @@ export class DurableChatTransport {
   follow(chat: FollowedChat, options: FollowChatOptions = {}): () => void {
     checkClientOptions("follow", options, ["onTurn"]);
     const chatId = chat.id;
-    const activity = this.#adopt(chatId);
-    activity.follower?.stop();
-    if (Array.isArray(chat.messages)) activity.shown.addMessages(chat.messages);
+    const state = this.#adopt(chatId);
+    state.follower?.stop();
+    if (Array.isArray(chat.messages)) state.history.addMessages(chat.messages);
     const source = {
       open: (abortSignal: AbortSignal) => this.#open({ chatId, abortSignal }),
       turns: (signal: AbortSignal) =>
-        followTasks(this.#options.api, this.#tokens({ chatId }, signal), { limit: 3, signal }),
-      isBusy: () => activity.busy.size > 0,
-      sends: () => activity.sends,
-      onShown: (opened: OpenedChat) => activity.shown.load(opened),
-      keepsError: ({ turn }: OpenedChat) => {
-        const errorText = activity.editError;
-        activity.editError = undefined;
-        if (errorText && turn?.ended === false) activity.refusal = { turn: turn.id, errorText };
+        followTasks(this.#options.api, this.#tokenSource({ chatId }, signal), { limit: 3, signal }),
+      isBusy: () => state.busyMarkers.size > 0,
+      sendCount: () => state.sendCount,
+      onShown: (opened: OpenedChat) => state.history.load(opened),
+      carryOverEditError: ({ turn }: OpenedChat) => {
+        const errorText = state.editError;
+        state.editError = undefined;
+        if (errorText && turn?.ended === false) state.errorToRepeat = { turn: turn.id, errorText };
         return errorText !== undefined;
       },
     };
     const follower = new ChatFollower(chat, source, options);
-    activity.follower = follower;
+    state.follower = follower;
     return () => {
       follower.stop();
-      if (activity.follower === follower) activity.follower = undefined;
+      if (state.follower === follower) state.follower = undefined;
     };
   }
 
   /** Cancels the chat's turn, which keeps its text. The `stop` of `useChat` only disconnects. */
   async stop(chatId: string): Promise<void> {
-    const own = this.#chats.get(chatId);
-    await Promise.allSettled((own ? [own] : activitiesOf(chatId)).map(({ lastSend }) => lastSend));
+    const state = this.#states.get(chatId);
+    const states = state ? [state] : statesOfChat(chatId);
+    await Promise.allSettled(states.map(({ lastSend }) => lastSend));
     await this.#request({ chatId }, "stop", { body: {} });
   }
 
   /** For the SDK: sends the last message, or the answers to approvals and browser tools. */
   async sendMessages(call: SendCall): Promise<ChunkStream> {
     const { chatId, messages, messageId } = call;
-    const sender = senderOf(chatId, this.#options, messages, this.#chats.get(chatId));
-    const activity = this.#adopt(chatId, sender);
+    const sender = stateOfSender(chatId, this.#options, messages, this.#states.get(chatId));
+    const state = this.#adopt(chatId, sender);
     const message = messages.find(({ id }) => id === messageId) ?? messages.at(-1);
-    const { lastView, answered } = activity;
-    const answers = message?.role === "assistant" && answersIn(message, lastView?.calls, answered);
-    activity.sends += 1;
-    activity.refusal = undefined;
-    activity.editError = undefined;
-    activity.shown.addMessages(messages);
-    if (message) activity.sent.add(message);
-    // Stop the previous view, except when sending a tool's output: if the server refuses the
-    // output, that view must still be reading to notice an output from another tab.
-    if (!answers || !hasOutput(answers)) this.#leaveClosedView(activity);
-    const sent = this.#whileBusy(activity, () =>
-      answers ? this.#answer(call, answers) : this.#send(call, message),
+    const { lastReader, serverAnswers } = state;
+    const isReply = message?.role === "assistant";
+    const answers = isReply && answersIn(message, lastReader?.calls, serverAnswers);
+    state.sendCount += 1;
+    state.errorToRepeat = undefined;
+    state.editError = undefined;
+    state.history.addMessages(messages);
+    if (message) state.sentMessages.add(message);
+    // Stop the previous reader, except when sending a tool's output: if the server refuses the
+    // output, that reader must still be reading to notice an output from another tab.
+    if (!answers || !hasNewOutput(answers)) this.#stopWatchingReader(state);
+    const stream = this.#whileBusy(state, () =>
+      answers ? this.#sendAnswers(call, answers) : this.#sendUserMessage(call, message),
     );
-    activity.lastSend = sent;
-    return sent;
+    state.lastSend = stream;
+    return stream;
   }
 
   /** For the SDK: the turn that is in progress, from its beginning. */
   reconnectToStream(call: ChatCall): Promise<ChunkStream | null> {
-    const resuming = activitiesOf(call.chatId).find(({ follower }) => follower?.isResuming);
-    const activity = this.#adopt(call.chatId, resuming);
-    const { sends, follower } = activity;
-    this.#leaveClosedView(activity);
-    return this.#whileBusy(activity, async () => {
-      const opened = follower?.takeOpened() ?? (await this.#open(call));
+    const resuming = statesOfChat(call.chatId).find(({ follower }) => follower?.isResuming);
+    const state = this.#adopt(call.chatId, resuming);
+    const { sendCount, follower } = state;
+    this.#stopWatchingReader(state);
+    return this.#whileBusy(state, async () => {
+      const opened = follower?.takeLoadedChat() ?? (await this.#open(call));
       // A message was sent during the load, and that send shows its own turn.
-      if (sends !== activity.sends) return null;
-      activity.follower?.show(opened);
+      if (sendCount !== state.sendCount) return null;
+      state.follower?.showChat(opened);
       const { token, turn } = opened;
       if (turn?.failed) throw new Error(TURN_FAILED);
-      return !turn || turn.ended
-        ? null
-        : this.#openView(call, { token, id: turn.id }, turn.answered);
+      if (!turn || turn.ended) return null;
+      return this.#startReader(call, { token, id: turn.id }, turn.answered);
     });
   }
 
   /** Sends a new, edited or regenerated user message, and returns the stream of its turn. */
-  async #send(call: SendCall, message: { id: string } | undefined): Promise<ChunkStream> {
-    const activity = this.#activity(call.chatId);
-    const regenerates = call.trigger === "regenerate-message";
-    const rewrites = regenerates || call.messageId !== undefined;
-    // The SDK has removed the later messages. An answer that is still streaming would reappear.
-    if (rewrites) activity.lastView?.disconnect();
+  async #sendUserMessage(call: SendCall, message: Message | undefined): Promise<ChunkStream> {
+    const state = this.#stateOf(call.chatId);
+    const kind = call.trigger === "regenerate-message" ? "regenerate" : "edit";
+    const rewrites = kind === "regenerate" || call.messageId !== undefined;
+    // The SDK has removed the later messages. A reply that is still streaming would reappear.
+    if (rewrites) state.lastReader?.disconnect();
     try {
       const { action, ...rewrite } = rewrites
-        ? rewriteOf(await this.#openForEdit(call, message), message?.id, regenerates)
+        ? rewriteRequest(await this.#openForEdit(call, message), message?.id, kind)
         : { action: "send" };
       const body = { message, body: call.body, ...rewrite };
       const turn = await this.#request<StartedTurn>(call, action, { body });
-      if (message) activity.shown.addQuestion(message.id);
-      return this.#openView(call, turn, []);
+      if (message) state.history.addQuestion(message.id);
+      return this.#startReader(call, turn, []);
     } catch (error) {
-      if (rewrites && error instanceof FollowError) activity.editError = error.message;
-      this.#recover(call, error, rewrites);
+      if (rewrites && error instanceof FollowError) state.editError = error.message;
+      this.#reloadAfterError(call, error, rewrites);
       throw error;
     }
   }
 
-  /**
-   * Loads the chat before an edit, which deletes everything after `message`.
-   *
-   * @throws FollowError if that would delete messages that the user has not been shown.
-   */
-  async #openForEdit(call: SendCall, message: { id: string } | undefined): Promise<OpenedChat> {
-    const { shown, follower } = this.#activity(call.chatId);
+  /** Loads the chat before an edit. Throws if that would delete messages that were not shown. */
+  async #openForEdit(call: SendCall, message: Message | undefined): Promise<OpenedChat> {
+    const { history, follower } = this.#stateOf(call.chatId);
     const opened = await this.#open(call);
-    if (!message || shown.covers(opened, message.id)) return opened;
+    if (!message || history.coversEditOf(message.id, opened)) return opened;
     throw new FollowError(409, follower ? CHAT_CHANGED : NOT_SHOWN);
   }
 
   /** Sends approvals and tool outputs to the waiting turn, and returns the rest of its stream. */
-  async #answer(call: SendCall, answers: readonly PageAnswer[]): Promise<ChunkStream> {
+  async #sendAnswers(call: SendCall, answers: readonly PageAnswer[]): Promise<ChunkStream> {
     const { token, turn } = await this.#open(call);
     try {
       if (!turn) throw new FollowError(404, TOO_LATE);
-      for (const { fields } of answers.filter((answer) => answer.fields)) {
-        // 409: another answer came first, and the stream will show that one.
-        await this.#request(call, "answer", { body: { turn: turn.id, ...fields } }).catch(
-          (error) => {
-            if (error.status !== 409) throw error;
-          },
-        );
+      for (const answer of answers.filter(({ isNew }) => isNew)) {
+        const body = { turn: turn.id, ...answer.body };
+        await this.#request(call, "answer", { body }).catch((error) => {
+          // 409: another answer came first, and the stream will show that one.
+          if (error.status !== 409) throw error;
+        });
       }
     } catch (error) {
       // Showing the turn again would run `onToolCall` again, whose output would be refused again.
-      if (!hasOutput(answers) || !turn) this.#recover(call, error, true);
+      if (!hasNewOutput(answers) || !turn) this.#reloadAfterError(call, error, true);
       throw error;
     }
-    this.#leaveClosedView(this.#activity(call.chatId));
-    const own = answers.map(({ chunk }) => chunk);
-    return this.#openView(call, { token, id: turn.id }, turn.answered, own);
+    this.#stopWatchingReader(this.#stateOf(call.chatId));
+    const justSent = answers.map(({ chunk }) => chunk);
+    return this.#startReader(call, { token, id: turn.id }, turn.answered, justSent);
   }
 
   /**
    * After a failed request, has the follower reload the chat if it is outdated or has a running
    * turn. In the latter case the error is kept, to be reported again after the turn's chunks.
    */
-  #recover(call: ChatCall, error: unknown, isOutdated: boolean): void {
-    const activity = this.#activity(call.chatId);
-    const turn = activity.follower?.openTurn;
-    if (turn && error instanceof Error) activity.refusal = { turn, errorText: error.message };
-    if (turn || isOutdated) void activity.follower?.update(true);
+  #reloadAfterError(call: ChatCall, error: unknown, isOutdated: boolean): void {
+    const state = this.#stateOf(call.chatId);
+    const turn = state.follower?.runningTurnId;
+    if (turn && error instanceof Error) state.errorToRepeat = { turn, errorText: error.message };
+    if (turn || isOutdated) void state.follower?.requestReload();
   }
 
-  /**
-   * Starts reading a turn, and returns the stream for the SDK. `answered` are the answers that the
-   * server already had, and `own` are those that this browser has just sent.
-   */
-  #openView(
+  /** Starts reading a turn, and returns the stream for the SDK. */
+  #startReader(
     call: ChatCall,
-    turn: StartedTurn,
-    answered: readonly ChatChunk[],
-    own: readonly ChatChunk[] = [],
+    { id, token }: StartedTurn,
+    serverAnswers: readonly ChatChunk[],
+    justSent: readonly ChatChunk[] = [],
   ) {
-    const activity = this.#activity(call.chatId);
-    const { id, token } = turn;
+    const state = this.#stateOf(call.chatId);
     const reading = new AbortController();
     const { signal } = reading;
     const disconnect = () => reading.abort();
-    for (const end of [call.abortSignal, activity.follower?.signal]) {
+    for (const end of [call.abortSignal, state.follower?.signal]) {
       if (end?.aborted) disconnect();
       end?.addEventListener("abort", disconnect, { signal });
     }
-    activity.busy.add(reading);
-    activity.shown.addTurn(id);
-    activity.answered = [...own, ...answered];
-    activity.follower?.know(id, false);
-    const tokens = this.#tokens(call, signal, token);
+    state.busyMarkers.add(reading);
+    state.history.addTurn(id);
+    state.serverAnswers = [...justSent, ...serverAnswers];
+    state.follower?.setShownTurn(id, false);
+    const tokens = this.#tokenSource(call, signal, token);
     const query = { stream: CHAT_STREAM, id };
-    activity.lastView = new TurnView({
+    state.lastReader = new TurnView({
       // Unlike `followStream`, this does not start over after lost events: the chat is reloaded.
       events: readerOfFrames(() => subscribe(this.#options.api, tokens, query, { signal })),
-      answered: activity.answered,
-      own,
-      shownParts: activity.lastView?.addingParts,
+      answered: state.serverAnswers,
+      own: justSent,
+      previousGroupsWithData: state.lastReader?.groupsWithData,
       disconnect,
-      isFollowed: () => activity.follower !== undefined,
+      isFollowed: () => state.follower !== undefined,
       lastChunks: () => {
-        const { refusal } = activity;
-        activity.refusal = undefined;
-        return refusal?.turn === id ? [{ type: "error", errorText: refusal.errorText }] : [];
+        const error = state.errorToRepeat;
+        state.errorToRepeat = undefined;
+        return error?.turn === id ? [{ type: "error", errorText: error.errorText }] : [];
       },
-      onClosed: () => this.#release(activity, reading),
-      onOutdated: (hasEnded) => {
-        if (hasEnded) activity.follower?.know(id, true);
-        void activity.follower?.update(true);
+      onClosed: () => this.#removeBusyMarker(state, reading),
+      onOutdated: (hasShownEnd) => {
+        if (hasShownEnd) state.follower?.setShownTurn(id, true);
+        void state.follower?.requestReload();
       },
     });
-    return activity.lastView.stream as ChunkStream;
+    return state.lastReader.stream as ChunkStream;
   }
 
-  /** Disconnects the last view if it has closed the SDK's stream and only watches for changes. */
-  #leaveClosedView({ lastView }: ChatActivity): void {
-    if (lastView?.isClosed) lastView.disconnect();
+  /** Disconnects the last reader if it has closed the SDK's stream and only watches for changes. */
+  #stopWatchingReader({ lastReader }: ClientState): void {
+    if (lastReader?.isClosed) lastReader.disconnect();
   }
 
   /** Runs `work` with the chat marked as busy, which postpones the follower's reloads. */
-  async #whileBusy<Result>(activity: ChatActivity, work: () => Promise<Result>): Promise<Result> {
-    const token = {};
-    activity.busy.add(token);
+  async #whileBusy<Result>(state: ClientState, work: () => Promise<Result>): Promise<Result> {
+    const marker = {};
+    state.busyMarkers.add(marker);
     try {
       return await work();
     } finally {
-      this.#release(activity, token);
+      this.#removeBusyMarker(state, marker);
     }
   }
 
-  /** Removes one busy marker, and lets the follower make a postponed reload. */
-  #release(activity: ChatActivity, token: object): void {
-    if (activity.busy.delete(token)) void activity.follower?.update();
+  #removeBusyMarker(state: ClientState, marker: object): void {
+    if (state.busyMarkers.delete(marker)) void state.follower?.reloadIfDue();
   }
 
-  #activity(chatId: string): ChatActivity {
-    return this.#chats.get(chatId) ?? this.#adopt(chatId);
+  #stateOf(chatId: string): ClientState {
+    return this.#states.get(chatId) ?? this.#adopt(chatId);
   }
 
   /** Makes this the chat's transport. `found` may come from the transport of an earlier render. */
-  #adopt(chatId: string, found = this.#chats.get(chatId)): ChatActivity {
-    const activity = found ?? createActivity(chatId, this.#options);
-    activity.options = this.#options;
-    this.#chats.set(chatId, activity);
-    shareActivity(activity);
-    return activity;
+  #adopt(chatId: string, found = this.#states.get(chatId)): ClientState {
+    const state = found ?? createClientState(chatId, this.#options);
+    state.options = this.#options;
+    this.#states.set(chatId, state);
+    registerState(state);
+    return state;
   }
 
-  /**
-   * Returns a function that supplies feed tokens: `first` if given, and then new ones from the
-   * server, which runs `authorize` again for each.
-   */
-  #tokens(call: ChatCall, signal: AbortSignal, first?: string): () => Promise<string> {
+  /** Supplies feed tokens: `first`, and then new ones, for each of which `authorize` runs again. */
+  #tokenSource(call: ChatCall, signal: AbortSignal, first?: string): () => Promise<string> {
     const unused = first === undefined ? [] : [first];
     return async () =>
       unused.pop() ?? (await this.#request<StartedTurn>(call, "token", { signal })).token;
   }
 
-  /** Loads the chat's messages and its newest turn. */
   #open(call: ChatCall): Promise<OpenedChat> {
     return this.#request(call, "open", { signal: call.abortSignal });
   }
 
   async #request<Answer>(call: ChatCall, action: string, request: Partial<ChatRequest>) {
-    const { api, headers } = this.#chats.get(call.chatId)?.options ?? this.#options;
-    const own = typeof headers === "function" ? await headers() : headers;
+    const { api, headers } = this.#states.get(call.chatId)?.options ?? this.#options;
+    const configured = typeof headers === "function" ? await headers() : headers;
     const query = { chat: call.chatId, action };
-    return askChat<Answer>(api, { ...request, query, headers: [own, call.headers] });
+    return askChat<Answer>(api, { ...request, query, headers: [configured, call.headers] });
   }
 }

@@ -1,21 +1,23 @@
 /**
- * Reads the stream of one *turn*, the task that answers a user's message, and passes its chunks to
- * the AI SDK's `useChat` in the browser ("the page").
+ * Reads the stream of one *turn*, the task that replies to a user's message, and passes its chunks
+ * to the AI SDK's `useChat` in the browser ("the page"). A turn may pause for *answers*: approvals,
+ * and outputs of browser tools. With one approval, it goes like this:
  *
- * Normally a `TurnView` forwards chunks until the turn ends. If the turn pauses for an *answer*,
- * which is an approval or a browser tool's output, the view closes the page's stream so that the
- * SDK can collect the answer. If the chat is followed, the view keeps reading to notice an answer
- * from another tab. After the page has answered, a new view reads the turn from its start, and
- * skips everything up to that pause, because the page already shows it.
+ * 1. A reader is `forwarding` chunks. At the pause it closes the page's stream, so that the SDK can
+ *    collect the answer.
+ * 2. If a `ChatFollower` keeps the chat in sync, the reader goes on `watching`, to notice an answer
+ *    from another tab.
+ * 3. The page sends its answer. A new reader begins at the turn's start, is `skipping` up to that
+ *    pause, which the page already shows, and then forwards the rest.
  *
- * A *part* of the stream is a group of chunks that a `reset` event discards when work is retried.
+ * A *group* (an event's `part`) is the chunks that a `reset` event discards when work is retried.
  */
 
 import { OpenCalls } from "./chat-calls.ts";
 import { isAddition } from "./chat-parts.ts";
 import { browserCallsIn, type ChatChunk, ChatLog, isResult, subjectOf } from "./chat-stream.ts";
 import { waitOrAbort } from "./events.ts";
-import type { StreamReader } from "./follow-task.ts";
+import type { StreamEvent, StreamReader } from "./follow-task.ts";
 
 /** A generic message, because the server never sends the text of a task's error to a browser. */
 export const TURN_FAILED = "The assistant could not finish its answer. Try again.";
@@ -31,16 +33,16 @@ export interface TurnReading {
   readonly answered: readonly ChatChunk[];
   /** The answers that the page has just given. It already shows the turn up to their pause. */
   readonly own: readonly ChatChunk[];
-  /** The previous view's `addingParts`, to detect a reset that happened between the two views. */
-  readonly shownParts?: ReadonlySet<string> | undefined;
-  /** Whether a `ChatFollower` reloads the chat when the page is outdated. */
+  /** The previous reader's `groupsWithData`, to detect a reset between the two readers. */
+  readonly previousGroupsWithData?: ReadonlySet<string> | undefined;
+  /** Whether the chat has a `ChatFollower`, which reloads it when the page is outdated. */
   isFollowed(): boolean;
   /** What the page gets after all other chunks. */
   lastChunks(): readonly ChatChunk[];
   /** The page gets no more chunks, and the chat may be loaded again. */
   onClosed(): void;
   /** The turn has ended, or has changed in a way that only a reload can show. */
-  onOutdated(hasEnded: boolean): void;
+  onOutdated(hasShownEnd: boolean): void;
   /** Ends `events`. */
   disconnect(): void;
 }
@@ -50,39 +52,38 @@ export class TurnView {
   readonly stream: ReadableStream<ChatChunk>;
   /** The turn's tool calls that have no result yet. */
   readonly calls: OpenCalls = new OpenCalls();
-  /** The parts of the stream whose data parts or metadata the page shows. */
-  readonly addingParts: Set<string> = new Set();
-  readonly #reading: TurnReading;
+  /** The groups whose data parts or metadata the page shows. */
+  readonly groupsWithData: Set<string> = new Set();
+  readonly #options: TurnReading;
   /** The answers that the server is known to have, by the id of their approval or tool call. */
-  readonly #answered: Map<unknown, ChatChunk>;
-  /** The approvals and outputs that were requested, and are not in the stream so far. */
-  readonly #unanswered = new Set<unknown>();
+  readonly #knownAnswers: Map<unknown, ChatChunk>;
+  /** The ids of the approvals and tool calls whose answers have not appeared in the stream yet. */
+  readonly #awaitedIds = new Set<unknown>();
   /** The controller of `stream`; `undefined` once that stream is closed or cancelled. */
   #controller: ReadableStreamDefaultController<ChatChunk> | undefined;
   /** The chunks that the next `#flush` passes to the page. */
   #batch: ChatChunk[] = [];
-  /** True until the view reaches the pause that the page has just answered. */
   #isSkipping: boolean;
 
-  constructor(reading: TurnReading) {
-    this.#reading = reading;
-    this.#answered = new Map(reading.answered.map((chunk) => [subjectOf(chunk), chunk]));
-    this.#isSkipping = reading.own.length > 0;
+  constructor(options: TurnReading) {
+    this.#options = options;
+    this.#knownAnswers = new Map(options.answered.map((chunk) => [subjectOf(chunk), chunk]));
+    this.#isSkipping = options.own.length > 0;
     this.stream = new ReadableStream({
       start: (page) => {
         this.#controller = page;
       },
       cancel: () => {
         this.#controller = undefined;
-        reading.disconnect();
+        options.disconnect();
       },
     });
     void this.#read()
       .catch((error) => this.#fail(error))
       .finally(() => {
         this.#close([INTERRUPTED]);
-        reading.disconnect();
-        reading.onClosed();
+        options.disconnect();
+        options.onClosed();
       });
   }
 
@@ -92,95 +93,103 @@ export class TurnView {
   }
 
   disconnect(): void {
-    this.#reading.disconnect();
+    this.#options.disconnect();
+  }
+
+  get #mode(): "skipping" | "forwarding" | "watching" {
+    if (this.isClosed) return "watching";
+    return this.#isSkipping ? "skipping" : "forwarding";
   }
 
   async #read(): Promise<void> {
-    const { events, isFollowed, onOutdated } = this.#reading;
+    const { events, isFollowed, onOutdated } = this.#options;
     const log = new ChatLog();
     for await (const event of events) {
       const chunks = log.add(event);
-      // No chunks: a reset has discarded more than the SDK can take back.
-      if (!chunks && this.#controller && !this.#isSkipping)
-        return this.#fail(new Error(OUTDATED), true);
-      // A reset after the page's stream has closed needs a reload. It happens when one tool fails
-      // while another waits: the failed tool's data parts are discarded during the wait.
-      if (!this.#controller && event.type === "reset" && chunks?.length !== 0)
-        return onOutdated(false);
-      if (this.#controller && event.type === "reset") this.addingParts.delete(event.part);
-      else if (this.#controller && chunks?.some(isAddition)) this.addingParts.add(event.part);
-      const wasSkipping = this.#isSkipping;
-      for (const chunk of chunks ?? []) {
-        if (this.#controller) this.#show(chunk);
-        else if (this.#isAnswer(chunk) && !this.#answered.has(subjectOf(chunk))) {
-          return onOutdated(false);
-        }
-      }
-      if (wasSkipping && !this.#isSkipping && this.#hasMissedReset()) return onOutdated(false);
-      if (!this.#controller && !isFollowed()) return;
+      // A reset has discarded more than the SDK can take back.
+      if (!chunks && this.#mode === "forwarding") return this.#fail(new Error(OUTDATED), true);
+      if (this.#handle(event, chunks) === "outdated") return onOutdated(false);
+      if (this.#mode === "watching" && !isFollowed()) return;
     }
     if (!events.ended) return;
     const hasFailed = events.ended === "failed" || events.ended === "expired";
-    const isShown = this.#controller !== undefined;
+    const showsEnd = !this.isClosed;
     if (events.ended === "succeeded") this.#close([]);
     if (hasFailed) this.#close([{ type: "error", errorText: TURN_FAILED }]);
-    onOutdated(isShown);
+    onOutdated(showsEnd);
   }
 
-  /** Whether the page answered so quickly that the previous view missed the reset of a part. */
+  /** Handles the chunks of one event, and returns whether the page is still up to date. */
+  #handle(event: StreamEvent, chunks: ChatChunk[] | undefined): "current" | "outdated" {
+    if (this.#mode === "watching") {
+      // This happens when one tool fails while another waits: its data parts are discarded.
+      if (event.type === "reset" && chunks?.length !== 0) return "outdated";
+    } else if (event.type === "reset") this.groupsWithData.delete(event.part);
+    else if (chunks?.some(isAddition)) this.groupsWithData.add(event.part);
+    const wasSkipping = this.#isSkipping;
+    for (const chunk of chunks ?? []) {
+      // A pause among these chunks may close the page's stream.
+      if (this.#mode !== "watching") this.#process(chunk);
+      else if (this.#isAnswer(chunk) && !this.#knownAnswers.has(subjectOf(chunk)))
+        return "outdated";
+    }
+    const hasReachedPause = wasSkipping && !this.#isSkipping;
+    return hasReachedPause && this.#hasMissedReset() ? "outdated" : "current";
+  }
+
+  /** Whether the page answered so quickly that the previous reader missed the reset of a group. */
   #hasMissedReset(): boolean {
-    const { shownParts = [], isFollowed } = this.#reading;
-    return isFollowed() && [...shownParts].some((part) => !this.addingParts.has(part));
+    const { previousGroupsWithData: previous = [], isFollowed } = this.#options;
+    return isFollowed() && [...previous].some((group) => !this.groupsWithData.has(group));
   }
 
   #isAnswer(chunk: ChatChunk): boolean {
-    const isOutput = isResult(chunk) && this.#unanswered.has(chunk.toolCallId);
+    const isOutput = isResult(chunk) && this.#awaitedIds.has(chunk.toolCallId);
     return isOutput || chunk.type === "tool-approval-response";
   }
 
   /** Tracks which answers are outstanding, and forwards a chunk unless it is being skipped. */
-  #show(chunk: ChatChunk): void {
-    if (chunk.type === "tool-approval-request") this.#unanswered.add(chunk.approvalId);
-    if (this.#isAnswer(chunk)) this.#unanswered.delete(subjectOf(chunk));
-    const asked = browserCallsIn(chunk).map(({ toolCallId }) => toolCallId);
-    for (const id of asked) this.#unanswered.add(id);
-    const isNew = !this.#isSkipping;
-    for (const each of this.calls.add(chunk)) if (isNew) this.#send(each);
-    // A `finish` chunk marks a pause or the end. Skipping ends at the pause just answered.
+  #process(chunk: ChatChunk): void {
+    if (chunk.type === "tool-approval-request") this.#awaitedIds.add(chunk.approvalId);
+    if (this.#isAnswer(chunk)) this.#awaitedIds.delete(subjectOf(chunk));
+    const browserCallIds = browserCallsIn(chunk).map(({ toolCallId }) => toolCallId);
+    for (const id of browserCallIds) this.#awaitedIds.add(id);
+    const isForwarded = !this.#isSkipping;
+    for (const each of this.calls.add(chunk)) if (isForwarded) this.#enqueue(each);
+    // A `finish` chunk marks a pause or the end.
     if (chunk.type !== "finish") return;
-    if (this.#reading.own.some((each) => this.#unanswered.has(subjectOf(each))))
-      this.#isSkipping = false;
+    const isAnsweredPause = this.#options.own.some((each) => this.#awaitedIds.has(subjectOf(each)));
+    if (isAnsweredPause) this.#isSkipping = false;
     if (this.#isSkipping) return;
-    if (isNew && asked.length > 0) void this.#requestOutputs(asked);
-    else this.#pause([]);
+    if (isForwarded && browserCallIds.length > 0) void this.#requestOutputs(browserCallIds);
+    else this.#closeIfWaiting([]);
   }
 
   /** Lets the page run the browser tools that a pause requests, unless their outputs exist. */
   async #requestOutputs(toolCallIds: readonly string[]): Promise<void> {
     // Yield first: in a replay, outputs that another tab has sent may be the very next events.
     await waitOrAbort(0);
-    const open = toolCallIds.filter((id) => this.#unanswered.has(id));
-    if (open.length > 0) this.#pause(open.filter((id) => !this.#answered.has(id)));
+    const open = toolCallIds.filter((id) => this.#awaitedIds.has(id));
+    if (open.length > 0) this.#closeIfWaiting(open.filter((id) => !this.#knownAnswers.has(id)));
   }
 
   /**
-   * If any answer is still missing, closes the page's stream, ending it with the known answers and
-   * with the chunks that make the SDK run the given tool calls.
+   * Closes the page's stream if an answer is still missing. Say the turn waits for the calls a and
+   * b, and the server has a's output. Then the stream ends with that output, and with the chunk
+   * that makes the SDK run b.
    */
-  #pause(toolCallIds: readonly string[]): void {
-    const answers = [...this.#unanswered].flatMap((id) => this.#answered.get(id) ?? []);
-    if (answers.length === this.#unanswered.size) return;
-    const hasCalls = [...this.#unanswered].some((id) => this.calls.request(id));
-    const requests = toolCallIds.flatMap((id) => this.calls.request(id) ?? []);
-    this.#close([...answers, ...(hasCalls ? this.calls.denials() : []), ...requests]);
+  #closeIfWaiting(callIdsToRun: readonly string[]): void {
+    const answers = [...this.#awaitedIds].flatMap((id) => this.#knownAnswers.get(id) ?? []);
+    if (answers.length === this.#awaitedIds.size) return;
+    const hasCalls = [...this.#awaitedIds].some((id) => this.calls.request(id));
+    const callsToRun = callIdsToRun.flatMap((id) => this.calls.request(id) ?? []);
+    this.#close([...answers, ...(hasCalls ? this.calls.denials() : []), ...callsToRun]);
     // While tool calls are open, allow no reload: it would drop unsent outputs and rerun the calls.
-    if (!hasCalls) this.#reading.onClosed();
+    if (!hasCalls) this.#options.onClosed();
   }
 
-  /**
-   * Queues a chunk. Deltas that arrive together are merged, so a replay does not render each word.
-   */
-  #send(chunk: ChatChunk): void {
+  /** Merges deltas that arrive together, so that a replay does not render each word. */
+  #enqueue(chunk: ChatChunk): void {
     const last = this.#batch.at(-1);
     if (!last) void waitOrAbort(0).then(() => this.#flush());
     const isDelta = chunk.type === "text-delta" || chunk.type === "reasoning-delta";
@@ -196,7 +205,7 @@ export class TurnView {
 
   /** Sends the queued chunks and `last`, and closes the page's stream. */
   #close(last: readonly ChatChunk[]): void {
-    this.#batch.push(...last, ...(this.#controller ? this.#reading.lastChunks() : []));
+    this.#batch.push(...last, ...(this.#controller ? this.#options.lastChunks() : []));
     this.#flush();
     this.#controller?.close();
     this.#controller = undefined;
@@ -208,7 +217,7 @@ export class TurnView {
    */
   #fail(error: Error & { status?: number }, isOutdated = false): void {
     const canReload = isOutdated || error.status === 404 || error.status === 410;
-    if (canReload && this.#reading.isFollowed()) this.#reading.onOutdated(false);
+    if (canReload && this.#options.isFollowed()) this.#options.onOutdated(false);
     else this.#close([{ type: "error", errorText: error.message }]);
   }
 }

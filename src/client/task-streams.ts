@@ -51,9 +51,7 @@ class Refused extends Error {
 /** The followers of one address. */
 class TaskStreams {
   readonly #url: string;
-  /**
-   * Each follower's last value as JSON. A new connection sends that value again, which is dropped.
-   */
+  /** Each follower's last value as JSON. A new connection repeats that value, which is dropped. */
   readonly #followers = new Map<Follower, string>();
   #stop = new AbortController();
   #isJoining = false;
