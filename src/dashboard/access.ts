@@ -45,11 +45,13 @@ export interface Visitor {
  */
 export function visitorOf(granted: Granted | false): Visitor {
   if (granted === false) return { rights: new Set(), user: undefined };
-  const given = typeof granted === "string" || Array.isArray(granted);
-  const { rights, user } = given ? { rights: granted, user: undefined } : (granted as Access);
+  const isOnlyRights = typeof granted === "string" || Array.isArray(granted);
+  const { rights, user } = isOnlyRights
+    ? { rights: granted, user: undefined }
+    : (granted as Access);
   if (rights === "all") return { rights: new Set(RIGHTS), user };
-  const known = Array.isArray(rights) && rights.every((right) => RIGHTS.includes(right));
-  if (known) return { rights: new Set(rights), user };
+  const isValid = Array.isArray(rights) && rights.every((right) => RIGHTS.includes(right));
+  if (isValid) return { rights: new Set(rights), user };
   const got = Array.isArray(rights)
     ? `the unknown right ${shown(rights.find((right) => !RIGHTS.includes(right)))}`
     : shown(granted);

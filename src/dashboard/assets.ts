@@ -1,6 +1,4 @@
-/**
- * Serves the static files of the dashboard's web page, which the build puts in `dashboard/page/`.
- */
+/** Serves the static files of the dashboard's page, which the build puts in `dashboard/page/`. */
 import { createHash } from "node:crypto";
 import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
@@ -16,34 +14,25 @@ const TYPES: Readonly<Record<string, string>> = {
 };
 const PAGE = "index.html";
 
-/** The page, and a content security policy that permits only what it needs. */
-export interface PageFile {
-  readonly body: string;
-  readonly policy: string;
-}
-
 /**
- * Reads the page for each request, because an upgrade may have replaced the files. Its only inline
- * script, which makes relative addresses work, is permitted by its hash.
+ * Reads the page for each request, because an upgrade may have replaced the files. Its content
+ * security policy permits the only inline script, which makes relative addresses work, by its hash.
  */
-export async function readPage(): Promise<PageFile> {
+export async function readPage(): Promise<{ readonly body: string; readonly policy: string }> {
   const body = await readFile(fileOf(PAGE), "utf8");
   const script = /<script>([\s\S]*?)<\/script>/.exec(body)?.[1] ?? "";
   const hash = createHash("sha256").update(script).digest("base64");
-  return { body, policy: policyWith(`'sha256-${hash}'`) };
-}
-
-function policyWith(script: string): string {
-  return [
+  const policy = [
     "default-src 'none'",
-    `script-src 'self' ${script}`,
+    `script-src 'self' 'sha256-${hash}'`,
     "style-src 'self'",
     "img-src 'self' data:",
     "connect-src 'self'",
     "base-uri 'none'",
     "form-action 'none'",
     "frame-ancestors 'self'",
-  ].join("; ");
+  ];
+  return { body, policy: policy.join("; ") };
 }
 
 /** A file of the page, compressed if the request allows it; `undefined` if it does not exist. */

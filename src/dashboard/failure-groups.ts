@@ -1,10 +1,11 @@
 /**
  * Groups failed tasks by task type and error, for the dashboard's list of errors and for retrying a
- * whole group. It works on dead letters (`letters`), the small index entries of failed tasks.
+ * whole group. It works on dead letters, the small index entries of failed tasks.
  *
  * If errors are redacted for the user, the groups are formed again from the redacted errors, so
  * that neither the groups nor their keys reveal hidden text.
  */
+import { groupBy } from "../base/collections/group-by.ts";
 import { commonMessage } from "../base/text/common-message.ts";
 import type { DeadLetter, Store } from "../index.ts";
 import { readBounded } from "../store/bounded-reads.ts";
@@ -17,25 +18,18 @@ export const GROUPS_SHOWN_MAX = 200;
 
 /** A group of similar failures, as far as the user may see them. */
 export interface FailureGroup {
-  /**
-   * Identifies the group: task type, error code or class, and the message without variable parts.
-   */
+  /** The task type, the error's code or class, and its message without the variable parts. */
   readonly key: string;
   /** The newest one, as shown to the user. */
   readonly last: DeadLetter;
-  readonly letters: readonly DeadLetter[];
-}
-
-/** Which failures a list of errors shows, and so which of them its actions change. */
-export interface FailureSearch extends RangeMs {
-  readonly text: string;
+  readonly failures: readonly DeadLetter[];
 }
 
 /**
  * Turns a search into a predicate. Callers must also apply it to each group's redacted `last`, or a
  * search could be used to probe for hidden text.
  */
-export function failureTest(search: FailureSearch): (letter: DeadLetter) => boolean {
+export function failureTest(search: RangeMs & { text: string }): (failure: DeadLetter) => boolean {
   const text = search.text.toLowerCase();
   return ({ name, error, failedAt }) =>
     isWithin(search, failedAt) &&
@@ -47,27 +41,24 @@ export function failureTest(search: FailureSearch): (letter: DeadLetter) => bool
 /** Groups similar failures, newest group first. */
 export async function groupFailures(
   store: Store,
-  letters: readonly DeadLetter[],
-  { redact, redacts }: Redaction,
+  failures: readonly DeadLetter[],
+  { redact, mayHideData }: Redaction,
 ): Promise<FailureGroup[]> {
-  const groups = mergeGroups(letters.map((letter) => groupOf(letter, [letter])));
-  if (!redacts) return groups;
+  const groups = mergeGroups(failures.map((failure) => groupOf(failure, [failure])));
+  if (!mayHideData) return groups;
   // Reading every task would cost too much, so the newest one represents its group.
-  const shown = await readBounded(
-    store,
-    groups.slice(0, GROUPS_SHOWN_MAX),
-    async ({ last, letters: own }, store) => {
-      const seen = await redactedLetter(store, last, redact);
-      return seen ? [groupOf(seen, own)] : [];
-    },
-  );
+  const newest = groups.slice(0, GROUPS_SHOWN_MAX);
+  const shown = await readBounded(store, newest, async ({ last, failures }, store) => {
+    const redacted = await redactedLetter(store, last, redact);
+    return redacted ? [groupOf(redacted, failures)] : [];
+  });
   return mergeGroups(shown.flat());
 }
 
-function groupOf(last: DeadLetter, letters: readonly DeadLetter[]): FailureGroup {
+function groupOf(last: DeadLetter, failures: readonly DeadLetter[]): FailureGroup {
   const { name, error } = last;
   const key = JSON.stringify([name, error.code ?? error.name, groupMessage(error)]);
-  return { key, last, letters };
+  return { key, last, failures };
 }
 
 /** The message of an error's group, with the code of its cause. */
@@ -78,17 +69,10 @@ export function groupMessage({ message, cause }: DeadLetter["error"]): string {
 
 /** Merges groups with the same key. */
 function mergeGroups(groups: readonly FailureGroup[]): FailureGroup[] {
-  const found = new Map<string, { key: string; last: DeadLetter; letters: DeadLetter[] }>();
-  for (const { key, last, letters } of groups) {
-    const known = found.get(key);
-    if (!known) {
-      found.set(key, { key, last, letters: [...letters] });
-      continue;
-    }
-    for (const letter of letters) known.letters.push(letter);
-    if (last.failedAt >= known.last.failedAt) known.last = last;
-  }
-  return [...found.values()].toSorted(
-    (a, b) => b.last.failedAt.getTime() - a.last.failedAt.getTime(),
-  );
+  const merged = [...groupBy(groups, ({ key }) => key)].map(([key, alike]) => ({
+    key,
+    last: alike.map(({ last }) => last).reduce((a, b) => (b.failedAt >= a.failedAt ? b : a)),
+    failures: alike.flatMap(({ failures }) => failures),
+  }));
+  return merged.sort((a, b) => b.last.failedAt.getTime() - a.last.failedAt.getTime());
 }

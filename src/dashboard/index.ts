@@ -43,8 +43,9 @@ export type { Access, Authorize, Granted, NodeRequest, NodeResponse, OwnRequest,
 /** Options of {@link createDashboard}. */
 export interface DashboardOptions<Own = OwnRequest> {
   /**
-   * Returns the rights of whoever sent a request. `"local"` grants everything to everybody on
-   * this machine, and only through `node`. Requests through a proxy on this machine count as local.
+   * Returns the rights of whoever sent a request. `"local"` grants everything to everybody on this
+   * machine, and only through `node`. Requests through a proxy on this machine count as local,
+   * unless they have `Forwarded`, `X-Forwarded-For` or a `Host` that is not local.
    */
   readonly authorize: Authorize<Own> | "local";
   /** The name of this installation, such as "production", shown on every page. */
@@ -98,14 +99,14 @@ export function createDashboard<Own = OwnRequest>(
   const appOf = appOnUse("createDashboard", app);
   const rightsOf = authorize === "local" ? localRights : (authorize as Authorize<unknown>);
   let responder: Responder | undefined;
-  const answer = async (request: Request, own: unknown, isWatched: boolean) => {
+  const answer = async (request: Request, own: unknown, isCutOnClose: boolean) => {
     try {
       const open = await appOf();
       responder ??= new Responder(open, new Viewer(open, systemClock, redact), rightsOf, label);
     } catch (error) {
       return failedAnswer(error);
     }
-    return responder.answer(request, own, isWatched);
+    return responder.answer(request, own, isCutOnClose);
   };
   return {
     fetch: (request, own) => answer(request, own, false),

@@ -33,10 +33,10 @@ interface Additions {
 }
 
 /**
- * Answers a request; `own` is the same request as the server gave it to us. `isWatched`: a stream
- * of events is cut when the server closes, so it need not end by itself.
+ * Answers a request. `own` is the same request as the server gave it to us. With `isCutOnClose`, a
+ * stream of events is cut when the server closes, so it need not end by itself.
  */
-export type AnswerTo = (request: Request, own: unknown, isWatched: boolean) => Promise<Response>;
+export type AnswerTo = (request: Request, own: unknown, isCutOnClose: boolean) => Promise<Response>;
 
 /**
  * Answers a request of Node's own server. `parsed` is its body if a framework has already read it
@@ -70,9 +70,10 @@ export async function serveNode(
   }
   // Closing can be detected only on a listening server, not on one that is handed its sockets.
   const { server } = message.socket as { readonly server?: Server };
-  const watched = server?.listening ? server : undefined;
-  const answered = await answer(request, own, watched !== undefined);
-  const stopWatching = watched && isEventStream(answered) ? cutAtClose(watched, reply) : undefined;
+  const listeningServer = server?.listening ? server : undefined;
+  const answered = await answer(request, own, listeningServer !== undefined);
+  const mustCut = listeningServer && isEventStream(answered);
+  const stopWatching = mustCut ? cutAtClose(listeningServer, reply) : undefined;
   await send(answered, reply, discardRest(message, chunks));
   stopWatching?.();
 }
@@ -189,8 +190,6 @@ async function send(
   // A reader that disconnects early is no error.
   await pipeline(Readable.fromWeb(answer.body as never), response).catch(() => {});
 }
-
-/* Cuts the streams of a Node server that closes, which would otherwise wait for them. */
 
 /** Node has no event for a call of `close`, so each server with streams is polled. */
 const POLL_MS = 500;

@@ -98,10 +98,7 @@ function objectOf(fields: InputFields): object {
   };
 }
 
-/**
- * The JSON Schema of an input field. A `list` field takes an array or, unless its items are
- * objects, also a single value.
- */
+/** A `list` field takes an array or, unless its items are objects, also a single value. */
 function schemaOf({ type, help, choices, list, itemsMax, nullable, scope, fields }: Field): object {
   const one = fields
     ? objectOf(fields)

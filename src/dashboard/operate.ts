@@ -1,9 +1,7 @@
 /**
  * Runs one operation of the HTTP API, such as `tasks.retry`, on behalf of a user (the `visitor`).
- *
- * `operate` checks the operation's right, validates the input, and checks the further rights that
- * particular fields need. It then records the user as the author (`by`), bounds the size of bulk
- * changes, runs the operation, and redacts the result.
+ * It checks the user's rights and the input, records the user as the author (`by`), bounds the size
+ * of bulk changes, runs the operation, and redacts the result.
  */
 
 import type { App } from "../app/app.ts";
@@ -54,34 +52,35 @@ export async function operate<Result>(
   const { app, visitor, signal } = requester;
   const operation = operationNamed(name);
   requireRight(visitor, operation.right);
-  if (operation.redact === false && requester.redacts) {
+  const { redact: redactResult } = operation;
+  if (redactResult === false && requester.mayHideData) {
     throw new Forbidden(`${name} cannot hide payloads from you. Use tasks.get or tasks.list.`);
   }
   const fields = fieldsOf(operation);
   requireBoundedLists(fields, Object(given));
-  const known = knownInput(name, operation, given);
-  const input = { ...withAuthor(name, operation, known, (by) => authorOf(visitor.user, by)) };
+  const checked = knownInput(name, operation, given);
+  // An operation on tasks always gets an author, at worst "anonymous".
+  const input = { ...withAuthor(name, operation, checked, (by) => authorOf(visitor.user, by)) };
   requireFieldRights(visitor, fields, input);
   // An enqueue that replaces a task cancels that task.
   if (operation.right === "enqueue" && mayReplace(app, input)) requireRight(visitor, "cancel");
   if (takesLimits(operation) && !visitor.rights.has("configure")) {
     await requireStoredLimits(app, input);
   }
+  // Any other operation gets an author only if the user has a name.
   if ("by" in fields && visitor.user !== undefined) input.by = authorOf(visitor.user, input.by);
-  // Only bulk changes have both of these fields.
-  if ("dryRun" in fields && "limit" in fields) {
+  const isBulkChange = "dryRun" in fields && "limit" in fields;
+  if (isBulkChange)
     input.limit = requireInteger("limit", input.limit ?? CHANGED_MAX, 1, CHANGED_MAX);
-  }
   const run = (more: OperationInput = {}) =>
     operation.run(app, { ...input, ...more } as never, {
       clock: systemClock,
       ...(signal && { signal }),
-      ...(requester.redacts && { redact: requester.redact }),
+      ...(requester.mayHideData && { redact: requester.redact }),
     });
-  if (requester.altersInput) await requireWholeInputs(requester, input, run);
+  if (requester.hasCustomRedact) await requireVisibleInputs(requester, input, run);
   const result = await run();
-  if (!operation.redact) return result as Result;
-  return operation.redact(result as never, requester.redact) as Result;
+  return (redactResult ? redactResult(result as never, requester.redact) : result) as Result;
 }
 
 function requireBoundedLists(fields: InputFields, given: OperationInput): void {
@@ -105,14 +104,16 @@ function requireFieldRights(visitor: Visitor, fields: InputFields, input: Operat
 
 /** Whether an enqueue has `unique.replace`, from the request or from the task's definition. */
 function mayReplace({ registry }: App, input: OperationInput): boolean {
-  const defined = typeof input.name === "string" ? registry.find(input.name)?.unique : undefined;
+  const replaces = (unique: unknown) => Boolean(Object(unique).replace);
+  const definition = typeof input.name === "string" ? registry.find(input.name) : undefined;
+  // A bulk enqueue has `items`, whose options override the common ones.
   const items: readonly OperationInput[] = Array.isArray(input.items) ? input.items : [{}];
   return items.some((item) => {
-    const call = { ...input, ...item };
-    const hasOwn = CLAIM_KINDS.some((kind) => (call[kind] ?? undefined) !== undefined);
-    return [input.unique, call.unique, !hasOwn && defined].some((each) =>
-      Boolean(Object(each).replace),
-    );
+    const options = { ...input, ...item };
+    if (replaces(input.unique) || replaces(options.unique)) return true;
+    // `unique`, `throttle` or `debounce` in the request overrides the definition's `unique`.
+    const overrides = CLAIM_KINDS.some((kind) => (options[kind] ?? undefined) !== undefined);
+    return !overrides && replaces(definition?.unique);
   });
 }
 
@@ -127,23 +128,21 @@ export function authorOf(user: string | undefined, by?: unknown): string {
   throw new InvalidOptionsError(`by is recorded as ${user}, who sent the request. Omit it.`);
 }
 
-/**
- * Refuses to overwrite an input that is partly hidden from the user. For a bulk change, a dry run
- * finds the affected tasks.
- *
- * @throws InvalidOptionsError if `redact` alters the input of one of them.
- */
-async function requireWholeInputs(
-  { app, altersInput }: Requester,
+/** Refuses to overwrite the input of a task if parts of it are hidden from the user. */
+async function requireVisibleInputs(
+  { app, hidesInput }: Requester,
   input: OperationInput,
   run: (more: OperationInput) => Promise<unknown>,
 ): Promise<void> {
-  const isOne = "input" in input && "id" in input && !("name" in input);
-  if (!isOne && !("input" in Object(input.change))) return;
-  const { ids } = isOne ? { ids: [input.id] } : Object(await run({ dryRun: true }));
+  // An enqueue also has `input` and `id`, but it has a `name` too, and overwrites nothing.
+  const changesOneInput = "input" in input && "id" in input && !("name" in input);
+  const changesManyInputs = "input" in Object(input.change);
+  if (!changesOneInput && !changesManyInputs) return;
+  // A dry run finds the tasks of a bulk change.
+  const ids = changesOneInput ? [input.id] : Object(await run({ dryRun: true })).ids;
   await mapConcurrent(ids as readonly string[], async (id) => {
     const task = await app.tasks.get(id);
-    if (!task || !altersInput?.(task)) return;
+    if (!task || !hidesInput(task)) return;
     throw new InvalidOptionsError(
       `Parts of the input of ${id} are hidden from you, and a new input would overwrite them. ` +
         "Leave the input out, or change it with etask tasks edit.",
@@ -151,11 +150,7 @@ async function requireWholeInputs(
   });
 }
 
-/**
- * Checks that the task's definition or the request names a queue.
- *
- * @throws InvalidOptionsError (`INVALID_OPTIONS`) if neither does.
- */
+/** Throws unless the task's definition or the request names a queue. */
 export function requireQueueKnown({ registry }: App, { name, queue, items }: OperationInput): void {
   if (typeof name !== "string" || registry.find(name) || queue) return;
   if (Array.isArray(items) && items.every((item) => item?.queue)) return;

@@ -31,10 +31,6 @@ const STATUSES: Readonly<Record<string, number>> = {
 
 /** The response to an error. The details of an unexpected error appear only in the log. */
 export function refusedWith(error: unknown): { readonly status: number; readonly body: Refused } {
-  const refused = (status: number, code: string, message: string) => ({
-    status,
-    body: { code, message },
-  });
   if (error instanceof Forbidden) return refused(403, "FORBIDDEN", error.message);
   if (error instanceof NotFound) return refused(404, "NOT_FOUND", error.message);
   if (error instanceof UnsupportedBodyError) return refused(415, error.code, error.message);
@@ -43,8 +39,12 @@ export function refusedWith(error: unknown): { readonly status: number; readonly
     const message = missing
       ? error.message.replace("call resume() for the rest", "send those in missing with their ids")
       : error.message;
-    const facts = { ...(id && { id }), ...(applied && { applied }), ...(missing && { missing }) };
-    return { status: STATUSES[code] ?? 409, body: { code, message, ...facts } };
+    const details = { ...(id && { id }), ...(applied && { applied }), ...(missing && { missing }) };
+    return { status: STATUSES[code] ?? 409, body: { code, message, ...details } };
   }
   return refused(500, "INTERNAL", "Internal server error. See the server's log for details.");
+}
+
+function refused(status: number, code: string, message: string) {
+  return { status, body: { code, message } };
 }

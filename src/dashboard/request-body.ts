@@ -4,6 +4,7 @@
  * third-party webhooks and HTML forms, which come in many formats and charsets.
  */
 import { isUtf8 } from "node:buffer";
+import { groupBy } from "../base/collections/group-by.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { bodyText, CHARSET, decoderOf, headerCharset, readBytes } from "../base/text/body.ts";
 import { systemClock } from "../base/time/clock.ts";
@@ -107,14 +108,11 @@ async function multipartFields(body: Buffer, type: string): Promise<string[][]> 
 }
 
 function valueOfForm(form: readonly string[][]): unknown {
-  const fields = new Map<string, string[]>();
-  for (const [name = "", value = ""] of form) {
-    if (!fields.has(name)) fields.set(name, []);
-    fields.get(name)?.push(value);
-  }
-  return Object.fromEntries(
-    [...fields].map(([name, all]) => [name, all.length > 1 ? all : all[0]]),
-  );
+  const fields = [...groupBy(form, ([name = ""]) => name)].map(([name, pairs]) => {
+    const values = pairs.map(([, value = ""]) => value);
+    return [name, values.length > 1 ? values : values[0]];
+  });
+  return Object.fromEntries(fields);
 }
 
 async function bodyOf({ body, bodyUsed, headers }: Request, bytesMax: number): Promise<Buffer> {

@@ -5,8 +5,7 @@
  * server-sent events. `assets/FILE` is a static file, and any other path gets the HTML page.
  *
  * Every request first passes the application's `authorize`, which yields the `visitor`: a user and
- * their rights. Changes are accepted only from the dashboard's own page or from programs. Other
- * sites cannot send such requests, so neither a session nor a CSRF token is needed.
+ * their rights.
  */
 import type { App } from "../app/app.ts";
 import { fieldsOf, onlyReads } from "../app/operations/operation.ts";
@@ -21,16 +20,18 @@ import { locateTask, notFound } from "../task/read/locate-task.ts";
 import { readTask } from "../task/read/task-reader.ts";
 import { viewOf } from "../task/read/view.ts";
 import { type Authorize, requireRight, type Visitor, visitorOf } from "./access.ts";
-import { actIn, performAct } from "./acts/act.ts";
+import { parseAct, performAct } from "./acts/act.ts";
 import { assetAnswer, readPage } from "./assets.ts";
-import { EventConnections, type LiveSource, lifeMs, liveAnswers, shortLived } from "./live.ts";
+import { PAGE_COOKIE, requireSameOrigin } from "./csrf.ts";
+import { followViews } from "./followed-views.ts";
+import { EventConnections, type LiveSource, shortLived, streamLifetimeMs } from "./live.ts";
 import { openApiDocument } from "./openapi.ts";
 import { operate, operationNamed, type Requester, requireQueueKnown } from "./operate.ts";
 import { chunkCheck } from "./redaction.ts";
 import { Forbidden, NotFound, refusedWith } from "./refusal.ts";
 import { readBody } from "./request-body.ts";
 import { cursorIn, openFrames, streamFrames } from "./stream-frames.ts";
-import type { Viewed, Viewer, ViewRequest } from "./viewer.ts";
+import type { Viewer, ViewRequest } from "./viewer.ts";
 import { VIEWS } from "./views/views.ts";
 
 const STREAMS_MAX = 200;
@@ -42,7 +43,7 @@ const IDS_PUBLISHED = 20;
 /** Answers all requests to a dashboard. */
 export class Responder {
   readonly #app: App;
-  readonly #viewer: Viewer;
+  readonly #views: Viewer;
   readonly #authorize: Authorize<unknown>;
   readonly #label: string | undefined;
   readonly #connections = new EventConnections(STREAMS_MAX, clock, () =>
@@ -52,21 +53,20 @@ export class Responder {
 
   constructor(app: App, viewer: Viewer, authorize: Authorize<unknown>, label: string | undefined) {
     this.#app = app;
-    this.#viewer = viewer;
+    this.#views = viewer;
     this.#authorize = authorize;
     this.#label = label;
   }
 
   /**
-   * Answers one request, and never rejects. `own` is the framework's request, for `authorize`.
-   * `isWatched` is true if event streams are cut when the server closes, so that they may stay open
-   * longer.
+   * Answers one request, and never rejects. `serverRequest` is the framework's, for `authorize`.
+   * With `isCutOnClose`, event streams are cut when the server closes, and so may stay open longer.
    */
-  async answer(request: Request, own: unknown, isWatched: boolean): Promise<Response> {
+  async answer(request: Request, serverRequest: unknown, isCutOnClose: boolean): Promise<Response> {
     try {
-      const granted = await this.#authorize(request, own);
+      const granted = await this.#authorize(request, serverRequest);
       if (granted instanceof Response) return granted;
-      return await this.#route(request, visitorOf(granted), isWatched);
+      return await this.#route(request, visitorOf(granted), isCutOnClose);
     } catch (error) {
       // The client has gone, which is no fault of the server.
       if (request.signal.aborted && error === request.signal.reason) return json("{}", 499);
@@ -74,7 +74,7 @@ export class Responder {
     }
   }
 
-  async #route(request: Request, visitor: Visitor, isWatched: boolean): Promise<Response> {
+  async #route(request: Request, visitor: Visitor, isCutOnClose: boolean): Promise<Response> {
     const { pathname, searchParams } = new URL(request.url);
     const [, folder, name = ""] = /\/(api|assets)\/([^/]+)$/.exec(pathname) ?? [];
     if (folder === "assets") return asset(name, request);
@@ -83,43 +83,31 @@ export class Responder {
     if (name === "openapi.json") return json(JSON.stringify(openApiDocument()));
     if (name.includes(".")) return this.#operate(name, request, visitor);
     if (name === "session") return json(JSON.stringify(await this.#session(visitor)));
-    if (name === "stream") return this.#stream(request, visitor, isWatched);
-    if (name === "follow") return this.#follow(searchParams, visitor, isWatched);
-    const viewed = await this.#viewer.look(queryOf(name, searchParams, visitor), request.signal);
-    return json(viewed.text);
+    if (name === "stream") return this.#stream(request, visitor, isCutOnClose);
+    if (name === "follow") return this.#follow(searchParams, visitor, isCutOnClose);
+    const view = viewRequestOf(name, searchParams, visitor);
+    return json((await this.#views.look(view, request.signal)).text);
   }
 
   /**
    * Streams all views that a browser tab shows over one connection, because browsers allow few
    * connections per server. Each `look` parameter is a view's name with its query.
    */
-  #follow(params: URLSearchParams, visitor: Visitor, isWatched: boolean): Promise<Response> {
-    const asked = params.getAll("look");
-    if (asked.length === 0 || asked.length > FOLLOWED_VIEWS_MAX) {
+  #follow(params: URLSearchParams, visitor: Visitor, isCutOnClose: boolean): Promise<Response> {
+    const views = params.getAll("look");
+    if (views.length === 0 || views.length > FOLLOWED_VIEWS_MAX) {
       throw new InvalidOptionsError(
-        `look must be given 1 to ${FOLLOWED_VIEWS_MAX} times, such as look=overview; got ${asked.length}.`,
+        `look must be given 1 to ${FOLLOWED_VIEWS_MAX} times, such as look=overview; got ${views.length}.`,
       );
     }
-    const looks = asked.map((text) => {
-      const [name = "", query] = text.split(/\?(.*)/s, 2);
-      const given = new URLSearchParams(query);
-      let past: Viewed | undefined;
-      return async (signal: AbortSignal) => {
-        if (past) return past;
-        const viewed = await this.#viewer.follow(queryOf(name, given, visitor), signal);
-        // A view of the past (`at`) is read once. A log moves its cursor on (`after`).
-        if (given.has("at")) past = viewed;
-        for (const [key, value] of Object.entries(viewed.after ?? {})) given.set(key, `${value}`);
-        return viewed;
-      };
-    });
-    const ms = params.has("poll") ? 0 : lifeMs(isWatched);
-    const source: LiveSource = (signal) => liveAnswers(looks, clock, signal, ms);
-    return this.#connections.serve(async () => source, isWatched);
+    const read = (name: string, query: URLSearchParams, signal: AbortSignal) =>
+      this.#views.follow(viewRequestOf(name, query, visitor), signal);
+    const ms = params.has("poll") ? 0 : streamLifetimeMs(isCutOnClose);
+    const source: LiveSource = (signal) => followViews(views, read, { clock, signal, ms });
+    return this.#connections.serve(async () => source, isCutOnClose);
   }
 
-  /** Sends one of a task's streams as server-sent events. */
-  async #stream(request: Request, visitor: Visitor, isWatched: boolean): Promise<Response> {
+  async #stream(request: Request, visitor: Visitor, isCutOnClose: boolean): Promise<Response> {
     requireRight(visitor, "payloads");
     const query = new URL(request.url).searchParams;
     const found = await locateTask(this.#app.services, query.get("id") ?? "", readTask);
@@ -130,18 +118,17 @@ export class Responder {
       name: query.get("name") ?? "",
       after: cursorIn(request),
       follow: !query.has("poll"),
-      admit: ({ value: { createRevision } }) => {
+      checkTask: ({ value: { createRevision } }) => {
         if (createRevision !== task.createRevision) throw new TaskNotFoundError(id);
       },
-      admitChunk: chunkCheck(this.#viewer.redactionFor(visitor), viewOf(task), (child) =>
+      checkChunk: chunkCheck(this.#views.redactionFor(visitor), viewOf(task), (child) =>
         this.#app.tasks.get(child),
       ),
     });
-    const source = shortLived(frames, clock, lifeMs(isWatched));
-    return this.#connections.serve(() => openFrames(source, request, reported), isWatched);
+    const source = shortLived(frames, clock, streamLifetimeMs(isCutOnClose));
+    return this.#connections.serve(() => openFrames(source, request, reportError), isCutOnClose);
   }
 
-  /** Describes the user and the installation, for the web UI. */
   async #session(visitor: Visitor): Promise<DashboardSession> {
     requireRight(visitor, "read");
     const { rights, user } = visitor;
@@ -159,13 +146,13 @@ export class Responder {
   }
 
   async #act(request: Request, visitor: Visitor): Promise<Acted> {
-    requireOwnPage(request, true);
+    requireSameOrigin(request, { needsEtaskHeader: true });
     if (visitor.rights.size === 0) throw new Forbidden("You have read-only access.");
     const { payloadBytesMax } = this.#app.services;
-    const act = actIn(await readBody(request, ["dryRun", "revision"], payloadBytesMax));
+    const act = parseAct(await readBody(request, ["dryRun", "revision"], payloadBytesMax));
     const acted = await performAct(this.#requester(visitor), act);
     if ("dryRun" in act && act.dryRun === true) return acted;
-    this.#viewer.forget();
+    this.#views.clear();
     const { done: count, ids } = acted;
     publish("etask:dashboard:acted", { user: visitor.user, action: act.action, count, ids });
     return acted;
@@ -173,7 +160,7 @@ export class Responder {
 
   async #operate(name: string, request: Request, visitor: Visitor): Promise<Response> {
     const operation = operationNamed(name);
-    requireOwnPage(request);
+    requireSameOrigin(request);
     requireRight(visitor, operation.right);
     if (this.#operations >= OPERATIONS_MAX) return tooMany("requests under way. Try again later.");
     this.#operations += 1;
@@ -185,8 +172,7 @@ export class Responder {
       const requester = { ...this.#requester(visitor), signal: request.signal };
       const result = Object(await operate(requester, name, input));
       if (!onlyReads(operation) && !given.dryRun) {
-        const items = result.items?.map(({ id }: { id: string }) => id);
-        const ids = result.ids ?? items ?? [result.id ?? given.name ?? given.queue];
+        const ids = changedIdsOf(result, given);
         const done = { count: ids.length, ids: ids.slice(0, IDS_PUBLISHED) };
         publish("etask:dashboard:acted", { user: visitor.user, action: name, ...done });
       }
@@ -197,25 +183,37 @@ export class Responder {
   }
 
   #requester(visitor: Visitor): Requester {
-    return { app: this.#app, visitor, ...this.#viewer.redactionFor(visitor) };
+    return { app: this.#app, visitor, ...this.#views.redactionFor(visitor) };
   }
+}
+
+/**
+ * What an operation has changed, for the event. A bulk change returns `ids`, a bulk enqueue
+ * `items`, and a change of one task its `id`. Anything else, such as a queue, is named in the
+ * input.
+ */
+function changedIdsOf(
+  result: { ids?: string[]; items?: { id: string }[]; id?: string },
+  input: { name?: string; queue: string },
+): string[] {
+  const itemIds = result.items?.map(({ id }) => id);
+  return result.ids ?? itemIds ?? [result.id ?? input.name ?? input.queue];
 }
 
 /** The answer to a request that failed. */
 export function failedAnswer(error: unknown): Response {
-  const { status, ...body } = reported(error);
+  const { status, ...body } = reportError(error);
   return json(JSON.stringify(body), status);
 }
 
-/** What the client is told of an error. An unexpected one is logged. */
-function reported(error: unknown) {
+/** Logs an unexpected error, and returns what the client is told. */
+function reportError(error: unknown) {
   const { status, body } = refusedWith(error);
   if (status === 500) publish("etask:loop:failed", { loop: "dashboard", error });
   return { status, ...body };
 }
 
-/** @throws NotFound, Forbidden */
-function queryOf(name: string, query: URLSearchParams, visitor: Visitor): ViewRequest {
+function viewRequestOf(name: string, query: URLSearchParams, visitor: Visitor): ViewRequest {
   const view = Object.hasOwn(VIEWS, name) ? VIEWS[name] : undefined;
   if (!view) throw new NotFound(`There is no api/${name}.`);
   requireRight(visitor, view.right);
@@ -227,46 +225,6 @@ function tooMany(what: string): Response {
   return json(JSON.stringify({ code: "TOO_MANY", message }), 429);
 }
 
-/**
- * CSRF protection: accepts only a JSON POST from the dashboard's own page or from a program.
- * Another site cannot set the required headers, and browsers report where a request comes from.
- */
-function requireOwnPage({ method, headers, url }: Request, isAct = false): void {
-  const site = headers.get("sec-fetch-site");
-  const origin = headers.get("origin");
-  const isOwn = site
-    ? site === "same-origin" || site === "none"
-    : sameHost(origin, url, headers) || hasOwnCookie(headers);
-  if (method !== "POST") throw new Forbidden("Use POST for this route.");
-  const isJson = headers.get("content-type")?.startsWith("application/json");
-  if (!isJson || (isAct && !headers.has("x-etask"))) {
-    const json = "Content-Type: application/json";
-    throw new Forbidden(`Send the ${isAct ? `headers ${json} and X-Etask: 1` : `header ${json}`}.`);
-  }
-  if (isOwn) return;
-  throw new Forbidden(
-    "Cross-site request refused. If the dashboard is behind a proxy, allow its cookie or " +
-      "make the proxy forward the Host header.",
-  );
-}
-
-/**
- * Browsers send this cookie only with same-site requests. It identifies the page's own requests if
- * a proxy has replaced the host and there is no `Sec-Fetch-Site`, as over plain HTTP.
- */
-const OWN_COOKIE = "etask-page=own";
-
-function hasOwnCookie(headers: Headers): boolean {
-  return (headers.get("cookie") ?? "").split(/; */).includes(OWN_COOKIE);
-}
-
-/** Many proxies pass the browser's `Host` header on, even if the address is another one. */
-function sameHost(origin: string | null, url: string, headers: Headers): boolean {
-  if (origin === null) return true;
-  const hosts = [new URL(url).host, headers.get("host"), headers.get("x-forwarded-host")];
-  return URL.canParse(origin) && hosts.includes(new URL(origin).host);
-}
-
 async function page(): Promise<Response> {
   const { body, policy } = await readPage();
   return new Response(body, {
@@ -275,7 +233,7 @@ async function page(): Promise<Response> {
       "content-security-policy": policy,
       "referrer-policy": "no-referrer",
       "cache-control": "no-cache",
-      "set-cookie": `${OWN_COOKIE}; SameSite=Strict; HttpOnly`,
+      "set-cookie": `${PAGE_COOKIE}; SameSite=Strict; HttpOnly`,
       ...NO_SNIFF,
     },
   });

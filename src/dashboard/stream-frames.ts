@@ -5,7 +5,8 @@
  */
 
 import type { App } from "../app/app.ts";
-import { readingFrom, streamReader } from "../backend/stream-reader.ts";
+import { readerOfEvents, streamEvents } from "../backend/stream-reader.ts";
+import { StreamWatch } from "../backend/stream-watch.ts";
 import { onAbort } from "../base/async/aborted.ts";
 import { createDeferred } from "../base/async/deferred.ts";
 import { systemClock } from "../base/time/clock.ts";
@@ -33,9 +34,9 @@ export interface AskedStream {
   /** The store at the task's end, to be read instead of the present. */
   readonly past?: Store;
   /** Throws unless the sender may read this task. No later task with its id is read. */
-  readonly admit: (found: Located<StoredTask>) => void;
+  readonly checkTask: (found: Located<StoredTask>) => void;
   /** Throws unless the sender may read this chunk. */
-  readonly admitChunk?: (value: unknown, task: string) => Promise<void>;
+  readonly checkChunk?: (value: unknown, task: string) => Promise<void>;
 }
 
 /** `open`, the events after the cursor, and `end` once the task has ended. */
@@ -49,11 +50,14 @@ export function streamFrames(app: App, asked: AskedStream): LiveSource<StreamFra
     const opened = createDeferred<StoredTask>();
     const options = { signal, follow: asked.follow, ...(asked.after && { after: asked.after }) };
     const { parts } = app.services;
-    const deps = asked.past ? readingFrom(asked.past, parts) : parts;
-    const reader = streamReader(deps, asked.id, asked.name, options, (found) => {
-      asked.admit(found);
+    const streams = asked.past ? new StreamWatch(asked.past, parts.streams.runtime) : parts.streams;
+    const onOpen = (found: Located<StoredTask>) => {
+      asked.checkTask(found);
       opened.resolve(found.value);
-    });
+    };
+    const reader = readerOfEvents(asked.name, options, (name) =>
+      streamEvents({ ...parts, streams }, asked.id, name, options, onOpen),
+    );
     const events = reader[Symbol.asyncIterator]();
     // Also close on abort: `finally` never runs if the client stops pulling.
     const close = () => void events.return?.().catch(() => {});
@@ -64,7 +68,7 @@ export function streamFrames(app: App, asked: AskedStream): LiveSource<StreamFra
       yield { type: "open" };
       for (let next = await first; !next.done; next = await events.next()) {
         const event = next.value;
-        if (event.type === "chunk") await asked.admitChunk?.(event.value, event.task);
+        if (event.type === "chunk") await asked.checkChunk?.(event.value, event.task);
         yield event;
       }
       if (reader.ended && !signal.aborted) yield { type: "end", state: reader.ended };
@@ -108,10 +112,7 @@ export async function openFrames(
   };
 }
 
-/**
- * The cursor to resume from. `Last-Event-ID` takes precedence, because an `EventSource` reconnects
- * with its original URL.
- */
+/** `Last-Event-ID` takes precedence, because an `EventSource` reconnects with its original URL. */
 export function cursorIn({ headers, url }: Request): string | null {
   return headers.get("last-event-id") || new URL(url).searchParams.get("after");
 }

@@ -7,8 +7,7 @@
  *
  * A request either follows tasks as server-sent events, cancels or approves (`?action=`), completes
  * a callback (`?callback=`), or fetches the browser script. A grant is the content of a signed
- * token: which tasks its holder may access, and how. `isWatched` is true if event streams are cut
- * when the server closes; otherwise they are kept short.
+ * token: which tasks its holder may access, and how.
  */
 
 import type { App } from "../app/app.ts";
@@ -128,19 +127,21 @@ export function openTaskFeed(
   const connections = new EventConnections(STREAMS_MAX, clock, () =>
     json(503, { message: "Too many task streams are open. Try again later." }),
   );
-  const complete = callbackRoute(appOf, reported);
-  const answerTo = async (request: Request, isWatched: boolean): Promise<Response> => {
+  const complete = callbackRoute(appOf, reportError);
+  const answerTo = async (request: Request, isCutOnClose: boolean): Promise<Response> => {
     const { pathname, searchParams } = new URL(request.url);
     if (pathname.endsWith(`/${SCRIPT}`)) return script(request);
     const action = searchParams.get("action");
     if (action === "cancel" || action === "approve") return act(action, feed, request);
-    return connections.serve(() => openEvents(feed, request, isWatched), isWatched);
+    return connections.serve(() => openEvents(feed, request, isCutOnClose), isCutOnClose);
   };
-  const answer = (request: Request, _own: unknown, isWatched: boolean) => {
+  const answer: AnswerTo = (request, _own, isCutOnClose) => {
     const callback = new URL(request.url).searchParams.get("callback");
     const isAllowed = (origin: string) => callback !== null || origins.has(origin);
     return withCors(request, isAllowed, () =>
-      callback === null ? answerTo(request, isWatched).catch(failed) : complete(callback, request),
+      callback === null
+        ? answerTo(request, isCutOnClose).catch(failed)
+        : complete(callback, request),
     );
   };
   const made: TaskFeed = {
@@ -156,29 +157,30 @@ export function openTaskFeed(
   return { feed: made, answer };
 }
 
-/** What the sender is told of an error. A fault of the server is logged instead. */
-function reported(error: unknown): NotFollowed {
+/** Logs a fault of the server, and returns what the sender is told. */
+function reportError(error: unknown): NotFollowed {
   const refusal = feedRefusalOf(error);
   if (!refusal) publish("etask:loop:failed", { loop: "task feed", error });
   return refusal ?? UNAVAILABLE;
 }
 
 function failed(error: unknown): Response {
-  const { status, message } = reported(error);
+  const { status, message } = reportError(error);
   return json(status, { message });
 }
 
 /** The one stream that the URL names, or else the subscriptions in the header. */
-async function openEvents(feed: FeedServices, request: Request, isWatched: boolean) {
+async function openEvents(feed: FeedServices, request: Request, isCutOnClose: boolean) {
   const query = new URL(request.url).searchParams;
   const bearer = bearerOf(request.headers);
   const bounded = <Value>(source: LiveSource<Value>) =>
-    isWatched ? source : shortLived(source, feed.clock);
+    isCutOnClose ? source : shortLived(source, feed.clock);
   if (!query.has("stream")) return bounded(await openSubscriptions(feed, bearer));
   const grant = requireGrant(feed, bearer);
   query.set("after", cursorIn(request) ?? "");
-  const frames = whileValid(coveredStream(await feed.appOf(), grant, query), grant, feed.clock);
-  return openFrames(bounded(frames), request, reported);
+  const stream = coveredStream({ app: await feed.appOf(), grant, query });
+  const frames = whileValid(stream, grant, feed.clock);
+  return openFrames(bounded(frames), request, reportError);
 }
 
 function grantScopeOf(tasks: TokenScope, now: number): Partial<Grant> {
@@ -215,9 +217,9 @@ async function act(action: "cancel" | "approve", feed: FeedServices, request: Re
     return json(405, { message: `Use POST to ${action} a task.` }, { allow: "POST" });
   }
   const grant = requireGrant(feed, bearerOf(request.headers));
-  const [app, id] = [await feed.appOf(), new URL(request.url).searchParams.get("id")];
-  if (action === "cancel") return json(200, await cancelCovered(app, grant, id));
-  return json(200, await approveCovered(app, grant, id, request));
+  const covered = { app: await feed.appOf(), grant, query: new URL(request.url).searchParams };
+  if (action === "cancel") return json(200, await cancelCovered(covered));
+  return json(200, { outcome: await approveCovered(covered, request) });
 }
 
 /** An answer that no cache keeps. */

@@ -1,7 +1,4 @@
-/**
- * Parses the `since` and `until` parameters of the dashboard's lists of errors, tasks and task
- * types.
- */
+/** Parses `since` and `until` for the dashboard's lists of errors, tasks and task types. */
 import { InvalidOptionsError } from "../base/errors.ts";
 import { momentMs } from "../base/time/moment.ts";
 import type { TimeRange } from "../client/contract.ts";

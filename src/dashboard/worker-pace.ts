@@ -10,8 +10,7 @@ const KINDS_MAX = 10;
 /** With fewer attempts, chance decides how long they take. */
 const COMPARED_MIN = 5;
 
-/** Statistics by worker. */
-export type ByWorker = ReadonlyMap<string, readonly KindStatistics[]>;
+type ByWorker = ReadonlyMap<string, readonly KindStatistics[]>;
 
 interface Sums {
   readonly count: number;
@@ -54,11 +53,8 @@ function timesOthers(kinds: readonly (KindDone & Sums)[]): number | undefined {
 }
 
 function sumsOf(kinds: readonly KindStatistics[]): Sums {
-  const counts = kinds.flatMap(({ ran }) => ran.counts);
-  return {
-    count: counts.reduce((sum, count) => sum + count, 0),
-    sumMs: kinds.reduce((sum, { ran }) => sum + ran.sumMs, 0),
-  };
+  const count = kinds.flatMap(({ ran }) => ran.counts).reduce((sum, each) => sum + each, 0);
+  return { count, sumMs: kinds.reduce((sum, { ran }) => sum + ran.sumMs, 0) };
 }
 
 function endsOf(kinds: readonly KindStatistics[]): Pick<KindDone, "failed" | "retried"> {

@@ -1,8 +1,8 @@
 /**
- * Handles `POST api/act`, which the dashboard's buttons send, as in `{ action: "pause", queue:
- * "mail" }`. `actIn` validates the body. `performAct` checks the user's right, translates the
- * action into an entry of `OPERATIONS` (the table behind the HTTP API and the command line), and
- * returns the result in one format for all actions.
+ * Handles `POST api/act`, which the dashboard's buttons send. Each action is translated into an
+ * operation of the HTTP API. For example, `{ action: "pause", queue: "mail", revision: 7 }` runs
+ * `queues.pause` with the queue's name as its argument and `ifRevision: 7`. All actions share one
+ * format of response.
  *
  * An unsupported field is refused and never ignored, because it may be the one that was meant to
  * prevent harm, such as `dryRun` or `revision`.
@@ -10,7 +10,7 @@
  * compat(api): the route and the actions' names, which are older than the operations', were
  * released.
  */
-import { fieldsOf, type OperationInput } from "../../app/operations/operation.ts";
+import type { Operation, OperationInput } from "../../app/operations/operation.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import {
   requireBoolean,
@@ -21,99 +21,112 @@ import {
 import type { Act, Acted } from "../../client/contract.ts";
 import { requireRight } from "../access.ts";
 import { operate, operationNamed, type Requester } from "../operate.ts";
-import { acted, actOnTasks, retryGroup, withValues } from "./tasks.ts";
+import { actOnTasks, responseFor, retryGroup, withoutEmptyFields } from "./tasks.ts";
 
 const SKIPS = ["skipWarnings", "skipCautions"];
-const ERROR_SEARCH = ["text", "since", "until"];
+const GROUP_FIELDS = ["dryRun", "cursor", ...SKIPS, "text", "since", "until"];
+const ENQUEUE_FIELDS = Object.keys(operationNamed("tasks.enqueue").options ?? {});
 
-/**
- * For each action: the name of its operation, then the fields that it supports. Except in the
- * actions on existing tasks, the first field names the target, such as the queue.
- */
-const ACTIONS: Readonly<Record<Act["action"], readonly [string, ...string[]]>> = {
-  cancel: ["tasks.cancel", "reason"],
-  retry: ["tasks.retry", "change", ...SKIPS],
-  remove: ["tasks.remove"],
-  run: ["tasks.edit"],
-  edit: ["tasks.edit", "change"],
-  retryGroup: ["tasks.retry", "group", "dryRun", "cursor", ...SKIPS, ...ERROR_SEARCH],
-  enqueue: ["tasks.enqueue", ...Object.keys(fieldsOf(operationNamed("tasks.enqueue")))],
-  pause: ["queues.pause", "queue", "reason", "revision"],
-  resume: ["queues.resume", "queue", "revision"],
-  purge: ["queues.purge", "queue"],
-  configure: ["queues.set", "queue", "settings", "revision"],
-  setLimit: ["limits.set", "limit", "key", "number", "revision"],
-  pauseLimit: ["limits.pause", "limit", "key", "for", "reason", "revision"],
-  resumeLimit: ["limits.resume", "limit", "key", "revision"],
-  drainAgent: ["agents.drain", "agent", "reason"],
-  resumeAgent: ["agents.resume", "agent"],
-  dismiss: ["findings.dismiss", "task"],
-  trigger: ["schedules.trigger", "schedule"],
-  pauseSchedule: ["schedules.pause", "schedule", "reason", "revision"],
-  resumeSchedule: ["schedules.resume", "schedule", "revision"],
-  removeSchedule: ["schedules.remove", "schedule"],
+type Receipt = { id?: string; changed?: boolean };
+
+interface ActionRule {
+  /** The name of its operation. */
+  readonly runs: string;
+  /** The field that names what it acts on, unless it selects tasks. */
+  readonly target?: string;
+  /** The other fields that it supports. */
+  readonly fields?: readonly string[];
+}
+
+const ACTIONS: Readonly<Record<Act["action"], ActionRule>> = {
+  cancel: { runs: "tasks.cancel", fields: ["reason"] },
+  retry: { runs: "tasks.retry", fields: ["change", ...SKIPS] },
+  remove: { runs: "tasks.remove" },
+  run: { runs: "tasks.edit" },
+  edit: { runs: "tasks.edit", fields: ["change"] },
+  retryGroup: { runs: "tasks.retry", target: "group", fields: GROUP_FIELDS },
+  enqueue: { runs: "tasks.enqueue", target: "name", fields: ENQUEUE_FIELDS },
+  pause: { runs: "queues.pause", target: "queue", fields: ["reason", "revision"] },
+  resume: { runs: "queues.resume", target: "queue", fields: ["revision"] },
+  purge: { runs: "queues.purge", target: "queue" },
+  configure: { runs: "queues.set", target: "queue", fields: ["settings", "revision"] },
+  setLimit: { runs: "limits.set", target: "limit", fields: ["key", "number", "revision"] },
+  pauseLimit: {
+    runs: "limits.pause",
+    target: "limit",
+    fields: ["key", "for", "reason", "revision"],
+  },
+  resumeLimit: { runs: "limits.resume", target: "limit", fields: ["key", "revision"] },
+  drainAgent: { runs: "agents.drain", target: "agent", fields: ["reason"] },
+  resumeAgent: { runs: "agents.resume", target: "agent" },
+  dismiss: { runs: "findings.dismiss", target: "task" },
+  trigger: { runs: "schedules.trigger", target: "schedule" },
+  pauseSchedule: { runs: "schedules.pause", target: "schedule", fields: ["reason", "revision"] },
+  resumeSchedule: { runs: "schedules.resume", target: "schedule", fields: ["revision"] },
+  removeSchedule: { runs: "schedules.remove", target: "schedule" },
 };
-/** The actions that select tasks, either by a list (`tasks`) or by a `filter`. */
-const TASK_ACTIONS: readonly Act["action"][] = ["cancel", "retry", "remove", "run", "edit"];
-/** The additional fields that each way of selecting tasks supports. */
+/** The additional fields of an action that selects tasks, either by a list or by a filter. */
 const SELECTORS = { tasks: ["tasks"], filter: ["filter", "dryRun", "cursor"] } as const;
 
-/**
- * Validates the body of a request, and returns it as an action.
- *
- * @throws InvalidOptionsError (`INVALID_OPTIONS`) unless the action supports every field.
- */
-export function actIn(body: unknown): Act {
-  const given: OperationInput = Object(body);
-  const action = requireOneOf("action", given.action, Object.keys(ACTIONS) as Act["action"][]);
-  const selector = TASK_ACTIONS.includes(action) ? selectorOf(action, given) : undefined;
-  const supported = [...(selector ? SELECTORS[selector] : []), ...ACTIONS[action].slice(1)];
-  for (const [name, value] of Object.entries(given)) {
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless the action supports every field. */
+export function parseAct(body: unknown): Act {
+  const fields: OperationInput = Object(body);
+  const action = requireOneOf("action", fields.action, Object.keys(ACTIONS) as Act["action"][]);
+  const { target, fields: others = [] } = ACTIONS[action];
+  const selector = target ? undefined : selectorOf(action, fields);
+  const supported = [selector ? SELECTORS[selector] : (target ?? []), others].flat();
+  for (const [name, value] of Object.entries(fields)) {
     if (name === "action" || value === null || supported.includes(name)) continue;
     throw new InvalidOptionsError(
       `${action}${selector ? ` with ${selector}` : ""} does not support ${shown(name)}, so ` +
         `nothing was done. It supports: ${supported.join(", ")}.`,
     );
   }
-  if (supported.includes("dryRun") && "dryRun" in given) requireBoolean("dryRun", given.dryRun);
-  for (const name of SKIPS) requireBoolean(name, given[name] ?? false);
-  return given as Act;
+  if (supported.includes("dryRun") && "dryRun" in fields) requireBoolean("dryRun", fields.dryRun);
+  for (const name of SKIPS) requireBoolean(name, fields[name] ?? false);
+  return fields as Act;
 }
 
-function selectorOf(action: string, given: object): keyof typeof SELECTORS {
-  if ("tasks" in given) return "tasks";
-  if ("filter" in given) return "filter";
+function selectorOf(action: string, fields: object): keyof typeof SELECTORS {
+  if ("tasks" in fields) return "tasks";
+  if ("filter" in fields) return "filter";
   throw new InvalidOptionsError(`${action} needs tasks or filter; got neither.`);
 }
 
-/** Performs an action. */
+/** Checks the user's right, and performs an action. */
 export async function performAct(requester: Requester, act: Act): Promise<Acted> {
-  const [name, subject = ""] = ACTIONS[act.action];
+  const { action } = act;
+  const { runs: name, target } = ACTIONS[action];
   const operation = operationNamed(name);
   requireRight(requester.visitor, operation.right);
-  if (act.action === "retryGroup") return retryGroup(requester, act);
-  if (TASK_ACTIONS.includes(act.action)) return actOnTasks(requester, name, act as never);
-  // Build the operation's input: the target becomes its first argument, `revision` becomes
-  // `ifRevision`, and the members of `settings` or `number` become top-level options.
-  const { action, [subject]: target, settings, number, revision, ...rest } = withValues(act);
-  const [arg = ""] = Object.keys(operation.args ?? {});
-  // The purge operation requires the queue's name a second time, as a confirmation.
-  const confirm = action === "purge" ? target : undefined;
-  const renamedFields = { ...rest, [arg]: target, ifRevision: revision, confirm };
-  const nested = ACTIONS[act.action].find((each) => each === "settings" || each === "number");
-  const options = Object.entries(operation.options ?? {});
-  const settable = options.filter(([, { nullable }]) => nullable).map(([option]) => option);
-  if (nested) requireKnownKeys(nested, (settings ?? number) as object, settable);
-  const input = { ...Object(settings ?? number), ...withValues(renamedFields) };
+  if (action === "retryGroup") return retryGroup(requester, act);
+  if (!target) return actOnTasks(requester, name, act as never);
+  const fields = withoutEmptyFields(act);
+  const input = inputFor(operation, fields, target);
   try {
-    type Receipt = { id?: string; changed?: boolean };
     const { id, changed } = await operate<Receipt>(requester, name, input);
-    // `acted` builds the response from the ids of what has changed.
-    if ((action === "resumeAgent" || action === "dismiss") && !changed) return acted([]);
-    return acted([id ?? [target, rest.key].filter(Boolean).join(" for ")]);
+    const wasNeedless = (action === "resumeAgent" || action === "dismiss") && !changed;
+    if (wasNeedless) return responseFor([]);
+    // A new task is named by its id, and a limit with a key as in "emails for tenant-7".
+    return responseFor([id ?? [fields[target], fields.key].filter(Boolean).join(" for ")]);
   } catch (error) {
-    if (action === "removeSchedule" && Object(error).code === "SCHEDULE_NOT_FOUND")
-      return acted([]);
+    const wasNeedless = action === "removeSchedule" && Object(error).code === "SCHEDULE_NOT_FOUND";
+    if (wasNeedless) return responseFor([]);
     throw error;
   }
+}
+
+/** Translates the fields of an action into the input of its operation. */
+function inputFor({ args = {}, options = {} }: Operation, fields: OperationInput, target: string) {
+  const { action, [target]: targetName, settings, number, revision, ...rest } = fields;
+  // The members of `settings` or `number` become options. Only the operation's settings may be
+  // among them, which are the options that `null` resets.
+  const settingNames = Object.keys(options).filter((name) => options[name]?.nullable);
+  if (action === "configure") requireKnownKeys("settings", settings as object, settingNames);
+  if (action === "setLimit") requireKnownKeys("number", number as object, settingNames);
+  const [firstArg = ""] = Object.keys(args);
+  // A purge requires the queue's name a second time, as a confirmation.
+  const confirm = action === "purge" ? targetName : undefined;
+  const renamed = { ...rest, [firstArg]: targetName, ifRevision: revision, confirm };
+  return { ...Object(settings ?? number), ...withoutEmptyFields(renamed) };
 }

@@ -1,10 +1,11 @@
 /**
  * Carries out the dashboard's actions on tasks, such as retry, cancel and remove. A request names
  * its tasks in one of three ways: a list of selected tasks, a filter, or a group of similar errors.
+ * The response (`Acted`) counts the changed tasks, lists those that could not be changed, and has a
+ * cursor if the browser must send another request for the rest.
  *
- * Most actions are translated into calls of `operate`, which checks the user's rights and runs an
- * operation of the HTTP API. The response (`Acted`) counts the changed tasks, lists those that
- * could not be changed, and has a cursor if the browser must send another request for the rest.
+ * A retry may skip the tasks whose plans have *warnings* (something that a person should check
+ * first) or *cautions* (work that would be repeated although it may have had its effect).
  */
 import { TASK_FILTER } from "../../app/operations/fields.ts";
 import type { OperationInput } from "../../app/operations/operation.ts";
@@ -21,7 +22,7 @@ import {
 import { readFailures } from "../../broker/queues/dead-letters.ts";
 import { planRetry, reasonsToSkip } from "../../broker/retry/plan.ts";
 import type { Act, Acted, SeenTask, TaskAction, TaskQuery } from "../../client/contract.ts";
-import type { RetryManyReport, Revision, TaskState } from "../../index.ts";
+import type { RetryManyReport, TaskState } from "../../index.ts";
 import { readBounded } from "../../store/bounded-reads.ts";
 import { currentRevision } from "../../task/read/current-revision.ts";
 import { readOutline } from "../../task/read/outline.ts";
@@ -34,6 +35,8 @@ import { authorOf, CHANGED_MAX, operate, type Requester } from "../operate.ts";
 import { isWithin, resolveRange } from "../time-range.ts";
 
 type BulkReport = Pick<RetryManyReport, "ids" | "cursor" | "warned">;
+type TaskAct = Extract<Act, { readonly action: TaskAction }>;
+type FilterAct = Extract<TaskAct, { readonly filter: unknown }>;
 type Skips = { readonly [Name in "skipWarnings" | "skipCautions"]?: boolean | undefined };
 
 /** Most task ids, and most refusals, that a response lists. */
@@ -51,63 +54,75 @@ const STATE_OF_TAB: Readonly<Record<string, TaskState | undefined>> = {
 };
 
 /** Builds the response for the changed `ids`. It counts all of them, and lists the first few. */
-export function acted(ids: readonly string[], rest: Partial<Acted> = {}): Acted {
+export function responseFor(ids: readonly string[], rest: Partial<Acted> = {}): Acted {
   const first = ids.slice(0, SHOWN_MAX);
   return { done: ids.length, refused: [], cursor: undefined, ids: first, ...rest };
 }
 
-/**
- * Fields that are kept even if empty: an empty input is valid, and an empty tag must be refused.
- */
+/** An empty input is valid, and an empty tag must be refused. */
 const KEPT_IF_EMPTY = ["input", "tag", "tags"];
 
 /** The fields that have a value. Forms send an empty text for none. */
-export function withValues(given: object): OperationInput {
+export function withoutEmptyFields(fields: object): OperationInput {
   const hasValue = ([name, value]: [string, unknown]) =>
     value !== undefined && (KEPT_IF_EMPTY.includes(name) || (value !== null && value !== ""));
-  return Object.fromEntries(Object.entries(given).filter(hasValue));
+  return Object.fromEntries(Object.entries(fields).filter(hasValue));
 }
 
-/**
- * Runs the operation `name` on each selected task or, for a filter, its bulk variant (`tasks.retry`
- * becomes `tasks.retryMany`).
- */
+/** Runs the operation `name` on each selected task, or on those that a filter matches. */
 export async function actOnTasks(
   requester: Requester,
   name: string,
-  given: Extract<Act, { readonly action: TaskAction }>,
+  request: TaskAct,
 ): Promise<Acted> {
-  const { action, reason, skipWarnings, skipCautions } = given;
-  requireKnownKeys("change", given.change ?? {}, ["input", "queue", "priority", "in"]);
-  if (given.change) requireRight(requester.visitor, "edit");
-  const change = action === "run" ? { in: 0 } : given.change && withValues(given.change);
-  if ("tasks" in given) {
-    const selected = requireTasks(given.tasks);
-    const { tasks, ...skipped } = await withoutWarned(requester, selected, given, change ?? {});
-    const done = await actOnEach(tasks, async ({ id, revision: ifRevision }) => {
-      const input = { ...change, ...withValues({ id, ifRevision, reason }) };
-      const { outcome } = await operate<{ outcome?: string }>(requester, name, input);
-      if (outcome === "ended") throw new InvalidOptionsError("It has already ended.");
-    });
-    return { ...done, ...skipped };
-  }
-  const { dryRun, cursor } = given;
-  const filter = selectionOf(given.filter, action === "retry" ? [...FILTERS, "reason"] : FILTERS);
+  const { action, reason } = request;
+  requireKnownKeys("change", request.change ?? {}, ["input", "queue", "priority", "in"]);
+  if (request.change) requireRight(requester.visitor, "edit");
+  // To run a task now is to edit its delay.
+  const change =
+    action === "run" ? { in: 0 } : request.change && withoutEmptyFields(request.change);
+  if (!("tasks" in request)) return actOnFilter(requester, name, request, change);
+  const selected = requireTasks(request.tasks);
+  const { tasks, ...skipped } = await applySkips(requester, selected, request, change ?? {});
+  const response = await actOnEach(tasks, async ({ id, revision: ifRevision }) => {
+    const input = { ...change, ...withoutEmptyFields({ id, ifRevision, reason }) };
+    const { outcome } = await operate<{ outcome?: string }>(requester, name, input);
+    if (outcome === "ended") throw new InvalidOptionsError("It has already ended.");
+  });
+  return { ...response, ...skipped };
+}
+
+/** Runs the bulk variant of an operation: `tasks.retry` becomes `tasks.retryMany`. */
+async function actOnFilter(
+  requester: Requester,
+  name: string,
+  request: FilterAct,
+  change?: OperationInput,
+) {
+  const { action, reason, dryRun, cursor, skipWarnings, skipCautions } = request;
+  const filter = selectionOf(request.filter, action === "retry" ? [...FILTERS, "reason"] : FILTERS);
   if (action === "retry" && !["failed", "expired"].includes(`${filter.state ?? "failed"}`)) {
     throw new InvalidOptionsError(
       `A filter can retry only failed or expired tasks; got state ${filter.state}.`,
     );
   }
-  if (action === "remove" && given.filter.tab === "failed" && filter.until !== undefined) {
-    return removeFailed(requester, filter, given);
+  if (action === "remove" && request.filter.tab === "failed" && filter.until !== undefined) {
+    return removeFailed(requester, filter, request);
   }
   // Bulk cancel and remove take `reason` as an option; the other actions take it inside `change`.
   const isReasonInChange = reason && action !== "cancel" && action !== "remove";
-  const own = isReasonInChange ? { change: { ...change, reason } } : { change, reason };
-  const input = withValues({ filter, ...own, dryRun, cursor, skipWarnings, skipCautions });
+  const options = isReasonInChange ? { change: { ...change, reason } } : { change, reason };
+  const input = withoutEmptyFields({
+    filter,
+    ...options,
+    dryRun,
+    cursor,
+    skipWarnings,
+    skipCautions,
+  });
   const report = await operate<BulkReport>(requester, `${name}Many`, input);
-  const skipped = report.warned && skippedOf(report.warned, given);
-  return acted(report.ids, { cursor: report.cursor, ...skipped });
+  const skipped = report.warned && skippedOf(report.warned, request);
+  return responseFor(report.ids, { cursor: report.cursor, ...skipped });
 }
 
 /**
@@ -117,10 +132,10 @@ export async function actOnTasks(
 async function removeFailed(
   requester: Requester,
   filter: OperationInput,
-  { dryRun, cursor: from }: Pick<Extract<Act, { filter: unknown }>, "dryRun" | "cursor">,
+  request: FilterAct,
 ): Promise<Acted> {
   const range = resolveRange(filter, systemClock.now());
-  const input = withValues({ filter, cursor: from, dryRun: true });
+  const input = withoutEmptyFields({ filter, cursor: request.cursor, dryRun: true });
   const { ids, cursor } = await operate<BulkReport>(requester, "tasks.removeMany", input);
   const found = await readBounded(requester.app.services.store, ids, async (id, store) => {
     const task = await readOutline(store, id);
@@ -128,54 +143,57 @@ async function removeFailed(
     const { state, finishedAt, revision } = viewOf(task);
     return state === "failed" && isWithin(range, finishedAt) ? [{ id, revision }] : [];
   });
-  const done = await actOnEach(found.flat(), async ({ id, revision: ifRevision }) => {
-    if (!dryRun) await operate(requester, "tasks.remove", { id, ifRevision });
+  const response = await actOnEach(found.flat(), async ({ id, revision: ifRevision }) => {
+    if (!request.dryRun) await operate(requester, "tasks.remove", { id, ifRevision });
   });
-  return { ...done, cursor };
+  return { ...response, cursor };
 }
 
 /**
  * Retries one batch of the failed tasks in a group of similar errors. Only failures up to the
- * revision of the first request count; the cursor carries that revision to later requests.
+ * revision of the first request count, so a task that fails again is not retried again. The cursor
+ * carries that revision.
  */
 export async function retryGroup(
   requester: Requester,
-  given: Extract<Act, { readonly action: "retryGroup" }>,
+  request: Extract<Act, { readonly action: "retryGroup" }>,
 ): Promise<Acted> {
   const { app } = requester;
-  const { group, dryRun, cursor } = given;
+  const { group, dryRun, cursor } = request;
   requireText("group", group, GROUP_LENGTH_MAX);
-  const search = { text: given.text, since: given.since, until: given.until };
-  const { text, ...range } = withValues(search);
-  const fits = failureTest({
+  const search = { text: request.text, since: request.since, until: request.until };
+  const { text, ...range } = withoutEmptyFields(search);
+  const matchesSearch = failureTest({
     ...resolveRange(range, systemClock.now()),
     text: text === undefined ? "" : requireText("text", text, GROUP_LENGTH_MAX),
   });
-  const until =
-    cursor === undefined ? await currentRevision(app.checkedStore) : revisionInCursor(cursor);
-  const { letters, complete } = await readFailures(app.services.store, until);
-  const groups = await groupFailures(app.services.store, letters.filter(fits), requester);
-  const { letters: all = [] } = groups.find(({ key, last }) => key === group && fits(last)) ?? {};
-  const tasks = all.map(({ id }) => ({ id }));
-  const { tasks: alike, ...skipped } = await withoutWarned(requester, tasks, given);
-  const some = alike.slice(0, CHANGED_MAX);
-  const rest = { cursor: alike.length > some.length || !complete ? `${until}/` : undefined };
-  const ids = some.map(({ id }) => id);
-  if (dryRun) return acted(ids, { ...rest, ...skipped, done: alike.length });
-  const done = await actOnEach(some, ({ id }) =>
+  const revision =
+    cursor === undefined
+      ? await currentRevision(app.checkedStore)
+      : requireInteger("cursor", Number(cursor.split("/")[0]), 0, Number.MAX_SAFE_INTEGER);
+  const { letters: failures, complete } = await readFailures(app.services.store, revision);
+  const groups = await groupFailures(app.services.store, failures.filter(matchesSearch), requester);
+  const found = groups.find(({ key, last }) => key === group && matchesSearch(last));
+  const members = found?.failures.map(({ id }) => ({ id })) ?? [];
+  const { tasks, ...skipped } = await applySkips(requester, members, request);
+  const batch = tasks.slice(0, CHANGED_MAX);
+  const nextCursor = tasks.length > batch.length || !complete ? `${revision}/` : undefined;
+  const ids = batch.map(({ id }) => id);
+  if (dryRun) return responseFor(ids, { cursor: nextCursor, ...skipped, done: tasks.length });
+  const response = await actOnEach(batch, ({ id }) =>
     app.tasks.retry(id, { by: authorOf(requester.visitor.user) }),
   );
   // Without any success there is no cursor, or the client would continue for ever.
-  return { ...done, ...skipped, ...(done.done > 0 && rest) };
+  return { ...response, ...skipped, cursor: response.done > 0 ? nextCursor : undefined };
 }
 
 /** Separates the tasks that `skipWarnings` or `skipCautions` leaves out, as `retryMany` does. */
-async function withoutWarned<T extends SeenTask>(
+async function applySkips(
   { app }: Requester,
-  tasks: readonly T[],
+  tasks: readonly SeenTask[],
   skips: Skips,
   change: OperationInput = {},
-): Promise<{ readonly tasks: readonly T[] } & Pick<Acted, "warned" | "cautioned">> {
+): Promise<{ readonly tasks: readonly SeenTask[] } & Pick<Acted, "warned" | "cautioned">> {
   const { skipWarnings = false, skipCautions = false } = skips;
   if (!skipWarnings && !skipCautions) return { tasks };
   const { store } = app.services;
@@ -186,10 +204,8 @@ async function withoutWarned<T extends SeenTask>(
     const skip = reasonsToSkip(await planRetry(store, task, edit), { skipWarnings, skipCautions });
     return skip ? [{ id, revision: revision ?? task.revision, ...skip }] : [];
   });
-  return {
-    tasks: tasks.filter((_, index) => warned[index]?.length === 0),
-    ...skippedOf(warned.flat(), skips),
-  };
+  const others = tasks.filter((_, index) => warned[index]?.length === 0);
+  return { tasks: others, ...skippedOf(warned.flat(), skips) };
 }
 
 /**
@@ -210,9 +226,9 @@ function skippedOf(
  * Applies `act` to the tasks concurrently. An etask error about one task is reported in `refused`;
  * a store error or an unexpected error fails the whole request.
  */
-async function actOnEach<T extends SeenTask>(
-  tasks: readonly T[],
-  act: (task: T) => unknown,
+async function actOnEach(
+  tasks: readonly SeenTask[],
+  act: (task: SeenTask) => unknown,
 ): Promise<Acted> {
   const refused: { id: string; why: string }[] = [];
   const outcomes = await mapConcurrent(tasks, async (task) => {
@@ -225,15 +241,7 @@ async function actOnEach<T extends SeenTask>(
       return [];
     }
   });
-  return acted(outcomes.flat(), { refused: refused.slice(0, SHOWN_MAX) });
-}
-
-/**
- * Returns the revision at which a group's retry began. A task that fails again does so at a later
- * revision, so each task is retried only once.
- */
-function revisionInCursor(cursor: string): Revision {
-  return requireInteger("cursor", Number(cursor.split("/")[0]), 0, Number.MAX_SAFE_INTEGER);
+  return responseFor(outcomes.flat(), { refused: refused.slice(0, SHOWN_MAX) });
 }
 
 /** The filter as the app takes it: a tab for a single state selects tasks in this state. */
@@ -252,7 +260,7 @@ function selectionOf(filter: TaskQuery, keys: readonly string[]): OperationInput
       `filter.tab ${shown(tab)} and filter.state ${shown(state)} contradict each other: omit one.`,
     );
   }
-  const selection = withValues({ ...others, state: ofTab ?? state });
+  const selection = withoutEmptyFields({ ...others, state: ofTab ?? state });
   if (Object.values(selection).some((value) => value !== false)) return selection;
   throw new InvalidOptionsError(
     "filter must select tasks by tab (waiting, scheduled, running, failed), " +
@@ -260,16 +268,16 @@ function selectionOf(filter: TaskQuery, keys: readonly string[]): OperationInput
   );
 }
 
-function requireTasks(given: unknown): readonly SeenTask[] {
-  if (!Array.isArray(given) || given.length === 0 || given.length > CHANGED_MAX) {
+function requireTasks(list: unknown): readonly SeenTask[] {
+  if (!Array.isArray(list) || list.length === 0 || list.length > CHANGED_MAX) {
     throw new InvalidOptionsError(
-      `tasks must be a list of 1 to ${CHANGED_MAX} tasks, each { id, revision }; got ${shown(given)}.`,
+      `tasks must be a list of 1 to ${CHANGED_MAX} tasks, each { id, revision }; got ${shown(list)}.`,
     );
   }
-  for (const [index, task] of given.entries()) {
+  for (const [index, task] of list.entries()) {
     // A task from an answer may be passed back whole.
     const isFromAnswer = task?.revision !== undefined && task.state !== undefined;
     if (!isFromAnswer) requireKnownKeys(`tasks[${index}]`, task, ["id", "revision"]);
   }
-  return given;
+  return list;
 }

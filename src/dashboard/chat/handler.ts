@@ -18,13 +18,13 @@ import { withoutHidden } from "../../client/chat-parts.ts";
 import { CHAT_STREAM } from "../../client/chat-stream.ts";
 import type { OwnRequest } from "../access.ts";
 import { FeedRefusal, feedRefusalOf, readPageBody } from "../feed/refusal.ts";
-import { serveNode } from "../node-adapter.ts";
+import { type AnswerTo, serveNode } from "../node-adapter.ts";
 import { json, openTaskFeed, type TaskFeed } from "../task-feed.ts";
 import { answerTurn, approvesByChatToken } from "./answers.ts";
 import { requireChatId } from "./message.ts";
 import { type ChatAction, type ChatHandlerOptions, checkChatOptions } from "./options.ts";
-import { guarded } from "./refusal.ts";
-import { type ChatScene, requireSent, send } from "./send.ts";
+import { callApplication } from "./refusal.ts";
+import { type ChatContext, parseSend, send } from "./send.ts";
 import { cancelTurns, readChat, shownTurn, tagOf } from "./turns.ts";
 import { versionOf } from "./version.ts";
 
@@ -68,23 +68,22 @@ export function createChatHandler<Own = OwnRequest>(
   const options = given as ChatHandlerOptions<unknown>;
   const { secret, clock = systemClock } = options;
   const { feed, answer: answerFeed } = openTaskFeed(app, { secret, clock });
-  // `own` is the framework's request. `isWatched` is true if streams are cut when the server
-  // closes.
-  const answer = async (request: Request, own: unknown, isWatched: boolean) => {
+  const answer: AnswerTo = async (request, serverRequest, isCutOnClose) => {
     const query = new URL(request.url).searchParams;
     if (!query.has("chat")) {
       if (approvesByChatToken(request, secret)) return json(403, { message: OLD_PAGE });
-      return answerFeed(request, own, isWatched);
+      return answerFeed(request, serverRequest, isCutOnClose);
     }
     try {
       const action = requireAction(request, query.get("action") ?? "");
       const id = requireChatId("chat", query.get("chat"));
-      const owner = ownerIn(await guarded(() => options.authorize(request, own, id, action)));
+      const authorize = () => options.authorize(request, serverRequest, id, action);
+      const owner = ownerIn(await callApplication(authorize));
       if (!owner) throw new FeedRefusal(403, request.method === "GET" ? NO_READING : NO_WRITING);
       const chat = { owner, id };
       const token = feed.token({ tag: tagOf(chat) }, TOKEN_RIGHTS);
-      const scene = { app: await guarded(appOf), chat, options };
-      return json(200, { token, ...(await performAction(action, request, scene)) });
+      const context = { app: await callApplication(appOf), chat, options };
+      return json(200, { token, ...(await performAction(action, request, context)) });
     } catch (error) {
       const refusal = feedRefusalOf(error);
       if (!refusal) publish("etask:loop:failed", { loop: "chat handler", error });
@@ -126,16 +125,15 @@ function ownerIn(owner: unknown): string | undefined {
 }
 
 /** Returns the fields that the action adds to the response. */
-async function performAction(action: ChatAction, request: Request, scene: ChatScene) {
-  const { app, chat, options } = scene;
+async function performAction(action: ChatAction, request: Request, context: ChatContext) {
+  const { app, chat, options } = context;
   if (action === "send" || action === "edit") {
-    const sent = requireSent(action, await readPageBody(request));
-    return { id: await send(scene, sent) };
+    return { id: await send(context, parseSend(action, await readPageBody(request))) };
   }
   if (action === "answer") await answerTurn(app, chat, await readPageBody(request));
   if (action === "stop") await cancelTurns(app, chat);
   if (action !== "open") return {};
-  const state = await readChat(app, chat, () => guarded(() => options.history(chat)));
+  const state = await readChat(app, chat, () => callApplication(() => options.history(chat)));
   const turn = await shownTurn(app, chat, state);
   return { turn, messages: state.messages.map(withoutHidden), version: versionOf(state) };
 }

@@ -26,17 +26,14 @@ const REQUESTS_MAX = 100;
 const EMPTY = new Uint8Array();
 const BUSY = "The chat is busy with another message. Try again later.";
 
-/** A lock that has been acquired. */
-export interface ChatLock {
-  /** Asks the store whether the lock is still held. @throws FeedRefusal if it is not. */
-  confirm(): Promise<void>;
-}
-
-/** Runs `work` under the lock of the chat with this tag. @throws FeedRefusal if it stays busy. */
+/**
+ * Runs `work` under the lock of the chat with this tag. `confirmLock` asks the store whether the
+ * lock is still held. Both throw a `FeedRefusal` if they do not have the lock.
+ */
 export async function withChatLock<Result>(
   app: App,
   tag: string,
-  work: (lock: ChatLock) => Promise<Result>,
+  work: (confirmLock: () => Promise<void>) => Promise<Result>,
 ): Promise<Result> {
   const { store, clock } = app.services;
   const key = chatLockKey(tag, systemRandom.hex(8));
@@ -45,10 +42,8 @@ export async function withChatLock<Result>(
   const cancelTimer = clock.after(HOLD_MS_MAX, () => void session.close());
   try {
     await untilFirst(app, tag, session);
-    return await work({
-      async confirm() {
-        if (!(await session.put(EMPTY))) throw new FeedRefusal(503, BUSY);
-      },
+    return await work(async () => {
+      if (!(await session.put(EMPTY))) throw new FeedRefusal(503, BUSY);
     });
   } finally {
     cancelTimer();

@@ -42,12 +42,11 @@ export async function answerCall(
   const call = chunks.flatMap(browserCallsIn).find((each) => each.id === id);
   if (!call) return "unknown";
   if (resultOf(call, chunks)) return "closed";
-  const first = await signalOnce(app, taskId, { name: outputSignal(id), id }, answer).catch(
-    (error) => {
-      const isLarge = isEtaskError(error) && error.code === "PAYLOAD_TOO_LARGE";
-      throw isLarge ? new FeedRefusal(413, TOO_LARGE) : error;
-    },
-  );
+  const signal = { name: outputSignal(id), id };
+  const first = await signalOnce(app, taskId, signal, answer).catch((error) => {
+    const isLarge = isEtaskError(error) && error.code === "PAYLOAD_TOO_LARGE";
+    throw isLarge ? new FeedRefusal(413, TOO_LARGE) : error;
+  });
   return isDeepStrictEqual(first, answer) ? "accepted" : "closed";
 }
 

@@ -28,7 +28,7 @@ export class ChatRefusedError extends Error {
 }
 
 /** Calls the application's code. Only its 4xx errors with `expose` reach the page. */
-export async function guarded<Result>(call: () => Result | Promise<Result>): Promise<Result> {
+export async function callApplication<T>(call: () => T | Promise<T>): Promise<T> {
   try {
     return await call();
   } catch (error) {

@@ -37,9 +37,7 @@ export interface ChatState {
   readonly messages: readonly Stored[];
 }
 
-/**
- * How many turns are read. Only the newest runs, but the ones it replaced may still be stopping.
- */
+/** How many turns are read. Only the newest runs, but those it replaced may still be stopping. */
 const RECENT_TURNS = 3;
 
 /** The tag of a chat's turns. It is a hash, because anyone who holds a token can read its tag. */
@@ -82,12 +80,8 @@ export async function answerIds(app: App, id: string): Promise<unknown[]> {
  * Whether the chat's last message is the question or the answer of the turn `id`. The newest stored
  * turn need not be the last one, because later turns may have been removed.
  */
-async function chatEndsWithTurn(
-  app: App,
-  chat: ChatKey,
-  { turns, messages }: ChatState,
-  id: string,
-) {
+async function chatEndsWithTurn(app: App, chat: ChatKey, state: ChatState, id: string) {
+  const { turns, messages } = state;
   const last = messages.at(-1);
   if (!last) return false;
   if (last.role !== "user") return (await answerIds(app, id)).includes(last.id);

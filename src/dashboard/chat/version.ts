@@ -14,9 +14,7 @@ export function versionOf({ turns, messages }: ChatState): string {
   return `${digestOf(turns[0]?.id)}.${digestOf(messages.map(({ id }) => id))}`;
 }
 
-/**
- * Whether `text` is a version. compat(api): the browser client of 0.5.0 sends a turn's id instead.
- */
+/** Whether `text` has the form of a version. */
 export function isVersion(text: string): boolean {
   return /^[\da-f]{32}\.[\da-f]{32}$/.test(text);
 }

@@ -31,10 +31,7 @@ const TEXTS: Readonly<Record<TaskStatus, string>> = {
   expired: "Expired",
 };
 
-/**
- * Shown for a task that a committed user transaction has requested, until it is created or
- * restarted.
- */
+/** Shown for a task that a user's transaction has requested, until it is created or restarted. */
 export const REQUESTED: FollowedTask = {
   state: "pending",
   status: "queued",

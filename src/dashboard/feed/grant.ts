@@ -10,10 +10,7 @@ import type { TaskView } from "../../index.ts";
 /** The content of a token. It has either `id` or `tag`. */
 export interface Grant {
   readonly id?: string;
-  /**
-   * With `id`: when it was signed, by the app's clock. compat(api): absent in tokens of older
-   * versions.
-   */
+  /** With `id`: when it was signed, by the app's clock. compat(api): older tokens lack it. */
   readonly at?: number;
   /** With `id`: a tag that the task must have. */
   readonly having?: string;

@@ -1,6 +1,5 @@
 /**
- * Notifies the task feed's open lists of changes. A list shows a browser the tasks that have one
- * tag.
+ * Notifies the task feed's open lists of changes. A list shows a browser the tasks with one tag.
  *
  * All lists share one store watch over all tasks, which runs only while a list is open. Each list
  * subscribes to topics: `id X` for every task that it shows, and `tag T` for new tasks. The watch
@@ -86,7 +85,7 @@ export class ListWatch {
     const key = parseTaskKey(event.key);
     if (!key) return;
     for (const listener of this.#watch?.topics.get(`id ${key.id}`) ?? []) listener.changed(key.id);
-    // Writing a spec (the record of what was enqueued) may add a task to the lists of its tags.
+    // Writing a spec may add a task to the lists of its tags.
     if (key.part !== "spec" || event.type !== "put") return;
     const task = joinTask([event.entry], event.modRevision);
     if (!task || task.spec.parent) return;

@@ -1,12 +1,10 @@
 /**
  * The task feed's operations on a single task: follow its state, read a stream, cancel it, or
  * answer an approval. The task feed is the HTTP endpoint through which the browsers of an
- * application's users follow their tasks.
+ * application's users follow their tasks. Every operation checks that the token's content, its
+ * *grant*, covers the task, and otherwise reports the task as not found.
  *
- * A grant is the content of a signed token: which tasks its holder may access, and how. Every
- * operation checks that the grant "covers" the task, and otherwise reports the task as not found.
- *
- * A task enqueued inside a user's PostgreSQL transaction may exist only as a "request" at first,
+ * A task enqueued inside a user's PostgreSQL transaction may exist only as a *request* at first,
  * which a process has yet to carry out. The request may also join an existing task, so `locateTask`
  * can return another id than it was given. Its last argument says how long to wait for the request.
  *
@@ -15,7 +13,7 @@
  */
 
 import type { App } from "../../app/app.ts";
-import { undecidedTask, untilDecided } from "../../backend/deposited.ts";
+import { uncommittedTask, untilTransactionEnds } from "../../backend/deposited.ts";
 import { endOfRemoved, type PastEnd } from "../../backend/task-history.ts";
 import { systemClock } from "../../base/time/clock.ts";
 import { shown } from "../../base/values/options.ts";
@@ -36,19 +34,19 @@ import { followedTask, REQUESTED } from "./customer-view.ts";
 import { covers, type Grant } from "./grant.ts";
 import { FeedRefusal, feedRefusalOf, readPageBody, streamRefusalOf } from "./refusal.ts";
 
+/** A request of a browser, with the content of its token. */
+export type FeedRequest = { app: App; grant: Grant; query: URLSearchParams };
+
 /**
  * Returns the source of a task's states, which ends with the task. While a request from a user's
  * transaction has yet to create or restart the task, the task is shown as queued.
  *
  * @throws TaskNotFoundError unless the grant covers the task; so does the source.
  */
-export async function openTaskStates(
-  app: App,
-  grant: Grant,
-  query: URLSearchParams,
-): Promise<LiveSource<FollowedTask>> {
-  const id = requestedId(grant, query.get("id"));
-  const open = () => openStoredStates(app, grant, id, query.has("poll"));
+export async function openTaskStates(request: FeedRequest): Promise<LiveSource<FollowedTask>> {
+  const { app, grant, query } = request;
+  const id = requestedId(request);
+  const open = () => openStoredStates(request, id);
   if (!query.has("seen")) return open();
   return async function* (signal) {
     try {
@@ -61,26 +59,26 @@ export async function openTaskStates(
 }
 
 /** Like `openTaskStates`, but throws if the task has been removed. */
-async function openStoredStates(
-  app: App,
-  grant: Grant,
-  id: string,
-  isPoll: boolean,
-): Promise<LiveSource<FollowedTask>> {
+async function openStoredStates({ app, grant, query }: FeedRequest, id: string) {
+  const isPoll = query.has("poll");
   const read = async (store: Store, found: string) =>
-    (await undecidedTask(store, found)) ?? readTask(store, found);
-  const isUndecided = app.store.inbox?.pending(REQUEST_PREFIX + id) !== undefined;
+    (await uncommittedTask(store, found)) ?? readTask(store, found);
+  const hasUncommittedRequest = app.store.inbox?.pending(REQUEST_PREFIX + id) !== undefined;
   const first = await locateTask(app.services, id, read, isPoll ? "never" : "briefly");
-  const awaitsRequest = first.isRequested || isUndecided;
+  const awaitsRequest = first.isRequested || hasUncommittedRequest;
+  // A task that is yet to be created is checked once it exists.
   if (first.value || !awaitsRequest) requireCovered(grant, id, first);
-  return async function* (signal) {
+  return async function* (signal: AbortSignal) {
     let found = first;
     if (awaitsRequest) {
-      const before = first.value && followedTask(first.value, grant);
-      if (before || grant.id === id) yield before && !before.ended ? before : REQUESTED;
+      // An ended task with this id is about to be restarted. Without any task, a token for a tag
+      // proves no access yet, and gets nothing.
+      const existing = first.value && followedTask(first.value, grant);
+      if (existing && !existing.ended) yield existing;
+      else if (existing || grant.id === id) yield REQUESTED;
       if (isPoll) return;
       try {
-        await untilDecided(app.checkedStore, id, signal, true);
+        await untilTransactionEnds(app.checkedStore, id, signal, true);
         found = await locateTask(app.services, id, read, signal);
       } catch (error) {
         if (signal.aborted) return;
@@ -89,11 +87,12 @@ async function openStoredStates(
     }
     const narrowedGrant = requireCovered(grant, id, found);
     const { store } = app.services;
-    const tasks =
+    // Each state comes with whether the task's cost fits its budget.
+    const states =
       isPoll && found.value
         ? [[found.value, await budgetFit(store, found.value)] as const]
         : withFits(store, app.services.records(found.id, signal));
-    for await (const [task, fit] of tasks) {
+    for await (const [task, fit] of states) {
       if (!covers(narrowedGrant, viewOf(task))) throw new TaskNotFoundError(id);
       yield followedTask(task, grant, fit);
     }
@@ -101,11 +100,8 @@ async function openStoredStates(
 }
 
 /** The source of the stream that a query names. It throws unless the grant covers it. */
-export function coveredStream(
-  app: App,
-  grant: Grant,
-  query: URLSearchParams,
-): LiveSource<StreamFrame> {
+export function coveredStream(request: FeedRequest): LiveSource<StreamFrame> {
+  const { app, grant, query } = request;
   const name = query.get("stream") ?? "";
   if (!grant.streams?.includes(name)) {
     throw new FeedRefusal(
@@ -113,19 +109,20 @@ export function coveredStream(
       `The token does not open this stream. It needs { streams: [${shown(name)}] }.`,
     );
   }
-  const [id, follow] = [requestedId(grant, query.get("id")), !query.has("poll")];
-  const admit = (found: Located<StoredTask | undefined>) => requireCovered(grant, id, found);
+  const [id, follow] = [requestedId(request), !query.has("poll")];
+  const checkTask = (found: Located<StoredTask | undefined>) => requireCovered(grant, id, found);
   let after = query.get("after");
   async function* stored(signal: AbortSignal) {
     try {
-      for await (const frame of streamFrames(app, { id, name, after, follow, admit })(signal)) {
+      const frames = streamFrames(app, { id, name, after, follow, checkTask });
+      for await (const frame of frames(signal)) {
         if ("cursor" in frame) after = frame.cursor;
         yield frame;
       }
     } catch (error) {
       const refusal = streamRefusalOf(error);
       // Check access first, or the error for a bad cursor would reveal somebody else's task.
-      if (feedRefusalOf(refusal)) admit(await locateTask(app.services, id, readTask, "never"));
+      if (feedRefusalOf(refusal)) checkTask(await locateTask(app.services, id, readTask, "never"));
       throw refusal;
     }
   }
@@ -135,8 +132,9 @@ export function coveredStream(
     } catch (error) {
       if (!(error instanceof TaskNotFoundError && query.has("seen"))) throw error;
       const { task, store: past } = await readEndOfRemoved(app, grant, id);
+      const ofRemoved = { id: task.id, name, after, follow, past, checkTask() {} };
       try {
-        yield* streamFrames(app, { id: task.id, name, after, follow, past, admit() {} })(signal);
+        yield* streamFrames(app, ofRemoved)(signal);
       } catch (failure) {
         throw streamRefusalOf(failure);
       }
@@ -146,31 +144,26 @@ export function coveredStream(
 
 /** @throws TaskNotFoundError unless a task that the grant covers has ended and was removed. */
 async function readEndOfRemoved(app: App, grant: Grant, id: string): Promise<PastEnd> {
-  const found = await locateTask(app.services, id, async () => undefined, "never");
+  const found = await resolveId(app, id);
   const end = await endOfRemoved(app.services.store, systemClock, found.id);
-  if (!end || !grantFor(grant, { ...found, value: end.task })) throw new TaskNotFoundError(id);
+  if (!end || !narrowGrant(grant, found, end.task)) throw new TaskNotFoundError(id);
   return end;
 }
 
 /** Cancels a task. The grant is checked against the records that guard the commit. */
-export async function cancelCovered(
-  app: App,
-  grant: Grant,
-  given: string | null,
-): Promise<CancelledTask> {
+export async function cancelCovered(request: FeedRequest): Promise<CancelledTask> {
+  const { app, grant } = request;
   if (!grant.cancel) {
     throw new FeedRefusal(403, "The token does not permit cancelling. It needs { cancel: true }.");
   }
-  const id = requestedId(grant, given);
-  let found = await locateTask(app.services, id, async () => undefined, "never");
-  const cancel = () =>
-    app.services.editor.cancel(found.id, { by: "task feed" }, (value) => {
-      return grantFor(grant, { ...found, value }) !== undefined;
-    });
+  const id = requestedId(request);
+  let found = await resolveId(app, id);
+  const isCovered = (task: StoredTask) => narrowGrant(grant, found, task) !== undefined;
+  const cancel = () => app.services.editor.cancel(found.id, { by: "task feed" }, isCovered);
   const { outcome } = await cancel().catch(async (error: unknown) => {
     if (!(error instanceof TaskNotFoundError)) throw error;
     // Cancelling first carries out a pending request, which may have joined another task.
-    found = await locateTask(app.services, id, async () => undefined, "never");
+    found = await resolveId(app, id);
     if (found.id === id) throw error;
     return cancel();
   });
@@ -178,27 +171,28 @@ export async function cancelCovered(
 }
 
 /** Answers an approval of a task that the grant covers. */
-export async function approveCovered(
-  app: App,
-  grant: Grant,
-  given: string | null,
-  request: Request,
-): Promise<{ readonly outcome: "accepted" }> {
+export async function approveCovered(request: FeedRequest, post: Request): Promise<"accepted"> {
+  const { app, grant } = request;
   if (!grant.approve) {
     throw new FeedRefusal(403, "The token does not permit approving. It needs { approve: true }.");
   }
-  const id = requestedId(grant, given);
+  const id = requestedId(request);
   const found = await locateTask(app.services, id, readTask, "never");
   requireCovered(grant, id, found);
-  const outcome = await answerApproval(app, found.id, Object(await readPageBody(request)));
-  if (outcome === "accepted") return { outcome };
+  const outcome = await answerApproval(app, found.id, Object(await readPageBody(post)));
+  if (outcome === "accepted") return outcome;
   if (outcome === "unknown") throw new FeedRefusal(404, "The task has no such approval.");
   throw new FeedRefusal(409, "This approval has another answer, or is no longer open.");
 }
 
+/** Follows an id to the task that its request has joined, if any, without reading or waiting. */
+function resolveId(app: App, id: string): Promise<Located<unknown>> {
+  return locateTask(app.services, id, async () => undefined, "never");
+}
+
 /** The id in the request, or else the token's. A token for one task accepts no other id. */
-function requestedId(grant: Grant, given: string | null): string {
-  const id = given ?? grant.id;
+function requestedId({ grant, query }: FeedRequest): string {
+  const id = query.get("id") ?? grant.id;
   if (id === undefined) {
     throw new FeedRefusal(400, "The token is for a tag, so pass the task's id, as in { id }.");
   }
@@ -207,25 +201,27 @@ function requestedId(grant: Grant, given: string | null): string {
 }
 
 function requireCovered(grant: Grant, id: string, found: Located<StoredTask | undefined>): Grant {
-  const narrowedGrant = found.value && grantFor(grant, { ...found, value: found.value });
+  const narrowedGrant = found.value && narrowGrant(grant, found, found.value);
   if (!narrowedGrant) throw new TaskNotFoundError(id);
   return narrowedGrant;
 }
 
 /**
- * Narrows a grant to this task; `undefined` if it does not cover it. Ids can be reused, so the task
- * must not be newer than the grant. Generated ids are never reused, so their time is not compared.
+ * Narrows a grant to the task that was `found`; `undefined` if it does not cover it. Ids can be
+ * reused: a token for `order-7` that was signed at noon must not open an `order-7` that was
+ * enqueued later.
  */
-function grantFor(
-  grant: Grant,
-  { id, value: task, requestedAt }: Located<StoredTask>,
-): Grant | undefined {
+function narrowGrant(grant: Grant, found: Located<unknown>, task: StoredTask): Grant | undefined {
+  const { id: grantedId, having: requiredTag } = grant;
   const { spec } = task;
-  if (task.id !== id) return undefined;
-  if (grant.id === undefined) return covers(grant, viewOf(task)) ? grant : undefined;
-  if (grant.having !== undefined && !spec.tags?.includes(grant.having)) return undefined;
-  const own = spec.sequence === undefined ? 0 : spec.requestedAt;
-  const since = id === grant.id ? (own ?? spec.createdAt) : requestedAt;
-  if (since === undefined || since > (grant.at ?? since)) return undefined;
-  return { ...grant, id, at: spec.createdAt };
+  if (task.id !== found.id) return undefined;
+  if (grantedId === undefined) return covers(grant, viewOf(task)) ? grant : undefined;
+  if (requiredTag !== undefined && !spec.tags?.includes(requiredTag)) return undefined;
+  // Only a task with a generated id has no `sequence`. Such an id is never reused.
+  const enqueuedAt = spec.sequence === undefined ? 0 : (spec.requestedAt ?? spec.createdAt);
+  // If the granted id has joined this task, the time of that enqueue counts.
+  const idMeansTaskSince = task.id === grantedId ? enqueuedAt : found.requestedAt;
+  const signedAt = grant.at ?? Number.POSITIVE_INFINITY;
+  if (idMeansTaskSince === undefined || idMeansTaskSince > signedAt) return undefined;
+  return { ...grant, id: task.id, at: spec.createdAt };
 }

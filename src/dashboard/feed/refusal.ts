@@ -32,9 +32,7 @@ export function readPageBody(request: Request): Promise<unknown> {
   });
 }
 
-/**
- * Translates an error from reading a stream into a refusal. Other errors are returned unchanged.
- */
+/** Translates an error from reading a stream into a refusal. Others are returned unchanged. */
 export function streamRefusalOf(error: unknown): unknown {
   const code = isEtaskError(error) && error.code;
   if (code === "DECODE_FAILED")

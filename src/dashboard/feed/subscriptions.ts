@@ -71,8 +71,8 @@ async function open(feed: FeedServices, subscription: string) {
   const app = await feed.appOf();
   const kind = ["list", "stream"].find((each) => query.has(each)) ?? "task";
   let values: LiveSource<object>;
-  if (kind === "task") values = await openTaskStates(app, grant, query);
-  else if (kind === "stream") values = coveredStream(app, grant, query);
+  if (kind === "task") values = await openTaskStates({ app, grant, query });
+  else if (kind === "stream") values = coveredStream({ app, grant, query });
   else values = (signal) => new TagList(app, watch, grant, query).pages(clock, signal);
   return { kind, isPoll: query.has("poll"), source: distinct(whileValid(values, grant, clock)) };
 }

@@ -59,16 +59,12 @@ export class TagList implements ListListener {
     this.#filter = { tag, limit, ...(cursor !== null && { cursor }) };
   }
 
-  /**
-   * Called by the watch: the task `id` has changed or, without an id, the tag may have a new task.
-   */
   changed(id?: string): void {
     if (id === undefined) this.#areIdsCurrent = false;
     else this.#changedIds.add(id);
     this.#wakeup.wake();
   }
 
-  /** Called by the watch when it has failed. `pages` then throws the error. */
   failed(error: unknown): void {
     this.#failure = { error };
     this.#wakeup.wake();
@@ -122,9 +118,7 @@ export class TagList implements ListListener {
     await this.#watch.listen(this.#app, this, this.#filter.tag, [...this.#rows.keys()]);
   }
 
-  /**
-   * Reads the page's ids, keeps the rows that are already known, and watches the new set of ids.
-   */
+  /** Reads the page's ids, keeps the rows that are already known, and watches the new ids. */
   async #list(): Promise<void> {
     this.#areIdsCurrent = true;
     const { items, cursor } = await this.#app.tasks.list(this.#filter);

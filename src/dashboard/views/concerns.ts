@@ -31,7 +31,7 @@ export async function concernsOf(deps: ViewDeps, work: HeldWork): Promise<readon
   const findings = await checkWork(store, () => (isPast ? deps.now : clock.now()), { see, work });
   return problemsIn([
     ...(isPast ? [] : await checkServers(app.checkedStore, clock)),
-    // The time of a past revision is known only roughly, and the size of the store not at all.
+    // The time of a past revision is known too roughly to compare clocks with it.
     ...findings.filter(({ check }) => !isPast || check !== "clocks"),
     ...(await checkSpace(app.checkedStore, deps.now)),
   ]).map(concernOf);

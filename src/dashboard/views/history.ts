@@ -1,10 +1,6 @@
 /**
  * The dashboard's history of one task. It replays the task's records as far back as the store's
  * history goes, and returns the latest changes of the displayed fields.
- *
- * A `View` is one read-only route of the dashboard: `right` is the permission that it needs,
- * `fresh` is how many milliseconds its response may be cached, and `momentOf` adds the revision and
- * time of the data.
  */
 
 import { replayTask } from "../../backend/task-history.ts";
@@ -19,7 +15,7 @@ const ROWS_MAX = 200;
 /** `GET api/history?id=` */
 export const HISTORY: View = {
   right: "read",
-  fresh: 2_000,
+  maxAgeMs: 2_000,
   read: async (deps) => {
     const found = await findAsked(deps, (store, id) => replayTask(store, deps.clock, id));
     const { id, value: history } = found;
@@ -54,19 +50,17 @@ function summaryOf(
 ): { readonly shown: Shown; readonly at: string | undefined } | undefined {
   if (!view) return undefined;
   const { state, queue, priority, attempt, worker, progress, error } = redact(view);
-  return {
-    at: newestTime(view)?.toISOString(),
-    shown: {
-      state,
-      queue,
-      priority,
-      attempt,
-      worker,
-      progress: progress?.percent,
-      due: view.dueAt?.toISOString(),
-      error: error?.name,
-    },
+  const shown: Shown = {
+    state,
+    queue,
+    priority,
+    attempt,
+    worker,
+    progress: progress?.percent,
+    due: view.dueAt?.toISOString(),
+    error: error?.name,
   };
+  return { at: newestTime(view)?.toISOString(), shown };
 }
 
 function newestTime(view: TaskView): Date | undefined {

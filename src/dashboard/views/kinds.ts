@@ -1,11 +1,7 @@
 /**
  * The dashboard's table of task types (called `kinds` here). Each row has the statistics of the
  * requested period and, for comparison, of the equally long period before it. Statistics are stored
- * per minute for the recent past, and per hour for longer.
- *
- * A `View` is one read-only route of the dashboard: `right` is the permission that it needs,
- * `fresh` is how many milliseconds its response may be cached, and `momentOf` adds the revision and
- * time of the data.
+ * per minute for 3 hours, and per hour for 30 days.
  */
 import { MINUTE_MS } from "../../base/time/minute.ts";
 import type { KindList, KindRow, KindWork } from "../../client/contract.ts";
@@ -30,30 +26,30 @@ import { momentOf, type View, type ViewDeps } from "./view.ts";
 /** `GET api/kinds?since=&until=` */
 export const KINDS: View = {
   right: "read",
-  fresh: 5_000,
+  maxAgeMs: 5_000,
   read: async (deps) => {
     const { store, now } = deps;
     const { from, to, unitMs } = periodOf(deps);
-    const earlier = from - (to - from);
-    const present = await readWork(deps, from, to, unitMs);
-    const before = await readWork(deps, earlier, from, unitMs);
+    const previousFrom = from - (to - from);
+    const current = await readStatistics(deps, from, to, unitMs);
+    const previous = await readStatistics(deps, previousFrom, from, unitMs);
     const workers = await readWorkers(store);
-    const rows = namesOf(deps, [...present, ...before], workers).map((name): KindRow => {
-      const own = present.filter((kind) => kind.name === name);
-      const ownBefore = before.filter((kind) => kind.name === name);
+    const rows = namesOf(deps, [...current, ...previous], workers).map((name): KindRow => {
+      const currentOfType = current.filter((each) => each.name === name);
+      const previousOfType = previous.filter((each) => each.name === name);
       return {
         name,
-        queues: [...new Set(own.map(({ queue }) => queue))].toSorted(),
-        workers: workers.filter(({ kinds }) => kinds.includes(name)).length,
-        ...summaryOf(own),
-        before: ownBefore.length > 0 ? summaryOf(ownBefore) : undefined,
+        queues: [...new Set(currentOfType.map(({ queue }) => queue))].toSorted(),
+        workers: workers.filter(({ kinds: typeNames }) => typeNames.includes(name)).length,
+        ...summaryOf(currentOfType),
+        before: previousOfType.length > 0 ? summaryOf(previousOfType) : undefined,
       };
     });
     const oldest = await oldestRecordAt(store, now);
     const period = {
       since: timeText(from),
       until: timeText(to),
-      beforeSince: timeText(earlier),
+      beforeSince: timeText(previousFrom),
       recordedSince: oldest === undefined ? undefined : timeText(oldest),
     };
     return { rows, period, ...momentOf(deps) } satisfies KindList;
@@ -62,49 +58,56 @@ export const KINDS: View = {
 
 /** The task types that are known now, or have run in the last hour. */
 export async function readKindNames(deps: ViewDeps): Promise<string[]> {
-  const { kinds } = await readMinutes(deps.store, deps.now - HOUR_MS, deps.now);
-  return namesOf(deps, kinds, await readWorkers(deps.store));
+  const { kinds: statistics } = await readMinutes(deps.store, deps.now - HOUR_MS, deps.now);
+  return namesOf(deps, statistics, await readWorkers(deps.store));
 }
 
 function namesOf(
   { app }: ViewDeps,
-  work: readonly KindStatistics[],
+  statistics: readonly KindStatistics[],
   workers: readonly LiveWorker[],
 ): string[] {
-  const known = workers.flatMap(({ kinds }) => kinds);
-  return [...new Set([...work.map(({ name }) => name), ...known, ...app.registry.names])].sort();
+  const thatRan = statistics.map(({ name }) => name);
+  const ofWorkers = workers.flatMap(({ kinds: typeNames }) => typeNames);
+  return [...new Set([...thatRan, ...ofWorkers, ...app.registry.names])].sort();
 }
 
 /**
- * The period to show, rounded to `unitMs`. The unit is a minute if per-minute statistics still
- * exist for both this period and the one before it, and otherwise an hour.
+ * The period to show, by default the last hour. It is in whole minutes if those are still stored
+ * for both this period and the one before it, and otherwise in whole hours. At 12:10:30, for
+ * example, `since=1h` becomes 11:11 to 12:11, and `since=6h` becomes 06:00 to 13:00.
  */
 function periodOf({ query, now }: ViewDeps) {
-  const range = rangeIn(query);
-  const { sinceMs, untilMs } = resolveRange(range.since || range.until ? range : LAST_HOUR, now);
+  const { since, until } = rangeIn(query);
+  const { sinceMs, untilMs } = resolveRange(
+    since || until ? { since, until } : { since: "1h" },
+    now,
+  );
   const end = Math.max(0, Math.min(untilMs, now));
-  const start = Math.min(end, range.until && !range.since ? now - HOURS_KEPT_MS : sinceMs);
-  const hasMinutes = start - (end - start) >= now - MINUTES_KEPT_MS;
-  const unitMs = hasMinutes ? MINUTE_MS : HOUR_MS;
-  const to = Math.ceil(end / unitMs) * unitMs;
+  // With only `until`, the period begins with the oldest statistics.
+  const start = Math.min(end, until && !since ? now - HOURS_KEPT_MS : sinceMs);
+  const previousStart = start - (end - start);
+  const unitMs = previousStart >= now - MINUTES_KEPT_MS ? MINUTE_MS : HOUR_MS;
   // A range of minutes that ends now keeps its length. Any other is widened to whole units.
-  const round = hasMinutes && !range.until ? Math.ceil : Math.floor;
-  return { from: round(Math.max(0, start) / unitMs) * unitMs, to, unitMs };
+  const keepsLength = unitMs === MINUTE_MS && !until;
+  const startInUnits = Math.max(0, start) / unitMs;
+  const from = (keepsLength ? Math.ceil(startInUnits) : Math.floor(startInUnits)) * unitMs;
+  return { from, to: Math.ceil(end / unitMs) * unitMs, unitMs };
 }
 
-const LAST_HOUR = { since: "1h" };
-
-async function readWork(
+async function readStatistics(
   { store, now }: ViewDeps,
   from: number,
   to: number,
   unitMs: number,
 ): Promise<readonly KindStatistics[]> {
-  const kept = Math.max(from, (Math.floor((now - HOURS_KEPT_MS) / HOUR_MS) - 1) * HOUR_MS);
-  if (kept >= to) return [];
+  // Do not go through hours whose statistics have expired, but allow one hour of margin.
+  const oldestHour = (Math.floor((now - HOURS_KEPT_MS) / HOUR_MS) - 1) * HOUR_MS;
+  const start = Math.max(from, oldestHour);
+  if (start >= to) return [];
   if (unitMs === MINUTE_MS) return (await readMinutes(store, from, to)).kinds;
   const statistics = new Statistics();
-  for await (const [, record] of hoursBetween(store, kept, to, now)) statistics.add(record);
+  for await (const [, record] of hoursBetween(store, start, to, now)) statistics.add(record);
   return statistics.kinds;
 }
 
@@ -117,8 +120,9 @@ async function oldestRecordAt(store: Store, now: number): Promise<number | undef
   return times.length > 0 ? Math.min(...times) : undefined;
 }
 
-function summaryOf(kinds: readonly KindStatistics[]): KindWork {
-  const { summary } = new WorkCounter().add(kinds);
+/** `wait` and `run` are times of attempts. `lasted` is a workflow's time from enqueue to end. */
+function summaryOf(statistics: readonly KindStatistics[]): KindWork {
+  const { summary } = new WorkCounter().add(statistics);
   const { wait, run, lasted } = summary;
   return {
     ...workOf(summary),

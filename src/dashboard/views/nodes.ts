@@ -4,16 +4,12 @@
  * The list gives each node a status, filters the nodes, groups them by one label (such as `rack`),
  * and returns one page. In a large fleet, only the nodes that most need attention get a full row;
  * beside those, a summary (`brief`) lists just names and statuses.
- *
- * A `View` is one read-only route of the dashboard: `right` is the permission that it needs,
- * `fresh` is how many milliseconds its response may be cached, and `momentOf` adds the revision and
- * time of the data.
  */
 
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { groupBy } from "../../base/collections/group-by.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { requireInteger, shown } from "../../base/values/options.ts";
+import { requireInteger, requireOneOf, shown } from "../../base/values/options.ts";
 import { type CallOfNode, readCallsOfNodes } from "../../broker/nodes/calls.ts";
 import { readNodeDetails } from "../../broker/nodes/details.ts";
 import { readFailingNodes } from "../../broker/nodes/faults.ts";
@@ -34,21 +30,16 @@ import { labelsText } from "../../task/nodes/node-selector.ts";
 import { listLiveAgents } from "../../task/read/live-agents.ts";
 import { readTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
-import { momentOf, type View, type ViewDeps } from "./view.ts";
+import { asSent, momentOf, type View, type ViewDeps } from "./view.ts";
 
 /** What most needs attention comes first. */
-const STATUSES: readonly NodeStatus[] = [
-  "down",
-  "failing",
-  "rebooting",
-  "drained",
-  "working",
-  "idle",
-];
+const NO_NODES = { down: 0, failing: 0, rebooting: 0, drained: 0, working: 0, idle: 0 } as const;
+const STATUSES = Object.keys(NO_NODES) as readonly NodeStatus[];
 const USUAL_LABELS = ["rack", "zone", "region"];
 const LABELS_MAX = 50;
-/** Most groups on a page. Also the most nodes for which every node gets a full row. */
-const PAGE_MAX = 100;
+const GROUPS_MAX = 100;
+/** With at most this many nodes on a page, each gets a full row. */
+const NODES_MAX = 100;
 /** For a page with more nodes: the most full rows and the most summaries, over all groups. */
 const ROWS_MAX = 200;
 const SUMMARIES_MAX = 2_000;
@@ -60,12 +51,15 @@ interface NodeState {
   readonly failing: NodeFailures | undefined;
 }
 
+/** A label's value, and the nodes that have it. */
+type Group = [value: string, nodes: NodeState[]];
+
 const compare = new Intl.Collator("en", { numeric: true }).compare;
 
 /** `GET api/nodes` */
 export const NODES: View = {
   right: "read",
-  fresh: 1_000,
+  maxAgeMs: 1_000,
   showsProgress: () => true,
   read: async (deps) => {
     const { store, query } = deps;
@@ -98,17 +92,16 @@ export const NODES: View = {
 export const NODE_VIEW: View = {
   // A task's node is derived from its input, so it is as confidential as a payload.
   right: "payloads",
-  fresh: 1_000,
+  maxAgeMs: 1_000,
   read: async (deps) => {
     const node = await readNodeDetails(deps.store, deps.query.get("name") ?? "");
     const agent = (await readAgents(deps.store)).find(({ name }) => name === node.name);
     const failing = (await readFailingNodes(deps.store)).get(node.name);
-    const facts = { node: { ...node, failing }, agent };
-    const arrived = facts as unknown as Pick<NodeAnswer, "node" | "agent">;
+    const details = { node: asSent({ ...node, failing }), ...(agent && { agent: asSent(agent) }) };
     const verdict = judgeNode({ ...signsOfNode(node), isFailing: failing !== undefined });
     const isRebooting = verdict.condition === "rebooting";
     const needsDrain = verdict.advice === "drainAgent";
-    return { ...arrived, isRebooting, needsDrain, ...momentOf(deps) } satisfies NodeAnswer;
+    return { ...details, isRebooting, needsDrain, ...momentOf(deps) } satisfies NodeAnswer;
   },
 };
 
@@ -117,8 +110,8 @@ export async function countNodes(store: Store): Promise<Pick<Overview, "nodes">>
   const nodes = await listNodes(store);
   if (nodes.length === 0) return {};
   const failures = await readFailingNodes(store);
-  const seen = nodes.map((node) => ({ status: statusOf(node, 0, failures.get(node.name)) }));
-  const { rebooting, down, failing } = countsOf(seen);
+  const statuses = nodes.map((node) => ({ status: statusOf(node, 0, failures.get(node.name)) }));
+  const { rebooting, down, failing } = countsOf(statuses);
   return { nodes: { total: nodes.length, rebooting, down, failing } };
 }
 
@@ -129,17 +122,14 @@ function statusOf(node: NodeView, calls: number, failing?: NodeFailures): NodeSt
 }
 
 function countsOf(nodes: readonly Pick<NodeState, "status">[]): NodeCounts {
-  const counts = { down: 0, failing: 0, rebooting: 0, drained: 0, working: 0, idle: 0 };
+  const counts: Record<NodeStatus, number> = { ...NO_NODES };
   for (const { status } of nodes) counts[status] += 1;
   return counts;
 }
 
 function queryOf(query: URLSearchParams) {
   const [status, label] = [query.get("status"), query.get("label")];
-  if (status && !STATUSES.some((each) => each === status)) {
-    const known = STATUSES.join(", ");
-    throw new InvalidOptionsError(`status must be one of ${known}; got ${shown(status)}.`);
-  }
+  if (status) requireOneOf("status", status, STATUSES);
   const [, name, value] = /^([^=]+)=(.*)$/s.exec(label ?? "") ?? [];
   if (label && !name) {
     throw new InvalidOptionsError(`label must be name=value, such as rack=b; got ${shown(label)}.`);
@@ -176,33 +166,47 @@ function labelsOf(nodes: readonly NodeView[]): string[] {
 }
 
 /** Groups nodes by the value of the label `by`. Nodes without that label come last. */
-function groupsOf(nodes: readonly NodeState[], by: string): [value: string, nodes: NodeState[]][] {
+function groupsOf(nodes: readonly NodeState[], by: string): Group[] {
   const groups = groupBy(nodes, ({ node }) => labelOf(node, by));
   return [...groups].sort(([a], [b]) => Number(!a) - Number(!b) || compare(a, b));
 }
 
-/** Builds one page. With a single group, `offset` counts nodes; with several, it counts groups. */
-async function pageOf(
-  deps: ViewDeps,
-  all: ReturnType<typeof groupsOf>,
-  offset: number,
-): Promise<Pick<NodeList, "groups" | "next">> {
-  const onlyGroup = all.length === 1 ? all[0]?.[1] : undefined;
-  const end = offset + PAGE_MAX;
-  const page = onlyGroup ? all : all.slice(offset, end);
-  const allFitOnPage = page.reduce((sum, [, nodes]) => sum + nodes.length, 0) <= PAGE_MAX;
-  const groups: NodeList["groups"][number][] = [];
-  let summariesLeft = SUMMARIES_MAX;
-  for (const [value, nodes] of page) {
-    const listed =
-      onlyGroup?.slice(offset, end) ?? (allFitOnPage ? nodes : mostUrgent(nodes, page.length));
-    const others = listed.length < nodes.length ? nodes.slice(0, summariesLeft) : [];
-    summariesLeft -= others.length;
-    const brief = others.map(({ node, status }) => ({ name: node.name, status }));
-    const rows = await mapConcurrent(listed, (each) => rowOf(deps, each));
-    groups.push({ value, counts: countsOf(nodes), rows, brief });
+/** A single group is paged by nodes, and several are paged by groups. */
+async function pageOf(deps: ViewDeps, groups: readonly Group[], offset: number) {
+  const [firstGroup] = groups;
+  if (firstGroup && groups.length === 1) {
+    const end = offset + NODES_MAX;
+    const next = firstGroup[1].length > end ? end : undefined;
+    return {
+      groups: await describeGroups(deps, groups, (nodes) => nodes.slice(offset, end)),
+      next,
+    };
   }
-  return { groups, next: (onlyGroup ?? all).length > end ? end : undefined };
+  const end = offset + GROUPS_MAX;
+  const page = groups.slice(offset, end);
+  const isSmall = page.flatMap(([, nodes]) => nodes).length <= NODES_MAX;
+  const chooseRows = (nodes: NodeState[]) => (isSmall ? nodes : mostUrgent(nodes, page.length));
+  const next = groups.length > end ? end : undefined;
+  return { groups: await describeGroups(deps, page, chooseRows), next };
+}
+
+/** If a group has rows for only some of its nodes, it also gets a summary of all of them. */
+async function describeGroups(
+  deps: ViewDeps,
+  groups: readonly Group[],
+  chooseRows: (nodes: NodeState[]) => NodeState[],
+): Promise<NodeList["groups"]> {
+  const described = [];
+  let summariesLeft = SUMMARIES_MAX;
+  for (const [value, nodes] of groups) {
+    const withRows = chooseRows(nodes);
+    const summarized = withRows.length < nodes.length ? nodes.slice(0, summariesLeft) : [];
+    summariesLeft -= summarized.length;
+    const brief = summarized.map(({ node, status }) => ({ name: node.name, status }));
+    const rows = await mapConcurrent(withRows, (each) => rowOf(deps, each));
+    described.push({ value, counts: countsOf(nodes), rows, brief });
+  }
+  return described;
 }
 
 /** The nodes of a group that get a row when that many groups share the rows. */
@@ -213,15 +217,17 @@ function mostUrgent(nodes: readonly NodeState[], groups: number): NodeState[] {
   return first.sort((a, b) => compare(a.node.name, b.node.name));
 }
 
-async function rowOf({ store, redact }: ViewDeps, seen: NodeState): Promise<NodeRow> {
-  const { node, status, calls, failing } = seen;
-  const facts = { status, failing, running: calls.length, labelsText: labelsText(node.labels) };
-  const row = { ...node, ...facts } as unknown as NodeRow;
+async function rowOf({ store, redact }: ViewDeps, state: NodeState): Promise<NodeRow> {
+  const { node, status, calls, failing } = state;
+  const running = calls.length;
+  const row = { ...asSent(node), status, failing, running, labelsText: labelsText(node.labels) };
   const [call] = calls;
   const stored = call && (await readTask(store, call.id));
-  // Probe `redact` with the node's name, and omit the task if it hides that name.
+  // Naming the task here reveals where it runs. Only `redact` knows if this user may see that, so
+  // it gets the task with this node filled in, and must leave the name alone.
   const task = stored && redact({ ...viewOf(stored), agent: node.name, node: node.name });
-  if (!call || task?.agent !== node.name || task.node !== node.name) return row;
+  const maySeeNode = task?.agent === node.name && task.node === node.name;
+  if (!call || !maySeeNode) return row;
   const since = new Date(call.at).toISOString();
   return { ...row, task: { id: task.id, name: task.name, percent: task.progress?.percent, since } };
 }

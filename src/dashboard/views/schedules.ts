@@ -1,15 +1,9 @@
-/**
- * The dashboard's list of schedules, and the details of one schedule with its next run times.
- *
- * A `View` is one read-only route of the dashboard: `right` is the permission that it needs,
- * `fresh` is how many milliseconds its response may be cached, and `momentOf` adds the revision and
- * time of the data.
- */
+/** The dashboard's list of schedules, and the details of one schedule with its next run times. */
 
 import type { ScheduleAnswer, ScheduleList } from "../../client/contract.ts";
 import { redactedSchedule } from "../../schedule/schedule-view.ts";
 import { NotFound } from "../refusal.ts";
-import { momentOf, type View } from "./view.ts";
+import { asSent, momentOf, type View } from "./view.ts";
 
 const SCHEDULES_MAX = 500;
 const PREVIEWED_RUNS = 10;
@@ -17,12 +11,11 @@ const PREVIEWED_RUNS = 10;
 /** `GET api/schedules` */
 export const SCHEDULES: View = {
   right: "read",
-  fresh: 1_000,
+  maxAgeMs: 1_000,
   read: async (deps) => {
     const { app, past } = deps;
     const { items, cursor } = await app.schedules.list({ limit: SCHEDULES_MAX, ...past });
-    const shown = items.map((schedule) => redactedSchedule(schedule, deps.redact));
-    const rows = shown as unknown as ScheduleList["rows"];
+    const rows = asSent(items.map((schedule) => redactedSchedule(schedule, deps.redact)));
     return { rows, more: cursor !== undefined, ...momentOf(deps) } satisfies ScheduleList;
   },
 };
@@ -35,10 +28,9 @@ export const SCHEDULE: View = {
     const name = query.get("name") ?? "";
     const found = await app.schedules.get(name, past);
     if (!found) throw new NotFound(`There is no schedule ${name}.`);
-    const next = (await app.schedules.preview(name, PREVIEWED_RUNS)).map((date) =>
-      date.toISOString(),
-    );
-    const shown = redactedSchedule(found, deps.redact) as unknown as ScheduleAnswer["schedule"];
-    return { schedule: shown, next, ...momentOf(deps) } satisfies ScheduleAnswer;
+    const runs = await app.schedules.preview(name, PREVIEWED_RUNS);
+    const next = runs.map((date) => date.toISOString());
+    const schedule = asSent(redactedSchedule(found, deps.redact));
+    return { schedule, next, ...momentOf(deps) } satisfies ScheduleAnswer;
   },
 };

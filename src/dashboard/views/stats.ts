@@ -1,10 +1,6 @@
 /**
  * The data of the dashboard's charts: counts of attempts, and waiting and running times in seconds,
  * from the statistics that workers write once a minute.
- *
- * A `View` is one read-only route of the dashboard: `right` is the permission that it needs,
- * `fresh` is how many milliseconds its response may be cached, and `momentOf` adds the revision and
- * time of the data.
  */
 import { MINUTE_MS } from "../../base/time/minute.ts";
 import { requireInteger } from "../../base/values/options.ts";
@@ -18,7 +14,7 @@ const MINUTES_MAX = 30 * 24 * 60;
 /** `GET api/stats?minutes=&queue=&name=` */
 export const STATS: View = {
   right: "read",
-  fresh: 5_000,
+  maxAgeMs: 5_000,
   read: async (deps) => {
     const { query, store, now } = deps;
     const minutes = requireInteger("minutes", Number(query.get("minutes") ?? 60), 1, MINUTES_MAX);

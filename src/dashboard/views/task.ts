@@ -1,24 +1,23 @@
 /**
- * The dashboard's views of one task: its details, full payloads, step results, stream names and
- * log.
- *
- * A `View` is one read-only route of the dashboard: `right` is the permission that it needs,
- * `fresh` is how many milliseconds its response may be cached, and `momentOf` adds the revision and
- * time of the data. `pace` is the interval of live updates.
+ * The dashboard's views of one task: its details, full payloads, step results, stream names, log
+ * and unfinished undos.
  */
 
+import { readOpenUndos } from "../../backend/open-undos.ts";
 import { readStepResult } from "../../backend/task-tree.ts";
 import { findWhy } from "../../broker/why/why.ts";
 import type { LogAnswer, TaskAnswer } from "../../client/contract.ts";
 import { logCursorOf } from "../../client/log-cursor.ts";
+import type { UndosAnswer } from "../../client/tree-answer.ts";
 import type { PlainStore } from "../../store/views.ts";
 import { type LogPage, readLog } from "../../task/attempts/log.ts";
 import { readActions } from "../../task/changes/actions.ts";
+import { requireId } from "../../task/keys/names.ts";
 import { type Located, locateTask } from "../../task/read/locate-task.ts";
 import { isBeingRemoved, readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
 import { hasSteps } from "../../task/records/current.ts";
-import { requireUnredacted } from "../redaction.ts";
+import { outputCheck } from "../redaction.ts";
 import { NotFound } from "../refusal.ts";
 import { momentOf, type View, type ViewDeps } from "./view.ts";
 
@@ -28,7 +27,7 @@ const SHOWN_BYTES_MAX = 65_536;
 /** `GET api/task?id=` */
 export const TASK: View = {
   right: "read",
-  pace: 300,
+  updateIntervalMs: 300,
   read: async (deps) => {
     const { id, value: stored } = await findAsked(deps, readTask);
     const why = await findWhy(deps, id, deps.redact, "never");
@@ -53,7 +52,7 @@ export function findAsked<T>(
 
 function taskAnswer(stored: StoredTask, why: object, deps: ViewDeps): TaskAnswer {
   // First, because `redact` may modify the input in place.
-  const inputRedacted = deps.payloads && deps.altersInput?.(viewOf(stored)) === true;
+  const inputRedacted = deps.payloads && deps.hidesInput(viewOf(stored));
   const task = deps.redact(viewOf(stored));
   const input = shownOf(task.input, stored.spec.input, deps);
   const result = shownOf(task.result, stored.state?.result, deps);
@@ -105,7 +104,7 @@ export const STEP_RESULT: View = {
     const { store, query } = deps;
     const { id, value: stored } = await findAsked(deps, readTask);
     if (!stored) throw new NotFound(`There is no task ${id}.`);
-    const check = requireUnredacted(deps, viewOf(stored), "the results of its steps");
+    const check = outputCheck(deps, viewOf(stored), "the results of its steps");
     const endedAt = Number(query.get("endedAt"));
     const value = await readStepResult(store, id, query.get("name") ?? "", endedAt);
     check(value);
@@ -122,7 +121,7 @@ export const STREAM_NAMES: View = {
 /** `GET api/log?id=&after=&afterAt=` */
 export const LOG: View = {
   right: "payloads",
-  pace: 500,
+  updateIntervalMs: 500,
   after: (answer) => logCursorOf(answer as LogAnswer),
   read: async (deps) => {
     const after = Number(deps.query.get("after") ?? -1);
@@ -150,3 +149,17 @@ async function readLogAfter(
   if (known?.at.getTime() === Date.parse(afterAt)) return { lines: fresh, dropped };
   return { ...(await readLog(store, id)), reset: true };
 }
+
+/** `GET api/undos?id=` */
+export const UNDOS: View = {
+  right: "read",
+  read: async ({ app, query, now }) => {
+    const id = requireId(query.get("id") ?? "");
+    const { value: task } = await locateTask(app.services, id, readTask);
+    if (!task) throw new NotFound(`There is no task ${id}.`);
+    return {
+      ...(await readOpenUndos(app.services.store, task)),
+      ...momentOf({ revision: task.readRevision, now }),
+    } satisfies UndosAnswer;
+  },
+};

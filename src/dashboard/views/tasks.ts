@@ -5,10 +5,6 @@
  * Two parameters keep rows from jumping during live updates. `top` is a cursor that pins the first
  * row of the tab `recent`, and `ids` names the exact rows to refresh. In both cases, `newer` in the
  * response counts the new tasks that are not shown.
- *
- * A `View` is one read-only route of the dashboard: `right` is the permission that it needs,
- * `fresh` is how many milliseconds its response may be cached, and `momentOf` adds the revision and
- * time of the data.
  */
 
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
@@ -38,35 +34,10 @@ import { isWithin, type RangeMs, rangeIn, resolveRange } from "../time-range.ts"
 import { rowOf } from "./task-row.ts";
 import { momentOf, type View, type ViewDeps } from "./view.ts";
 
-/** Most steps within steps that are named. */
-const DEPTH_MAX = 5;
-
-/**
- * Describes what each sleeping workflow waits for, by workflow id: the chain of nested steps and,
- * if the last one is pending, what holds it up, joined by colons.
- */
-async function stepsAwaited(
-  { store, now }: ViewDeps,
-  tasks: readonly TaskView[],
-): Promise<ReadonlyMap<string, string>> {
-  const judge = createJudge(store, now, await viewWork(store, now));
-  const awaitedBy = async ({ id, asleep, waitsFor }: TaskView, depth = 0): Promise<string[]> => {
-    if (!asleep || waitsFor === undefined || depth === DEPTH_MAX) return [];
-    const step = await readOutline(store, `${id}/${waitsFor}`);
-    if (!step) return [waitsFor];
-    const view = viewOf(step);
-    const held = view.state === "pending" ? (await judge(step))?.waitFor : undefined;
-    return [waitsFor, ...(held ? [held] : await awaitedBy(view, depth + 1))];
-  };
-  const entryOf = async (task: TaskView) => [task.id, await awaitedBy(task)] as const;
-  const found = await mapConcurrent(tasks, entryOf);
-  return new Map(found.flatMap(([id, all]) => (all.length > 0 ? [[id, all.join(": ")]] : [])));
-}
-
 const LIMIT_DEFAULT = 50;
 const LIMIT_MAX = 200;
 
-type TabPage = Omit<QueryPage, "revision">;
+type TabPage = Omit<QueryPage, "revision"> & Partial<Found>;
 
 interface PageRequest {
   readonly limit: number;
@@ -81,86 +52,85 @@ export const TASKS: View = {
   showsProgress: (query) => !query.get("text") || query.has("ids"),
   read: async (deps): Promise<TaskList> => {
     const { query } = deps;
-    const text = (name: string) => query.get(name) || undefined;
-    const tab = requireOneOf("tab", text("tab") ?? "recent", TABS);
-    const asked: PageRequest = {
-      limit: requireInteger("limit", Number(text("limit") ?? LIMIT_DEFAULT), 1, LIMIT_MAX),
-      cursor: text("cursor"),
-      text: text("text"),
-    };
+    const param = (name: string) => query.get(name) || undefined;
+    const tab = requireOneOf("tab", param("tab") ?? "recent", TABS);
+    const limit = requireInteger("limit", Number(param("limit") ?? LIMIT_DEFAULT), 1, LIMIT_MAX);
+    const request = { limit, cursor: param("cursor"), text: param("text") };
     const ids = requireIds(query.getAll("ids"));
-    const isSearch = asked.text !== undefined;
+    const isPlainFirstPage = !request.text && !request.cursor;
     const canPinTop = tab === "recent" && !query.has("tag");
-    const usesPinnedTop = canPinTop && !isSearch && !asked.cursor && ids.length === 0;
-    const top = usesPinnedTop ? text("top") : undefined;
-    // With `ids`, the client already has the search's rows, so the search is not repeated.
-    const found: TabPage & Partial<Found> =
-      isSearch && ids.length > 0
-        ? { items: [], cursor: undefined }
-        : await listTab(deps, tab, top ? { ...asked, cursor: top } : asked);
-    const { items: tasks, cursor, partial = false, looked, unsorted } = found;
-    const [first] = tasks;
-    const isShort = cursor !== undefined && tasks.length < asked.limit;
-    const latest = top && first ? (await listTab(deps, tab, asked)).items : [];
-    const known = latest.findIndex(({ id }) => id === first?.id);
-    const shown = ids.length === 0 ? tasks : await tasksById(deps, ids, tasks);
-    const awaited = tab === "workflows" ? await stepsAwaited(deps, shown) : undefined;
+    const top = canPinTop && isPlainFirstPage ? param("top") : undefined;
+    const { page, tasks, newer } =
+      ids.length > 0
+        ? await refreshRows(deps, tab, request, ids)
+        : await listFrom(deps, tab, request, top);
+    const { items, cursor } = page;
+    // A filter that matches few tasks may stop early, with a short page and a cursor.
+    const hasStoppedEarly = cursor !== undefined && items.length < limit;
+    const awaited = tab === "workflows" ? await stepsAwaited(deps, tasks) : undefined;
     return {
-      rows: shown.map((task) => {
+      rows: tasks.map((task) => {
         const row = rowOf(task, deps);
         return { ...row, waitsFor: awaited?.get(task.id) ?? row.waitsFor };
       }),
       cursor,
-      complete: cursor === undefined ? !partial : tasks.length >= asked.limit / 2,
-      top: canPinTop && first ? cursorFrom(first) : undefined,
-      newer:
-        ids.length === 0
-          ? known === -1
-            ? latest.length
-            : known
-          : countNewAmong(tasks, ids, asked),
-      looked: isSearch || asked.cursor || isShort ? looked : undefined,
-      unsorted,
-      encrypted: found.encrypted,
+      // If the page is less than half full, the client is told to continue the search.
+      complete: cursor === undefined ? !page.partial : items.length >= limit / 2,
+      top: canPinTop && items[0] ? cursorFrom(items[0]) : undefined,
+      newer,
+      // How many tasks were checked, and how far back.
+      looked: !isPlainFirstPage || hasStoppedEarly ? page.looked : undefined,
+      unsorted: page.unsorted,
+      encrypted: page.encrypted,
       ...momentOf(deps),
     };
   },
 };
+
+/** Lists a page. With `top`, it begins there, and the tasks that have come since are counted. */
+async function listFrom(deps: ViewDeps, tab: TaskTab, request: PageRequest, top?: string) {
+  const page = await listTab(deps, tab, top ? { ...request, cursor: top } : request);
+  const [first] = page.items;
+  if (!top || !first) return { page, tasks: page.items, newer: 0 };
+  const { items: latest } = await listTab(deps, tab, request);
+  const index = latest.findIndex(({ id }) => id === first.id);
+  return { page, tasks: page.items, newer: index === -1 ? latest.length : index };
+}
+
+/** Returns the tasks with these `ids`, in order, and counts the others on the tab's page. */
+async function refreshRows(
+  deps: ViewDeps,
+  tab: TaskTab,
+  request: PageRequest,
+  ids: readonly string[],
+) {
+  // The client already has the rows of its search, so that is not repeated.
+  const page: TabPage = request.text
+    ? { items: [], cursor: undefined }
+    : await listTab(deps, tab, request);
+  const listed = new Map(page.items.map((task) => [task.id, task]));
+  const tasks = await readBounded(deps.store, ids, async (id, store) => {
+    const stored = listed.has(id) ? undefined : await readOutline(store, id);
+    return listed.get(id) ?? (stored ? viewOf(stored) : []);
+  });
+  return { page, tasks: tasks.flat(), newer: countNewAmong(page.items, ids, request.limit) };
+}
 
 function requireIds(ids: readonly string[]): readonly string[] {
   if (ids.length <= LIMIT_MAX) return ids.map(requireId);
   throw new InvalidOptionsError(`ids can list at most ${LIMIT_MAX} tasks; got ${ids.length}.`);
 }
 
-/** Returns the tasks with these `ids`, in order. Only those missing from `listed` are read. */
-async function tasksById(
-  { store }: ViewDeps,
-  ids: readonly string[],
-  listed: readonly TaskView[],
-): Promise<TaskView[]> {
-  const known = new Map(listed.map((task) => [task.id, task]));
-  const found = await readBounded(store, ids, async (id, store) => {
-    const stored = known.has(id) ? undefined : await readOutline(store, id);
-    return known.get(id) ?? (stored ? viewOf(stored) : []);
-  });
-  return found.flat();
-}
-
 /**
  * Counts the `listed` tasks that the client's page (`ids`) lacks. If that page is full, tasks after
  * its last row belong to the next page, and do not count.
  */
-function countNewAmong(
-  listed: readonly TaskView[],
-  ids: readonly string[],
-  { limit }: Pick<PageRequest, "limit">,
-): number {
+function countNewAmong(listed: readonly TaskView[], ids: readonly string[], limit: number): number {
   const last = listed.findLastIndex(({ id }) => ids.includes(id));
   const among = ids.length < limit || last === -1 ? listed : listed.slice(0, last);
   return among.filter(({ id }) => !ids.includes(id)).length;
 }
 
-/** The order of each tab. */
 const ORDERS: Readonly<Record<TaskTab, TaskOrder>> = {
   recent: "latest",
   waiting: "waiting",
@@ -182,30 +152,30 @@ const IN_TAB: Readonly<Partial<Record<TaskTab, Query["fits"]>>> = {
   workflows: isOpenWorkflow,
 };
 
-function listTab(deps: ViewDeps, tab: TaskTab, asked: PageRequest): Promise<TabPage> {
+function listTab(deps: ViewDeps, tab: TaskTab, request: PageRequest): Promise<TabPage> {
   const { store, clock, query, redact } = deps;
   const inTab = query.has("tag") ? IN_TAB[tab] : undefined;
   const range = resolveRange(rangeIn(query), clock.now());
   // Failed tasks are selected by the time of their failure, like their groups.
-  const isOwn: Query["fits"] = (task, view) =>
+  const isInTab: Query["fits"] = (task, view) =>
     (inTab?.(task, view) ?? true) && (tab !== "failed" || isWithin(range, view.finishedAt));
-  const selection = selectionOf(filterOf(deps), clock.now(), isOwn);
+  const selection = selectionOf(filterOf(deps), clock.now(), isInTab);
   if (tab === "failed" && query.has("group"))
-    return listErrorGroup(deps, asked, range, selection.fits);
+    return listErrorGroup(deps, request, range, selection.fits);
   const order = inTab ? "latest" : ORDERS[tab];
-  return searchTasks({ store, clock, order, ...selection, ...asked, redact });
+  return searchTasks({ store, clock, order, ...selection, ...request, redact });
 }
 
 function filterOf({ query, payloads }: ViewDeps): TaskFilter {
   const byNode = BY_NODE.find((name) => query.getAll(name).some(Boolean));
   if (byNode && !payloads) throw new Forbidden(`The filter ${byNode} needs the right payloads.`);
-  const given = FILTERS.flatMap((name) => {
+  const entries = FILTERS.flatMap((name) => {
     // An empty tag is kept, so that it is refused.
     const values = query.getAll(name).filter((value) => value !== "" || name === "tag");
     return values.length === 0 ? [] : [[name, values.length === 1 ? values[0] : values]];
   });
   const roots = requireOneOf("roots", query.get("roots") || "false", ["true", "false"]);
-  return { ...Object.fromEntries(given), roots: roots === "true" };
+  return { ...Object.fromEntries(entries), roots: roots === "true" };
 }
 
 /** The tasks in a group of errors, newest failure first. */
@@ -215,12 +185,12 @@ async function listErrorGroup(
   range: RangeMs,
   fits: Query["fits"],
 ): Promise<TabPage> {
-  const { letters, complete } = await readFailures(deps.store);
-  const within = letters.filter(({ failedAt }) => isWithin(range, failedAt));
+  const { letters: failures, complete } = await readFailures(deps.store);
+  const within = failures.filter(({ failedAt }) => isWithin(range, failedAt));
   const groups = await groupFailures(deps.store, within, deps);
   const positionOf = ({ failedAt, id }: DeadLetter) => `${failedAt.toISOString()}/${id}`;
-  const positions = (groups.find(({ key }) => key === deps.query.get("group"))?.letters ?? [])
-    .map((letter) => ({ id: letter.id, position: positionOf(letter) }))
+  const positions = (groups.find(({ key }) => key === deps.query.get("group"))?.failures ?? [])
+    .map((failure) => ({ id: failure.id, position: positionOf(failure) }))
     .filter(({ position }) => cursor === undefined || position < cursor)
     .toSorted((a, b) => (a.position < b.position ? 1 : -1));
   const page = positions.slice(0, limit);
@@ -231,4 +201,29 @@ async function listErrorGroup(
   const tasks = read.filter((task) => task !== undefined);
   const next = positions.length > limit ? page.at(-1)?.position : undefined;
   return { items: tasks, cursor: next, ...(!complete && { partial: true }) };
+}
+
+/** Most steps within steps that are named. */
+const DEPTH_MAX = 5;
+
+/**
+ * Describes what each sleeping workflow waits for, by workflow id: the chain of nested steps and,
+ * if the last one is pending, what holds it up, joined by colons.
+ */
+async function stepsAwaited(
+  { store, now }: ViewDeps,
+  tasks: readonly TaskView[],
+): Promise<ReadonlyMap<string, string>> {
+  const whyPending = createJudge(store, now, await viewWork(store, now));
+  const awaitedBy = async ({ id, asleep, waitsFor }: TaskView, depth = 0): Promise<string[]> => {
+    if (!asleep || waitsFor === undefined || depth === DEPTH_MAX) return [];
+    const step = await readOutline(store, `${id}/${waitsFor}`);
+    if (!step) return [waitsFor];
+    const view = viewOf(step);
+    const held = view.state === "pending" ? (await whyPending(step))?.waitFor : undefined;
+    return [waitsFor, ...(held ? [held] : await awaitedBy(view, depth + 1))];
+  };
+  const entryOf = async (task: TaskView) => [task.id, await awaitedBy(task)] as const;
+  const found = await mapConcurrent(tasks, entryOf);
+  return new Map(found.flatMap(([id, all]) => (all.length > 0 ? [[id, all.join(": ")]] : [])));
 }

@@ -2,10 +2,6 @@
  * The dashboard's tree of a workflow: the task, its steps, and recursively the child tasks of those
  * steps. The tree is redacted, bounded in size and converted to JSON. A "try" is one attempt of a
  * task, or one call of a step's function.
- *
- * A `View` is one read-only route of the dashboard: `right` is the permission that it needs,
- * `fresh` is how many milliseconds its response may be cached, and `momentOf` adds the revision and
- * time of the data.
  */
 
 import { whyOf } from "../../broker/why/why.ts";
@@ -22,7 +18,7 @@ import { nodesText } from "../../task/nodes/node-names.ts";
 import { storeAsOf } from "../../task/read/as-of.ts";
 import { NotFound } from "../refusal.ts";
 import { rowOf, shortError } from "./task-row.ts";
-import { momentOf, type View, type ViewDeps } from "./view.ts";
+import { asSent, momentOf, type View, type ViewDeps } from "./view.ts";
 
 /** Most steps and tasks in an answer; the task's own steps are always included. */
 const TREE_SIZE_MAX = 2_000;
@@ -32,7 +28,7 @@ const EXAMPLES_MAX = 5;
 /** `GET api/tree?id=` */
 export const TASK_TREE: View = {
   right: "read",
-  fresh: 1_000,
+  maxAgeMs: 1_000,
   read: async (deps) => {
     const id = requireId(deps.query.get("id") ?? "");
     const tree = await deps.app.tasks.tree(id, deps.past);
@@ -41,9 +37,9 @@ export const TASK_TREE: View = {
     const storeAtRevision = storeAsOf(deps.app.services.store, deps.clock, tree.revision);
     const why = await whyOf(storeAtRevision, deps.clock, tree.task.id, deps.redact);
     return {
-      ...branchOf(tree, expanded, deps),
+      ...branchOf(tree, { ...deps, expanded }),
       partial: tree.partial === true || !isAll,
-      why: why as unknown as TreeAnswer["why"],
+      why: asSent(why),
       ...momentOf({ revision: tree.revision, now: deps.now }),
     } satisfies TreeAnswer;
   },
@@ -63,55 +59,46 @@ function chooseExpanded(root: TaskTree): { expanded: ReadonlySet<TaskTree>; isAl
   return { expanded, isAll: true };
 }
 
-function branchOf(
-  tree: TaskTree,
-  expanded: ReadonlySet<TaskTree>,
-  deps: ViewDeps,
-  isItem = false,
-): TreeBranch {
-  const steps = expanded.has(tree) ? tree.steps : [];
+/** `expanded` has the tasks whose steps are included. */
+type TreeDeps = ViewDeps & { readonly expanded: ReadonlySet<TaskTree> };
+
+function branchOf(tree: TaskTree, deps: TreeDeps, isItem = false): TreeBranch {
+  const steps = deps.expanded.has(tree) ? tree.steps : [];
   return {
     task: taskOf(tree, deps, isItem),
-    steps: steps.map((step) => stepOf(step, tree, expanded, deps)),
+    steps: steps.map((step) => stepOf(step, tree.task, deps)),
     unread: tree.unread,
     ...(tree.loserContinues && { loserContinues: true }),
   };
 }
 
-/**
- * Converts one task. `isItem` marks one of a step's many tasks, which is shown with its input
- * unless a node identifies it.
- */
+/** `isItem` marks one of a step's many tasks, which is shown with its node or else its input. */
 function taskOf(tree: TaskTree, deps: ViewDeps, isItem: boolean): TreeTask {
   const { task, queuedAt, startedAt } = tree;
-  const { id, name, state, asleep, attempt, progress, error, ...row } = rowOf(task, deps);
-  const { createdAt, finishedAt } = row;
-  const times = {
-    createdAt,
+  const row = rowOf(task, deps);
+  const isRepeated = task.attempts.some(
+    (each) => each.attempt > 1 || (each.endedAt && !row.finishedAt) || each.retryAt,
+  );
+  const tries = isRepeated ? task.attempts.map((each) => tryOf(each, task, deps)) : undefined;
+  const nodes = nodesText(tree, deps.redact);
+  return {
+    id: row.id,
+    name: row.name,
+    state: row.state,
+    asleep: row.asleep,
+    stopping: row.stopping,
+    attempt: row.attempt,
+    progress: row.progress,
+    error: row.error,
+    nodes,
+    waitsForNode: row.waitsForNode,
+    ...(isItem && !nodes && { input: row.input }),
+    createdAt: row.createdAt,
     queuedAt: queuedAt.toISOString(),
     startedAt: startedAt?.toISOString(),
-    finishedAt,
-  };
-  const isRepeated = task.attempts.some(
-    (each) => each.attempt > 1 || (each.endedAt && !finishedAt) || each.retryAt,
-  );
-  const tries = isRepeated && { tries: task.attempts.map((each) => tryOf(each, task, deps)) };
-  const late = task.lateResult && ({ hasLateResult: true } as const);
-  const where = { nodes: nodesText(tree, deps.redact), waitsForNode: row.waitsForNode };
-  return {
-    id,
-    name,
-    state,
-    asleep,
-    stopping: row.stopping,
-    attempt,
-    progress,
-    error,
-    ...where,
-    ...(isItem && !where.nodes && { input: row.input }),
-    ...times,
-    ...late,
-    ...tries,
+    finishedAt: row.finishedAt,
+    ...(task.lateResult && { hasLateResult: true }),
+    ...(tries && { tries }),
   };
 }
 
@@ -131,12 +118,8 @@ function tryOf(
   };
 }
 
-function stepOf(
-  { error, tasks, at, endedAt, until, resolved, tries, ...step }: StepView,
-  { task }: TaskTree,
-  expanded: ReadonlySet<TaskTree>,
-  deps: ViewDeps,
-): TreeStep {
+function stepOf(view: StepView, task: TaskView, deps: TreeDeps): TreeStep {
+  const { error, tasks, at, endedAt, until, resolved, tries, ...step } = view;
   // For `redact`, the error of a step function belongs to the task with the step.
   const { error: shown } = error ? deps.redact({ ...task, error }) : { error };
   return {
@@ -147,8 +130,6 @@ function stepOf(
     ...(resolved && { resolved: { ...resolved, at: resolved.at.toISOString() } }),
     error: shown && shortError(shown),
     ...(tries && { tries: tries.map((each) => tryOf(each, task, deps)) }),
-    tasks: tasks
-      .slice(0, EXAMPLES_MAX)
-      .map((each) => branchOf(each, expanded, deps, step.kind === "tasks")),
+    tasks: tasks.slice(0, EXAMPLES_MAX).map((each) => branchOf(each, deps, step.kind === "tasks")),
   };
 }

@@ -5,6 +5,7 @@
  */
 
 import type { App } from "../../app/app.ts";
+import type { Arrived } from "../../base/async/arrived.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { momentMs } from "../../base/time/moment.ts";
 import type { Right, ShownMoment } from "../../client/contract.ts";
@@ -51,6 +52,11 @@ export async function viewDepsAt(
   return { app, clock, store, revision, past, now, query };
 }
 
+/** Gives a value the type that it has as JSON, where a `Date` is text. It converts nothing. */
+export function asSent<T>(value: T): Arrived<T> {
+  return value as Arrived<T>;
+}
+
 /** The moment that a view shows. */
 export function momentOf({ revision, now }: Pick<ViewDeps, "revision" | "now">): ShownMoment {
   return { revision, now: new Date(now).toISOString() };
@@ -59,10 +65,10 @@ export function momentOf({ revision, now }: Pick<ViewDeps, "revision" | "now">):
 /** A view, and the right that it needs. */
 export interface View {
   readonly right: Right;
-  /** How long an answer may be shared, in milliseconds, if it is expensive. */
-  readonly fresh?: number;
-  /** How often followers get a new answer, in milliseconds. Default 1,000. */
-  readonly pace?: number;
+  /** How long an answer may be cached. Default 0. */
+  readonly maxAgeMs?: number;
+  /** How often followers get a new answer. Default 1,000. */
+  readonly updateIntervalMs?: number;
   /** Whether followers watch progress in it, so that other views must not slow it down. */
   showsProgress?(query: URLSearchParams): boolean;
   /** The part of a query that returns only what is new since this answer. */

@@ -1,10 +1,4 @@
-/**
- * The table of all views of the dashboard, and the small views that have no file of their own.
- *
- * A `View` is one read-only route of the dashboard: `right` is the permission that it needs,
- * `fresh` is how many milliseconds its response may be cached, and `momentOf` adds the revision and
- * time of the data.
- */
+/** The table of all views of the dashboard, and the small views that have no file of their own. */
 
 import { INSTANT_MS_MAX } from "../../base/time/date.ts";
 import { systemRandom } from "../../base/values/random.ts";
@@ -26,17 +20,16 @@ import { LIMIT, LIMITS } from "./limits.ts";
 import { countNodes, NODE_VIEW, NODES } from "./nodes.ts";
 import { SCHEDULE, SCHEDULES } from "./schedules.ts";
 import { STATS } from "./stats.ts";
-import { LOG, PAYLOAD, STEP_RESULT, STREAM_NAMES, TASK } from "./task.ts";
+import { LOG, PAYLOAD, STEP_RESULT, STREAM_NAMES, TASK, UNDOS } from "./task.ts";
 import { TASKS } from "./tasks.ts";
 import { TASK_TREE } from "./tree.ts";
-import { UNDOS } from "./undos.ts";
-import { momentOf, type View } from "./view.ts";
+import { asSent, momentOf, type View } from "./view.ts";
 import { WORKERS } from "./workers.ts";
 
 /** `GET api/overview` */
 const OVERVIEW: View = {
   right: "read",
-  fresh: 2_000,
+  maxAgeMs: 2_000,
   read: async (deps) => {
     const { store } = deps;
     const work = await viewHeldWork(store, deps.now);
@@ -52,25 +45,23 @@ const OVERVIEW: View = {
       scheduled: await countIn(store, dueRange(INSTANT_MS_MAX)),
       failed: await countIn(store, failedRange()),
       ...(await countNodes(store)),
-      queues: queues as unknown as Overview["queues"],
+      queues: asSent(queues),
       ...momentOf(deps),
     } satisfies Overview;
   },
 };
 
-/**
- * Where counting a queue's tasks stops. It is lower than in `queues.list`, because browsers poll.
- */
+/** Where counting a queue's tasks stops. It is lower than in `queues.list`, as browsers poll. */
 const COUNTED_MAX = 1_000;
 
 /** `GET api/queues` */
 export const QUEUES: View = {
   right: "read",
-  fresh: 2_000,
+  maxAgeMs: 2_000,
   read: async (deps) => {
     const { queues } = await viewHeldWork(deps.store, deps.now);
     const rows = await withCounts(deps.store, deps.now, queues, COUNTED_MAX);
-    return { rows: rows as unknown as QueueList["rows"], ...momentOf(deps) } satisfies QueueList;
+    return { rows: asSent(rows), ...momentOf(deps) } satisfies QueueList;
   },
 };
 
@@ -80,7 +71,7 @@ const NAMES_MAX = 1_000;
 /** `GET api/names`: what can be chosen by its name. */
 const NAMES: View = {
   right: "read",
-  fresh: 5_000,
+  maxAgeMs: 5_000,
   read: async (deps) => {
     const { app, past } = deps;
     const kinds = await readKindNames(deps);
@@ -100,7 +91,7 @@ const NAMES: View = {
 /** `GET api/health`: the findings of `etask doctor`. */
 const HEALTH: View = {
   right: "read",
-  fresh: 15_000,
+  maxAgeMs: 15_000,
   read: async ({ app, clock, redact: see }) => {
     const findings: Finding[] = [];
     const runtime = { clock, random: systemRandom };
@@ -115,8 +106,8 @@ const HEALTH: View = {
 /** `GET api/failed`: the number of failed tasks. It is cheap enough for every page to request. */
 const FAILED: View = {
   right: "read",
-  fresh: 5_000,
-  pace: 5_000,
+  maxAgeMs: 5_000,
+  updateIntervalMs: 5_000,
   read: async (deps) =>
     ({
       failed: await countIn(deps.store, failedRange()),

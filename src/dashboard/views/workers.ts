@@ -1,10 +1,6 @@
 /**
  * The dashboard's list of workers: live workers with their recent throughput and longest-running
  * tasks, lost workers with what became of their tasks, and the agents and nodes.
- *
- * A `View` is one read-only route of the dashboard: `right` is the permission that it needs,
- * `fresh` is how many milliseconds its response may be cached, and `momentOf` adds the revision and
- * time of the data.
  */
 
 import { MINUTE_MS, minuteOf } from "../../base/time/minute.ts";
@@ -12,14 +8,14 @@ import { listNodes } from "../../broker/nodes/list.ts";
 import { viewWorkersWork } from "../../broker/queues/work-view.ts";
 import { withSilence } from "../../broker/why/silent-workers.ts";
 import type { WorkerList } from "../../client/contract.ts";
-import type { HeldTask, LostWorkerRow, WorkerRow } from "../../client/worker-answer.ts";
+import type { HeldTask, LostWorkerRow } from "../../client/worker-answer.ts";
 import type { LostWorkerView, Store } from "../../index.ts";
 import { readAgents } from "../../kinds/rpc/list-agents.ts";
 import { readBounded } from "../../store/bounded-reads.ts";
 import { readEachWorker } from "../../task/read/read-statistics.ts";
 import { readTask } from "../../task/read/task-reader.ts";
 import { paceOf } from "../worker-pace.ts";
-import { momentOf, type View } from "./view.ts";
+import { asSent, momentOf, type View } from "./view.ts";
 
 const STATISTICS_MINUTES = 15;
 /** Most running tasks that are named of a worker. */
@@ -31,38 +27,33 @@ const LOST_TASKS_MAX = 5;
 /** `GET api/workers` */
 export const WORKERS: View = {
   right: "read",
-  fresh: 2_000,
+  maxAgeMs: 2_000,
   read: async (deps) => {
     const { app, store, now, past } = deps;
     const { workers, running } = await viewWorkersWork(store);
     const until = minuteOf(now);
     const done = await readEachWorker(store, until - STATISTICS_MINUTES * MINUTE_MS, until);
-    const rows = await readBounded(
-      store,
-      await withSilence(store, workers),
-      async (worker, store) => {
-        const minutes = Math.ceil((until - worker.startedAt.getTime()) / MINUTE_MS);
-        const runningTasks = running.tasks.filter((task) => task.worker === worker.id);
-        return {
-          ...worker,
-          pace: paceOf(done, worker.id, Math.min(Math.max(0, minutes), STATISTICS_MINUTES)),
-          tasks: await longestRunning(store, runningTasks),
-        };
-      },
-    );
+    const liveWorkers = await withSilence(store, workers);
+    const rows = await readBounded(store, liveWorkers, async (worker, store) => {
+      const minutes = Math.ceil((until - worker.startedAt.getTime()) / MINUTE_MS);
+      const runningTasks = running.tasks.filter((task) => task.worker === worker.id);
+      return {
+        ...worker,
+        pace: paceOf(done, worker.id, Math.min(Math.max(0, minutes), STATISTICS_MINUTES)),
+        tasks: await longestRunning(store, runningTasks),
+      };
+    });
     const { items: lost } = await app.workers.lost(past);
     const withNodes = deps.query.get("nodes") !== "false";
     // Without their numbers of running calls, which would take a request to each agent.
-    const agents = (withNodes ? await readAgents(store) : []) as unknown as WorkerList["agents"];
+    const agents = withNodes ? asSent(await readAgents(store)) : [];
     return {
-      rows: rows as unknown as readonly WorkerRow[],
+      rows: asSent(rows),
       lost: await readBounded(store, lost.slice(0, LOST_MAX), (each, store) =>
         withTaskStates(store, each),
       ),
       agents,
-      nodes: (withNodes ? await listNodes(store) : []) as unknown as NonNullable<
-        WorkerList["nodes"]
-      >,
+      nodes: withNodes ? asSent(await listNodes(store)) : [],
       ...momentOf(deps),
     } satisfies WorkerList;
   },
@@ -82,14 +73,11 @@ function longestRunning(
 }
 
 async function withTaskStates(store: Store, worker: LostWorkerView): Promise<LostWorkerRow> {
-  const became = await readBounded(
-    store,
-    worker.tasks.slice(0, LOST_TASKS_MAX),
-    async (id, store) => {
-      const task = await readTask(store, id);
-      const state = task ? (task.state?.state ?? "pending") : ("removed" as const);
-      return { id, name: task?.spec.name, state };
-    },
-  );
-  return { ...(worker as unknown as Omit<LostWorkerRow, "became">), became };
+  const ids = worker.tasks.slice(0, LOST_TASKS_MAX);
+  const became = await readBounded(store, ids, async (id, store) => {
+    const task = await readTask(store, id);
+    const state = task ? (task.state?.state ?? "pending") : ("removed" as const);
+    return { id, name: task?.spec.name, state };
+  });
+  return { ...asSent(worker), became };
 }
