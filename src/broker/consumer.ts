@@ -2,14 +2,10 @@
  * Lets a program that is not a `Worker` take a single task by id, as `app.tasks.take` does, and
  * then report its progress and end it.
  *
- * The first take opens a session: a leased key under `worker/`, like a worker's. So if this process
- * dies, other processes "rescue" its tasks, which returns them to their queues. If the session is
- * lost, so are its tasks (`TakenTask.lost` aborts), and the next take opens a new one.
- *
- * A take reads the task and its entry in its queue, reserves what its limits require, and commits.
- * The commit makes the task `running`, and writes an "in-flight list" (`hand/`) from which a
- * rescuer learns of the task. Each limit needs a permit; a budget (a rate limit with costs) is
- * charged instead. A "part" is one conditional transaction in a commit.
+ * The first take opens a session: a leased key under `worker/`, like a worker's. Each take also
+ * writes an in-flight list, which names the task. So if this process dies, other processes find its
+ * tasks and rescue them. If the session is lost, so are its tasks (`TakenTask.lost` aborts), and
+ * the next take opens a new one.
  */
 
 import { setMaxListeners } from "node:events";
@@ -42,10 +38,10 @@ import { decodeReady } from "../task/records/decode.ts";
 import { openLimits, waitingKey } from "../task/records/index-entries.ts";
 import { LAYOUT_MAX } from "../task/records/meta.ts";
 import { positionOf } from "../task/records/position.ts";
-import type { QueueRecord } from "../task/records/queue-record.ts";
+
 import { encodeRecord, type SpecRecord } from "../task/records/records.ts";
 import { permitsFor } from "./limits/permits-of.ts";
-import type { FinishFacts, Outcome } from "./moves/attempt-outcome.ts";
+import type { Outcome } from "./moves/attempt-outcome.ts";
 import { heldByReplaced } from "./moves/earlier-holders.ts";
 import { withOwnExpiry } from "./moves/expiry.ts";
 import { type EndingCommit, endAttempt } from "./moves/finish.ts";
@@ -56,8 +52,8 @@ import { Parents } from "./moves/parents.ts";
 import { freePermits, freeUnusedStart, permitsIn } from "./moves/permits.ts";
 import { settleRefused } from "./moves/refused-takes.ts";
 import { forgetInFlightPart, outcomeUnknown } from "./moves/rescue.ts";
-import { isTooLate, mayPass, type TakerFacts, takeBatch, waiterOf } from "./moves/take.ts";
-import { readQueueSettings } from "./queues/queue-settings.ts";
+import { isTooLate, mayPass, type ReadyEntry, takeBatch, waiterOf } from "./moves/take.ts";
+import { readQueueSettings, type StoredSettings } from "./queues/queue-settings.ts";
 
 const SESSION_TTL_MS = 15_000;
 /** Longest time that `close()` waits for the store to take tasks back. */
@@ -66,7 +62,7 @@ const GIVE_BACK_MS = 5_000;
  * A rate limit counts a task from its recorded start time, which is set this far after the take. If
  * the take itself lasts longer, the task is released and taken again.
  */
-const START_MS = 1_000;
+const START_MARGIN_MS = 1_000;
 /** Tries of a take that is refused because settings or permits have changed. */
 const TAKE_TRIES_MAX = 20;
 /** The key of a hidden method of taken tasks, which ends the attempt with any outcome. */
@@ -93,13 +89,27 @@ export interface TakenTask {
   release(): Promise<void>;
 }
 
+type HeldTask = TakenTask & { [FINISH](outcome: Outcome): Promise<void> };
+
+/** `"again"`: another try may succeed. `undefined`: the task cannot be taken now. */
+type TakeResult = TakenTask | "again" | undefined;
+
+/** A session, and the worker id under which it holds tasks. */
+interface WorkerSession {
+  readonly session: Session;
+  readonly worker: string;
+}
+
+/** What a take has read, and the session in which it is made. */
+interface TakeContext extends WorkerSession {
+  readonly spec: SpecRecord;
+  readonly settings: StoredSettings;
+}
+
 /** Takes tasks and holds them in a session, which it opens at the first take. */
 export class Consumer {
   readonly #store: PlainStore;
-  /**
-   * Commits only if this version supports the store's layout (its data format). The check adds no
-   * guard to the parts, because they may have to be sent again unchanged.
-   */
+  /** Checks the store's data format. Adds no guard, as parts may have to be resent unchanged. */
   readonly #layoutCheckedStore: Pick<Store, "commit">;
   readonly #runtime: Runtime;
   readonly #resultBytesMax: BytesMax;
@@ -107,16 +117,11 @@ export class Consumer {
   /** Caches the states of parent workflows, which the end of a child task needs. */
   readonly #parents: Parents;
   readonly #closing = new AbortController();
-  #session: Promise<{ session: Session; worker: string }> | undefined;
+  #session: Promise<WorkerSession> | undefined;
   /** For each held task, the function that releases it. */
   readonly #releasers = new Set<(signal: AbortSignal) => Promise<void>>();
-  /** Numbers the takes; each has its own in-flight list. */
-  #batches = 0;
-  /**
-   * The revision of `hand/{worker}/refused`, by session. It guards the takes of steps and of tasks
-   * with permits, so rewriting it invalidates such a take that is still on its way
-   * (`moves/refused-takes.ts`).
-   */
+  #takeCount = 0;
+  /** By worker id: the revision of the key that invalidates resent takes (`settleRefused`). */
   readonly #refusedAt = new Map<string, Revision>();
 
   constructor(
@@ -148,11 +153,8 @@ export class Consumer {
     return undefined;
   }
 
-  /**
-   * One try. Returns `"again"` if another try may succeed, and `undefined` if the task cannot be
-   * taken now: it is not in its queue, is paused, has expired, or has to wait for a limit.
-   */
-  async #tryTake(id: string): Promise<TakenTask | "again" | undefined> {
+  /** Checks that the task may start, pays its budgets (rate limits with costs), and takes it. */
+  async #tryTake(id: string): Promise<TakeResult> {
     const task = await readTask(this.#store, id);
     if (!task) throw new TaskNotFoundError(id);
     requireKey(task.spec, "take it");
@@ -164,52 +166,53 @@ export class Consumer {
     const { key, modRevision, value } = entry;
     const waiting = { key, modRevision, record, position, bytes: value.byteLength };
     if (isTooLate(waiting, this.#runtime.clock.now())) return undefined;
-    const limits = openLimits(record, record);
     const deps = { store: this.#store, runtime: this.#runtime, giveUp: this.#closing.signal };
-    const permits = await permitsFor(deps, record, START_MS);
+    const permits = await permitsFor(deps, record, START_MARGIN_MS);
     if (!permits) return undefined;
-    const { session, worker } = await this.#open();
+    const context = { ...(await this.#currentSession()), spec: task.spec, settings };
     const { costs } = permits;
-    if (costs && !(await costs.charge(waiterOf(waiting, this.#runtime.clock.now()), START_MS))) {
+    const waiter = costs && waiterOf(waiting, this.#runtime.clock.now());
+    if (costs && !(await costs.charge(waiter, START_MARGIN_MS))) {
       await costs.close();
       return undefined;
     }
-    const batch = this.#batches++;
-    const limited = limits.length > 0 && { permits };
-    const facts: TakerFacts = {
+    const hasLimits = openLimits(record, record).length > 0;
+    return this.#commitTake(hasLimits ? { ...waiting, permits } : waiting, context);
+  }
+
+  /** Commits the take. If it is refused, refunds its costs and deletes its in-flight list. */
+  async #commitTake(entry: ReadyEntry, context: TakeContext): Promise<TakeResult> {
+    const { session, worker, spec, settings } = context;
+    const batch = this.#takeCount++;
+    const taker = {
       worker,
       alive: session.alive(),
-      ...(task.spec.atMostOnce && { began: SESSION_TTL_MS }),
+      // With `atMostOnce`, the state records that the work has begun, as the holder's lease time.
+      ...(spec.atMostOnce && { began: SESSION_TTL_MS }),
       settingsRevision: () => settings.revision,
       refusedAt: this.#refusedAt.get(worker) ?? 0,
     };
-    const take = takeBatch(facts, batch, [{ ...waiting, ...limited }], this.#runtime.clock.now());
+    const take = takeBatch(taker, batch, [entry], this.#runtime.clock.now());
     // Repeat the commit until the store answers. Otherwise a take that was applied, but whose
     // answer was lost, would keep the task until this session ends.
-    const results = await commitUntilKnown(
-      this.#layoutCheckedStore,
-      take.parts,
-      this.#runtime,
-      session.lost,
-    );
-    // After a refusal, a request that was sent earlier may still apply. `settleRefused` rules that
-    // out, and returns the attempt if it has applied already.
-    const held = take.heldBack(results).filter(mayPass);
-    const refused = { take, held, lost: session.lost };
-    const settled = await settleRefused(this.#store, this.#runtime, facts, refused);
+    const store = this.#layoutCheckedStore;
+    const results = await commitUntilKnown(store, take.parts, this.#runtime, session.lost);
+    // After a refusal, a copy of the commit that was sent earlier may still apply. `settleRefused`
+    // rules that out, and returns the attempt if it has applied already.
+    const refusals = take.heldBack(results);
+    const unsettled = { take, held: refusals.filter(mayPass), lost: session.lost };
+    const settled = await settleRefused(this.#store, this.#runtime, taker, unsettled);
     this.#refusedAt.set(worker, settled.refusedAt);
     const [attempt] = [...take.attempts(results), ...settled.attempts];
-    if (attempt) return this.#handOutOrRelease(attempt, task.spec, settings.record, session.lost);
-    if (costs) await costs.close();
-    // The take was refused. If this delete fails, the in-flight list names a task that is not held,
-    // which is harmless. If the session has ended (`isGone`), the take may have been applied, so
-    // the rescuer needs the list.
+    if (attempt) return this.#handOutOrRelease(attempt, context);
+    if (entry.permits?.costs) await entry.permits.costs.close();
+    // If this delete fails, the list names a task that is not held, which is harmless. If the
+    // session has ended (`isGone`), the take may have been applied, so the rescuer needs the list.
     const deleteList = { guards: [], writes: [del(inFlightKey(worker, batch))] };
     if (!settled.isGone) this.#store.commit([deleteList]).catch(() => {});
-    // Try again if the task is still in its queue, unless a workflow above it has ended (`over`).
-    const [heldBack] = take.heldBack(results);
-    const hasAncestorEnded = heldBack?.over && (await endedBy(this.#store, heldBack.over));
-    return heldBack?.waits && !hasAncestorEnded ? "again" : undefined;
+    const { waits: isStillPending, over: ancestorMarker } = refusals[0] ?? {};
+    const hasAncestorEnded = ancestorMarker && (await endedBy(this.#store, ancestorMarker));
+    return isStillPending && !hasAncestorEnded ? "again" : undefined;
   }
 
   /**
@@ -231,17 +234,17 @@ export class Consumer {
   }
 
   /** Returns the current session and its worker id. Opens a new one if there is no live one. */
-  async #open(): Promise<{ session: Session; worker: string }> {
+  async #currentSession(): Promise<WorkerSession> {
     if (this.#closing.signal.aborted) throw new InvalidOptionsError("The app is closed.");
     const pending = this.#session;
     const current = pending && (await pending.catch(() => undefined));
     if (current && !current.session.lost.aborted) return current;
     // Another call may have opened a new session during the wait.
     if (this.#session === pending) this.#session = this.#openSession();
-    return this.#session as Promise<{ session: Session; worker: string }>;
+    return this.#session as Promise<WorkerSession>;
   }
 
-  async #openSession(): Promise<{ session: Session; worker: string }> {
+  async #openSession(): Promise<WorkerSession> {
     const worker = this.#runtime.random.hex(8);
     const value = encodeRecord({
       host: hostname(),
@@ -272,18 +275,15 @@ export class Consumer {
    * - The take lasted beyond the recorded start time, so a rate limit would count it too briefly.
    *   The caller then tries again.
    */
-  async #handOutOrRelease(
-    attempt: Attempt,
-    ...facts: TakeContext
-  ): Promise<TakenTask | "again" | undefined> {
+  async #handOutOrRelease(attempt: Attempt, context: TakeContext): Promise<TakeResult> {
     const { start, costs } = attempt;
-    const [spec, , giveUp] = facts;
-    const deps = { store: this.#store, runtime: this.#runtime, giveUp };
+    const { spec, session } = context;
+    const deps = { store: this.#store, runtime: this.#runtime, giveUp: session.lost };
     const replacedOutcome = spec.replace && (await heldByReplaced(attempt, spec, deps));
     const isLate = start !== undefined && this.#runtime.clock.now() > start.by;
-    if (!replacedOutcome && !isLate) return this.#createHandle(attempt, ...facts);
+    if (!replacedOutcome && !isLate) return this.#createHandle(attempt, context);
     const refunded = costs ? attemptWith(attempt, { paid: await costs.close() }) : attempt;
-    const unused = this.#createHandle(refunded, ...facts);
+    const unused = this.#createHandle(refunded, context);
     try {
       await (replacedOutcome ? unused[FINISH](replacedOutcome) : unused.release());
     } finally {
@@ -296,7 +296,7 @@ export class Consumer {
    * Frees the permits of an attempt that another process has ended. That process leaves them taken,
    * because the work may still be going on here.
    */
-  #freeLeftPermits({ id, fence, state }: Attempt): void {
+  #freePermitsOfLostAttempt({ id, fence, state }: Attempt): void {
     const owner = { id, worker: state.worker ?? "", since: fence };
     const free = () => freePermits(this.#store, owner, permitsIn(state));
     // After the end of this session, a rescuer frees them.
@@ -304,34 +304,32 @@ export class Consumer {
   }
 
   /** Creates the `TakenTask` of an attempt, and registers it so that `close` releases it. */
-  #createHandle(attempt: Attempt, ...[spec, settings, lost]: TakeContext): HeldTask {
-    const facts = (spec: SpecRecord): FinishFacts => ({
-      at: this.#runtime.clock.now(),
-      nextSequence: this.#nextSequence,
-      retention: spec.retention ?? settings.retention ?? DEFAULT_RETENTION,
-      spec,
-      seeds: usesSeeds(this.#store),
-      parents: this.#parents,
-      also: [del(inFlightKey(attempt.state.worker as string, attempt.state.hand as number))],
-    });
+  #createHandle(attempt: Attempt, { spec, settings, session }: TakeContext): HeldTask {
     const finish = async (outcome: Outcome, signal = this.#closing.signal) => {
       const commit: EndingCommit = async (ending, parent) => {
         const parts = [withOwnExpiry(ending)];
-        // The end of a child task may create its workflow's next steps, which needs the layout
-        // check.
-        const creates = parent && createsSteps(ending.part, parent, attempt.id);
-        const store = creates ? this.#layoutCheckedStore : this.#store;
+        // The end of a child task may create its workflow's next steps, which are new tasks.
+        const createsTasks = parent && createsSteps(ending.part, parent, attempt.id);
+        const store = createsTasks ? this.#layoutCheckedStore : this.#store;
         const [result] = await commitUntilKnown(store, parts, this.#runtime, signal);
         return result as PartResult;
       };
       // A failure may start an `onFailed` hook, which only the workers' published definition names.
-      const hooked = () => withPublishedHook(this.#store, { spec });
-      const known =
-        outcome.kind === "failed" ? await untilAnswered(hooked, this.#runtime, signal) : { spec };
-      const ended = await endAttempt(commit, attempt, outcome, facts(known.spec));
+      const addHook = () => withPublishedHook(this.#store, { spec });
+      const { spec: endingSpec } =
+        outcome.kind === "failed" ? await untilAnswered(addHook, this.#runtime, signal) : { spec };
+      const ended = await endAttempt(commit, attempt, outcome, {
+        at: this.#runtime.clock.now(),
+        nextSequence: this.#nextSequence,
+        retention: endingSpec.retention ?? settings.record.retention ?? DEFAULT_RETENTION,
+        spec: endingSpec,
+        seeds: usesSeeds(this.#store),
+        parents: this.#parents,
+        also: [del(inFlightKey(attempt.state.worker as string, attempt.state.hand as number))],
+      });
       this.#releasers.delete(giveBack);
       if (!ended) {
-        this.#freeLeftPermits(attempt);
+        this.#freePermitsOfLostAttempt(attempt);
         throw staleError(attempt);
       }
     };
@@ -345,13 +343,13 @@ export class Consumer {
       headers: { ...spec.headers },
       attempt: attempt.state.attempt,
       fence: attempt.fence,
-      lost,
+      lost: session.lost,
       [FINISH]: finish,
-      progress: this.#reporterOf(attempt),
-      succeed: async (given, ...extra) => {
+      progress: this.#progressMethodOf(attempt),
+      succeed: async (value, ...extra) => {
         requireNoOptions("succeed", extra);
         const bytesMax = bytesMaxOf(spec, this.#resultBytesMax);
-        const result = resultOf(spec.name, given, bytesMax, attempt.id);
+        const result = resultOf(spec.name, value, bytesMax, attempt.id);
         await finish({ kind: "succeeded", result });
       },
       fail: async (error, ...extra) => {
@@ -366,12 +364,11 @@ export class Consumer {
     };
   }
 
-  /** Creates the `progress` method of a taken task. */
-  #reporterOf(attempt: Attempt): TakenTask["progress"] {
+  #progressMethodOf(attempt: Attempt): TakenTask["progress"] {
     let percent = 0;
-    return async (reported, given, ...extra) => {
+    return async (reported, rawDetail, ...extra) => {
       requireNoOptions("progress", extra);
-      const detail = detailOf(given);
+      const detail = detailOf(rawDetail);
       percent = clampPercent(percentIn(reported) ?? percent);
       const progress = {
         percent,
@@ -386,9 +383,6 @@ export class Consumer {
     };
   }
 }
-
-type HeldTask = TakenTask & { [FINISH](outcome: Outcome): Promise<void> };
-type TakeContext = [spec: SpecRecord, settings: QueueRecord, lost: AbortSignal];
 
 /**
  * How `close` ends an attempt. Normally it releases the task. But the holder of a task with

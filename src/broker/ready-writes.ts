@@ -6,9 +6,6 @@ import { isSubqueueKey } from "../task/keys/limit-keys.ts";
 /**
  * The revision at which a commit made a task pending; 0 if it made none pending. An app uses this
  * to remember its own latest enqueue for its workers.
- *
- * A commit consists of `parts`, conditional transactions that are applied or refused one by one,
- * and `results` has the outcome of each.
  */
 export function readiedAt(parts: readonly Part[], results: readonly PartResult[]): Revision {
   const last = results.findLast(

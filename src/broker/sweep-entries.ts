@@ -4,12 +4,10 @@
  * `keep` setting.
  *
  * A task without steps is deleted from its entry alone. A workflow also has "belongings": its step
- * records and all its descendant tasks. A small workflow is deleted with them in one transaction. A
- * large one loses its belongings first and its entry last, so that a later sweep can finish an
- * interrupted removal.
- *
- * A `Part` is one conditional transaction: guards and writes. Parts are committed in chunks of
- * bounded size, with a pause after each, so that other writers are not held up.
+ * records and all its descendant tasks. A small workflow is deleted with them in one part. A large
+ * one loses its belongings first and its entry last, so that a later sweep can finish an
+ * interrupted removal. Parts are committed in chunks, with a pause after each, so other writers are
+ * not held up.
  */
 
 import { pause, type Runtime } from "../base/async/loop.ts";
@@ -37,8 +35,7 @@ import { sweepParts } from "./moves/sweep.ts";
  */
 export const SWEEP_WRITES_MAX = 400;
 
-/** Pause between two chunks, so that other work gets its share of the store. */
-const PAUSE_MS = 5;
+const CHUNK_PAUSE_MS = 5;
 
 /** Tasks with steps that are examined together; that many small ones half fill a chunk. */
 const WORKFLOWS_TOGETHER = 16;
@@ -56,42 +53,55 @@ export async function sweepEntries(
   signal: AbortSignal,
   atOnce = 1,
 ): Promise<readonly Entry[]> {
-  const swept = new Set<Entry>();
-  const remove = async (chunk: readonly Removal[]) => {
-    const results = await store.commit(chunk.flatMap(({ parts }) => parts));
-    let first = 0;
-    for (const { entry, parts } of chunk) {
-      if (results[first]?.applied) swept.add(entry);
-      first += parts.length;
-    }
-    await pause(runtime, PAUSE_MS, signal);
-  };
+  const sweep: Sweep = { store, runtime, signal, swept: new Set() };
   // The `atOnce` loops share one generator, so each item is handled once.
-  const forEachConcurrently = async <T>(items: Generator<T>, work: (item: T) => Promise<void>) => {
+  const forEach = async <T>(
+    items: Generator<T>,
+    work: (sweep: Sweep, item: T) => Promise<void>,
+  ) => {
     const loop = async () => {
       for (const item of items) {
         if (signal.aborted) return;
-        await work(item);
+        await work(sweep, item);
       }
     };
     await Promise.all(Array.from({ length: atOnce }, loop));
   };
-  const sweepWorkflows = async (group: readonly Entry[]) => {
-    const readRemoval = (entry: Entry, store: Store) => wholeRemoval(store, entry);
-    const small = await readBounded(store, group, readRemoval, READS_AT_ONCE);
-    for (const chunk of chunksOf(small)) await remove(chunk);
-    // Everything that belongs to a task is removed first, and the task with its entry last.
-    const others = group.filter((entry) => !swept.has(entry));
-    const free = async (entry: Entry, store: Store) =>
-      signal.aborted ? null : removeBelongings(store, entry).catch(stayIfFull);
-    const freed = await readBounded(store, others, free, SWEEP_WRITES_MAX / DELETIONS_MAX);
-    for (const chunk of chunksOf(freed)) await remove(chunk);
-  };
   const plain = entries.filter(({ key }) => !mayHaveSteps(key));
   const workflows = entries.filter(({ key }) => mayHaveSteps(key));
-  await forEachConcurrently(chunksOf(plain.map(removal)), remove);
-  await forEachConcurrently(groupsOf(workflows, WORKFLOWS_TOGETHER), sweepWorkflows);
-  return [...swept];
+  await forEach(chunksOf(plain.map(plainRemoval)), commitChunk);
+  await forEach(groupsOf(workflows, WORKFLOWS_TOGETHER), sweepWorkflows);
+  return [...sweep.swept];
+}
+
+interface Sweep {
+  readonly store: Store;
+  readonly runtime: Runtime;
+  readonly signal: AbortSignal;
+  /** The entries that have been deleted so far. */
+  readonly swept: Set<Entry>;
+}
+
+async function commitChunk({ store, runtime, signal, swept }: Sweep, chunk: readonly Removal[]) {
+  const results = await store.commit(chunk.flatMap(({ parts }) => parts));
+  let firstPart = 0;
+  for (const { entry, parts } of chunk) {
+    if (results[firstPart]?.applied) swept.add(entry);
+    firstPart += parts.length;
+  }
+  await pause(runtime, CHUNK_PAUSE_MS, signal);
+}
+
+/** Removes the workflows that fit into one part, and then the others piece by piece. */
+async function sweepWorkflows(sweep: Sweep, entries: readonly Entry[]): Promise<void> {
+  const { store, signal, swept } = sweep;
+  const small = await readBounded(store, entries, removalInOnePart, READS_AT_ONCE);
+  for (const chunk of chunksOf(small)) await commitChunk(sweep, chunk);
+  const large = entries.filter((entry) => !swept.has(entry));
+  const empty = async (entry: Entry, store: Store) =>
+    signal.aborted ? null : removeBelongings(store, entry).catch(skipIfStoreFull);
+  const emptied = await readBounded(store, large, empty, SWEEP_WRITES_MAX / DELETIONS_MAX);
+  for (const chunk of chunksOf(emptied)) await commitChunk(sweep, chunk);
 }
 
 /**
@@ -113,12 +123,8 @@ export async function sweepUnkept(
   if (entry) await sweepEntries(store, runtime, [entry], signal);
 }
 
-/**
- * Removes a task with steps and everything that belongs to it in a single part; `null` if that is
- * too much, or not possible yet. compat(data): guarded by the state that was written with the
- * entry, which is unchanged unless a version without steps has touched the task.
- */
-async function wholeRemoval(store: Store, entry: Entry): Promise<Removal | null> {
+/** The part that removes a workflow with its belongings; `null` if too large, or too early. */
+async function removalInOnePart(entry: Entry, store: Store): Promise<Removal | null> {
   const { key, modRevision } = entry;
   const id = idOfExpireKey(key);
   const [ownPart] = sweepParts(entry);
@@ -127,41 +133,40 @@ async function wholeRemoval(store: Store, entry: Entry): Promise<Removal | null>
   if (!belongings?.ended) return null;
   // With `unique.replace`, a successor may need to know whether this workflow did its work.
   // `keepDoubt` stores that before the child tasks, which show it, are deleted.
-  const keep = () => keepDoubt(store, id).catch(stayIfFull);
-  if (belongings.hasClaim && !(await keep())) return null;
+  if (belongings.hasClaim && !(await keepDoubt(store, id).catch(skipIfStoreFull))) return null;
   const hasStartSignals = belongings.keys.includes(startKey(id));
   if (hasStartSignals && (await awaitsRestart(store, id))) return null;
+  // compat(data): a version without steps may have retried the task and left its entry in place. So
+  // the state must still be the one that was written with the entry.
   const guards = [...ownPart.guards, keyUnchanged(taskKey(id, "state"), modRevision)];
   const whole = withBelongings({ ...ownPart, guards }, belongings);
   return whole ? { entry, parts: [whole] } : null;
 }
 
-/**
- * Removes what belongs to the entry's task, and returns the removal of the task itself, unless it
- * must stay. compat(data): a version that does not know steps may retry the task at any time
- * without seeing its entry. Such an entry is dropped here, and the removal is guarded by the state.
- */
+/** Deletes a workflow's belongings. Returns the removal of the rest; `null` if that must stay. */
 async function removeBelongings(store: Store, entry: Entry): Promise<Removal | null> {
   const { key, modRevision } = entry;
   const id = idOfExpireKey(key);
-  if (!isId(id)) return removal(entry);
+  if (!isId(id)) return plainRemoval(entry);
   const guards = [keyUnchanged(key, modRevision)];
   const stateKey = taskKey(id, "state");
-  const found = await store.get(stateKey);
-  const state = found && readOr(found, decodeState);
-  if (found && !state) return null;
+  const stateEntry = await store.get(stateKey);
+  const state = stateEntry && readOr(stateEntry, decodeState);
+  const isUnreadable = stateEntry && !state;
+  if (isUnreadable) return null;
   if (state && !isFinal(state.state)) {
+    // compat(data): a version without steps has retried the task, so the entry is obsolete.
     await store.commit([{ guards, writes: [del(key)] }]);
     return null;
   }
   if (state?.state === "succeeded" && (await awaitsRestart(store, id))) return null;
-  guards.push(keyUnchanged(stateKey, found?.modRevision ?? 0));
+  guards.push(keyUnchanged(stateKey, stateEntry?.modRevision ?? 0));
   const task = await readTask(store, id);
   // These writes hide the task from readers while it is half deleted. The expire entry stays until
   // the end, so the next sweep finishes an interrupted removal.
-  const intent = task && task.stateRevision === found?.modRevision ? hidingWrites(task) : [];
+  const hiding = task && task.stateRevision === stateEntry?.modRevision ? hidingWrites(task) : [];
   if (task?.spec.replace && !(await keepDoubt(store, id))) return null;
-  if (!(await removeTree(store, { id, guards, intent })).isEmpty) return null;
+  if (!(await removeTree(store, { id, guards, intent: hiding })).isEmpty) return null;
   return { entry, parts: sweepParts(entry).map((part) => ({ ...part, guards })) };
 }
 
@@ -169,7 +174,7 @@ async function removeBelongings(store: Store, entry: Entry): Promise<Removal | n
  * Skips a workflow if the store is too full for the writes that its removal needs. It stays for a
  * later sweep, and the smaller ones behind it can free space first.
  */
-function stayIfFull(error: unknown): null {
+function skipIfStoreFull(error: unknown): null {
   if (isEtaskError(error) && error.code === "STORE_FULL") return null;
   throw error;
 }
@@ -190,7 +195,7 @@ interface Removal {
   readonly parts: readonly Part[];
 }
 
-function removal(entry: Entry): Removal {
+function plainRemoval(entry: Entry): Removal {
   return { entry, parts: sweepParts(entry) };
 }
 
@@ -206,10 +211,10 @@ function* chunksOf(removals: Iterable<Removal | null>): Generator<readonly Remov
   for (const removal of removals) {
     if (!removal || removal.parts.length === 0) continue;
     const next = removal.parts.flatMap(({ writes }) => writes.map(({ key }) => key));
-    const full =
+    const isFull =
       keys.size + next.length > SWEEP_WRITES_MAX || parts + removal.parts.length > COMMIT_PARTS_MAX;
     // Two entries may name the same task, and a commit must not write a key twice.
-    if (chunk.length > 0 && (full || next.some((key) => keys.has(key)))) {
+    if (chunk.length > 0 && (isFull || next.some((key) => keys.has(key)))) {
       yield chunk;
       chunk = [];
       parts = 0;

@@ -1,14 +1,11 @@
 /**
  * Changes a single task: edit, reschedule, cancel, signal and retry. `app.tasks` and task handles
- * both call this class.
+ * both call this class. A method validates its arguments, reads the task, and commits a part that
+ * applies only if the task is unchanged. After a conflict, it reads the task again.
  *
- * A method validates its arguments, reads the task, and builds a `Part`: a transaction that applies
- * only if the task is unchanged. After a conflict, the task is read and the part is built again.
- *
- * With the option `tx`, a cancel or signal may be only recorded in the user's PostgreSQL
- * transaction, as a "request" that is carried out after the commit. A later direct call must not
- * overtake such a request, so direct calls go through `#order`, which first carries out those for
- * the same task.
+ * With the option `tx`, a cancel or signal may be only stored in the user's SQL transaction, as a
+ * "request" that is carried out after the commit. A later direct call must not overtake that, so
+ * direct calls go through `#order`, which first carries out the requests for the same task.
  */
 import type { Runtime } from "../base/async/loop.ts";
 import { publish } from "../base/events/events.ts";
@@ -100,19 +97,18 @@ export class TaskEditor implements TaskControl {
     );
   }
 
-  /** Changes a waiting task. `method` is the caller's name for error messages. */
+  /** Changes the options or input of a waiting task. `method` names the caller in errors. */
   async update(id: string, change: EditOptions, method = "update"): Promise<Revision> {
-    const edit = resolveEdit(method, change, this.#runtime.clock.now());
-    return this.#edit(id, edit);
+    return this.#editWaiting(id, resolveEdit(method, change, this.#runtime.clock.now()));
   }
 
   async reschedule(id: string, when: Reschedule): Promise<Revision> {
-    return this.#edit(id, resolveReschedule(when, this.#runtime.clock.now()));
+    return this.#editWaiting(id, resolveReschedule(when, this.#runtime.clock.now()));
   }
 
   /** Replaces the input of a waiting task. */
   async edit(id: string, input: unknown): Promise<Revision> {
-    return this.#edit(id, { input: { value: input } });
+    return this.#editWaiting(id, { input: { value: input } });
   }
 
   /** Cancels a task. With `isMeant`, the task is cancelled only if it passes that test. */
@@ -121,48 +117,48 @@ export class TaskEditor implements TaskControl {
     options: CancelOptions = {},
     isMeant?: (task: StoredTask) => boolean,
   ): Promise<CancelReceipt> {
-    const { clock } = this.#runtime;
     resolveCancel(options);
-    const { tx, ...own } = options;
+    const { tx, ...rest } = options;
     const inbox = tx === undefined ? undefined : inboxFor(this.#store, this.#layout);
     if (inbox?.requests) {
-      const request = { op: "cancel", id: requireId(id), at: clock.now(), options: own } as const;
+      const { clock } = this.#runtime;
+      const request = { op: "cancel", id: requireId(id), at: clock.now(), options: rest } as const;
       return { id, outcome: "requested", ...(await requestChange(inbox, tx, request)) };
     }
-    // A request to enqueue the task that cannot be carried out now would start it after the cancel,
-    // so it is deleted. Not with `isMeant`, which can test only a stored task.
-    let hasDeleted = false;
-    const deleteRequests = async () => {
-      hasDeleted = !isMeant && (await removeRequests(this.#store, id));
+    // If the request that enqueues the task cannot be carried out now, it would start the task
+    // after the cancel. So it is deleted, except with `isMeant`, which can test only a stored task.
+    let hasDeletedRequest = false;
+    const onRequestsStuck = async () => {
+      hasDeletedRequest = !isMeant && (await removeRequests(this.#store, id));
     };
-    const cancel = (store: Store, found: string) =>
-      cancelTask(store, this.#runtime, found, own, isMeant, true);
+    const cancel = (store: Store, actualId: string) =>
+      cancelTask(store, this.#runtime, actualId, rest, isMeant, true);
     try {
-      return await this.#order.change(this.#store, id, cancel, deleteRequests);
+      return await this.#order.change(this.#store, id, cancel, onRequestsStuck);
     } catch (error) {
+      // Even without a task, the cancel succeeds if it has deleted its request. It also does if
+      // `undo: false` lets a task that replaces this one stop waiting for its hanging handler.
       if (!(error instanceof TaskNotFoundError)) throw error;
-      // The task is gone, but one that replaces it may still wait for its hanging handler. A cancel
-      // with `undo: false` ends that wait.
-      const mayRelease = own.undo === false && !isMeant;
-      const hasReleased = mayRelease && (await releaseSuccessorOfGone(this.#store, id));
-      if (!hasDeleted && !hasReleased) throw error;
-      const revision = await currentRevision(this.#store);
-      return { id, outcome: hasDeleted ? "cancelled" : "ended", state: "cancelled", revision };
+      const mayRelease = rest.undo === false && !isMeant;
+      const hasReleasedSuccessor = mayRelease && (await releaseSuccessorOfGone(this.#store, id));
+      if (!hasDeletedRequest && !hasReleasedSuccessor) throw error;
+      const outcome = hasDeletedRequest ? "cancelled" : "ended";
+      return { id, outcome, state: "cancelled", revision: await currentRevision(this.#store) };
     }
   }
 
   async signal(...[id, signal, value, options = {}]: SignalArguments): Promise<Revision> {
     const { clock } = this.#runtime;
     const sent = signalOf(signal, value, options, this.#payloadBytesMax);
-    const { tx, ...own } = options;
+    const { tx, ...rest } = options;
     const inbox = tx === undefined ? undefined : inboxFor(this.#store, this.#layout);
     if (inbox?.requests) {
-      const request = { op: "signal", id: requireId(id), at: clock.now(), options: own } as const;
+      const request = { op: "signal", id: requireId(id), at: clock.now(), options: rest } as const;
       const whole = { ...request, signal: sent.name, value: sent.value };
       return (await requestChange(inbox, tx, whole)).revision;
     }
-    return this.#order.change(this.#store, id, (store, found) =>
-      sendSignal(store, clock, this.#nextSequence, found, sent),
+    return this.#order.change(this.#store, id, (store, actualId) =>
+      sendSignal(store, clock, this.#nextSequence, actualId, sent),
     );
   }
 
@@ -172,9 +168,9 @@ export class TaskEditor implements TaskControl {
   ): ReturnType<TaskControl["sendAsking"]> {
     const once = { ...options, id: options.id ?? this.#nextSequence() };
     const sent = { ...signalOf(signal, value, once, this.#payloadBytesMax), asks: true as const };
-    return this.#order.change(this.#store, id, async (store, found) => {
-      const at = await sendSignal(store, this.#runtime.clock, this.#nextSequence, found, sent);
-      return { key: keyOfSent(found, sent), at };
+    return this.#order.change(this.#store, id, async (store, actualId) => {
+      const at = await sendSignal(store, this.#runtime.clock, this.#nextSequence, actualId, sent);
+      return { key: keyOfSent(actualId, sent), at };
     });
   }
 
@@ -184,22 +180,22 @@ export class TaskEditor implements TaskControl {
   retry(id: string, options?: RetryPlanOptions): Promise<ManualRetryReceipt | RetryPlan>;
   async retry(id: string, options: RetryPlanOptions = {}): Promise<ManualRetryReceipt | RetryPlan> {
     const { clock } = this.#runtime;
-    const given = this.#withCopiedInput(resolveManualRetry(options, clock.now()));
+    const requested = this.#withCopiedInput(resolveManualRetry(options, clock.now()));
     const sequence = this.#nextSequence();
     const decide = async (task: StoredTask) => {
-      const edit = await this.#withNewInput(task, given, "retry");
-      const facts = { clock, sequence };
-      const { answer: plan, ...part } = await planAndRetry(this.#store, task, edit, facts);
+      const edit = await this.#withNewInput(task, requested, "retry");
+      const deps = { clock, sequence };
+      const { answer: plan, ...part } = await planAndRetry(this.#store, task, edit, deps);
       return { ...part, answer: { task, plan } };
     };
-    const { answer, revision } = await this.#act("retry", id, given, decide);
+    const { answer, revision } = await this.#act("retry", id, requested, decide);
     const { reruns, keeps, warnings, cautions, lateResults, divergence, others = [] } = answer.plan;
     const details = {
       ...(cautions?.length && { cautions }),
       ...(lateResults && { lateResults }),
       ...(divergence && { divergence }),
     };
-    if (given.dryRun) return { reruns, keeps, warnings, ...details };
+    if (requested.dryRun) return { reruns, keeps, warnings, ...details };
     // `others` are further tasks whose backoffs this retry ends, in separate commits.
     await endBackoffs(this.#store, others, clock.now());
     const { spec, state } = answer.task;
@@ -210,8 +206,8 @@ export class TaskEditor implements TaskControl {
     return { id, revision, generation, warnings };
   }
 
-  async #edit(id: string, given: Edit): Promise<Revision> {
-    const edit = this.#withCopiedInput(given);
+  async #editWaiting(id: string, requested: Edit): Promise<Revision> {
+    const edit = this.#withCopiedInput(requested);
     const decide = async (task: StoredTask) => {
       requireWaiting(task);
       if (isOtherInput(task.spec, edit.input)) await requireNotBegun(this.#store, task);
@@ -219,6 +215,8 @@ export class TaskEditor implements TaskControl {
       const changed = await this.#withNewInput(task, edit, "edit");
       const now = this.#runtime.clock.now();
       const edited = editPart(task, changed, now, hasRun);
+      // A failed step, or an item of a map's chunk, has a backoff of its own. A task that is made
+      // due now would otherwise wake up only to wait for that.
       const hasBackoff = task.state?.asleep?.failing || task.spec.chunk;
       const endsBackoff = hasBackoff && (edit.dueAt ?? Infinity) <= now;
       const part = endsBackoff ? await withStepsDue(this.#store, task, edited, now) : edited;
@@ -237,8 +235,8 @@ export class TaskEditor implements TaskControl {
   ) {
     const at = this.#runtime.clock.now();
     const record = { action, at, ...edit.author, detail: editText(edit) };
-    return this.#order.change(this.#store, id, (store, found) =>
-      actOnTask(store, found, record, decide, edit),
+    return this.#order.change(this.#store, id, (store, actualId) =>
+      actOnTask(store, actualId, record, decide, edit),
     );
   }
 
@@ -250,10 +248,10 @@ export class TaskEditor implements TaskControl {
   }
 
   /** Validates a new input with the task's definition, and adds what depends on the input. */
-  async #withNewInput({ spec }: StoredTask, edit: Edit, way: "edit" | "retry"): Promise<Edit> {
+  async #withNewInput({ spec }: StoredTask, edit: Edit, method: "edit" | "retry"): Promise<Edit> {
     if (!edit.input) return edit;
     const definition = this.#registry.find(spec.name);
-    const input = await resolveNewInput(this.#store, spec, definition, edit.input.value, way);
+    const input = await resolveNewInput(this.#store, spec, definition, edit.input.value, method);
     return { ...edit, input };
   }
 }
@@ -262,8 +260,9 @@ export class TaskEditor implements TaskControl {
 async function hasRunSteps(store: Store, task: StoredTask): Promise<boolean> {
   const { spec, state } = task;
   if (!hasSteps(state)) return false;
-  if (spec.firstRound === undefined || spec.firstRound !== spec.round) return true;
-  return (await readEndedRun(store, task)).records.size > 0;
+  // Such a retry begins the round `firstRound` without step records, but the state keeps its flag.
+  const isRoundOfNewInput = spec.firstRound !== undefined && spec.firstRound === spec.round;
+  return !isRoundOfNewInput || (await readEndedRun(store, task)).records.size > 0;
 }
 
 /**

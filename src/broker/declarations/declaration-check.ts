@@ -1,15 +1,14 @@
 /**
- * Keeps the definitions in the store in line with those in the code. Schedules, limits and task
- * types are declared in code and also stored, and during a deploy the two can differ.
+ * Schedules, limits and task types are defined in code and also stored, and after a rollback the
+ * store still has the newer definitions. Each worker or Beat has a `DeclarationCheck` that mends
+ * this, at its start and then each minute.
  *
- * Each worker or Beat has one `DeclarationCheck`, which compares its own definitions with the
- * stored ones by their digests (`hash`), at its start and then each minute. If one differs, the
- * check reads what the other live processes declare, and asks `obstacleToReturn` whether it may
- * store its own definition ("restore" it). If there is an obstacle, such as a process that
- * disagrees, the difference is reported once, and again when it ends.
+ * It compares the digests of its own definitions with the stored ones. If one differs, it reads
+ * what the other live processes declare, and stores its own definition again ("restores" it) if
+ * `rule.ts` allows that. Otherwise it reports the difference once, and again when it ends.
  *
- * While code and store agree, a check reads only the declared records. Its only write is to set a
- * definition's flag `ran`, once, which records that a worker or Beat has run with it.
+ * While code and store agree, its only write is to set a definition's flag `ran`, once. The flag
+ * tells a rollback from a deploy that has yet to reach the workers (rule 4).
  */
 
 import { pause, type Runtime } from "../../base/async/loop.ts";
@@ -37,17 +36,14 @@ const CHECK_EVERY_MS = 60_000;
 /** A definition in the code, and its record as it has just been read. */
 export interface Comparison extends OwnDefinition {
   readonly key: string;
-  /**
-   * The digests of the stored definition and its predecessors. `undefined` if the record is gone;
-   * no check creates it again.
-   */
+  /** The record's digests. `undefined` if the record is gone; no check creates it again. */
   readonly stored: DeclaredHistory | undefined;
   /** Set if an operator has changed or removed the record by hand. */
   readonly byOperator?: Difference | undefined;
-  /** Stores the code's definition, unless the record has changed from `judged` meanwhile. */
-  restore(judged: DeclaredHistory): Promise<void>;
+  /** Stores the code's definition, if the record's history is still the `expected` one. */
+  restore(expected: DeclaredHistory): Promise<void>;
   /** Sets the flag `ran`, on the same condition. Absent if nothing depends on that flag. */
-  readonly markRun?: ((judged: DeclaredHistory) => Promise<void>) | undefined;
+  readonly markRun?: ((expected: DeclaredHistory) => Promise<void>) | undefined;
   /** Publishes that code and store differ. Absent if such a difference is not reported. */
   report?(text: DifferenceText): void;
 }
@@ -64,7 +60,7 @@ export class DeclarationCheck {
   readonly #compare: Compare;
   /** What was read at the start, until the first check has used it. */
   #atStart: readonly Comparison[] | undefined;
-  /** The last reported obstacle of each record that differs. */
+  /** The last reported difference, by the key of its record. */
   readonly #reported = new Map<string, Difference["is"]>();
 
   constructor(store: Store, runtime: Runtime, compare: Compare, atStart: readonly Comparison[]) {
@@ -106,66 +102,68 @@ export class DeclarationCheck {
   async #check(compare: Compare, signal: AbortSignal): Promise<void> {
     const differing: [Comparison, Declaration, DeclaredHistory][] = [];
     const compared = await compare();
-    for (const each of compared) {
-      const { key, stored, byOperator } = each;
-      const own = this.declares[key];
-      if (own && stored && !isStored(own, stored)) differing.push([each, own, stored]);
-      else this.#reportChange(each, byOperator);
+    for (const comparison of compared) {
+      const { key, stored, byOperator } = comparison;
+      const ours = this.declares[key];
+      if (ours && stored && !isStored(ours, stored)) differing.push([comparison, ours, stored]);
+      else this.#reportChange(comparison, byOperator);
     }
-    await this.#markRun(compared, signal);
+    await this.#setRanFlags(compared, signal);
     if (differing.length === 0) return;
-    const live = await readDeclarers(this.#store);
+    const declarers = await readDeclarers(this.#store);
     const restored = new Set<string>();
-    for (const [each, own, stored] of differing) {
+    for (const [comparison, ours, stored] of differing) {
       if (signal.aborted) return;
-      const obstacle = obstacleToReturn(own, stored, live.get(each.key) ?? []);
-      if (obstacle) this.#reportChange(each, obstacle);
-      else if (await this.#restore(each, stored, signal)) restored.add(each.key);
+      const difference = obstacleToReturn(ours, stored, declarers.get(comparison.key) ?? []);
+      if (difference) this.#reportChange(comparison, difference);
+      else if (await tryRestore(comparison, stored, signal)) restored.add(comparison.key);
     }
     if (restored.size > 0) await this.#reportRestored(restored, signal);
   }
 
-  async #markRun(compared: readonly Comparison[], signal: AbortSignal): Promise<void> {
+  async #setRanFlags(compared: readonly Comparison[], signal: AbortSignal): Promise<void> {
     await mapConcurrent(compared, async ({ hash, stored, markRun }) => {
       if (signal.aborted || stored?.hash !== hash || stored.ran) return;
       await markRun?.(stored).catch((error) => reportFailure(error, signal));
     });
   }
 
-  /** Returns whether the write went without an error, so that one failure does not stop others. */
-  async #restore(each: Comparison, stored: DeclaredHistory, signal: AbortSignal): Promise<boolean> {
-    try {
-      await each.restore(stored);
-      return true;
-    } catch (error) {
-      reportFailure(error, signal);
-      return false;
-    }
-  }
-
   /** Reads the records again, and reports the end of the difference for those now stored. */
   async #reportRestored(keys: ReadonlySet<string>, signal: AbortSignal): Promise<void> {
     const compared = await this.#compare();
-    await this.#markRun(compared, signal);
-    for (const each of compared) {
-      const { key, stored, hash, byOperator } = each;
+    await this.#setRanFlags(compared, signal);
+    for (const comparison of compared) {
+      const { key, stored, hash, byOperator, report } = comparison;
       if (!keys.has(key) || stored?.hash !== hash) continue;
-      // The app warned of this difference when it opened, so its end must be reported.
-      if (!this.#reported.has(key)) this.#reported.set(key, "earlier");
-      this.#reportChange(each, byOperator);
+      if (byOperator) this.#reportChange(comparison, byOperator);
+      // Even if no check has reported the difference, the app warned of it when it opened.
+      else if (report) this.#reportAgreement(key);
     }
   }
 
-  /** Reports a new obstacle, or without one the end of a difference. Repeats are not reported. */
-  #reportChange({ key, report }: Comparison, obstacle: Difference | undefined): void {
-    if (!report || this.#reported.get(key) === obstacle?.is) return;
-    if (obstacle) {
-      this.#reported.set(key, obstacle.is);
-      report(differenceText(obstacle));
-    } else {
-      this.#reported.delete(key);
-      publish("etask:definition:agreed", { definition: key });
-    }
+  /** Reports a difference, or without one the end of the last. Repeats are not reported. */
+  #reportChange({ key, report }: Comparison, difference: Difference | undefined): void {
+    if (!report || this.#reported.get(key) === difference?.is) return;
+    if (difference) {
+      this.#reported.set(key, difference.is);
+      report(differenceText(difference));
+    } else this.#reportAgreement(key);
+  }
+
+  #reportAgreement(key: string): void {
+    this.#reported.delete(key);
+    publish("etask:definition:agreed", { definition: key });
+  }
+}
+
+/** Returns false after an error, so that one failure does not stop the other writes. */
+async function tryRestore(comparison: Comparison, stored: DeclaredHistory, signal: AbortSignal) {
+  try {
+    await comparison.restore(stored);
+    return true;
+  } catch (error) {
+    reportFailure(error, signal);
+    return false;
   }
 }
 

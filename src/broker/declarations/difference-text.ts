@@ -1,9 +1,8 @@
 import type { Difference } from "./rule.ts";
 
 /**
- * Why the definition of a schedule, limit or task type in the code differs from the stored one, and
- * what to do about it. Both texts are inserted into sentences, so they have no initial capital and
- * no period.
+ * Why a definition in the code differs from the stored one, and what to do about it. Both texts are
+ * inserted into sentences, so they have no initial capital and no period.
  */
 export interface DifferenceText {
   readonly reason: string;

@@ -1,8 +1,7 @@
 /**
- * Reads which schedules, limits and task types the live workers and Beats have in their code. Each
- * such process (a "declarer") publishes a digest of each of its definitions, under the store key of
- * that definition's record. Callers use this to see whether all processes agree on a definition, or
- * whether any process still declares a record.
+ * Reads which schedules, limits and task types the live workers and Beats ("declarers") have in
+ * their code. Each publishes a digest of each definition, under the store key of its record. That
+ * shows whether they all agree on a definition, or whether any still declares a record.
  */
 import { digestOf } from "../../base/values/digest.ts";
 import type { Store } from "../../store/store.ts";
@@ -15,7 +14,7 @@ import { type Declarer, declarationOf } from "./rule.ts";
 /** The digest of a task type that has only the defaults. */
 export const DEFAULTS_HASH: string = digestOf({});
 
-/** The declarations of all live workers and Beats, by the key of the record that they declare. */
+/** By the key of the record that they declare. */
 type LiveDeclarers = ReadonlyMap<string, readonly Declarer[]>;
 
 /** Whether a live worker or Beat declares the record with this key. */

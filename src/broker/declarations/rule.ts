@@ -1,27 +1,22 @@
 /**
  * Schedules, limits and task types are defined in code, and each also has a record in the store.
  * During a deploy or a rollback, several versions of the code run at once. These pure functions
- * decide whose definition is stored.
- *
- * A record has a history: the digest of its definition (`hash`), and the digests of those that it
- * has replaced (`superseded`). Each live worker and Beat (a "declarer") publishes the digests in
- * its own code. The rules are:
+ * decide whose definition is stored, from the record's history (the digests of its definition and
+ * of those that it has `superseded`) and from the digests that live workers and Beats declare.
  *
  * 1. A higher `version` replaces the stored definition, and a lower one never does.
- * 2. A definition that is new to the record's history replaces the stored one at once, through any
- *    process. So does every definition under `--watch`, whose code is known to be the newest.
- * 3. A superseded definition is stored again (it "returns") only by a worker or Beat, and only if
- *    all live declarers of the record agree on it. So old and new code do not keep overwriting each
- *    other.
- * 4. A process may not bring its definition back if a new one has arrived since its start, and no
- *    worker or Beat has run with the stored one yet. The process is "overtaken": a deploy has
- *    reached the producers, but not yet the workers. Once one has run with the stored definition
- *    (the flag `ran`) and all such processes are gone, the rollout has failed, and rule 3 applies.
- *    A process sets `ran` only after it has published its declarations, so whoever reads the flag
- *    also finds that process while it lives.
+ * 2. A definition that is new to the history is stored at once, by any process that opens its app.
+ *    So is every definition under `--watch`, whose code is known to be the newest.
+ * 3. A superseded definition is restored only by a worker or Beat, and only if all that declare the
+ *    record agree on it. So old and new code do not keep overwriting each other.
+ * 4. A process restores nothing while it is "overtaken" by a deploy. Say that all workers run v1,
+ *    and a producer stores v2. The workers agree on v1, but they are only waiting to be deployed,
+ *    so v2 stays. The first worker with v2 sets the record's flag `ran`. If only v1 workers are
+ *    left after that, the deploy has failed, and rule 3 restores v1. A process sets `ran` after it
+ *    has published its digests, so whoever reads the flag also finds that process while it lives.
  *
- * No clock takes part. Every write is a compare-and-swap of the record. A definition that returns
- * by mistake, as through an old worker that is alone for a moment, is replaced under rule 3 again.
+ * No clock takes part. Every write is a compare-and-swap of the record. A definition that is
+ * restored by mistake, as by an old worker that is alone for a moment, is replaced under rule 3.
  */
 import type {
   Declaration,
@@ -30,13 +25,10 @@ import type {
 } from "../../task/records/declarations.ts";
 
 const SUPERSEDED_MAX = 20;
-/**
- * The length of the digests that processes publish. It is enough to tell the definitions of one
- * record apart, and keeps the workers' records small, which are written often.
- */
-const SHORT_LENGTH = 8;
+/** A `Declaration` has short digests, to keep the often written records of workers small. */
+const SHORT_DIGEST_LENGTH = 8;
 
-/** A definition in the code of this process. */
+/** A definition in the code of this process, with its full digest. */
 export interface OwnDefinition {
   readonly hash: string;
   readonly version?: number;
@@ -61,51 +53,45 @@ export type Difference =
   /** What an operator has done to the record. */
   | { readonly is: "removed" | "created-by-hand" | "set-by-hand" };
 
-/**
- * Rules 1 and 2: why a process that opens its app must not store its definition; `undefined` if it
- * may.
- */
+/** Why a process that opens its app must not store its definition, if so (rules 1 and 2). */
 export function obstacleAtOpening(
-  own: OwnDefinition,
+  code: OwnDefinition,
   stored: DeclaredHistory,
 ): Difference | undefined {
-  if (versionOf(own) > versionOf(stored)) return undefined;
-  if (versionOf(own) < versionOf(stored)) return lowerVersion(own, stored);
-  return stored.superseded.includes(own.hash) ? { is: "earlier" } : undefined;
+  if (versionOf(code) > versionOf(stored)) return undefined;
+  if (versionOf(code) < versionOf(stored)) return lowerVersion(code, stored);
+  return stored.superseded.includes(code.hash) ? { is: "earlier" } : undefined;
 }
 
-/**
- * Rules 1, 3 and 4: why a running worker or Beat must not store its definition; `undefined` if it
- * should store it now.
- */
+/** Why a running worker or Beat must not restore its definition, if so (rules 1, 3 and 4). */
 export function obstacleToReturn(
-  own: Declaration,
+  code: Declaration,
   stored: DeclaredHistory,
   declarers: readonly Declarer[],
 ): Difference | undefined {
-  if (versionOf(own) > versionOf(stored)) return undefined;
-  if (versionOf(own) < versionOf(stored)) return lowerVersion(own, stored);
-  const other = declarers.find(({ hash }) => hash !== own.hash);
+  if (versionOf(code) > versionOf(stored)) return undefined;
+  if (versionOf(code) < versionOf(stored)) return lowerVersion(code, stored);
+  const other = declarers.find(({ hash }) => hash !== code.hash);
   if (other) return { is: "disagreement", process: other.process };
   const mayStore = (each: Declaration) =>
     versionOf(each) >= versionOf(stored) && !isOvertaken(each, stored);
-  if (mayStore(own)) return undefined;
+  if (mayStore(code)) return undefined;
   return { is: declarers.some(mayStore) ? "next-check" : "overtaken" };
 }
 
 /** Whether the store has the declared definition, with its version or a higher one. */
-export function isStored(own: Declaration, stored: DeclaredHistory): boolean {
-  return own.hash === shortened(stored.hash) && versionOf(own) <= versionOf(stored);
+export function isStored(code: Declaration, stored: DeclaredHistory): boolean {
+  return code.hash === shortDigest(stored.hash) && versionOf(code) <= versionOf(stored);
 }
 
 /**
- * What a process publishes about its definition. `stored` is the history that it found at its
- * start; `knew` lists the other digests in it, so that a later arrival can be recognised.
+ * What a process publishes about its definition. `knew` lists the other digests that the record had
+ * when the process started (`stored`), so that a definition which arrives later is recognised.
  */
-export function declarationOf(own: OwnDefinition, stored?: DeclaredHistory): Declaration {
-  const hash = shortened(own.hash);
-  const knew = stored ? digestsIn(stored).filter((each) => each !== hash) : [];
-  return { hash, ...(own.version && { version: own.version }), ...(knew.length > 0 && { knew }) };
+export function declarationOf(code: OwnDefinition, stored?: DeclaredHistory): Declaration {
+  const hash = shortDigest(code.hash);
+  const knew = stored ? shortDigestsIn(stored).filter((each) => each !== hash) : [];
+  return { hash, ...(code.version && { version: code.version }), ...(knew.length > 0 && { knew }) };
 }
 
 /** The history after the definition with this digest has replaced the stored one. */
@@ -117,7 +103,7 @@ export function historyWith(hash: string, stored?: DeclaredHistory): DeclaredHis
 /** Whether a decision about the first history still holds for the second. */
 export function isSameHistory(one: DeclaredHistory, other: DeclaredHistory | undefined): boolean {
   if (!other || versionOf(one) !== versionOf(other)) return false;
-  return digestsIn(one).join() === digestsIn(other).join();
+  return shortDigestsIn(one).join() === shortDigestsIn(other).join();
 }
 
 /** The history with these flags set (1) or removed (0); `undefined` if that changes nothing. */
@@ -130,24 +116,22 @@ export function withFlags<History extends DeclaredHistory>(
   return { ...stored, ran: ran || undefined, refused: refused || undefined };
 }
 
-/**
- * Rule 4: nobody has run the stored definition, and the history has a digest new to the process.
- */
+/** Whether a definition has arrived since the process started, and the stored one has not run. */
 function isOvertaken({ hash, knew = [] }: Declaration, stored: DeclaredHistory): boolean {
-  if (stored.ran) return false;
-  return digestsIn(stored).some((each) => each !== hash && !knew.includes(each));
+  const hasArrivedSinceStart = (digest: string) => digest !== hash && !knew.includes(digest);
+  return !stored.ran && shortDigestsIn(stored).some(hasArrivedSinceStart);
 }
 
-function digestsIn({ hash, superseded }: DeclaredHistory): string[] {
-  return [...superseded, hash].map(shortened);
+function shortDigestsIn({ hash, superseded }: DeclaredHistory): string[] {
+  return [...superseded, hash].map(shortDigest);
 }
 
-function shortened(hash: string): string {
-  return hash.slice(0, SHORT_LENGTH);
+function shortDigest(hash: string): string {
+  return hash.slice(0, SHORT_DIGEST_LENGTH);
 }
 
-function lowerVersion(own: OwnDefinition, stored: DeclaredHistory): Difference {
-  return { is: "lower-version", version: versionOf(own), storedVersion: versionOf(stored) };
+function lowerVersion(code: OwnDefinition, stored: DeclaredHistory): Difference {
+  return { is: "lower-version", version: versionOf(code), storedVersion: versionOf(stored) };
 }
 
 function versionOf({ version = 0 }: OwnDefinition): number {

@@ -31,33 +31,33 @@ import { encodeRecord, type SpecRecord } from "../../task/records/records.ts";
 
 /** How long anybody waits for a check. */
 const WAIT_MS_MAX = 1_000;
-/** How often the record of a type's calls from SQL is written, and how often it is read. */
-const NOTE_EVERY_MS = 20_000;
+/** Of a type's calls from SQL, one faulty and one correct call are recorded in this time. */
+const RECORD_EVERY_MS = 20_000;
 
 /** The checks of one app. Its sets and maps hold only types that workers have published. */
 export class CallsByName {
   readonly #store: EncodedStore;
   readonly #clock: Clock;
-  /** Whether this app has a codec for payloads. */
-  readonly #encodes: boolean;
+  readonly #hasCodec: boolean;
   readonly #definitions: PublishedDefinitions;
   readonly #warnedTypes = new Set<string>();
-  /** By task type: when a faulty and a correct call from SQL last went to the store's record. */
-  readonly #sqlCheckTimes = new Map<string, { faultyAt: number; correctAt: number }>();
+  /** By task type: when a faulty call from SQL was last recorded, and when a correct one was. */
+  readonly #faultyRecordedAt = new Map<string, number>();
+  readonly #correctRecordedAt = new Map<string, number>();
   readonly #pending = new PendingCalls();
 
-  constructor(store: EncodedStore, clock: Clock, encodes: boolean) {
+  constructor(store: EncodedStore, clock: Clock, hasCodec: boolean) {
     this.#store = store;
     this.#clock = clock;
-    this.#encodes = encodes;
+    this.#hasCodec = hasCodec;
     this.#definitions = new PublishedDefinitions(store, clock);
   }
 
-  /** The warning for these calls of a task type, if they lack options. Logs each type's first. */
+  /** Checks calls, and returns the warning if they lack options. Logs each type's first warning. */
   warning(name: string, calls: readonly StatedOptions[]): Promise<string | undefined> {
     return this.#bestEffort(async () => {
       const published = await this.#definitions.find(name);
-      return published && this.#report(name, missingIn(calls, published, this.#encodes));
+      return published && this.#report(name, missingIn(calls, published, this.#hasCodec));
     });
   }
 
@@ -85,8 +85,9 @@ export class CallsByName {
    */
   noteTaken(spec: SpecRecord, startedAt: number): void {
     const { name, queue, priority, byName = [] } = spec;
-    const isBefore = (at: number) => spec.createdAt < at || spec.schedule !== undefined;
-    if (this.#warnedTypes.has(name) || !isBefore(startedAt)) return;
+    const wasUnchecked = (publishedAt: number) =>
+      spec.createdAt < publishedAt || spec.schedule !== undefined;
+    if (this.#warnedTypes.has(name) || !wasUnchecked(startedAt)) return;
     // Reconstructs from the stored task which options its call has stated.
     const call = {
       ...Object.fromEntries(byName.map((option) => [option, true])),
@@ -96,8 +97,9 @@ export class CallsByName {
     };
     void this.#bestEffort(async () => {
       const published = await this.#definitions.find(name);
-      if (published && isBefore(published.at))
-        this.#report(name, missingIn([call], published, true));
+      if (!published || !wasUnchecked(published.at)) return;
+      // The spec does not tell whether its producer had a codec, so that is assumed.
+      this.#report(name, missingIn([call], published, true));
     });
   }
 
@@ -109,25 +111,30 @@ export class CallsByName {
     return this.#bestEffort(async () => {
       const published = await this.#definitions.find(name);
       if (!published) return;
+      // A call from SQL never has a codec.
       const missing = missingIn([call], published, false);
-      const [key, at] = [sqlCallKey(name), this.#clock.now()];
-      const { faultyAt = 0, correctAt = 0 } = this.#sqlCheckTimes.get(name) ?? {};
-      if (Math.abs(at - (missing ? faultyAt : correctAt)) < NOTE_EVERY_MS) return;
-      this.#sqlCheckTimes.set(
-        name,
-        missing ? { faultyAt: at, correctAt: 0 } : { faultyAt, correctAt: at },
-      );
-      if (missing) {
-        const record = encodeRecord({ missing: Object.keys(missing), at });
-        await this.#store.commit([{ guards: [], writes: [put(key, record)] }]);
-        return;
-      }
-      const entry = await this.#store.get(key);
-      const before = entry && readOr(entry, decodeSqlCall);
-      if (!before || before.corrected) return;
-      const writes = [put(key, encodeRecord({ ...before, corrected: 1 }))];
-      await this.#store.commit([{ guards: [keyUnchanged(key, entry.modRevision)], writes }]);
+      const at = this.#clock.now();
+      const recordedAt = missing ? this.#faultyRecordedAt : this.#correctRecordedAt;
+      if (Math.abs(at - (recordedAt.get(name) ?? 0)) < RECORD_EVERY_MS) return;
+      recordedAt.set(name, at);
+      await (missing ? this.#recordFault(name, missing, at) : this.#recordCorrection(name));
     });
+  }
+
+  async #recordFault(name: string, missing: object, at: number): Promise<void> {
+    // The next correct call is recorded at once.
+    this.#correctRecordedAt.delete(name);
+    const record = encodeRecord({ missing: Object.keys(missing), at });
+    await this.#store.commit([{ guards: [], writes: [put(sqlCallKey(name), record)] }]);
+  }
+
+  async #recordCorrection(name: string): Promise<void> {
+    const key = sqlCallKey(name);
+    const entry = await this.#store.get(key);
+    const fault = entry && readOr(entry, decodeSqlCall);
+    if (!fault || fault.corrected) return;
+    const writes = [put(key, encodeRecord({ ...fault, corrected: 1 }))];
+    await this.#store.commit([{ guards: [keyUnchanged(key, entry.modRevision)], writes }]);
   }
 
   /** Resolves when the checks in progress have ended; `undefined` if there are none. */

@@ -1,13 +1,12 @@
 /**
- * A starting worker stores the options of its task types (`DefinitionFacts`: queue, priority,
- * `unique` and so on), one record for each type. So a producer that enqueues by name, without the
- * code, can warn of the options that its call lacks.
+ * A starting worker stores the options of its task types (queue, priority, `unique` and so on), one
+ * record for each type. So a producer that enqueues by name, without the code, can warn of the
+ * options that its call lacks.
  *
- * Workers with different code may run at once. Each record therefore has the digest of its
- * definition (`hash`) and of those that it has replaced (`superseded`). A new definition is stored
- * at once. A superseded one is not, except under `--watch`; the worker's periodic check restores it
- * later if all workers agree on it (`declarations/rule.ts`). A lasting difference is not reported,
- * because workers of two apps may serve one type for good.
+ * Workers with different code may run at once. A definition that the record has never had is stored
+ * at once. One that it has had before is outdated: it is stored only under `--watch`, or by the
+ * worker's periodic check once all workers agree on it (`declarations/rule.ts`). A lasting
+ * difference is not reported, because workers of two apps may serve one type for good.
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import type { Clock } from "../../base/time/clock.ts";
@@ -48,50 +47,51 @@ interface Publisher {
 }
 
 /** A task type as this worker defines it. */
-interface OwnType {
+interface TaskType {
   readonly name: string;
   readonly key: string;
-  readonly facts: DefinitionFacts;
+  readonly options: DefinitionFacts;
   readonly hash: string;
 }
 
 /**
- * Stores the definitions of a starting worker. Writes nothing for those that are unchanged. Returns
- * the function with which the periodic check compares them with the store; `undefined` if all types
- * have only ever had the default options.
+ * Stores the changed definitions of a starting worker. Returns the function with which the periodic
+ * check compares them with the store, unless there is nothing to compare.
  */
 export async function publishDefinitions(
   store: Store,
   tasks: readonly RegisteredTask[],
   { clock, coder, watched }: Publisher,
 ): Promise<Compare | undefined> {
-  const stored = await readEntries(store);
-  const publish = async (type: OwnType) => {
-    const entry = stored.get(type.key);
+  const entriesRead = await readEntries(store);
+  const tryPublish = async (type: TaskType) => {
+    const entry = entriesRead.get(type.key);
     const before = recordIn(entry);
-    // A type with only the defaults normally needs no record. It does in a store that accepts calls
-    // from SQL transactions (`requests`), where a type without a record counts as having tags.
-    if (before.hash === type.hash && (entry || !store.inbox?.requests)) return true;
-    const isEarlier = !watched && obstacleAtOpening(type, before) !== undefined;
-    const next = isEarlier ? withProtections(type, before) : withOwnDefinition(type, before, clock);
-    if (!next || (await write(store, type.key, entry, next))) return true;
-    stored.set(type.key, await store.get(type.key));
+    // A type with only the defaults needs a record only if the store accepts calls from SQL. To
+    // keep tenants apart, such a call presumes that a type without a record has tags.
+    const lacksNeededRecord = !entry && store.inbox?.requests;
+    if (before.hash === type.hash && !lacksNeededRecord) return true;
+    const isOutdated = !watched && obstacleAtOpening(type, before) !== undefined;
+    const next = isOutdated ? withProtections(type, before) : withDefinition(type, before, clock);
+    if (!next || (await replaceRecord(store, type.key, entry, next))) return true;
+    entriesRead.set(type.key, await store.get(type.key));
     return AGAIN;
   };
   // Canvases (chains and groups of tasks) share one name, and are never enqueued by it.
   const named = tasks.filter(({ name }) => name !== CANVAS);
-  const types = named.map((task): OwnType => {
-    const facts = factsOf(task, coder.encodes);
-    return { name: task.name, key: definitionKey(task.name), facts, hash: digestOf(facts) };
+  const types = named.map((task): TaskType => {
+    const options = factsOf(task, coder.encodes);
+    return { name: task.name, key: definitionKey(task.name), options, hash: digestOf(options) };
   });
   await mapConcurrent(types, (type) =>
     untilHeld(
-      () => publish(type),
+      () => tryPublish(type),
       () => new StoreBusyError(`The definition of ${type.name} kept changing. Try again.`),
     ),
   );
+  // A type that has only ever had the defaults, in the code and in the store, cannot differ.
   const compared = types.filter(
-    ({ key, hash }) => hash !== DEFAULTS_HASH || !hasOnlyDefaults(recordIn(stored.get(key))),
+    ({ key, hash }) => hash !== DEFAULTS_HASH || !hasOnlyDefaults(recordIn(entriesRead.get(key))),
   );
   if (compared.length === 0) return undefined;
   return async () => {
@@ -102,16 +102,16 @@ export async function publishDefinitions(
 
 /**
  * Describes one type to the periodic check. `markRun` records that a worker has run with the stored
- * definition, which matters only if there is a superseded one that could return.
+ * definition, which matters only if there is a superseded one to restore.
  */
-function comparisonOf(store: Store, clock: Clock, type: OwnType, entry?: Entry): Comparison {
+function comparisonOf(store: Store, clock: Clock, type: TaskType, entry?: Entry): Comparison {
   const { key, hash } = type;
   const stored = recordIn(entry);
   const restore = async () => {
-    await write(store, key, entry, withOwnDefinition(type, stored, clock));
+    await replaceRecord(store, key, entry, withDefinition(type, stored, clock));
   };
   const markRun = async () => {
-    await write(store, key, entry, { ...stored, ran: 1 });
+    await replaceRecord(store, key, entry, { ...stored, ran: 1 });
   };
   return { key, hash, stored, restore, ...(stored.superseded.length > 0 && { markRun }) };
 }
@@ -129,26 +129,26 @@ function hasOnlyDefaults({ hash, superseded }: PublishedDefinition): boolean {
   return hash === DEFAULTS_HASH && superseded.length === 0;
 }
 
-function withOwnDefinition(
-  type: OwnType,
+function withDefinition(
+  type: TaskType,
   before: PublishedDefinition,
   clock: Clock,
 ): PublishedDefinition {
-  return { ...type.facts, ...historyWith(type.hash, before), at: clock.now() };
+  return { ...type.options, ...historyWith(type.hash, before), at: clock.now() };
 }
 
 /** The record with the type's `PROTECTIONS` added; `undefined` if it has them all already. */
 function withProtections(
-  { facts }: OwnType,
+  { options }: TaskType,
   before: PublishedDefinition,
 ): PublishedDefinition | undefined {
-  const lacking = PROTECTIONS.filter((fact) => facts[fact] && !before[fact]);
+  const lacking = PROTECTIONS.filter((flag) => options[flag] && !before[flag]);
   if (lacking.length === 0) return undefined;
-  return { ...before, ...Object.fromEntries(lacking.map((fact) => [fact, 1])) };
+  return { ...before, ...Object.fromEntries(lacking.map((flag) => [flag, 1])) };
 }
 
 /** Replaces the entry that was read; false if it has changed since. */
-async function write(
+async function replaceRecord(
   store: Store,
   key: string,
   entry: Entry | undefined,
