@@ -1,11 +1,11 @@
 /**
  * `app.limits`, with which operators read, change, pause and remove limits. A limit says how many
- * tasks may run at once, or start in a period. Its "number" is that amount. A limit with keys, such
- * as one per customer, counts each key separately, and a key can have its own number or pause.
+ * tasks may run at once, or start in a period. A limit with keys, such as one per customer, counts
+ * each key separately, and a key can have its own value or pause.
  *
- * The settings of a limit are one record, which each method changes by compare-and-swap
- * (`changeLimit`). A worker can take a limited task only if that record is still as the worker read
- * it. So a change applies from the returned revision on, even before workers have seen it.
+ * The settings of a limit are one record, which each method changes by compare-and-swap. A worker
+ * can take a limited task only if that record is still as the worker read it. So a change applies
+ * from the returned revision on, even before workers have seen it.
  */
 
 import type { Runtime } from "../base/async/loop.ts";
@@ -19,7 +19,7 @@ import { keyText } from "../task/keys/key-text.ts";
 import { requireTaskName } from "../task/keys/names.ts";
 import { type AtOption, storeAsOf } from "../task/read/as-of.ts";
 import type { Page } from "../task/read/page.ts";
-import type { LimitSettings } from "../task/records/limit-record.ts";
+import type { LimitNumber, LimitSettings } from "../task/records/limit-record.ts";
 import {
   changeLimit,
   type LimitChange,
@@ -27,6 +27,7 @@ import {
   requireKind,
 } from "./limits/limit-settings.ts";
 import { type LimitDetail, type LimitView, viewLimit, viewLimits } from "./limits/limit-view.ts";
+import { endOfPause } from "./limits/pauses.ts";
 import { whoAndWhy } from "./moves/cancel.ts";
 
 /** Most keys of a limit that may have a number or a pause of their own. */
@@ -109,30 +110,21 @@ export class Limits {
    * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed.
    */
   async set(limit: string, options: SetLimitOptions): Promise<LimitChange> {
-    const { key, ifRevision: _seen, ...numbers } = checkedOptions("set", options, SET_OPTIONS);
+    const { key, ifRevision: _ifRevision, ...values } = checkedOptions("set", options, SET_OPTIONS);
     const name = requireName(limit);
     const storedKey = key === undefined ? undefined : storedLimitKey("key", key);
-    const resets = Object.values(numbers).every((number) => number === null);
-    // `null` is valid only with a key. Parsing no number at all throws the fitting error.
-    if (resets && (storedKey === undefined || Object.keys(numbers).length === 0))
-      limitNumberIn("set", {});
-    const number = resets ? undefined : limitNumberIn("set", numbers, true);
+    const value = parseValue(values, storedKey !== undefined);
     const change = (before: LimitSettings | undefined): LimitSettings => {
       if (!before) throw notFound(name);
-      if (number) requireKind(name, number.kind, before);
-      // The number was parsed with the higher maximum of a budget (a rate limit with costs). Any
-      // other limit has a lower one, so this throws if the number exceeds that.
-      if (number && !before.budget) limitNumberIn("set", numbers);
-      // `kept` marks an earlier number set by hand, which the new one replaces.
+      if (value) requireKind(name, value.kind, before);
+      if (value && !before.budget) requireBelowPlainMaximum(values);
+      if (storedKey !== undefined) {
+        requireKeyed(name, storedKey, before);
+        return withValueOfKey(before, storedKey, value);
+      }
+      // `kept` marks an earlier value set by hand, which the new one replaces.
       const { kept: _kept, ...settings } = before;
-      if (storedKey === undefined) return { ...settings, ...number };
-      requireKeyed(name, storedKey, before);
-      const { [storedKey]: _before, ...keys } = before.keys ?? {};
-      const { kind: _kind, ...own } = number ?? { kind: undefined };
-      return {
-        ...before,
-        keys: requireFewKeys(number ? { ...keys, [storedKey]: own } : keys),
-      } as LimitSettings;
+      return { ...settings, ...value };
     };
     return changeLimit(this.#store, name, change, options);
   }
@@ -142,27 +134,26 @@ export class Limits {
    * go on. Use it to obey an HTTP 429, for example. A pause that already ends later is kept.
    */
   async pause(limit: string, options: Duration | PauseLimitOptions = {}): Promise<LimitChange> {
-    const given: PauseLimitOptions = typeof options === "object" ? options : { for: options };
-    const { key, for: time } = checkedOptions("pause", given, PAUSE_OPTIONS);
+    const request: PauseLimitOptions = typeof options === "object" ? options : { for: options };
+    const { key, for: time } = checkedOptions("pause", request, PAUSE_OPTIONS);
     const name = requireName(limit);
     const storedKey = key === undefined ? "" : storedLimitKey("key", key);
     const ms = time === undefined ? undefined : durationMs("for", time, 1, TEN_YEARS_MS);
-    const why = whoAndWhy(given);
+    const why = whoAndWhy(request);
     const change = (before: LimitSettings | undefined): LimitSettings => {
       if (!before) throw notFound(name);
       if (storedKey !== "") requireKeyed(name, storedKey, before);
       const at = this.#runtime.clock.now();
       // Pauses are stored by key, with "" for the whole limit. Expired ones are dropped here.
-      const paused = Object.entries(before.paused ?? {}).filter(
-        ([, { until = Number.POSITIVE_INFINITY }]) => until > at,
+      const pauses = Object.fromEntries(
+        Object.entries(before.paused ?? {}).filter(([, pause]) => endOfPause(pause) > at),
       );
-      const others = Object.fromEntries(paused);
-      const { until = Number.POSITIVE_INFINITY } = others[storedKey] ?? { until: 0 };
-      if (ms !== undefined && until >= at + ms) return before;
+      const current = pauses[storedKey];
+      if (current && ms !== undefined && endOfPause(current) >= at + ms) return before;
       const pause = { at, ...(ms !== undefined && { until: at + ms }), ...why };
-      return { ...before, paused: requireFewKeys({ ...others, [storedKey]: pause }) };
+      return { ...before, paused: requireFewKeys({ ...pauses, [storedKey]: pause }) };
     };
-    return changeLimit(this.#store, name, change, given);
+    return changeLimit(this.#store, name, change, request);
   }
 
   /** Lets tasks with this limit start again. */
@@ -172,7 +163,7 @@ export class Limits {
     const storedKey = key === undefined ? "" : storedLimitKey("key", key);
     const change = (before: LimitSettings | undefined): LimitSettings => {
       if (!before) throw notFound(name);
-      const { [storedKey]: _over, ...others } = before.paused ?? {};
+      const { [storedKey]: _ended, ...others } = before.paused ?? {};
       return { ...before, paused: others };
     };
     return changeLimit(this.#store, name, change, options);
@@ -184,17 +175,39 @@ export class Limits {
    */
   async remove(limit: string, options: IfRevision = {}): Promise<LimitChange> {
     requireKnownKeys("remove", options, ["ifRevision"]);
-    const forget = (): undefined => undefined;
-    return changeLimit(this.#store, requireName(limit), forget, options);
+    return changeLimit(this.#store, requireName(limit), () => undefined, options);
   }
 }
 
 const SET_OPTIONS = ["key", "running", "unfinished", "ready", "starts", "ifRevision"];
 const PAUSE_OPTIONS = ["key", "for", "reason", "by", "ifRevision"];
 
-function checkedOptions<T extends object>(what: string, given: T, members: readonly string[]): T {
-  requireKnownKeys(what, given, members);
-  return given;
+/**
+ * Parses the new value of a limit; `undefined` if `null` removes that of a key. The limit may be a
+ * budget (a rate limit with costs), so this allows the higher maximum of those.
+ */
+function parseValue(values: SetLimitOptions, hasKey: boolean) {
+  const hasOnlyNulls = Object.values(values).every((value) => value === null);
+  if (hasOnlyNulls && hasKey && Object.keys(values).length > 0) return undefined;
+  // Without a key, `null` is refused as a missing value.
+  return limitNumberIn("set", hasOnlyNulls ? {} : values, true);
+}
+
+function requireBelowPlainMaximum(values: SetLimitOptions): void {
+  limitNumberIn("set", values);
+}
+
+function withValueOfKey(before: LimitSettings, key: string, value?: LimitNumber): LimitSettings {
+  const { [key]: _replaced, ...keys } = before.keys ?? {};
+  if (!value) return { ...before, keys: requireFewKeys(keys) };
+  const { count, perMs } = value;
+  const stored = perMs === undefined ? { count } : { count, perMs };
+  return { ...before, keys: requireFewKeys({ ...keys, [key]: stored }) };
+}
+
+function checkedOptions<T extends object>(method: string, options: T, names: readonly string[]): T {
+  requireKnownKeys(method, options, names);
+  return options;
 }
 
 function requireName(limit: string): string {

@@ -1,21 +1,16 @@
 /**
  * The entry point for enqueuing tasks: `delay`, `enqueue` and their bulk forms all end up here.
  *
- * A call is validated, passes through the app's middleware, and is encoded as a *spec*, the stored
- * description of a task. It then takes one of four ways:
+ * A call is validated, passes through the app's middleware, and is encoded as a spec. Then:
  *
- * - A plain task is created by one conditional transaction (a `Part`). If its id exists already,
- *   the call *joins* that task, which means that it returns the existing one.
- * - A task with a *claim*, the key of `unique`, `throttle` or `debounce`, goes to `enqueueClaimed`.
+ * - A plain task is created by one part. If its id exists already, the call returns that task.
+ * - A task with a claim (the key of `unique`, `throttle` or `debounce`) goes to `enqueueClaimed`.
  * - A call of `signalOrStart` sends a signal, and creates the task only if necessary.
- * - A call with `tx` inserts a row in the user's own database transaction. For a plain task, the
- *   row is a ready-made *deposit*. Otherwise it is a *stored request*, which a process carries out
- *   after the commit. A later call for the same id or claim must not overtake it (`RequestOrder`).
+ * - A call with `tx` inserts a row in the user's own SQL transaction. For a plain task, the row has
+ *   the finished writes (a "deposit"). Otherwise it has the call (a "stored request"), which a
+ *   process carries out after the commit. A later call for the same task must not overtake that.
  *
- * An `EnqueueRequest` is just the arguments of one call. A *sequence* is a ULID that gives a task
- * its position in the queue, and its id if it has none. *Extras* are guards and writes that a
- * caller adds to the commit of an enqueue. A `BoundedStore` is a view of the store whose calls end
- * when the caller stops waiting; its `until` bounds any other promise in the same way.
+ * Each call gets a `sequence`: a ULID that is its position in the queue, and ends a generated id.
  */
 
 import { Breather } from "../base/async/breather.ts";
@@ -57,33 +52,32 @@ import {
   type EnqueueExtras,
   type EnqueueReceipt,
   enqueuePart,
+  explainedIfUnconfirmed,
   joinById,
   receiptOf,
-  unconfirmed,
 } from "./enqueue/enqueue.ts";
-import type { Sending } from "./enqueue/enqueue-batch.ts";
+import type { WithBoundedStore } from "./enqueue/enqueue-batch.ts";
 import { enqueueClaimed } from "./enqueue/enqueue-claimed.ts";
 import { enqueueEach } from "./enqueue/enqueue-each.ts";
 import { depositTasks, inboxFor } from "./enqueue/enqueue-in-transaction.ts";
 import { enqueueMany, type HandleMaker, listSequences } from "./enqueue/enqueue-many.ts";
 import { signalIn, signalOrStart } from "./enqueue/signal-or-start.ts";
 import {
+  checkedRequest,
   type EncodedSpec,
   encodeSpec,
   idOf,
   requireSource,
-  requireTimes,
+  resolveTimes,
   type SpecFacts,
-  takenRequest,
   withAdditions,
 } from "./enqueue/spec.ts";
-import { UsedLimits } from "./limits/declare-limits.ts";
+import { UsedLimits } from "./limits/used-limits.ts";
 import type { SentSignal } from "./moves/signal.ts";
 import { requestTasks } from "./requests/leave-request.ts";
 import { RequestOrder } from "./requests/request-order.ts";
 import { subjectsOfSpecs } from "./requests/subjects.ts";
 
-/** What an app adds to its {@link Producer}. */
 interface ProducerOptions {
   readonly middleware?: readonly Middleware[] | undefined;
   /** Wraps the commit of a new task, so that a free worker in this process can begin it at once. */
@@ -111,7 +105,6 @@ export class Producer {
   readonly #order: RequestOrder;
   readonly #layout: LayoutMonitor | undefined;
   readonly #extras: EnqueueExtras;
-  /** The calls in progress, for {@link drain}. */
   #pending = new PendingCalls();
 
   constructor(
@@ -124,7 +117,7 @@ export class Producer {
     this.#order = order ?? new RequestOrder();
     this.#layout = layout;
     // The commit that creates a task also checks, from time to time, that the layout is unchanged.
-    this.#extras = { ofNew: () => layout?.extras() };
+    this.#extras = { layoutCheck: () => layout?.extras() };
     this.#store = store;
     this.#runtime = runtime;
     this.#payloadBytesMax = payloadBytesMax;
@@ -147,33 +140,41 @@ export class Producer {
     const checked = this.#validate(request);
     const pending = this.#pending;
     if (checked.tx !== undefined) {
-      const deposit = this.#sending(wait, ({ store }) => this.#deposit([checked], store));
-      const receipts = await pending.track(deposit);
+      const sent = this.#withBoundedStore(wait, ({ store }) => this.#enqueueInTx([checked], store));
+      const receipts = await pending.track(sent);
       return receipts[0] as EnqueueReceipt;
     }
     const sequence = this.#nextSequence();
-    const signal = signalIn(checked, sequence, this.#payloadBytesMax);
-    const call = callOf(request, 1);
-    const summarize = ({ id }: EnqueueReceipt) => ({ id, count: 1 });
+    const startSignal = signalIn(checked, sequence, this.#payloadBytesMax);
     pending.begin();
     try {
-      return await this.#sending(wait, ({ store }) => {
-        const enqueue = (added: Additions) => {
-          const facts = { createdAt: this.#runtime.clock.now(), sequence };
-          const encoded = encodeSpec(withAdditions(checked, added), facts);
-          const enqueueOn = (on: BoundedStore) => this.#enqueue(encoded, on, signal);
-          return this.#afterStoredRequests(store, [encoded], enqueueOn, signal !== undefined);
-        };
-        const send = () => aroundEnqueue(this.#middleware, call, enqueue, summarize, store.signal);
-        const { limits } = request.options.settings;
-        return limits ? store.until(() => this.#limits.use(limits)).then(send) : send();
+      return await this.#withBoundedStore(wait, ({ store }) => {
+        const send = () => this.#sendThroughMiddleware(store, checked, sequence, startSignal);
+        const { limits } = checked.options.settings;
+        return limits ? store.until(() => this.#limits.ensureStored(limits)).then(send) : send();
       });
     } catch (error) {
-      // Adds the task's id to an error of the store, so that the caller can enqueue it again.
-      throw unconfirmed(error, checked, idOf(checked, sequence));
+      throw explainedIfUnconfirmed(error, checked, idOf(checked, sequence));
     } finally {
       pending.end();
     }
+  }
+
+  /** Runs the middleware of a single call, and then encodes and enqueues its task. */
+  #sendThroughMiddleware(
+    store: BoundedStore,
+    request: EnqueueRequest,
+    sequence: string,
+    startSignal: SentSignal | undefined,
+  ): Promise<EnqueueReceipt> {
+    const enqueue = (added: Additions) => {
+      const stamp = { createdAt: this.#runtime.clock.now(), sequence };
+      const encoded = encodeSpec(withAdditions(request, added), stamp);
+      const send = (ordered: BoundedStore) => this.#enqueue(encoded, ordered, startSignal);
+      return this.#afterStoredRequests(store, [encoded], send, startSignal !== undefined);
+    };
+    const summarize = ({ id }: EnqueueReceipt) => ({ id, count: 1 });
+    return aroundEnqueue(this.#middleware, callOf(request, 1), enqueue, summarize, store.signal);
   }
 
   /**
@@ -186,41 +187,42 @@ export class Producer {
     handleOf: HandleMaker,
     wait?: WaitOptions,
   ): Promise<TaskHandle[]> {
-    const handles = this.#sending(wait, async (first) => {
-      const { store } = first;
+    const handles = this.#withBoundedStore(wait, async (batchDeps) => {
+      const { store } = batchDeps;
       const checked: EnqueueRequest[] = [];
       const createdAt = this.#runtime.clock.now();
       // A long list must not block the event loop, so the breather yields from time to time.
       const breather = new Breather(this.#runtime.clock);
       requireSource(requests, Symbol.iterator);
-      for (const coming of requests) {
-        const request = coming instanceof Promise ? await coming : coming;
+      for (const item of requests) {
+        const request = item instanceof Promise ? await item : item;
         checked.push(this.#validate(request, `[${checked.length}]`));
-        requireTimes(request, createdAt);
+        // Throws for invalid times now, before any task is written.
+        resolveTimes(request, createdAt);
         if (breather.isDue) await store.until(() => breather.breathe());
       }
       if (!checked[0]) return [];
       if (checked.some(({ tx }) => tx !== undefined)) {
-        return (await this.#deposit(checked, store)).map((receipt) => handleOf(receipt));
+        return (await this.#enqueueInTx(checked, store)).map((receipt) => handleOf(receipt));
       }
       // Fixes the queue positions now: a later call could overtake this one during the waits below.
       const sequenceAt = listSequences(checked, this.#nextSequence);
       for (const { options } of checked) {
         const { limits } = options.settings;
         if (!limits) continue;
-        await store.until(() => this.#limits.use(limits));
+        await store.until(() => this.#limits.ensureStored(limits));
         if (breather.isDue) await store.until(() => breather.breathe());
       }
       const enqueue = (added: Additions) => {
         const deps = {
-          sending: this.#sending,
+          withBoundedStore: this.#withBoundedStore,
           clock: this.#runtime.clock,
           sequenceAt,
           encode: (request: EnqueueRequest, sequence: string) =>
             encodeSpec(withAdditions(request, added), { createdAt, sequence }),
           handleOf,
         };
-        return enqueueMany(deps, checked, first);
+        return enqueueMany(deps, checked, batchDeps);
       };
       const call = callOf(checked[0], checked.length);
       const summarize = ({ length }: readonly TaskHandle[]) => ({ count: length });
@@ -243,49 +245,49 @@ export class Producer {
     const encode = (added: Additions) => (request: EnqueueRequest, index: number) => {
       const checked = this.#validate(request, `[${index}]`);
       refuseTransaction(checked);
-      const facts = { createdAt: this.#runtime.clock.now(), sequence: this.#nextSequence() };
-      return encodeSpec(withAdditions(checked, added), facts);
+      const stamp = { createdAt: this.#runtime.clock.now(), sequence: this.#nextSequence() };
+      return encodeSpec(withAdditions(checked, added), stamp);
     };
     const call = { ...kind, count: undefined };
     const summarize = ({ accepted }: EnqueuedCount) => ({ count: accepted });
-    return this.#sending(wait, (first) => {
+    return this.#withBoundedStore(wait, (batchDeps) => {
       const enqueue = (added: Additions) => {
-        const deps = { sending: this.#sending, encode: encode(added) };
-        return enqueueEach(deps, this.#storingLimits(requests), first);
+        const deps = { withBoundedStore: this.#withBoundedStore, encode: encode(added) };
+        return enqueueEach(deps, this.#storingLimits(requests), batchDeps);
       };
-      return aroundEnqueue(this.#middleware, call, enqueue, summarize, first.store.signal);
+      return aroundEnqueue(this.#middleware, call, enqueue, summarize, batchDeps.store.signal);
     });
   }
 
   /**
    * Enqueues the task of a stored request whose transaction has committed. Runs no middleware.
-   * `ofEffect` has the extras that delete the request in the same commit. With `draft`, the commits
+   * `requestDeletion` deletes the stored request in the same commit. With `draft`, the commits
    * are only collected there, to be sent together with those of other requests.
    */
   async enqueueRequested(
-    ofEffect: ExtrasFor,
+    requestDeletion: ExtrasFor,
     request: EnqueueRequest,
-    facts: SpecFacts,
-    signal?: SentSignal,
+    stamp: SpecFacts,
+    startSignal?: SentSignal,
     draft?: Store & EnqueueExtras["draft"],
   ): Promise<EnqueueReceipt> {
     const { limits } = request.options.settings;
-    if (limits) await this.#limits.use(limits);
+    if (limits) await this.#limits.ensureStored(limits);
     const store = new BoundedStore(draft ?? this.#store);
-    const extras = { ...this.#extras, ofEffect, draft };
-    return this.#enqueue(encodeSpec(request, facts), store, signal, extras);
+    const extras = { ...this.#extras, requestDeletion, draft };
+    return this.#enqueue(encodeSpec(request, stamp), store, startSignal, extras);
   }
 
   /** @deprecated Use {@link enqueueRequested}, which takes extras in place of a store. */
   async enqueueOn(
     on: Store,
     request: EnqueueRequest,
-    facts: SpecFacts,
-    signal?: SentSignal,
+    stamp: SpecFacts,
+    startSignal?: SentSignal,
   ): Promise<EnqueueReceipt> {
     const { limits } = request.options.settings;
-    if (limits) await this.#limits.use(limits);
-    return this.#enqueue(encodeSpec(request, facts), new BoundedStore(on), signal, this.#extras);
+    if (limits) await this.#limits.ensureStored(limits);
+    return this.#enqueue(encodeSpec(request, stamp), new BoundedStore(on), startSignal);
   }
 
   /**
@@ -301,7 +303,7 @@ export class Producer {
 
   /** Validates a call and copies its input. `at` is its index in a list, for error messages. */
   #validate(request: EnqueueRequest, at?: string): EnqueueRequest {
-    const checked = takenRequest(request, this.#payloadBytesMax, at);
+    const checked = checkedRequest(request, this.#payloadBytesMax, at);
     warnOfFieldAsKey(this.#store, checked);
     return checked;
   }
@@ -312,39 +314,41 @@ export class Producer {
   ): AsyncGenerator<EnqueueRequest, void> {
     for await (const request of { [Symbol.asyncIterator]: () => requests }) {
       const { limits } = request.options.settings;
-      if (limits) await this.#limits.use(limits);
+      if (limits) await this.#limits.ensureStored(limits);
       yield request;
     }
   }
 
-  /**
-   * Calls `act` with a store that is bounded by `wait`, and the functions that send tasks to it.
-   */
-  readonly #sending: Sending = (wait, act) =>
+  /** Calls `act` with a view of the store whose calls end when the caller stops waiting. */
+  readonly #withBoundedStore: WithBoundedStore = (wait, act) =>
     boundedBy(wait, { store: this.#store, clock: this.#runtime.clock }, (store) =>
       act({
         store,
         extras: this.#extras,
-        one: (encoded, on) => this.#enqueue(encoded, on),
+        enqueueOne: (encoded, orderedStore) => this.#enqueue(encoded, orderedStore),
         afterRequests: (specs, send) => this.#afterStoredRequests(store, specs, send),
       }),
     );
 
   /**
    * Calls `act` after the stored requests for the ids and claims of these tasks have been carried
-   * out. `signals` is true for `signalOrStart`, which may change the task that has its id.
+   * out. Unlike a plain enqueue, `signalOrStart` may change the task that has its id.
    */
   #afterStoredRequests<T>(
     store: BoundedStore,
     tasks: readonly EncodedSpec[],
     act: (store: BoundedStore) => Promise<T>,
-    signals = false,
+    isSignalOrStart = false,
   ): Promise<T> {
     if (!this.#order.appliesTo(store)) return act(store);
     const subjects = subjectsOfSpecs(tasks.map(({ spec }) => spec));
-    const call = { subjects: signals ? { ...subjects, changed: subjects.ids } : subjects };
-    const bounded = (on: Store) => (on === store ? store : new BoundedStore(on, store.signal));
-    return this.#order.run(store, { ...call, signal: store.signal }, (on) => act(bounded(on)));
+    const call = {
+      subjects: isSignalOrStart ? { ...subjects, changed: subjects.ids } : subjects,
+      signal: store.signal,
+    };
+    return this.#order.run(store, call, (view) =>
+      act(view === store ? store : new BoundedStore(view, store.signal)),
+    );
   }
 
   /**
@@ -354,11 +358,11 @@ export class Producer {
   async #enqueue(
     encoded: EncodedSpec,
     store: BoundedStore,
-    signal?: SentSignal,
+    startSignal?: SentSignal,
     extras = this.#extras,
   ): Promise<EnqueueReceipt> {
     try {
-      return await this.#enqueueOnce(encoded, store, signal, extras);
+      return await this.#enqueueOnce(encoded, store, startSignal, extras);
     } catch (error) {
       const { id } = encoded.spec;
       if (!(error instanceof TaskCancellingError) || error.holder !== id) {
@@ -366,25 +370,25 @@ export class Producer {
       }
       const task = await readTask(store, id);
       if (task && !(isBeingRemoved(task) && (await removeWorkflow(store, task)))) throw error;
-      return this.#enqueueOnce(encoded, store, signal, extras);
+      return this.#enqueueOnce(encoded, store, startSignal, extras);
     }
   }
 
   async #enqueueOnce(
     encoded: EncodedSpec,
     store: BoundedStore,
-    signal: SentSignal | undefined,
+    startSignal: SentSignal | undefined,
     extras: EnqueueExtras,
   ): Promise<EnqueueReceipt> {
     const { spec, bytes, debounce } = encoded;
     const claim = claimOf(spec);
     let receipt: EnqueueReceipt;
-    if (signal) {
-      receipt = await signalOrStart(store, this.#runtime, spec, signal, extras);
+    if (startSignal) {
+      receipt = await signalOrStart(store, this.#runtime.clock, spec, startSignal, extras);
     } else if (claim === undefined) {
       const commit = (part: Part) =>
-        commitWith(store, [part], extras.ofEffect?.(spec.id), extras.ofNew()).then(
-          (all) => all[0] as PartResult,
+        commitWith(store, [part], extras.requestDeletion?.(spec.id), extras.layoutCheck()).then(
+          (results) => results[0] as PartResult,
         );
       const result = await this.#begin(enqueuePart(spec, bytes), commit);
       receipt = result.applied ? receiptOf(spec, result) : await joinById(store, spec, result);
@@ -405,34 +409,32 @@ export class Producer {
     this.#tally.flush();
   }
 
-  /**
-   * Enqueues in the user's database transaction (`tx`), by inserting rows into the store's inbox
-   * table; see `enqueue/enqueue-in-transaction.ts`.
-   */
-  async #deposit(requests: readonly EnqueueRequest[], store: BoundedStore) {
+  /** Enqueues in the user's SQL transaction (`tx`); see `enqueue/enqueue-in-transaction.ts`. */
+  async #enqueueInTx(requests: readonly EnqueueRequest[], store: BoundedStore) {
     const inbox = inboxFor(store, this.#layout, requests);
     const [first] = requests as readonly [EnqueueRequest];
-    const sequenced = requests.map((given) => ({ given, sequence: this.#nextSequence() }));
+    const sequenced = requests.map((original) => ({ original, sequence: this.#nextSequence() }));
     // Budgets are checked by reads in that transaction.
     const get = async (key: string) => (await inbox.read(first.tx, [key])).map(unwritten)[0];
     for (const { options } of requests) {
       const { limits } = options.settings;
-      if (limits) await this.#limits.budgets.require({ get }, limits);
+      if (!limits) continue;
+      await this.#limits.budgets.require({ get }, limits);
       // Not awaited: a transaction must not wait for another connection. Until a limit is stored,
       // the task's own number applies; after a failure, the next enqueue stores it.
-      if (limits) this.#limits.use(limits).catch(() => {});
+      this.#limits.ensureStored(limits).catch(() => {});
     }
     const enqueue = async (added: Additions) => {
       const createdAt = this.#runtime.clock.now();
-      const tasks = sequenced.map(({ given, sequence }) => {
-        const request = withAdditions(given, added);
+      const tasks = sequenced.map(({ original, sequence }) => {
+        const request = withAdditions(original, added);
         const signal = signalIn(request, sequence, this.#payloadBytesMax);
         return { ...encodeSpec(request, { createdAt, sequence }), sequence, request, signal };
       });
       let receipts: EnqueueReceipt[] = [];
       // The effect of a claim or a signal depends on the store's state after the commit, so such
       // calls become stored requests. An inbox without requests, as in tests, enqueues at once.
-      if (requests.some(({ claim, signal }) => claim ?? signal)) {
+      if (requests.some((request) => request.claim ?? request.signal)) {
         if (inbox.requests) return requestTasks(store, inbox, first.tx, tasks);
         for (const task of tasks) receipts.push(await this.#enqueue(task, store, task.signal));
         return receipts;
@@ -450,8 +452,8 @@ export class Producer {
       return receipts;
     };
     const call = callOf(first, requests.length);
-    const summarize = ([one, ...more]: readonly EnqueueReceipt[]) =>
-      one && more.length === 0 ? { id: one.id, count: 1 } : { count: requests.length };
+    const summarize = ([receipt, ...others]: readonly EnqueueReceipt[]) =>
+      receipt && others.length === 0 ? { id: receipt.id, count: 1 } : { count: requests.length };
     return aroundEnqueue(this.#middleware, call, enqueue, summarize, store.signal);
   }
 }

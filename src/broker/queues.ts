@@ -3,9 +3,8 @@
  * settings.
  *
  * The settings of a queue, including its pause, are one record that is changed by compare-and-swap.
- * Workers watch that record, and the commit by which a worker takes a task requires the record to
- * be as the worker knows it. So a change applies from the returned revision on, even before workers
- * have seen it.
+ * A take requires the record to be as its worker knows it. So a change applies from the returned
+ * revision on, even before workers have seen it.
  */
 
 import type { Runtime } from "../base/async/loop.ts";
@@ -32,6 +31,8 @@ import {
   settingsPart,
 } from "./queues/queue-settings.ts";
 import { listQueues, type QueueView, viewQueue } from "./queues/queue-view.ts";
+
+const PURGE_OPTIONS = ["confirm", "includeScheduled", "onProgress", "signal"];
 
 /** The reason and the author of a pause. */
 export interface PauseOptions extends IfRevision {
@@ -130,11 +131,7 @@ export class Queues {
   /** Lets workers take from the queue again. */
   resume(queue: string, options: IfRevision = {}): Promise<QueueChange> {
     requireKnownKeys("resume", options, ["ifRevision"]);
-    const change = (before: QueueRecord): QueueRecord => {
-      if (!before.paused) return before;
-      const { paused: _over, ...rest } = before;
-      return rest;
-    };
+    const change = ({ paused: _ended, ...rest }: QueueRecord): QueueRecord => rest;
     return this.#change(requireQueue(queue), change, options);
   }
 
@@ -163,12 +160,7 @@ export class Queues {
    */
   async purge(queue: string, options: PurgeOptions): Promise<number> {
     requireQueue(queue);
-    requireKnownKeys("purge", options ?? {}, [
-      "confirm",
-      "includeScheduled",
-      "onProgress",
-      "signal",
-    ]);
+    requireKnownKeys("purge", options ?? {}, PURGE_OPTIONS);
     if (options?.confirm !== queue) {
       throw new InvalidOptionsError(
         `confirm must be the name of the queue to purge, ${shown(queue)}; got ` +
@@ -183,12 +175,8 @@ export class Queues {
     }
     const includeScheduled = options.includeScheduled === true;
     await this.#carryOutRequests?.(queue, signal);
-    return purgeQueue(this.#store, queue, {
-      includeScheduled,
-      onProgress,
-      signal,
-      clock: this.#runtime.clock,
-    });
+    const { clock } = this.#runtime;
+    return purgeQueue(this.#store, queue, { includeScheduled, onProgress, signal, clock });
   }
 
   /**
@@ -200,7 +188,7 @@ export class Queues {
    */
   async set(queue: string, options: QueueOptions & IfRevision): Promise<QueueChange> {
     requireKnownKeys("set", options, [...QUEUE_OPTIONS, "ifRevision"]);
-    const { ifRevision: _seen, ...settings } = options;
+    const { ifRevision: _ifRevision, ...settings } = options;
     const change = resolveQueueOptions(settings);
     return this.#change(requireQueue(queue), change, options);
   }
@@ -210,22 +198,18 @@ export class Queues {
     return this.set(queue, options);
   }
 
-  /**
-   * Reads the settings, applies `change` and writes the result, and repeats that (`AGAIN`) if
-   * another process was faster. Throws if `seen.ifRevision` shows that the caller's view is
-   * outdated.
-   */
+  /** Applies `change` by compare-and-swap. Throws if the caller's `ifRevision` is outdated. */
   #change(
     queue: string,
     change: (before: QueueRecord) => QueueRecord,
-    seen: IfRevision,
+    options: IfRevision,
   ): Promise<QueueChange> {
     const attempt = async () => {
       const read = await readQueueSettings(this.#store, queue);
       const statusText = read.record.paused
         ? "it has been paused"
         : "it has been active, with its current settings,";
-      requireUnchanged(seen, `Queue ${queue}`, read.revision, statusText);
+      requireUnchanged(options, `Queue ${queue}`, read.revision, statusText);
       const next = change(read.record);
       if (JSON.stringify(next) === JSON.stringify(read.record)) {
         return { queue, revision: read.revision, changed: false };

@@ -9,16 +9,14 @@ const RUN_MAX = 32;
 const RUNS_OF_A_SHARD = 4;
 
 /**
- * Generates the sequences of tasks that are enqueued by one call. A sequence is a ULID that ends
- * the task's generated id. A queue is split into shards by a hash of the id. This picks sequences
- * such that a "run" of consecutive tasks goes to one shard, the next run to the next shard, and so
- * on.
+ * Generates the ULIDs ("sequences") that end the ids of one call's tasks. A task's shard is a hash
+ * of its id. This picks ULIDs such that a "run" of consecutive tasks goes to one shard, the next
+ * run to the next shard, and so on.
  *
  * With at least as many workers as shards, each worker takes from one shard. Records are stored in
  * the order of their ids, so a worker that takes neighbours writes to the same pages of the store.
- * With arbitrary ids, each task would be on other pages: on the embedded store, one worker runs 4 %
- * more tasks per second this way (`npm run bench`). A few tasks are still spread over the shards,
- * so that they reach as many workers as possible.
+ * On the embedded store, one worker runs 4 % more tasks per second this way (`npm run bench`). A
+ * few tasks are still spread over the shards, so that they reach as many workers as possible.
  */
 export function bulkSequences(requests: readonly EnqueueRequest[], next: IdSource): string[] {
   const runLength = Math.min(

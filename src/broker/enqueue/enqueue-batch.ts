@@ -2,11 +2,10 @@
  * Enqueues one batch of a bulk enqueue, and tracks what became of each task. After a failure,
  * `send` can be called again, and sends only the tasks that are not confirmed yet.
  *
- * Most tasks are sent together, each as one "part" (a conditional transaction) of a bulk commit. A
- * part is refused if its id or its claim is taken; a claim is the key of `unique`, `throttle` or
- * `debounce`. The call then "joins" the existing task: its receipt names that task. Tasks for which
- * that needs more work are sent one by one afterwards, and so are all but the first with each
- * claim. An id that occurs twice in the batch is sent once.
+ * Most tasks are sent together, each as one part of a bulk commit. A part is refused if its id or
+ * its claim (the key of `unique`, `throttle` or `debounce`) is taken. The call then joins the
+ * existing task. Tasks for which that needs more work are sent one by one afterwards, and so are
+ * all but the first with each claim. An id that occurs twice in the batch is sent once.
  */
 
 import { KeyedMutex } from "../../base/async/keyed-mutex.ts";
@@ -31,22 +30,18 @@ import {
   enqueuePart,
   receiptOf,
 } from "./enqueue.ts";
-import type { EncodedSpec } from "./spec.ts";
+import { type EncodedSpec, hasGivenId } from "./spec.ts";
 
 /** After these errors, the task has certainly not been stored. */
 const REFUSALS = [TaskCancellingError, TagMismatchError, InvalidOptionsError, PayloadTooLargeError];
 
-/** The environment of an {@link EnqueueBatch}. */
+/** What the producer supplies to send a batch. */
 export interface EnqueueBatchDeps {
   readonly store: BoundedStore;
-  /** The guards and writes that the producer adds to each commit. */
   readonly extras: EnqueueExtras;
   /** Enqueues one task, whatever its claim. */
-  readonly one: (encoded: EncodedSpec, store: BoundedStore) => Promise<EnqueueReceipt>;
-  /**
-   * Calls `send` so that it takes effect after earlier calls for these tasks which were made in
-   * users' committed SQL transactions ("requests"), and have not been carried out yet.
-   */
+  readonly enqueueOne: (encoded: EncodedSpec, store: BoundedStore) => Promise<EnqueueReceipt>;
+  /** Calls `send` after earlier calls for these tasks, made in SQL transactions, took effect. */
   readonly afterRequests: <T>(
     specs: readonly EncodedSpec[],
     send: (store: BoundedStore) => Promise<T>,
@@ -54,7 +49,7 @@ export interface EnqueueBatchDeps {
 }
 
 /** Calls `act` with a store whose calls are bounded by `wait`. */
-export type Sending = <T>(
+export type WithBoundedStore = <T>(
   wait: WaitOptions | undefined,
   act: (deps: EnqueueBatchDeps) => Promise<T>,
 ) => Promise<T>;
@@ -78,13 +73,13 @@ export class EnqueueBatch {
   constructor(specs: readonly EncodedSpec[]) {
     this.#specs = specs;
     this.#receipts = specs.map(() => undefined);
-    const given = new Map<string, number>();
+    // Only an id that the caller has given can occur twice.
+    const firstOfGivenId = new Map<string, number>();
     for (const [index, { spec }] of specs.entries()) {
       const claim = claimOf(spec);
-      // Only an id that the caller has given can occur twice. Only such a task has a `sequence`.
-      const isGiven = spec.sequence !== undefined;
-      if (isGiven && !given.has(spec.id)) given.set(spec.id, index);
-      this.#firstOfId.push(isGiven ? (given.get(spec.id) as number) : index);
+      const isGiven = hasGivenId(spec);
+      if (isGiven && !firstOfGivenId.has(spec.id)) firstOfGivenId.set(spec.id, index);
+      this.#firstOfId.push(isGiven ? (firstOfGivenId.get(spec.id) as number) : index);
       if (claim !== undefined && !this.#firstOfClaim.has(claim)) {
         this.#firstOfClaim.set(claim, index);
       }
@@ -116,10 +111,10 @@ export class EnqueueBatch {
     for (const index of this.#specs.keys()) {
       const spec = this.#spec(index);
       const first = this.#spec(this.#firstOfId[index] as number);
-      const error =
-        first !== spec && (await tagMismatch(deps.store, spec, first).catch((thrown) => thrown));
+      if (first === spec) continue;
+      const error = await tagMismatch(deps.store, spec, first).catch((thrown) => thrown);
       if (error) return { error };
-      if (first !== spec) warnOfOtherInput(deps.store, spec, first);
+      warnOfOtherInput(deps.store, spec, first);
     }
     const send = async (store: BoundedStore) =>
       (await this.#sendTogether(store, deps.extras)) ??
@@ -129,16 +124,16 @@ export class EnqueueBatch {
 
   /** Sends, in bulk, the unconfirmed tasks that have no claim or are the first with theirs. */
   async #sendTogether(store: BoundedStore, extras: EnqueueExtras): Promise<EnqueueFailure> {
-    const open = this.#unconfirmed().filter((index) => {
+    const toSend = this.#unconfirmed().filter((index) => {
       const claim = claimOf(this.#spec(index));
       return claim === undefined || this.#firstOfClaim.get(claim) === index;
     });
-    if (open.length === 0) return undefined;
-    const parts = open.map((index) => enqueuePart(this.#spec(index), this.#encoded(index).bytes));
-    const { outcomes, error } = await commitBulk(store, parts, extras.ofNew);
+    if (toSend.length === 0) return undefined;
+    const parts = toSend.map((index) => enqueuePart(this.#spec(index), this.#encoded(index).bytes));
+    const { outcomes, error } = await commitBulk(store, parts, extras.layoutCheck);
     let failure: EnqueueFailure = error === undefined ? undefined : { error };
     for (const [at, outcome] of outcomes.entries()) {
-      const index = open[at] as number;
+      const index = toSend[at] as number;
       if (outcome.kind === "missing") this.#noteUnconfirmed(index, outcome.applied);
       else if (outcome.result.applied) this.#confirm(index, outcome.result);
       else failure = (await this.#readRefusal(store, index, outcome.result)) ?? failure;
@@ -148,12 +143,12 @@ export class EnqueueBatch {
   }
 
   /** Sends each task that is still unconfirmed by itself. Starts no more after a failure. */
-  async #sendSingly({ one, store }: EnqueueBatchDeps): Promise<EnqueueFailure> {
+  async #sendSingly({ enqueueOne, store }: EnqueueBatchDeps): Promise<EnqueueFailure> {
     let failure: EnqueueFailure;
     const send = async (index: number) => {
       if (failure) return;
       try {
-        this.#receipts[index] = await one(this.#encoded(index), store);
+        this.#receipts[index] = await enqueueOne(this.#encoded(index), store);
         this.#maybeStored.delete(index);
       } catch (error) {
         failure ??= { error };

@@ -2,22 +2,17 @@
  * Enqueues a task that has `unique`, `throttle` or `debounce`. Only one task at a time may hold the
  * key of such an option. The store's entry for that key is the "claim", and names its holder.
  *
- * Normally one "part" (a conditional transaction) creates both the task and its claim. If the claim
- * exists, the part is refused and returns the claim's entry. Then one of three things happens:
+ * Normally one part creates both the task and its claim. If the claim exists, the part is refused
+ * and returns the claim. Then one of three things happens:
  *
  * - The task that it names still holds the claim. The call "joins" that task: the caller gets its
  *   id, its priority is raised to that of the most urgent caller, and a debounce postpones it.
- * - The entry is obsolete. The next try overwrites it, provided that it is unchanged. This also
- *   repairs damaged data, where the entry of a `unique` task has outlived the task.
+ * - The claim is obsolete. The next try overwrites it, provided that it is unchanged. This also
+ *   repairs damaged data, where the claim of a `unique` task has outlived the task.
  * - With `unique.replace`, the next try cancels the holder and takes the claim (`replace.ts`).
- *
- * If the process dies, whatever was committed remains valid. After a lost response the store's
- * client sends the part again, and finds out whether it had been applied. If it had not, the first
- * request may still reach the store later. So from then on every store error has
- * `applied: "unknown"`, even that of a read.
  */
 
-import type { Runtime } from "../../base/async/loop.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
 import { commitWith, type ExtrasFor } from "../../store/extras.ts";
 import type { Entry, PartResult, Store } from "../../store/store.ts";
@@ -42,66 +37,66 @@ import type { EncodedSpec } from "./spec.ts";
  */
 export async function enqueueClaimed(
   store: Store,
-  clock: Runtime["clock"],
+  clock: Clock,
   encoded: EncodedSpec,
-  { ofEffect, ofNew }: EnqueueExtras,
+  { requestDeletion, layoutCheck }: EnqueueExtras,
 ): Promise<EnqueueReceipt> {
   const { spec, bytes } = encoded;
-  // The revision at which the next try expects the claim; 0 if it expects none.
-  let claimRevision = 0;
+  /** The claim that the next try overwrites. The first try expects none. */
+  let expectedClaim: Entry | undefined;
   let wasResent = false;
-  /** With `replace`: the claim whose holder the next try cancels. */
-  let entryToReplace: Entry | undefined;
-  const enqueue = async () => {
-    const part = entryToReplace
-      ? await replacePart(store, encoded, entryToReplace, clock.now())
-      : enqueuePart(spec, bytes, claimRevision);
-    // `ofEffect` and `ofNew` supply the guards and writes that the producer adds to the commit.
-    const [result] = await commitWith(store, [part], ofEffect?.(spec.id), ofNew());
+  const tryEnqueue = async () => {
+    const expectedRevision = expectedClaim?.modRevision ?? 0;
+    const part =
+      spec.replace && expectedClaim
+        ? await replacePart(store, encoded, expectedClaim, clock.now())
+        : enqueuePart(spec, bytes, expectedRevision);
+    const [result] = await commitWith(store, [part], requestDeletion?.(spec.id), layoutCheck());
     const { applied, revision, reads, resent = false } = result as PartResult;
     wasResent ||= resent;
-    const [taskWithSameId, entry] = reads;
-    if (taskWithSameId) await requireSameName(store, spec, taskWithSameId);
-    if (taskWithSameId) await requireJoinableById(store, spec, reads);
-    if (applied || taskWithSameId) return { id: spec.id, revision, created: applied };
-    // If the id is free and the claim is as expected, the part was refused because the store is
-    // full. With `replace` there are other causes, such as a change of the holder, so that is
-    // checked.
-    const isSameEntry = (entry?.modRevision ?? 0) === claimRevision;
-    const isFull = isSameEntry && (!spec.replace || (await store.get(ADMISSION_KEY)));
-    if (isFull) throw nearlyFull(spec.id);
+    if (applied) return { id: spec.id, revision, created: true };
+    // The part has three guards that can fail: the id is free, the claim is as expected, and the
+    // store has space. With `replace`, the holder must be unchanged too.
+    const [taskWithSameId, claim] = reads;
+    if (taskWithSameId) {
+      await requireSameName(store, spec, taskWithSameId);
+      await requireJoinableById(store, spec, reads);
+      return { id: spec.id, revision, created: false };
+    }
+    const isClaimAsExpected = (claim?.modRevision ?? 0) === expectedRevision;
+    const isStoreFull = isClaimAsExpected && (!spec.replace || (await store.get(ADMISSION_KEY)));
+    if (isStoreFull) throw nearlyFull(spec.id);
     if (spec.replace) {
       // Reads the claim, after restoring it if the end of a replaced task has deleted it.
-      entryToReplace = await restoredClaim(store, claimOf(spec) as string, clock.now());
-      claimRevision = entryToReplace?.modRevision ?? 0;
+      expectedClaim = await restoredClaim(store, claimOf(spec) as string, clock.now());
       return AGAIN;
     }
     const joined =
-      entry && (await join(store, clock.now(), encoded, { entry, revision }, ofEffect));
+      claim && (await joinHolder(store, clock.now(), encoded, claim, revision, requestDeletion));
     if (joined) return joined;
-    claimRevision = entry?.modRevision ?? 0;
+    expectedClaim = claim;
     return AGAIN;
   };
   const busy = `The claim ${claimOf(spec)} kept changing, so task ${spec.id} was not accepted.`;
   try {
-    return await untilHeld(enqueue, () => new StoreBusyError(`${busy} Try again later.`));
+    return await untilHeld(tryEnqueue, () => new StoreBusyError(`${busy} Try again later.`));
   } catch (error) {
+    // After a lost response, the first copy of a part may still reach the store. So no later error
+    // may say that nothing was stored, not even that of a read.
     throw wasResent ? asUnknown(error) : error;
   }
 }
 
-/**
- * Joins the task that holds the claim. Returns `undefined` if no task does, and `AGAIN` if the
- * holder has changed meanwhile.
- */
-async function join(
+/** Returns `undefined` if the claim is obsolete, and `AGAIN` if its holder changes meanwhile. */
+async function joinHolder(
   store: Store,
   now: number,
   { spec, debounce, caller }: EncodedSpec,
-  { entry, revision }: { readonly entry: Entry; readonly revision: number },
+  claim: Entry,
+  revision: number,
   extras: ExtrasFor | undefined,
 ): Promise<EnqueueReceipt | typeof AGAIN | undefined> {
-  const holder = await holderOf(store, entry, now);
+  const holder = await holderOf(store, claim, now);
   if (!holder) return undefined;
   await requireJoinable(store, holder, spec);
   const { id, task } = holder;
@@ -114,6 +109,7 @@ async function join(
     const [raised] = await commitWith(store, [part], extras?.(id));
     return raised?.applied ? { id, revision: raised.revision, created: false } : AGAIN;
   }
+  // The waiting task is postponed, and may get the input, limits, priority and tags of this call.
   const { input, limits, priority } = spec;
   const part = debouncePart(task, { input, limits, priority, tagged: spec, how: debounce }, now);
   const [moved] = await commitWith(store, [part], extras?.(id));

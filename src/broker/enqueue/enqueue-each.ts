@@ -17,21 +17,20 @@ import {
   EnqueueBatch,
   type EnqueueBatchDeps,
   type EnqueueFailure,
-  type Sending,
+  type WithBoundedStore,
 } from "./enqueue-batch.ts";
 import { BATCH_BYTES, BATCH_TASKS } from "./enqueue-many.ts";
 import type { EncodedSpec } from "./spec.ts";
 
-/** The environment of {@link enqueueEach}. */
 interface EnqueueEachDeps {
   /** Supplies the store for a later `resume()`, with that call's own timeout and signal. */
-  readonly sending: Sending;
+  readonly withBoundedStore: WithBoundedStore;
   readonly encode: (request: EnqueueRequest, index: number) => EncodedSpec;
 }
 
 /**
  * Enqueues all tasks of `source`; resolves when the source has ended and all tasks are durable.
- * `first` has the store for this call; each `resume()` of its error gets another.
+ * `firstDeps` has the store for this call; each `resume()` of its error gets another.
  *
  * @throws EnqueueCutError (`ENQUEUE_CUT`) when the source throws, an input is refused, or the store
  *   did not take all tasks; it says how many were accepted.
@@ -39,19 +38,19 @@ interface EnqueueEachDeps {
 export function enqueueEach(
   deps: EnqueueEachDeps,
   source: AsyncIterator<EnqueueRequest>,
-  first: EnqueueBatchDeps,
+  firstDeps: EnqueueBatchDeps,
 ): Promise<EnqueuedCount> {
   const stream = new EnqueueStream(deps, source);
   const run = async (batches: EnqueueBatchDeps): Promise<EnqueuedCount> => {
     try {
       await stream.run(batches);
     } catch (error) {
-      const resume = (wait?: WaitOptions) => deps.sending(wait, run);
+      const resume = (wait?: WaitOptions) => deps.withBoundedStore(wait, run);
       throw new EnqueueCutError(stream.count, error, resume);
     }
     return stream.count;
   };
-  return run(first);
+  return run(firstDeps);
 }
 
 /** Reads the source and writes its tasks. It keeps its position, so `run` can be repeated. */
@@ -62,16 +61,13 @@ class EnqueueStream {
   #next: Promise<IteratorResult<EnqueueRequest>> | undefined;
   #readCount = 0;
   #ended = false;
-  /** The error that ended the source. */
   #sourceError: EnqueueFailure;
   /** Tasks read but not yet being written. */
   #waiting: EncodedSpec[] = [];
-  /** The encoded size of the tasks in `#waiting`. */
-  #bytes = 0;
+  #waitingBytes = 0;
   /** The batch that is being written, or was when the store failed. */
   #batch: EnqueueBatch | undefined;
-  /** The running `#flush`, if there is one. */
-  #writing: Promise<void> | undefined;
+  #runningFlush: Promise<void> | undefined;
   /** The error that kept some tasks of a batch from being written. */
   #failure: EnqueueFailure;
   /** Ends the wait for a slow source. */
@@ -103,9 +99,10 @@ class EnqueueStream {
     while (!this.#ended && !this.#failure && !signal?.aborted) {
       await this.#readNext();
       this.#write(deps);
-      if (this.#waiting.length >= BATCH_TASKS || this.#bytes >= BATCH_BYTES) await this.#writing;
+      const isFull = this.#waiting.length >= BATCH_TASKS || this.#waitingBytes >= BATCH_BYTES;
+      if (isFull) await this.#runningFlush;
     }
-    await this.#writing;
+    await this.#runningFlush;
     const end = this.#failure ?? this.#sourceError;
     if (end) throw end.error;
     if (signal && !this.#ended) throw givenUp(signal);
@@ -125,27 +122,24 @@ class EnqueueStream {
       if (!step) return;
       this.#next = undefined;
       this.#ended = step.done === true;
-      if (!step.done) this.#gather(this.#deps.encode(step.value, this.#readCount));
+      if (step.done) return;
+      const encoded = this.#deps.encode(step.value, this.#readCount);
+      this.#readCount += 1;
+      this.#waiting.push(encoded);
+      this.#waitingBytes += encoded.bytes.byteLength;
     } catch (error) {
       this.#sourceError = { error };
       this.#ended = true;
-      // If `encode` has refused an input, the source must be closed. An error from closing it is
-      // ignored, because it would hide the first error.
+      // If `encode` threw, the source must be closed. An error from that would hide the first one.
       await Promise.resolve(this.#source.return?.()).catch(() => {});
     }
   }
 
-  #gather(encoded: EncodedSpec): void {
-    this.#readCount += 1;
-    this.#waiting.push(encoded);
-    this.#bytes += encoded.bytes.byteLength;
-  }
-
   /** Starts to write the collected tasks and those that follow, unless a write is under way. */
   #write(deps: EnqueueBatchDeps): void {
-    if (this.#writing || (!this.#batch && this.#waiting.length === 0)) return;
-    this.#writing = this.#flush(deps).finally(() => {
-      this.#writing = undefined;
+    if (this.#runningFlush || (!this.#batch && this.#waiting.length === 0)) return;
+    this.#runningFlush = this.#flush(deps).finally(() => {
+      this.#runningFlush = undefined;
     });
   }
 
@@ -154,7 +148,7 @@ class EnqueueStream {
     while (this.#batch || this.#waiting.length > 0) {
       if (!this.#batch) {
         this.#batch = new EnqueueBatch(this.#waiting.splice(0));
-        this.#bytes = 0;
+        this.#waitingBytes = 0;
       }
       this.#failure = await this.#batch.send(deps);
       if (this.#failure) return this.#interrupt();

@@ -3,16 +3,11 @@
  * exist only if that transaction commits.
  *
  * The call inserts a "deposit" into the store's inbox table: a row with the writes of an ordinary
- * enqueue. After the commit, the store applies these writes if the task's id is still free. If the
- * id was taken meanwhile, the store puts the task's spec (the record of what was enqueued) under
- * `refused/`, and the Beat passes that entry to `settleDeposit`.
+ * enqueue. After the commit, the store applies these writes if the task's id is still free.
+ * Otherwise it puts the task's spec under `refused/`, and the Beat passes that to `settleDeposit`.
  *
- * A call that needs more decisions, such as one with `unique`, cannot be a plain deposit. It leaves
- * a "request", which a process carries out after the commit (`broker/requests/`). Later calls then
- * leave requests too, so that they do not overtake it.
- *
- * A call "joins" an existing task if it returns that task and creates none. A `Part` is one
- * conditional transaction of the store.
+ * A call that needs more decisions, such as one with `unique`, is stored as a request instead,
+ * which a process carries out after the commit (`broker/requests/`).
  */
 
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -49,13 +44,16 @@ import { withPublishedHook } from "../moves/hook.ts";
 import { movePart } from "../moves/move.ts";
 import { readRetention } from "../queues/queue-settings.ts";
 import { type EnqueueReceipt, enqueuePart } from "./enqueue.ts";
-import type { EncodedSpec, SpecFacts } from "./spec.ts";
+import { type EncodedSpec, hasGivenId, type SpecFacts } from "./spec.ts";
 
 /** The fields of the failed task that stands for a deposit which cannot be decoded. */
 const UNREADABLE = { name: "unreadable", queue: DEFAULT_QUEUE, priority: DEFAULT_PRIORITY };
 
-/** A task to deposit, with the fresh ULID of its call. */
-export interface DepositedSpec extends EncodedSpec {
+/** The records that show whether a task is being cancelled or removed. */
+const STATE_RECORDS = ["state", "cancel", "progress"] as const;
+
+/** A task to deposit. `sequence` is the ULID of its call, which its spec need not have. */
+interface DepositedSpec extends EncodedSpec {
   readonly sequence: string;
 }
 
@@ -97,10 +95,12 @@ export function readerIn(store: BoundedStore, inbox: StoreInbox, tx: unknown): T
 }
 
 /**
- * Deposits tasks. Those whose id exists already join that task, as without a transaction.
+ * Deposits tasks. A call whose id exists already gets that task, as without a transaction.
  *
  * @throws IdTakenError (`ID_TAKEN`) when an id belongs to a task of another name; then nothing is
  *   deposited.
+ * @throws FOLLOWS_REQUEST when the transaction has stored a request, which a deposit would
+ *   overtake.
  */
 export async function depositTasks(
   store: BoundedStore,
@@ -108,69 +108,70 @@ export async function depositTasks(
   tx: unknown,
   tasks: readonly DepositedSpec[],
 ): Promise<EnqueueReceipt[]> {
-  // Only an id that the caller has given can exist already. Only such a spec has a `sequence`.
-  const withGivenId = tasks.filter(({ spec }) => spec.sequence !== undefined);
-  const keys = withGivenId.flatMap(({ spec }) => [taskKey(spec.id, "spec"), removingKey(spec.id)]);
   const reader = readerIn(store, inbox, tx);
-  const found = keys.length > 0 ? await reader.read([...keys, REQUEST_PREFIX]) : [];
-  const existing = new Map(found.map((entry) => [entry.key, entry]));
-  // A deposit would overtake a waiting request. This tells the caller to leave a request instead.
-  if (existing.has(REQUEST_PREFIX)) throw FOLLOWS_REQUEST;
-  // Throws if an existing task cannot be joined, because it is being cancelled or removed.
-  for (const { spec } of withGivenId) {
-    const existingSpec = existing.get(taskKey(spec.id, "spec"));
-    if (!existingSpec || !mayRefuseJoin(spec, [existingSpec, existing.get(removingKey(spec.id))]))
-      continue;
-    const recordKeys = (["state", "cancel", "progress"] as const).map((record) =>
-      taskKey(spec.id, record),
-    );
-    const records = await reader.read(recordKeys);
-    requireOtherJoinable(store, spec, joinTask([existingSpec, ...records], 0));
-  }
-  // The tasks to create. Each is added to `existing`, so a later one with its id joins it.
-  const fresh = new Map<string, DepositedSpec>();
+  // Only an id that the caller has given can exist already.
+  const withGivenId = tasks.map(({ spec }) => spec).filter(hasGivenId);
+  const existing: Map<string, Entry> =
+    withGivenId.length > 0 ? await readExisting(store, reader, withGivenId) : new Map();
+  // Each new task is added to `existing`, so that a later call with its id gets that task.
+  const newTasks = new Map<string, DepositedSpec>();
   for (const task of tasks) {
     const key = taskKey(task.spec.id, "spec");
     const existingSpec = existing.get(key);
     if (existingSpec) {
       await requireSameName(reader, task.spec, existingSpec);
-      const first = fresh.get(task.spec.id);
+      const first = newTasks.get(task.spec.id);
       if (first) warnOfOtherInput(store, task.spec, first.spec);
     } else {
-      fresh.set(task.spec.id, task);
+      newTasks.set(task.spec.id, task);
       existing.set(key, unwritten({ key, value: task.bytes }));
     }
   }
-  const deposited = store.until(() => inbox.put(tx, [...fresh.values()].map(depositOf)));
-  const revision = await deposited.catch((error: unknown) => {
+  const insert = () => inbox.put(tx, [...newTasks.values()].map(depositOf));
+  const revision = await store.until(insert).catch((error: unknown) => {
     // The statement cannot be taken back, so only a rollback makes sure that there is no task.
     throw store.signal?.aborted ? givenUp(store.signal, "unknown") : error;
   });
   return tasks.map((task) => {
-    const created = fresh.get(task.spec.id) === task;
-    const joined = created ? undefined : existing.get(taskKey(task.spec.id, "spec"));
-    const deposited = depositedCall(task.spec, joined && readOr(joined, decodeSpec));
+    const created = newTasks.get(task.spec.id) === task;
+    const existingSpec = created ? undefined : existing.get(taskKey(task.spec.id, "spec"));
+    const deposited = depositedCall(task.spec, existingSpec && readOr(existingSpec, decodeSpec));
     return { id: deposited.id, revision, created, deposited };
   });
 }
 
+/** Reads the specs that have these ids. Throws if such a task is being cancelled or removed. */
+async function readExisting(store: Store, reader: TransactionReader, specs: readonly SpecRecord[]) {
+  const keys = specs.flatMap(({ id }) => [taskKey(id, "spec"), removingKey(id)]);
+  // The inbox has a value at `REQUEST_PREFIX` itself if this transaction has stored a request.
+  const entries = await reader.read([...keys, REQUEST_PREFIX]);
+  const existing = new Map(entries.map((entry) => [entry.key, entry]));
+  if (existing.has(REQUEST_PREFIX)) throw FOLLOWS_REQUEST;
+  for (const spec of specs) {
+    const specEntry = existing.get(taskKey(spec.id, "spec"));
+    const removalMarker = existing.get(removingKey(spec.id));
+    if (!specEntry || !mayRefuseJoin(spec, [specEntry, removalMarker])) continue;
+    const records = await reader.read(STATE_RECORDS.map((record) => taskKey(spec.id, record)));
+    requireOtherJoinable(store, spec, joinTask([specEntry, ...records], 0));
+  }
+  return existing;
+}
+
 function depositOf({ spec, bytes, sequence }: DepositedSpec): Deposit {
-  // The enqueue of a task without `unique` or the like only has puts, and that of the spec is
-  // first.
-  const [own, ...others] = enqueuePart(spec, bytes).writes as readonly NewValue[];
-  return { ...(own as NewValue), others, refusedKey: refusedDepositKey(sequence) };
+  // The enqueue of a task without `unique` or the like has only puts, beginning with the spec.
+  const [specPut, ...others] = enqueuePart(spec, bytes).writes as readonly NewValue[];
+  return { ...(specPut as NewValue), others, refusedKey: refusedDepositKey(sequence) };
 }
 
 /**
  * Decides what becomes of a deposit under `refused/`, and deletes the entry:
  *
- * - If the task that has its id has the same name, the deposit has joined that task.
+ * - If the task that has its id has the same name, the deposit was a duplicate.
  * - If that task is gone again, the deposit becomes a task after all.
  * - Otherwise it becomes a failed task, with the entry's key as its id, so that people can see it
  *   and retry it.
  */
-export async function settleDeposit(store: Store, entry: Entry, facts: SpecFacts): Promise<void> {
-  const now = facts.createdAt;
+export async function settleDeposit(store: Store, entry: Entry, stamp: SpecFacts): Promise<void> {
   const guards = [keyUnchanged(entry.key, entry.modRevision)];
   const writes = [del(entry.key)];
   const spec = readOr(entry, decodeSpec);
@@ -179,12 +180,10 @@ export async function settleDeposit(store: Store, entry: Entry, facts: SpecFacts
   let failure: unknown = new Error("A row of the inbox does not describe a task.");
   if (spec) {
     const part = enqueuePart(spec, entry.value);
-    const whole = {
-      ...part,
-      guards: [...part.guards, ...guards],
-      writes: [...part.writes, ...writes],
-    };
-    const [existingSpec] = ((await store.commit([whole]))[0] as PartResult).reads;
+    const [result] = await store.commit([
+      { ...part, guards: [...part.guards, ...guards], writes: [...part.writes, ...writes] },
+    ]);
+    const [existingSpec] = (result as PartResult).reads;
     // No task has the id: either the deposit is a task now, or the entry is left for another try.
     if (!existingSpec) return;
     failure = await clashWith(store, spec, existingSpec);
@@ -193,9 +192,9 @@ export async function settleDeposit(store: Store, entry: Entry, facts: SpecFacts
     await store.commit([{ guards, writes }]);
     return;
   }
-  const failed: SpecRecord = { ...(spec ?? { ...UNREADABLE, ...facts }), id: entry.key };
-  const own = await failedAtOncePart(store, failed, failure, now);
-  await store.commit([{ guards: [...guards, ...own.guards], writes: [...writes, ...own.writes] }]);
+  const failed: SpecRecord = { ...(spec ?? { ...UNREADABLE, ...stamp }), id: entry.key };
+  const end = await failedAtOncePart(store, failed, failure, stamp.createdAt);
+  await store.commit([{ guards: [...guards, ...end.guards], writes: [...writes, ...end.writes] }]);
 }
 
 /** Builds the part that creates a task as already failed, without an attempt, if its id is free. */
@@ -212,6 +211,6 @@ export async function failedAtOncePart(
   const also = [put(key, formatOf(failed).encode(failed)), ...tagWrites(failed)];
   // The failure starts the task type's `onFailed` hook, if workers have published one.
   const { spec } = await withPublishedHook(store, { spec: failed });
-  const facts = { guards: [keyAbsent(key)], also, seeds: usesSeeds(store) };
-  return { ...movePart(spec, from, state, facts), witness: key };
+  const options = { guards: [keyAbsent(key)], also, seeds: usesSeeds(store) };
+  return { ...movePart(spec, from, state, options), witness: key };
 }

@@ -4,9 +4,7 @@
  * The requests have been validated before. They are encoded and written batch by batch, so a long
  * list needs little more memory than the requests and the handles. If a batch fails, the error says
  * which tasks are confirmed (`landed`) and which are not (`missing`), and can send the rest again.
- *
- * Two requests with the same id make one task, as they would in two calls. So do two with the same
- * `unique`, `throttle` or `debounce` key.
+ * Two requests with the same id, or the same key of `unique` or the like, make one task.
  */
 import { Breather } from "../../base/async/breather.ts";
 import type { Clock } from "../../base/time/clock.ts";
@@ -23,7 +21,7 @@ import {
   EnqueueBatch,
   type EnqueueBatchDeps,
   type EnqueueFailure,
-  type Sending,
+  type WithBoundedStore,
 } from "./enqueue-batch.ts";
 import { type EncodedSpec, idOf } from "./spec.ts";
 
@@ -35,10 +33,9 @@ export const BATCH_BYTES: number = 8 * 1_048_576;
 /** Makes a handle from a receipt; the backend provides it. */
 export type HandleMaker = (receipt: EnqueueReceipt) => TaskHandle;
 
-/** The environment of {@link enqueueMany}. */
 interface EnqueueManyDeps {
   /** Supplies the store for a later `resume()`, with that call's own timeout and signal. */
-  readonly sending: Sending;
+  readonly withBoundedStore: WithBoundedStore;
   readonly clock: Clock;
   /** See {@link listSequences}. */
   readonly sequenceAt: (index: number) => string;
@@ -48,9 +45,8 @@ interface EnqueueManyDeps {
 }
 
 /**
- * Returns a function that gives the sequence of each request: a ULID that determines its generated
- * id and its position in the queue. Those of the first batch are generated at once, and the others
- * when they are needed.
+ * Returns a function that gives each request the ULID for its generated id and its position in the
+ * queue. Those of the first batch are generated at once, and the others when they are needed.
  */
 export function listSequences(
   requests: readonly EnqueueRequest[],
@@ -65,8 +61,8 @@ export function listSequences(
 }
 
 /**
- * Enqueues `requests`, and returns their handles in the same order. `first` has the store for this
- * call; each `resume()` gets another.
+ * Enqueues `requests`, and returns their handles in the same order. `firstDeps` has the store for
+ * this call; each `resume()` gets another.
  *
  * @throws EnqueuePartialError (`ENQUEUE_PARTIAL`) when some tasks were not confirmed; its
  *   `resume()` sends those again, and may be called repeatedly.
@@ -74,17 +70,17 @@ export function listSequences(
 export function enqueueMany(
   deps: EnqueueManyDeps,
   requests: readonly EnqueueRequest[],
-  first: EnqueueBatchDeps,
+  firstDeps: EnqueueBatchDeps,
 ): Promise<TaskHandle[]> {
   const list = new EnqueueList(deps, requests);
   const run = async (batches: EnqueueBatchDeps): Promise<TaskHandle[]> => {
     const failure = await list.send(batches);
     const { landed, missing } = await list.report(new Breather(deps.clock));
     if (missing.length === 0) return landed;
-    const resume = (wait?: WaitOptions) => deps.sending(wait, run);
+    const resume = (wait?: WaitOptions) => deps.withBoundedStore(wait, run);
     throw new EnqueuePartialError(landed, missing, failure?.error, resume);
   };
-  return run(first);
+  return run(firstDeps);
 }
 
 class EnqueueList {
@@ -138,17 +134,15 @@ class EnqueueList {
   }
 
   /** Sorts the tasks by outcome. `breather` yields to the event loop during a long list. */
-  async report(
-    breather: Breather,
-  ): Promise<{ readonly landed: TaskHandle[]; readonly missing: MissingTask[] }> {
+  async report(breather: Breather): Promise<{ landed: TaskHandle[]; missing: MissingTask[] }> {
     const landed: TaskHandle[] = [];
     const missing: MissingTask[] = [];
     for (let index = 0; index < this.#requests.length; index += 1) {
-      const known = this.#outcomes[index] ?? "no";
-      if (typeof known === "object") landed.push(known);
+      const outcome = this.#outcomes[index] ?? "no";
+      if (typeof outcome === "object") landed.push(outcome);
       else {
         const id = idOf(this.#request(index), this.#deps.sequenceAt(index));
-        missing.push({ index, id, applied: known });
+        missing.push({ index, id, applied: outcome });
         if (breather.isDue) await breather.breathe();
       }
     }

@@ -1,11 +1,9 @@
 /**
- * The building blocks that all ways of enqueuing share. `enqueuePart` builds the `Part` (a
- * conditional transaction: guards and writes) that creates one task. The other functions turn the
+ * What all ways of enqueuing share: the part that creates one task, and the functions that turn the
  * result of its commit into a receipt, an error or an event.
  *
- * A task's "spec" is the record of what was enqueued. Its "claim" is the key that it holds for
- * `unique`, `throttle` or `debounce`. If the id or the claim belongs to an existing task, the call
- * "joins" that task: it returns it, and creates none.
+ * If the id or the "claim" (the key of `unique`, `throttle` or `debounce`) belongs to an existing
+ * task, the call "joins" that task: it returns it, and creates none.
  */
 
 import type { Events } from "../../base/events/event-payloads.ts";
@@ -32,6 +30,7 @@ import { expectedEntry, firstEntry } from "../../task/records/index-entries.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { claimAddition } from "../moves/claim-part.ts";
 import { ENQUEUE_OBSERVER } from "./enqueue-observer.ts";
+import { hasGivenId } from "./spec.ts";
 
 /** The Beat creates the admission key while the store is nearly full. */
 const HAS_SPACE = keyAbsent(ADMISSION_KEY);
@@ -45,10 +44,10 @@ export type BeginNew = (
 
 /** Further guards and writes that the producer adds to the commits of an enqueue. */
 export interface EnqueueExtras {
-  /** Added to the part that creates the task, or that changes the task which the call joins. */
-  readonly ofEffect?: ExtrasFor;
+  /** Deletes a call that an SQL transaction has stored, in the part that carries it out. */
+  readonly requestDeletion?: ExtrasFor;
   /** Added only to a part that creates a task: the check that the store's format is supported. */
-  readonly ofNew: () => Extras | undefined;
+  readonly layoutCheck: () => Extras | undefined;
   /**
    * Set if the commits are only collected in memory (a "draft"), to be stored later as one. The
    * enqueue then counts only once the draft is applied.
@@ -64,10 +63,7 @@ export interface EnqueueReceipt {
   readonly created: boolean;
   /** True if the existing task now has the input of this call. */
   readonly replaced?: boolean;
-  /**
-   * @internal The task, if it was enqueued in a user's SQL transaction; it is created after
-   *   `revision`.
-   */
+  /** @internal The task, if it was enqueued in an SQL transaction; created after `revision`. */
   readonly deposited?: DepositedCall;
   /** True if it is decided only after that SQL transaction whether the call joins another task. */
   readonly requested?: boolean;
@@ -77,25 +73,22 @@ export interface EnqueueReceipt {
  * Builds the part that creates a task: its spec, its entry in its queue or among the scheduled
  * tasks, the entries for its deadlines and tags, and its claim. Most tasks need only the first two.
  *
- * The part applies if no task has this id, the store has space, and the claim is absent. To
- * overwrite an obsolete claim, pass its revision as `claimSeen`. If the part is refused, the
- * result's `reads` has the entries of the keys in `otherwise`, beginning with the existing spec.
- *
- * After a lost response, the `witness` key shows whether the part was applied. The spec serves for
- * that, because it contains a ULID that is unique to this call.
+ * The part applies if no task has this id, the store has space, and the claim is absent or still
+ * has the revision `staleClaim`. A refusal returns the existing spec, and then the claim. After
+ * a lost response, the spec shows whether the part was applied, because its ULID is unique.
  */
-export function enqueuePart(spec: SpecRecord, encoded: Uint8Array, claimSeen: Revision = 0): Part {
+export function enqueuePart(spec: SpecRecord, encoded: Uint8Array, staleClaim: Revision = 0): Part {
   const key = taskKey(spec.id, "spec");
   const entry = firstEntry(spec, encoded);
-  const claim = claimAddition(spec, claimSeen);
+  const claim = claimAddition(spec, staleClaim);
   const writes = [put(key, encoded), put(entry.key, entry.value())];
   const guards = [keyAbsent(key), HAS_SPACE];
   const otherwise = [key];
   writes.push(...deadlineWrites(spec), ...claim.writes);
   guards.push(...claim.guards);
   otherwise.push(...claim.otherwise);
-  // Only a task whose id was given has a `sequence`. Its id may be that of a task being removed.
-  if (spec.sequence !== undefined && !spec.parent) otherwise.push(removingKey(spec.id));
+  // A given id may be that of a task which is being removed.
+  if (hasGivenId(spec) && !spec.parent) otherwise.push(removingKey(spec.id));
   // Tells the task's agent to keep a slot for it.
   if (spec.agent !== undefined && spec.dueAt === undefined) {
     for (const expected of expectedEntry(spec, undefined))
@@ -113,9 +106,9 @@ export function enqueuePart(spec: SpecRecord, encoded: Uint8Array, claimSeen: Re
  */
 export function receiptOf(
   { id }: Pick<SpecRecord, "id">,
-  { applied, revision, reads: [there] }: PartResult,
+  { applied, revision, reads: [existing] }: PartResult,
 ): EnqueueReceipt {
-  if (!applied && !there) throw nearlyFull(id);
+  if (!applied && !existing) throw nearlyFull(id);
   return { id, revision, created: applied };
 }
 
@@ -154,7 +147,7 @@ export function nearlyFull(id: string): StoreNearlyFullError {
  * again. A debounce needs no id, because its key makes one task of several calls. Any other error
  * is returned unchanged.
  */
-export function unconfirmed(
+export function explainedIfUnconfirmed(
   error: unknown,
   { claim, signal }: EnqueueRequest,
   id: string,

@@ -1,8 +1,8 @@
 /**
  * Implements `signalOrStart`, which sends a signal to the task with a given id, and first creates
- * that task if it does not exist, or restarts it if it has ended but not failed. One `Part` (a
- * conditional transaction) does both. If the task changes between the read and the commit, the call
- * starts over.
+ * that task if it does not exist, or restarts it if it has ended but not failed. One part does
+ * both. If the task changes between the read and the commit, the call starts over. Every such
+ * signal is recorded with an id, so a repetition after a lost response sends nothing.
  *
  * A task may end before it reads the signal, and must then start again. For that, the part also
  * writes two keys:
@@ -12,15 +12,11 @@
  *   (`worker/run/end-with-signals.ts`).
  * - For other runs, a deadline entry makes the Beat check the task and restart it
  *   (`beat/unread-signals.ts`).
- *
- * Every such signal has an id, which is recorded with it, so a repetition after a lost response
- * sends nothing. A "spec" is the record of what was enqueued; here it describes the task that this
- * call would create.
  */
 
-import type { Runtime } from "../../base/async/loop.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { publish } from "../../base/events/events.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import { type BytesMax, PayloadTooLargeError } from "../../base/values/payload.ts";
 import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
 import { commitWith } from "../../store/extras.ts";
@@ -49,8 +45,7 @@ import type { SpecRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { formatOf, WITH_STEPS } from "../../task/records/task-format.ts";
 import { removeWorkflow } from "../../task/removal/remove-task.ts";
-import type { StartSignals } from "../../task/steps/unread-signals.ts";
-import { readStartSignals } from "../../task/steps/unread-signals.ts";
+import { readStartSignals, type StartSignals } from "../../task/steps/unread-signals.ts";
 import { withOwnLimits } from "../moves/change-spec.ts";
 import { requireFree } from "../moves/claim-holder.ts";
 import { inputByName, keepsLimits } from "../moves/new-input.ts";
@@ -62,22 +57,20 @@ import { type EnqueueExtras, type EnqueueReceipt, enqueuePart, nearlyFull } from
 /** How long after the call the Beat first checks whether the signal was read. */
 const FIRST_CHECK_MS = 1_000;
 
-type Deps = Pick<Runtime, "clock">;
-
 /**
- * Validates the signal of a request, if it has one. `fresh` becomes the signal's id unless the
+ * Validates the signal of a request, if it has one. `defaultId` becomes the signal's id unless the
  * caller has given one.
  *
  * @throws InvalidOptionsError, NotJsonError or PayloadTooLargeError.
  */
 export function signalIn(
   request: EnqueueRequest,
-  fresh: string,
+  defaultId: string,
   bytesMax: BytesMax,
 ): SentSignal | undefined {
   if (!request.signal) return undefined;
   requireStartable(request);
-  const { signal, value, id = fresh } = request.signal;
+  const { signal, value, id = defaultId } = request.signal;
   return { ...signalOf(signal, value, { id }, bytesMax), starts: true };
 }
 
@@ -97,20 +90,20 @@ export function requireStartable({ name, claim }: EnqueueRequest): void {
   }
 }
 
-/** Sends a signal to the task with the id of `spec`; see `BaseTask.signalOrStart`. */
+/** `spec` describes the task that the call would create; see `BaseTask.signalOrStart`. */
 export async function signalOrStart(
   store: Store,
-  deps: Deps,
+  clock: Clock,
   spec: SpecRecord,
   signal: SentSignal,
-  { ofEffect, ofNew }: EnqueueExtras,
+  { requestDeletion, layoutCheck }: EnqueueExtras,
 ): Promise<EnqueueReceipt> {
   const { id } = spec;
   const sentKey = keyOfSent(id, signal);
   // A task that loops with `again()` may change faster than this can read and commit. After
-  // repeated refusals (`hold.lost`), the hold makes its worker pause between two rounds.
+  // repeated conflicts, which `lost` counts, `hold` makes its worker pause between two rounds.
   await using hold = new LoopHold(store, id);
-  const send = async () => {
+  const trySend = async () => {
     const read = await readRecords(store, id);
     const { task } = read;
     // The removal has already deleted some of its signals, and the records of their ids.
@@ -125,10 +118,10 @@ export async function signalOrStart(
     const state = currentState(task?.spec ?? spec, task?.state);
     const created = !task || isFinal(state.state);
     const base = created
-      ? await startPart(store, deps, spec, read)
+      ? await startPart(store, clock, spec, read)
       : { guards: taskAsRead(read), writes: [] };
     if (!base) return AGAIN;
-    const at = deps.clock.now();
+    const at = clock.now();
     const sequence = spec.sequence as string;
     const part: Part = {
       guards: [...base.guards, keyUnchanged(sentKey, alreadySent?.modRevision ?? 0)],
@@ -141,8 +134,8 @@ export async function signalOrStart(
       witness: sentKey,
     };
     requireFits(id, part, limitsOf(store));
-    // `ofEffect` and `ofNew` supply the guards and writes that the producer adds to the commit.
-    const [result] = await commitWith(store, [part], ofEffect?.(id), task ? undefined : ofNew());
+    const deletion = requestDeletion?.(id);
+    const [result] = await commitWith(store, [part], deletion, task ? undefined : layoutCheck());
     if (result?.applied) {
       if (task && created) publish("etask:task:restarted", { id, name: spec.name, by: "caller" });
       return { id, revision: result.revision, created };
@@ -151,21 +144,21 @@ export async function signalOrStart(
     return AGAIN;
   };
   const busy = `Task ${id} kept changing, so signal ${signal.name} was not sent. Try again later.`;
-  return await untilHeld(send, () => new StoreBusyError(busy));
+  return await untilHeld(trySend, () => new StoreBusyError(busy));
 }
 
 /** Throws unless the existing task is a top-level task with the name and tags of the call. */
-async function requireAddressee(store: Store, spec: SpecRecord, { spec: there }: StoredTask) {
-  if (there.name !== spec.name) throw idTakenError(spec, there.name);
-  if (there.parent) throw new TaskHasParentError(there.id, there.parent.id);
-  await requireSameTags(store, spec, there);
+async function requireAddressee(store: Store, spec: SpecRecord, { spec: existing }: StoredTask) {
+  if (existing.name !== spec.name) throw idTakenError(spec, existing.name);
+  if (existing.parent) throw new TaskHasParentError(existing.id, existing.parent.id);
+  await requireSameTags(store, spec, existing);
 }
 
 /** Builds the part that creates or restarts the task; `undefined` if it has to be read again. */
 async function startPart(
   store: Store,
-  deps: Deps,
-  given: SpecRecord,
+  clock: Clock,
+  call: SpecRecord,
   read: TaskRecords,
 ): Promise<Part | undefined> {
   const { id, task } = read;
@@ -177,32 +170,28 @@ async function startPart(
   }
   if (await store.get(ADMISSION_KEY)) throw nearlyFull(id);
   const signals = await readStartSignals(store, id);
-  if (task) return restartPart(store, deps, task, given, signals.read);
+  if (task) return restartPart(store, clock, task, call, signals.read);
   // A removed task with this id may have left signals behind. The new task counts them as read.
-  const spec = { ...given, signalsRead: signals.read + signals.unread };
-  const uniqueKeyGuards = await requireFree(store, spec, deps.clock.now());
+  const spec = { ...call, signalsRead: signals.read + signals.unread };
+  const uniqueKeyIsFree = await requireFree(store, spec, clock.now());
+  const idIsFree = keyAbsent(taskKey(id, "spec"));
   const noNewSignal = keyUnchanged(startKey(id), signals.revision);
   return {
-    guards: [
-      keyAbsent(taskKey(id, "spec")),
-      keyAbsent(ADMISSION_KEY),
-      noNewSignal,
-      ...uniqueKeyGuards,
-    ],
+    guards: [idIsFree, keyAbsent(ADMISSION_KEY), noNewSignal, ...uniqueKeyIsFree],
     writes: enqueuePart(spec, formatOf(spec).encode(spec)).writes,
   };
 }
 
 async function restartPart(
   store: Store,
-  { clock }: Deps,
+  clock: Clock,
   task: StoredTask,
   call: SpecRecord,
   signalsRead: number,
 ): Promise<Part | undefined> {
-  const way = { is: "restart", signalsRead, call } as const;
+  const restart = { is: "restart", signalsRead, call } as const;
   try {
-    return await beginRun(store, task, way, { clock, sequence: call.sequence as string });
+    return await beginRun(store, task, restart, { clock, sequence: call.sequence as string });
   } catch (error) {
     if (!(error instanceof TaskNotFoundError)) throw error;
     // compat(data): a release before 0.5.0 has begun to remove it, without hiding it.
@@ -221,26 +210,23 @@ export async function restartFor(
   { call = {}, read: signalsRead }: StartSignals,
 ): Promise<Way> {
   const { value, limits, agent } = call;
-  // Limits may depend on the input. If the caller has not computed them, `inputByName` leaves that
-  // to the worker. compat(data): it has not without the task's definition, or before 0.5.0.
-  const isKnown = limits !== undefined || withOwnLimits(spec).limits === undefined;
-  const input =
-    isKnown && !keepsLimits(spec) ? { value, limits } : await inputByName(store, spec, value);
+  // Limits may depend on the input. The call has none if its producer lacked the task's definition.
+  // compat(data): nor has a call from before 0.5.0. `inputByName` then leaves them to the worker,
+  // and it keeps limits that the first enqueue passed as options.
+  const areLimitsMissing = limits === undefined && withOwnLimits(spec).limits !== undefined;
+  const usesLimitsOfCall = !areLimitsMissing && !keepsLimits(spec);
+  const input = usesLimitsOfCall ? { value, limits } : await inputByName(store, spec, value);
   return { is: "restart", input: { ...input, agent }, signalsRead };
 }
 
 /** The value of the start key: the call's input, and the limits and agent computed from it. */
 function startRecord(spec: SpecRecord, at: number): StartRecord {
   const { input: value, limits, agent, byName, limitsGiven } = spec;
-  return {
-    value,
-    at,
-    ...(limits && !byName && !limitsGiven && { limits }),
-    ...(agent && { agent }),
-  };
+  const areLimitsFromInput = limits && !byName && !limitsGiven;
+  return { value, at, ...(areLimitsFromInput && { limits }), ...(agent && { agent }) };
 }
 
-/** Space in a commit for what is added to its part later. */
+/** Room that is kept free in the commit, for the guards and writes that are added later. */
 const EXTRAS_BYTES = 110_720;
 
 function requireFits(id: string, part: Part, { commitBytesMax }: AllLimits): void {

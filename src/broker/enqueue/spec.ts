@@ -1,11 +1,7 @@
 /**
- * Turns an `EnqueueRequest`, as `task.delay` builds it, into the task's "spec": the stored record
- * of what was enqueued.
- *
- * That takes two stages. `takenRequest` validates the request and copies its input when the call is
- * made. `encodeSpec` later adds the id and the absolute times, and encodes the record. A request's
- * `claim` is its option `unique`, `throttle` or `debounce`, with the key that the task holds for
- * it.
+ * Turns an `EnqueueRequest`, as `task.delay` builds it, into the task's spec. `checkedRequest`
+ * validates the request and copies its input when the call is made. `encodeSpec` later adds the id
+ * and the absolute times. A request's `claim` is its option `unique`, `throttle` or `debounce`.
  */
 
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -14,7 +10,6 @@ import { shown } from "../../base/values/options.ts";
 import type { BytesMax } from "../../base/values/payload.ts";
 import { callingTask } from "../../task/attempts/attempt-here.ts";
 import type { ResolvedClaim, ResolvedDebounce } from "../../task/define/claim.ts";
-import type { ResolvedDelayOptions } from "../../task/define/enqueue-options.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
 import { withOwnHeaders } from "../../task/define/headers.ts";
 import type { Additions } from "../../task/define/middleware.ts";
@@ -57,7 +52,7 @@ export interface SpecFacts {
  * @throws NotJsonError (`NOT_JSON`) naming the field of the input that JSON cannot represent.
  * @throws PayloadTooLargeError (`PAYLOAD_TOO_LARGE`) when the input is larger than allowed.
  */
-export function takenRequest(
+export function checkedRequest(
   request: EnqueueRequest,
   payloadBytesMax: BytesMax,
   at?: string,
@@ -115,44 +110,40 @@ export function withAdditions(
     : { ...request, options: { ...options, settings } };
 }
 
-/**
- * @throws InvalidOptionsError (`INVALID_OPTIONS`) when {@link encodeSpec} would reject the times.
- */
-export function requireTimes(request: EnqueueRequest, createdAt: number): void {
-  timesOf(request, createdAt);
+/** Whether the caller has chosen the task's id. A generated id ends with its sequence. */
+export function hasGivenId({ sequence }: SpecRecord): boolean {
+  return sequence !== undefined;
 }
 
 /** Like {@link specOf}, and also encodes the spec. */
-export function encodeSpec(request: EnqueueRequest, facts: SpecFacts, seed?: Seed): EncodedSpec {
-  const spec = specOf(request, facts, seed);
+export function encodeSpec(request: EnqueueRequest, stamp: SpecFacts, seed?: Seed): EncodedSpec {
+  const spec = specOf(request, stamp, seed);
   const bytes = formatOf(spec).encode(spec);
   return { spec, bytes, debounce: debounceOf(request), caller: request.caller };
 }
 
 /**
- * Builds the spec of a request that {@link takenRequest} has returned. `seed` is given for a task
- * that etask itself creates, such as a step; its idempotency keys are derived from that.
- *
- * @throws InvalidOptionsError (`INVALID_OPTIONS`) when the task would be due in more than 10 years,
- *   or expire before it may start.
+ * Builds the spec of a request that {@link checkedRequest} has returned. `seed` is given for a task
+ * that etask itself creates, such as a step; its idempotency keys are derived from that. Throws
+ * like {@link resolveTimes}.
  */
-export function specOf(request: EnqueueRequest, facts: SpecFacts, seed?: Seed): SpecRecord {
+export function specOf(request: EnqueueRequest, stamp: SpecFacts, seed?: Seed): SpecRecord {
   const { name, input, options, claim } = request;
-  const { dueAt, expiresAt, deadlineAt } = timesOf(request, facts.createdAt);
-  const id = idOf(request, facts.sequence);
+  const { dueAt, expiresAt, deadlineAt } = resolveTimes(request, stamp.createdAt);
+  const id = idOf(request, stamp.sequence);
   // Assignments are several times as fast as fields that follow a spread.
   const spec = { id, name, ...options.settings } as SpecDraft;
   if (input !== undefined) spec.input = input;
-  spec.createdAt = facts.createdAt;
-  if (options.id !== undefined) spec.sequence = facts.sequence;
-  const { requestedAt = facts.createdAt } = facts;
-  if (requestedAt < facts.createdAt) spec.requestedAt = requestedAt;
+  spec.createdAt = stamp.createdAt;
+  if (options.id !== undefined) spec.sequence = stamp.sequence;
+  const { requestedAt = stamp.createdAt } = stamp;
+  if (requestedAt < stamp.createdAt) spec.requestedAt = requestedAt;
   if (dueAt !== undefined) spec.dueAt = dueAt;
   if (expiresAt !== undefined) spec.expiresAt = expiresAt;
   if (deadlineAt !== undefined) spec.deadlineAt = deadlineAt;
   if (isDated(request)) spec.dated = 1;
   if (request.schedule) spec.schedule = request.schedule;
-  if (claim) Object.assign(spec, claimMembers(claim, facts.createdAt));
+  if (claim) Object.assign(spec, claimMembers(claim, stamp.createdAt));
   if (request.parent) spec.parent = request.parent;
   if (seed) Object.assign(spec, seed);
   if (request.byUndo) spec.byUndo = 1;
@@ -172,12 +163,6 @@ function isDated({ options, schedule }: EnqueueRequest): boolean {
 
 function debounceOf({ claim }: EnqueueRequest): ResolvedDebounce | undefined {
   return claim?.kind === "debounce" ? claim : undefined;
-}
-
-/** The request's options. With `debounce`, its waiting time replaces the delay. */
-function timedOptions(request: EnqueueRequest): ResolvedDelayOptions {
-  const debounce = debounceOf(request);
-  return debounce ? { ...request.options, delayMs: debounce.waitMs } : request.options;
 }
 
 /** The id of a request's task. */
@@ -202,22 +187,19 @@ function claimMembers(
   }
 }
 
-interface Times {
-  /** `undefined`: ready at once. */
-  readonly dueAt: number | undefined;
-  readonly expiresAt: number | undefined;
-  readonly deadlineAt: number | undefined;
-}
-
 /**
- * Computes the times of a task that is enqueued at `now`.
+ * Computes the times of a task that is enqueued at `now`. Without `dueAt`, it is ready at once.
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) when it would be due in more than 10 years, or
  *   expire before it may start.
  */
-function timesOf(request: EnqueueRequest, now: number): Times {
-  const options = timedOptions(request);
-  const at = options.at ?? (options.delayMs === undefined ? undefined : now + options.delayMs);
+export function resolveTimes(
+  request: EnqueueRequest,
+  now: number,
+): Record<"dueAt" | "expiresAt" | "deadlineAt", number | undefined> {
+  const { options } = request;
+  const delayMs = debounceOf(request)?.waitMs ?? options.delayMs;
+  const at = options.at ?? (delayMs === undefined ? undefined : now + delayMs);
   if (at !== undefined && at > now + TEN_YEARS_MS) {
     throw new InvalidOptionsError(
       `at must be at most 10 years from now; got ${new Date(at).toISOString()}.`,

@@ -1,7 +1,6 @@
 /**
  * A budget is a rate limit in which each start has a cost, such as 10,000 tokens per minute. The
- * store has one record of recent costs for each limit and key. Here that pair is named by a string
- * `semaphore`, of the form `{limit}/{key}`.
+ * store has one record of recent costs for each limit and key, a pair called `semaphore` here.
  *
  * A process caches these records to decide which tasks can start. When it picks a task, it first
  * reserves the cost in this cache, so that its next decision allows for it. Then it charges the
@@ -16,7 +15,7 @@ import { type BudgetRecord, decodeBudget } from "../../task/records/budget-recor
 import type { LimitNumber, LimitRecord } from "../../task/records/limit-record.ts";
 import { Budget } from "./budget.ts";
 
-/** A limit of a task that is a budget. */
+/** A task's limit that is a budget. */
 export type BudgetLimit = LimitRecord & { readonly cost: number };
 
 /** Whether a limit of a task is a budget: a rate limit with a cost. */

@@ -16,8 +16,7 @@ import { PermitCache } from "./permit-cache.ts";
  * refuses budgets in a store whose layout (its data format) is too old for them.
  */
 export class BudgetCheck {
-  /** Whether the layout has been found to be new enough. */
-  #hasLayout = false;
+  #isLayoutChecked = false;
 
   /**
    * Checks the budgets among a task's limits. Reads the layout only once. Reads a limit's stored
@@ -29,29 +28,24 @@ export class BudgetCheck {
    */
   async require(source: Pick<Store, "get">, limits: readonly LimitRecord[] = []): Promise<void> {
     for (const limit of limits.filter(isBudget)) {
-      const meta = !this.#hasLayout && (await source.get(META_KEY));
+      const meta = !this.#isLayoutChecked && (await source.get(META_KEY));
       if (meta) requireLayout(meta, [BUDGET_LAYOUT]);
-      this.#hasLayout = true;
+      this.#isLayoutChecked = true;
       const { name, key, cost } = limit;
       if (cost <= limit.count) continue;
-      // A throwaway cache, which works out the amount in force from the code and the stored
-      // settings.
+      // The cache works out the amount in force from the code and the stored settings.
       const cache = new PermitCache();
       cache.set(name, await source.get(limitKey(name)));
       if (!cache.isOverBudget(limit)) continue;
       const number = cache.numberOf(limit);
+      const keyOption = key === undefined ? "" : ` ${shellOption("--key", keyText(key))}`;
       const error = new InvalidOptionsError(
         `limit.cost is ${cost}, but the whole budget ${name} is ${numberText(number)}, so the ` +
           "task could never start. Split the work, or raise the budget: etask limits set " +
-          `${name}${keyOption(key)} --starts ${numberText({ ...number, count: cost })}`,
+          `${name}${keyOption} --starts ${numberText({ ...number, count: cost })}`,
       );
       // `final`: a handler that makes this call and lets the error through is not retried.
       throw Object.assign(error, { final: true });
     }
   }
-}
-
-/** The option `--key …` for a suggested command, with a space before it; "" without a key. */
-export function keyOption(key: string | undefined): string {
-  return key === undefined ? "" : ` ${shellOption("--key", keyText(key))}`;
 }

@@ -1,7 +1,6 @@
 /**
- * Reads how much of a budget is in use, for display. A budget is a rate limit in which each start
- * has a cost. It has a record for each of its keys, such as each customer, which lists the recent
- * costs in time "slices".
+ * Reads how much of a budget (a rate limit with costs) is in use, for display. It has a record for
+ * each of its keys, such as each customer, which lists the recent costs in time "slices".
  */
 
 import { PageReader } from "../../store/page-reader.ts";
@@ -16,7 +15,7 @@ import { Budget } from "./budget.ts";
 const KEYS_MAX = 1_000;
 
 /** The usage of a budget, for up to {@link KEYS_MAX} of its keys. */
-export interface BudgetsSeen {
+interface BudgetUsage {
   readonly byKey: ReadonlyMap<string, Budget>;
   /** The sum of the costs that count now, over these keys. */
   readonly used: number;
@@ -30,7 +29,7 @@ export async function readBudgets(
   name: string,
   settings: LimitSettings | undefined,
   now: number,
-): Promise<BudgetsSeen> {
+): Promise<BudgetUsage> {
   const range = budgetRange(name);
   const { entries, more } = await new PageReader(store).range(range, { limit: KEYS_MAX });
   const byKey = new Map<string, Budget>();
@@ -50,7 +49,7 @@ export async function readBudgets(
  * The times at which these budgets next get more capacity: when the oldest slice stops counting,
  * one period after its last start, and when the capacity kept for a waiting task (`next`) lapses.
  */
-export function capacityTimes({ byKey }: BudgetsSeen): number[] {
+export function capacityTimes({ byKey }: BudgetUsage): number[] {
   return [...byKey.values()].flatMap(({ record: { slices, perMs, next } }) => [
     ...slices.slice(0, 1).map(([, last]) => last + perMs),
     ...(next ? [next.until] : []),

@@ -1,7 +1,6 @@
 /**
- * Writes changes of budgets to the store. A budget is a rate limit in which each start has a cost;
- * its record lists the recent costs. There is one for each limit and key, named by a string
- * `semaphore` (`{limit}/{key}`).
+ * Writes changes of budgets (rate limits with costs) to the store. There is a record of recent
+ * costs for each limit and key, a pair called `semaphore` here.
  *
  * A change, such as a charge or a refund, is a function. It is applied to a copy of the cached
  * budget, which is then stored by compare-and-swap. If another process has written first, the cache

@@ -1,14 +1,13 @@
 /**
  * Helps diagnosis find a stalled key of a limit, such as one customer among thousands.
  *
- * The waiting tasks of a queue that have the same limits and the same keys form a "subqueue".
- * Subqueues whose limits have the same names are of one "kind". Diagnosis reads only the first
- * subqueues of each kind (`subqueue-sample.ts`). This file adds those that are likely to be
- * stalled: the subqueues of paused keys, and of keys whose tasks hold the limit's permits.
+ * Each key's waiting tasks are in a subqueue of their own, and diagnosis reads only the first
+ * subqueues (`subqueue-sample.ts`). This file adds those that are likely to be stalled: the
+ * subqueues of paused keys, and of keys whose tasks hold the limit's permits.
  *
- * Sizes are given as `{ full, small }`. The periodic diagnosis takes small samples; to cover
- * everything in time, each of its checks also reads a few more subqueues, from where the previous
- * check stopped.
+ * The periodic diagnosis reads through a store view of its own, which selects the `small` sizes,
+ * counts its checks (`sampleIteration`), and carries a cursor from one check to the next
+ * (`SampleNote`). So each check reads other subqueues, and in time they are all covered.
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { spreadOver } from "../../base/collections/fair-share.ts";
@@ -31,16 +30,14 @@ import type { LimitRecord } from "../../task/records/limit-record.ts";
 import { readLimit } from "./limit-settings.ts";
 import { pauseOf } from "./pauses.ts";
 import type { LimitedSubqueue } from "./subqueue-limits.ts";
-import type { SubqueueSeen } from "./subqueue-sample.ts";
+import type { SampledSubqueue } from "./subqueue-sample.ts";
 
 /** Most paused keys of a limit whose subqueues are read. */
 const PAUSED_MAX = { full: 100, small: 8 };
-/** Subqueues of each kind by which a small sample moves on in each check. */
-const NEXT_SUBQUEUES = { full: 0, small: 3 };
-/**
- * Entries contain task inputs. After reading a large one, skip a check for each this many bytes.
- */
-const NEXT_BYTES = 400;
+/** By how many subqueues of each set the cursor moves on. */
+const SUBQUEUES_PER_CHECK = { full: 0, small: 3 };
+/** Entries contain inputs. After a large one, the cursor skips a check for each this many bytes. */
+const BYTES_PER_CHECK = 400;
 /** Permits that are read of a limit. */
 const PERMITS_PAGE = { full: 1_000, small: 100 };
 /**
@@ -51,38 +48,35 @@ const PERMITS_PAGE = { full: 1_000, small: 100 };
 const KEYS_AT_END = { full: 4, small: 1 };
 const OTHER_KEYS = { full: 12, small: 2 };
 
-/**
- * What one periodic check leaves for the next: the store key at which to go on reading subqueues,
- * with the number of checks to skip first (`rests`), and the same position for permits.
- */
-const NEXT_SUBQUEUE = new SampleNote<{ readonly start: string; readonly rests: number }>();
-const NEXT_PERMIT = new SampleNote<string>();
+/** The store keys at which the next check goes on. A check that keeps none resets the cursor. */
+const SUBQUEUE_CURSOR = new SampleNote<{ readonly start: string; readonly checksToSkip: number }>();
+const PERMIT_CURSOR = new SampleNote<string>();
 
 type Limits = readonly LimitRecord[];
 
 /**
- * Reads subqueues that are not among those `seen`: those of paused keys, those of the tasks that
- * the last findings have named (`followedTasks`), and the next few of each kind.
+ * Reads subqueues that are not among those `sampled`: those of paused keys, those of the tasks that
+ * the last findings have named (`followedTasks`), and the next few of each set.
  */
 export async function furtherSubqueues(
   store: Store,
   now: number,
   queue: string,
-  seen: readonly LimitedSubqueue[],
-): Promise<SubqueueSeen[]> {
-  const kinds = [...groupBy(seen, ({ range }) => limitNamesIn(range.start) ?? "")];
-  const paused = await mapConcurrent(kinds, ([, ofKind]) =>
-    pausedIn(store, now, ofKind[0]?.limits ?? []),
+  sampled: readonly LimitedSubqueue[],
+): Promise<SampledSubqueue[]> {
+  const sets = [...groupBy(sampled, ({ range }) => limitNamesIn(range.start) ?? "")];
+  const paused = await mapConcurrent(sets, ([, ofSet]) =>
+    pausedIn(store, now, ofSet[0]?.limits ?? []),
   );
   const followed = followedTasks(store).map(({ spec, state }) => openLimits(spec, state));
   const named = await readSubqueues(store, queue, [...paused.flat(), ...followed]);
-  const next = await mapConcurrent(kinds, ([names, ofKind]) =>
-    nextSubqueues(store, subqueuesOf(queue, names), ofKind.at(-1)?.range.end),
+  const next = await mapConcurrent(sets, ([names, ofSet]) =>
+    nextSubqueues(store, subqueuesOf(queue, names), ofSet.at(-1)?.range.end),
   );
   const found = new Map(
     [...named, ...next.flat()].map((subqueue) => [subqueue.range.start, subqueue]),
   );
-  for (const { range } of seen) found.delete(range.start);
+  for (const { range } of sampled) found.delete(range.start);
   return [...found.values()];
 }
 
@@ -90,22 +84,22 @@ export async function furtherSubqueues(
  * Samples the keys of `limit` that hold permits, and reads the subqueue of each: the tasks that
  * wait behind those holders. `limits` are all limits of such a task, including `limit`.
  */
-export async function readBehindHolders(
+export async function readSubqueuesOfHolders(
   store: Store,
   queue: string,
   limits: Limits,
   limit: LimitRecord,
-): Promise<SubqueueSeen[]> {
+): Promise<SampledSubqueue[]> {
   const { start, end } = permitRange({ name: limit.name });
   const subject = `${queue} ${limit.name}`;
   const { entries, more } = await store.range(
-    { start: NEXT_PERMIT.recall(store, subject) ?? start, end },
+    { start: PERMIT_CURSOR.recall(store, subject) ?? start, end },
     { limit: sampleSize(store, PERMITS_PAGE), keysOnly: true },
   );
-  if (more) NEXT_PERMIT.keep(store, afterKey(entries.at(-1)?.key ?? start), subject);
-  const permitsByKey = groupBy(entries, ({ key }) => parsePermitKey(key)?.key ?? "");
+  if (more) PERMIT_CURSOR.keep(store, afterKey(entries.at(-1)?.key ?? start), subject);
+  const permitsByKey = groupBy(entries, (permit) => parsePermitKey(permit.key)?.key ?? "");
   const takenAt = (key: string) =>
-    Math.max(...(permitsByKey.get(key) ?? []).map((p) => p.modRevision));
+    Math.max(...(permitsByKey.get(key) ?? []).map(({ modRevision }) => modRevision));
   const keys = [...permitsByKey.keys()];
   const byAge = keys.toSorted((a, b) => takenAt(a) - takenAt(b));
   const atEnd = sampleSize(store, KEYS_AT_END);
@@ -145,7 +139,7 @@ async function readSubqueues(
   store: Store,
   queue: string,
   all: readonly Limits[],
-): Promise<SubqueueSeen[]> {
+): Promise<SampledSubqueue[]> {
   const subqueues = new Set(all.filter(({ length }) => length > 0).map(subqueueOf));
   const pages = await mapConcurrent([...subqueues], (subqueue) =>
     store.range(prefixRange(subqueuePrefix(queue, subqueue)), { limit: 1 }),
@@ -153,33 +147,27 @@ async function readSubqueues(
   return pages.flatMap(({ entries, more }) => entries.map((head) => subqueueAt(head, more)));
 }
 
-/**
- * Reads the next few subqueues of one kind, from where the last check stopped. At the end of the
- * range it saves no position, so the next check begins at `first` again.
- */
+/** Reads the next few subqueues of one set. After the last, the next check begins at `first`. */
 async function nextSubqueues(
   store: Store,
-  kindRange: KeyRange,
-  first = kindRange.start,
-): Promise<SubqueueSeen[]> {
-  const subqueues: SubqueueSeen[] = [];
-  let { start = first, rests = 0 } = NEXT_SUBQUEUE.recall(store, kindRange.start) ?? {};
-  while (rests === 0 && subqueues.length < sampleSize(store, NEXT_SUBQUEUES)) {
-    const [head] = (await store.range({ start, end: kindRange.end }, { limit: 1 })).entries;
+  setRange: KeyRange,
+  first = setRange.start,
+): Promise<SampledSubqueue[]> {
+  const subqueues: SampledSubqueue[] = [];
+  let { start = first, checksToSkip = 0 } = SUBQUEUE_CURSOR.recall(store, setRange.start) ?? {};
+  while (checksToSkip === 0 && subqueues.length < sampleSize(store, SUBQUEUES_PER_CHECK)) {
+    const [head] = (await store.range({ start, end: setRange.end }, { limit: 1 })).entries;
     if (!head) return subqueues;
     subqueues.push(subqueueAt(head, true));
     start = subqueueRange(head.key).end;
-    rests = Math.floor(head.value.byteLength / NEXT_BYTES);
+    checksToSkip = Math.floor(head.value.byteLength / BYTES_PER_CHECK);
   }
-  NEXT_SUBQUEUE.keep(
-    store,
-    { start, rests: subqueues.length > 0 ? rests : rests - 1 },
-    kindRange.start,
-  );
+  const wasSkipped = subqueues.length === 0;
+  if (wasSkipped) checksToSkip -= 1;
+  SUBQUEUE_CURSOR.keep(store, { start, checksToSkip }, setRange.start);
   return subqueues;
 }
 
-/** The subqueue whose first entry is `head`. `long`: it may have more tasks. */
-function subqueueAt(head: Entry, long: boolean): SubqueueSeen {
-  return { range: subqueueRange(head.key), heads: [head], long };
+function subqueueAt(head: Entry, hasMore: boolean): SampledSubqueue {
+  return { range: subqueueRange(head.key), heads: [head], hasMore };
 }

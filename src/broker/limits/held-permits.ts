@@ -1,10 +1,9 @@
 /**
  * Keeps a limit's permits taken while the work that they limit may still be going on.
  *
- * A task under a limit holds a permit, a key that is normally deleted in the commit that stops or
- * ends the task. But a call that the task made to an agent may continue on the agent's node, and
- * must still count (`docs/guides/agents.md`). So callers pass that commit's `Part` (its guards and
- * writes) through {@link holdingPermits}, which turns the deletion into a "hold". A permit is held:
+ * A task's permit is normally deleted in the commit that stops or ends the task. But a call that
+ * the task made to an agent may continue on the agent's node, and must still count. So callers pass
+ * that part through {@link holdingPermits}, which turns the deletion into a "hold". A hold lasts:
  *
  * - while a call that the task or one of its steps made under the permit is open, or has rebooted a
  *   node that is not back, and while a step that was running at the end may still make such a call;
@@ -12,10 +11,9 @@
  *   the permit before they are cancelled;
  * - while a manual retry of the task uses the permit (`retry/begin-run.ts`).
  *
- * A hold is a record under `held/`. The held permit names no worker, and no task's state lists it,
- * so no cleanup in any version of etask frees it. Only {@link releaseHolds} does. The Beat calls
- * that regularly, and others call it when they have removed one of the reasons above. An
- * "acceptance" is an agent's record of a call that it has accepted.
+ * A hold is a record under `held/`. Its permit names no worker, and no task's state lists it, so no
+ * cleanup in any version of etask frees it. Only {@link releaseHolds} does. The Beat calls that
+ * regularly, and others call it when they have removed one of the reasons above.
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { listAll } from "../../coordination/follower.ts";
@@ -46,42 +44,50 @@ import { hasClosed } from "../../task/steps/undo.ts";
 /** A task that gives up permits. */
 export interface PermitOwner extends Pick<StoredTask, "state"> {
   readonly spec: Pick<SpecRecord, "id" | "parent">;
-  /** If its attempt knows: an agent's node has a call of the task, or no call can be open. */
+  /** What its attempt knows: a node has a call of the task, or none can be open. Else absent. */
   readonly calls?: "at node" | "none" | undefined;
 }
 
 /** Changes a part that deletes permits of a task, so that it holds those that are still needed. */
 export async function holdingPermits(store: Store, owner: PermitOwner, part: Part): Promise<Part> {
-  const freed = part.writes.filter(({ op, key }) => op === "delete" && parsePermitKey(key));
-  if (freed.length === 0) return part;
+  const deletions = part.writes.filter(({ op, key }) => op === "delete" && parsePermitKey(key));
+  if (deletions.length === 0) return part;
   const { spec, state: oldState, calls } = owner;
   const stateWrite = part.writes.find(({ key }) => key === taskKey(spec.id, "state"));
   const newState = stateWrite?.op === "put" ? decodeState(stateWrite.value) : oldState;
-  // `kept` lists the permits that a task keeps between attempts. It loses them when it gets another
-  // input, which may give its limits other keys.
-  const dropsKept = oldState?.kept !== undefined && newState?.kept === undefined;
-  // Whether calls of the task's steps count too. Without a state write, the part frees a permit
-  // that a handler has left behind, perhaps after its workflow was retried or removed (no state).
-  const steps =
-    !newState || (hasSteps(newState) && (isFinal(newState.state) || !stateWrite || dropsKept));
-  const isCertain = calls === "at node" || (await stopsSiblings(store, spec, newState));
-  const mayBeAtNode = steps || calls !== "none";
+  const coversSteps = stepsMayOutlastPermits(oldState, newState, stateWrite !== undefined);
+  const mustHold = calls === "at node" || (await isStoppingMap(store, spec, newState));
+  const mayHaveOpenCalls = coversSteps || calls !== "none";
   // In a store that has never had an agent, there are no calls to look for.
-  if (!isCertain && !(mayBeAtNode && (await hasNodes(store)))) return part;
-  const holds = await mapConcurrent(freed, async ({ key }): Promise<HoldRecord[]> => {
+  if (!mustHold && !(mayHaveOpenCalls && (await hasNodes(store)))) return part;
+  const holdsByPermit = await mapConcurrent(deletions, async ({ key }): Promise<HoldRecord[]> => {
     // Only calls made after the permit was taken count (`since`). But a workflow takes a new
     // `running` permit each time it resumes, so its steps are older, and all their calls count.
-    const isResumed = steps && newState?.state !== "succeeded" && oldState?.permits?.includes(key);
-    const takenAt = isResumed ? 0 : ((await store.get(key))?.createRevision ?? 0);
-    const record = { id: spec.id, permit: key, since: takenAt, ...(steps && { steps: 1 }) };
+    const isRunningPermit = oldState?.permits?.includes(key);
+    const coversAllCalls = coversSteps && isRunningPermit && newState?.state !== "succeeded";
+    const since = coversAllCalls ? 0 : ((await store.get(key))?.createRevision ?? 0);
+    const record = { id: spec.id, permit: key, since, ...(coversSteps && { steps: 1 }) };
     const hold = { record, revision: Number.POSITIVE_INFINITY };
-    const isHeld = isCertain || (await isAtNode(store, hold, (state) => !isFinal(state)));
-    return isHeld ? [record] : [];
+    return mustHold || (await isAtNode(store, hold, (step) => !isFinal(step))) ? [record] : [];
   });
-  const held = holds.flat();
-  if (held.length === 0) return part;
-  const others = part.writes.filter(({ key }) => !held.some(({ permit }) => permit === key));
-  return { ...part, writes: [...others, ...held.flatMap(holdWrites)] };
+  const holds = holdsByPermit.flat();
+  if (holds.length === 0) return part;
+  const others = part.writes.filter(({ key }) => !holds.some(({ permit }) => permit === key));
+  return { ...part, writes: [...others, ...holds.flatMap(holdWrites)] };
+}
+
+/** Whether the task may have steps that go on without its permits, so that their calls count. */
+function stepsMayOutlastPermits(
+  oldState: StateRecord | undefined,
+  newState: StateRecord | undefined,
+  writesState: boolean,
+): boolean {
+  // The task has been removed, and may have had steps.
+  if (!newState) return true;
+  // Another input may give the limits other keys, so the task loses the permits that it has `kept`.
+  const losesKeptPermits = oldState?.kept !== undefined && newState.kept === undefined;
+  // A part without a state frees what a handler has left behind, perhaps after a manual retry.
+  return hasSteps(newState) && (isFinal(newState.state) || losesKeptPermits || !writesState);
 }
 
 function holdWrites(record: HoldRecord): Write[] {
@@ -93,7 +99,7 @@ function holdWrites(record: HoldRecord): Write[] {
 
 /**
  * Frees the held permits that nothing needs any more, of the tasks whose ids begin with `prefix`.
- * Returns the number of holds that it examined further, because no call accounts for them.
+ * Returns the number of holds that no open call accounts for, whether or not it has freed them.
  */
 export async function releaseHolds(store: Store, prefix = ""): Promise<number> {
   const holds = await listHolds(store, prefix);
@@ -113,8 +119,8 @@ async function isNeeded(store: Store, hold: PermitHold): Promise<boolean> {
   const read = await readRecords(store, hold.record.id);
   if (mustKeepEntries(read)) return true;
   const { task, state } = read;
-  if (task && state && !isFinal(state.state) && inherits(task.spec, hold.record)) return true;
-  if (task && (await stopsSiblings(store, task.spec, state))) return true;
+  if (task && state && !isFinal(state.state) && isUsedByRetry(task.spec, hold.record)) return true;
+  if (task && (await isStoppingMap(store, task.spec, state))) return true;
   // No step starts after the end of its workflow, so only a running step can still make a call.
   return isAtNode(store, hold, (step) => step === "running");
 }
@@ -123,7 +129,7 @@ async function isNeeded(store: Store, hold: PermitHold): Promise<boolean> {
  * Whether a manual retry uses the held permit. It does not if its spec lists the limit again,
  * because it then takes a permit of its own.
  */
-function inherits({ inherited, limits = [] }: SpecRecord, hold: HoldRecord): boolean {
+function isUsedByRetry({ inherited, limits = [] }: SpecRecord, hold: HoldRecord): boolean {
   const { name } = parsePermitKey(hold.permit) ?? {};
   return Boolean(hold.inherited && inherited) && !limits.some((limit) => limit.name === name);
 }
@@ -161,7 +167,7 @@ async function hasNodes(store: Store): Promise<boolean> {
  * Whether the task's end stops the `ctx.map` to which it belongs, and its workflow has yet to
  * cancel tasks of that map which have not started.
  */
-async function stopsSiblings(
+async function isStoppingMap(
   store: Store,
   { id, parent }: PermitOwner["spec"],
   end: StateRecord | undefined,

@@ -1,12 +1,11 @@
 /**
  * The stored settings of limits as a `PermitCache` knows them, each with the revision of its last
- * change. That cache decides which permits (the slots of a limit) a worker may take for its tasks.
+ * change.
  *
- * The revision matters because any change, even removing the settings, may lower a limit. Permits
- * above the new number may still be held, so the cache issues no permit of that limit until it has
- * seen all permits up to that revision. It need not wait long: each change also writes a heartbeat
- * key among the permits (`limit-settings.ts`), so the watch of the permits reaches the revision at
- * once.
+ * Any change, even removing the settings, may lower a limit. Permits above the new number may still
+ * be held, so the cache issues none of that limit until it has seen all permits up to that
+ * revision. That is soon, because each change also writes a heartbeat among the permits
+ * (`limit-settings.ts`).
  */
 
 import { type Guard, keyUnchanged } from "../../store/part.ts";
@@ -17,8 +16,7 @@ import { readOr } from "../../task/read/task-reader.ts";
 import { decodeLimit } from "../../task/records/decode-limit.ts";
 import type { LimitSettings } from "../../task/records/limit-record.ts";
 
-/** The settings of one limit. */
-export interface SettingsSeen {
+interface CachedSettings {
   readonly record: LimitSettings | undefined;
   /** They have not changed after this revision; `Infinity` while that is unknown. */
   readonly revision: Revision;
@@ -28,12 +26,9 @@ export interface SettingsSeen {
 
 /** Records the settings of limits, and when they changed. */
 export class KnownSettings {
-  readonly #settings = new Map<string, SettingsSeen>();
+  readonly #settings = new Map<string, CachedSettings>();
   #newest: Revision = 0;
-  /**
-   * For a limit that the last `reset` did not list: if it ever had settings, they were removed by
-   * this revision.
-   */
+  /** If a limit that the last `reset` did not list ever had settings, they were gone by then. */
   #removedBy: Revision = 0;
 
   /** The revision of the latest known change of any limit. */
@@ -42,24 +37,25 @@ export class KnownSettings {
   }
 
   /** The settings of a limit, which may have none. */
-  of(name: string): SettingsSeen {
+  of(name: string): CachedSettings {
     return this.#settings.get(name) ?? this.set(name, undefined, this.#removedBy);
   }
 
   /** Records the settings of a limit as changed at `revision`; `undefined` if it has none. */
-  set(name: string, entry: Entry | undefined, revision: Revision): SettingsSeen {
+  set(name: string, entry: Entry | undefined, revision: Revision): CachedSettings {
     const record = entry && readOr(entry, decodeLimit);
     if (Number.isFinite(revision)) this.#newest = Math.max(this.#newest, revision);
-    const seen = { record, revision, guard: keyUnchanged(limitKey(name), entry?.modRevision ?? 0) };
-    this.#settings.set(name, seen);
-    return seen;
+    const guard = keyUnchanged(limitKey(name), entry?.modRevision ?? 0);
+    const settings = { record, revision, guard };
+    this.#settings.set(name, settings);
+    return settings;
   }
 
   /**
    * Records that a read at revision `readAt` or later found no settings. If some were known from
    * before that read, they were removed at an unknown revision, which is recorded as `Infinity`.
    */
-  missing(name: string, readAt: Revision): void {
+  noteAbsent(name: string, readAt: Revision): void {
     const { guard, revision } = this.of(name);
     // The guard is of the kind "unchanged" only if the settings had an entry.
     const wereThere = guard.is === "unchanged" && revision <= readAt;

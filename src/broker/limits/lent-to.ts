@@ -1,8 +1,6 @@
 /**
- * A running task normally holds a permit of each of its limits, and the permit's record names the
- * task. To save writes, a worker may instead hold permits itself, and lend them to one task after
- * another. Such a permit names only the worker. This file finds the tasks behind those permits, so
- * that the view of a limit can show them.
+ * A permit normally names the task that holds it. To save writes, a worker may instead hold permits
+ * itself, and lend them to one task after another. This file finds the tasks behind such permits.
  */
 
 import { readBounded } from "../../store/bounded-reads.ts";
@@ -12,8 +10,7 @@ import { listRunning } from "../../task/read/running-view.ts";
 import { readRecords } from "../../task/read/task-reader.ts";
 import type { LimitRecord, PermitRecord } from "../../task/records/limit-record.ts";
 
-/** A task that runs on a permit of its worker. */
-export interface LentTask {
+interface LentTask {
   /** Key of its limit; `""` without one. */
   readonly key: string;
   readonly id: string;
@@ -35,13 +32,13 @@ export async function lentTo(
       const { task, state } = await readRecords(store, id);
       const limit = task?.spec.limits?.find((each) => each.name === name);
       const runs = state?.state === "running" && state.worker === worker;
-      return limit && runs && !hasOwn(limit, state.permits) ? [{ key: limit.key ?? "", id }] : [];
+      const isLent = limit && runs && !hasOwnPermit(limit, state.permits);
+      return isLent ? [{ key: limit.key ?? "", id }] : [];
     });
   });
   return found.flat(2);
 }
 
-/** Whether one of a task's own permits is for this limit and key (their "semaphore"). */
-function hasOwn(limit: LimitRecord, permits: readonly string[] = []): boolean {
+function hasOwnPermit(limit: LimitRecord, permits: readonly string[] = []): boolean {
   return permits.some((key) => parsePermitKey(key)?.semaphore === semaphoreOf(limit));
 }

@@ -48,19 +48,18 @@ export async function readLimit(store: Store, name: string): Promise<StoredLimit
  * Changes the settings of a limit: `change` returns the new ones, or `undefined` to remove them. If
  * another process writes first, `change` is called again with the newer settings.
  *
- * @throws what `change` throws, ChangedSinceError (`CHANGED_SINCE`) when the settings have changed
- *   since they were `seen`.
+ * @throws what `change` throws, and ChangedSinceError (`CHANGED_SINCE`) for an old `ifRevision`.
  */
 export function changeLimit(
   store: Store,
   name: string,
   change: (before: LimitSettings | undefined) => LimitSettings | undefined,
-  seen: IfRevision = {},
+  options: IfRevision = {},
 ): Promise<LimitChange> {
   const key = limitKey(name);
   const attempt = async () => {
     const { settings, revision } = await readLimit(store, name);
-    requireUnchanged(seen, `Limit ${name}`, revision, "it has had its current settings");
+    requireUnchanged(options, `Limit ${name}`, revision, "it has had its current settings");
     const changed = change(settings);
     const next = changed && withoutEmpty(changed);
     if (JSON.stringify(next) === JSON.stringify(settings)) {

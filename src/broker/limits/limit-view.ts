@@ -2,12 +2,9 @@
  * Builds the views of limits that `app.limits.list` and `get` return: their settings, who holds
  * their permits, and how many tasks wait. All reads are bounded, so some numbers are lower bounds.
  *
- * A limit may count separately for each "key", such as a customer; internally "" stands for no key.
- * Each task that counts against a limit has a permit in the store. The permit of a rate limit
- * (`starts`) has a start time, and counts for one period. A budget, which is a rate limit with
- * costs, has a record of costs in place of permits. Waiting tasks with the same limits and keys
- * form a "subqueue", and a `SubqueueKind` is all subqueues of one queue whose limits have the same
- * names.
+ * A limit may count separately for each key, such as a customer. Each task that counts against it
+ * has a permit in the store. The permit of a rate limit (`starts`) has a start time, and counts for
+ * one period. A budget, which is a rate limit with costs, has a record of costs instead.
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { PageReader } from "../../store/page-reader.ts";
@@ -37,8 +34,8 @@ import {
 } from "../../task/records/limit-record.ts";
 import { capacityTimes, readBudgets } from "./budget-view.ts";
 import { lentTo } from "./lent-to.ts";
-import { readLimit, type StoredLimit } from "./limit-settings.ts";
-import { type SubqueueKind, sampleKinds, subqueueKinds } from "./subqueue-sample.ts";
+import { readLimit } from "./limit-settings.ts";
+import { listSubqueueSets, sampleSets, setsWithLimit } from "./subqueue-sample.ts";
 
 export { numberText } from "../../task/define/limit-options.ts";
 export { nodePermitText } from "../../task/nodes/node-permits.ts";
@@ -121,9 +118,9 @@ export async function viewLimits(
     const settings = readOr(entry, decodeLimit);
     if (!settings) return [];
     const name = nameOfKey(entry.key);
-    const used = await usedOf(store, name, settings, now);
-    const stored = { settings, revision: entry.modRevision };
-    return [viewOf(name, stored, now, { ...used, waiting: waiting.get(name) ?? 0 })];
+    const usage = await readUsage(store, name, settings, now);
+    const counts = { ...usage, waiting: waiting.get(name) ?? 0, revision: entry.modRevision };
+    return [summaryOf(name, settings, now, counts)];
   });
   const last = page.more ? page.entries.at(-1) : undefined;
   return { items: views.flat(), cursor: last && nameOfKey(last.key), revision: page.revision };
@@ -136,7 +133,28 @@ export async function viewLimit(
   now: number,
 ): Promise<LimitDetail | undefined> {
   const { settings, revision } = await readLimit(store, name);
-  return settings && viewDetail(store, name, { settings, revision }, now);
+  if (!settings) return undefined;
+  const { permits, complete: hasAllPermits } = await readPermits(store, name, settings, now);
+  const waiting = await readWaitingByKey(store, name);
+  const holders = await readHolders(store, name, permits);
+  const budgets = settings.budget && (await readBudgets(store, name, settings, now));
+  for (const [key, { used }] of budgets?.byKey ?? []) {
+    if (used > 0) holders.set(key, { used, tasks: [] });
+  }
+  const ofPermits = hasAllPermits ? { used: permits.length, usedExact: true } : undefined;
+  const { used, usedExact } = budgets || ofPermits || (await readUsage(store, name, settings, now));
+  const counts = { used, usedExact, waiting: waiting.total, revision };
+  const view = summaryOf(name, settings, now, counts);
+  const perKey = keyViews(settings, view.paused, holders, waiting.byKey);
+  const mayBeAtNodes = !hasAllPermits || permits.some(isHeldForNode);
+  const nodePermits = mayBeAtNodes ? await listNodePermits(store) : [];
+  const nodes = nodePermits.filter(({ limit }) => limit === name);
+  return {
+    ...view,
+    ...(nodes.length > 0 && { nodes: nodes.slice(0, KEYS_MAX) }),
+    perKey: perKey.slice(0, KEYS_MAX),
+    moreKeys: perKey.length > KEYS_MAX || !hasAllPermits || !usedExact || !waiting.complete,
+  };
 }
 
 /**
@@ -146,110 +164,79 @@ export async function viewLimit(
 export async function nextCapacityAt(store: Store, now: number): Promise<number | undefined> {
   const times = await mapConcurrent([...(await countWaiting(store)).keys()], async (name) => {
     const { settings } = await readLimit(store, name);
-    const budgets =
-      !settings || settings.budget
-        ? capacityTimes(await readBudgets(store, name, settings, now))
-        : [];
+    // Without settings, tasks follow their own limit, which may be a budget.
+    const mayBeBudget = !settings || settings.budget;
+    const budgets = mayBeBudget ? capacityTimes(await readBudgets(store, name, settings, now)) : [];
     if (!settings) return budgets;
-    const { permits } = await permitsOf(store, name, settings, now);
-    const starts = permits.map(({ key, at, perMs = 0 }) => {
-      const number = numberFor(settings, key);
-      return at === undefined ? undefined : at + (number.perMs ?? perMs);
-    });
-    const pauses = Object.values(settings.paused ?? {}).map(({ until }) => until);
-    return [...starts, ...budgets, ...pauses].filter(
-      (at) => at !== undefined && at > now,
-    ) as number[];
+    const { permits } = await readPermits(store, name, settings, now);
+    const starts = permits.flatMap(({ key, at, perMs = 0 }) =>
+      at === undefined ? [] : at + (numberFor(settings, key).perMs ?? perMs),
+    );
+    const pauses = Object.values(settings.paused ?? {}).flatMap(({ until }) => until ?? []);
+    return [...starts, ...budgets, ...pauses].filter((at) => at > now);
   });
   const all = times.flat();
   return all.length === 0 ? undefined : Math.min(...all);
 }
 
-/** Reads the usage and the waiting tasks of a limit, in total and for each key. */
-async function viewDetail(
-  store: Store,
-  name: string,
-  stored: StoredLimit & { readonly settings: LimitSettings },
-  now: number,
-): Promise<LimitDetail> {
-  const { settings } = stored;
-  const { keys = {} } = settings;
-  const { permits, complete } = await permitsOf(store, name, settings, now);
-  const kinds = (await subqueueKinds(store)).filter(({ names }) => names.split("+").includes(name));
-  const counts = await mapConcurrent(kinds, ({ queue, names }) =>
-    countIn(store, subqueuesOf(queue, names)),
-  );
-  const subqueues = await waitingByKey(store, name, kinds);
-  const holders = await holdersOf(store, name, permits);
-  const budgets = settings.budget && (await readBudgets(store, name, settings, now));
-  for (const [key, { used }] of budgets?.byKey ?? []) {
-    if (used > 0) holders.set(key, { used, tasks: [] });
-  }
-  // The total usage. If not all permits were read, `usedOf` counts them.
-  const count = budgets
-    ? { used: budgets.used, usedExact: budgets.usedExact }
-    : complete
-      ? { used: permits.length, usedExact: true }
-      : await usedOf(store, name, settings, now);
-  const waiting = counts.reduce((sum, each) => sum + each, 0);
-  const view = viewOf(name, stored, now, { ...count, waiting });
-  const paused = new Map(
-    view.paused.flatMap((pause) =>
-      pause.key ? [[storedLimitKey("key", pause.key), pause] as const] : [],
-    ),
-  );
-  const keysToShow = [holders, subqueues.waiting, paused].flatMap((each) => [...each.keys()]);
-  const perKey = [...new Set([...keysToShow, ...Object.keys(keys)])].map((key): LimitKeyView => {
+/** The keys that are in use, are paused, or have their own number; the busiest first. */
+function keyViews(
+  settings: LimitSettings,
+  pauses: readonly LimitPauseView[],
+  holders: ReadonlyMap<string, Holders>,
+  waiting: ReadonlyMap<string, number>,
+): LimitKeyView[] {
+  const paused = new Map<string, LimitPauseView>();
+  for (const pause of pauses) if (pause.key) paused.set(storedLimitKey("key", pause.key), pause);
+  const inUse = [...holders.keys(), ...waiting.keys(), ...paused.keys()];
+  const keys = new Set([...inUse, ...Object.keys(settings.keys ?? {})]);
+  const views = [...keys].map((key) => {
     const { count, perMs } = numberFor(settings, key);
     const { used, tasks } = holders.get(key) ?? { used: 0, tasks: [] };
     return {
-      key: key === "" ? undefined : keyText(key),
+      key: shownKey(key),
       count,
       ...(perMs !== undefined && { perMs }),
       paused: paused.get(key),
       used,
       tasks: tasks.toSorted().slice(0, TASKS_MAX),
-      waiting: subqueues.waiting.get(key) ?? 0,
+      waiting: waiting.get(key) ?? 0,
     };
   });
-  const busiestFirst = perKey.sort((a, b) => b.waiting - a.waiting || b.used - a.used);
-  // A permit that stays taken for a node has an empty `worker`.
-  const mayBeAtNodes = !complete || permits.some(({ worker }) => worker === "");
-  const nodes = mayBeAtNodes
-    ? (await listNodePermits(store)).filter(({ limit }) => limit === name)
-    : [];
-  return {
-    ...view,
-    ...(nodes.length > 0 && { nodes: nodes.slice(0, KEYS_MAX) }),
-    perKey: busiestFirst.slice(0, KEYS_MAX),
-    moreKeys:
-      busiestFirst.length > KEYS_MAX || !complete || !count.usedExact || !subqueues.complete,
-  };
+  return views.sort((a, b) => b.waiting - a.waiting || b.used - a.used);
 }
 
-/** Number of tasks that wait for each key of a limit, as far as its subqueues were read. */
-async function waitingByKey(
-  store: Store,
-  name: string,
-  kinds: readonly SubqueueKind[],
-): Promise<{ readonly waiting: ReadonlyMap<string, number>; readonly complete: boolean }> {
-  const { subqueues, complete } = await sampleKinds(store, kinds, true);
-  const waiting = new Map<string, number>();
-  await mapConcurrent(subqueues, async ({ range, heads, long }) => {
+/** A stored key as users write it. In the store, "" stands for no key. */
+function shownKey(storedKey: string): string | undefined {
+  return storedKey === "" ? undefined : keyText(storedKey);
+}
+
+function isHeldForNode({ worker }: PermitRecord): boolean {
+  return worker === "";
+}
+
+/** Counts the tasks that wait with a limit. `byKey` is `complete` if all subqueues were read. */
+async function readWaitingByKey(store: Store, name: string) {
+  const sets = await setsWithLimit(store, name);
+  const counts = await mapConcurrent(sets, ({ queue, names }) =>
+    countIn(store, subqueuesOf(queue, names)),
+  );
+  const { subqueues, complete } = await sampleSets(store, sets, { keysOnly: true });
+  const byKey = new Map<string, number>();
+  await mapConcurrent(subqueues, async ({ range, heads, hasMore }) => {
     const key = limitKeyIn(range.start, name);
     if (key === undefined) return;
-    // `heads` are the tasks that the sample has read; a `long` subqueue may have more.
-    const count = long ? await countIn(store, range) : heads.length;
-    waiting.set(key, (waiting.get(key) ?? 0) + count);
+    const count = hasMore ? await countIn(store, range) : heads.length;
+    byKey.set(key, (byKey.get(key) ?? 0) + count);
   });
-  return { waiting, complete };
+  return { total: counts.reduce((sum, count) => sum + count, 0), byKey, complete };
 }
 
-function viewOf(
+function summaryOf(
   limit: string,
-  { settings, revision }: StoredLimit & { readonly settings: LimitSettings },
+  settings: LimitSettings,
   now: number,
-  counts: Pick<LimitView, "used" | "usedExact" | "waiting">,
+  counts: Pick<LimitView, "used" | "usedExact" | "waiting" | "revision">,
 ): LimitView {
   const { kind, count, perMs, keyed = false, keys: stored = {}, paused = {} } = settings;
   const keys = Object.fromEntries(
@@ -258,7 +245,7 @@ function viewOf(
   const pauses = Object.entries(paused).flatMap(([key, { at, until, by, reason }]) => {
     if (until !== undefined && until <= now) return [];
     return {
-      key: key === "" ? undefined : keyText(key),
+      key: shownKey(key),
       at: new Date(at),
       until: until === undefined ? undefined : new Date(until),
       by,
@@ -266,23 +253,16 @@ function viewOf(
     };
   });
   const budget = settings.budget && { budget: settings.budget };
-  return { limit, kind, count, perMs, ...budget, keyed, keys, paused: pauses, ...counts, revision };
+  return { limit, kind, count, perMs, ...budget, keyed, keys, paused: pauses, ...counts };
 }
 
-type Used = Pick<LimitView, "used" | "usedExact">;
-
 /** How much of a limit is in use, over all keys. */
-async function usedOf(
-  store: Store,
-  name: string,
-  settings: LimitSettings,
-  now: number,
-): Promise<Used> {
+async function readUsage(store: Store, name: string, settings: LimitSettings, now: number) {
   if (settings.budget) {
     const { used, usedExact } = await readBudgets(store, name, settings, now);
     return { used, usedExact };
   }
-  const { permits, complete } = await permitsOf(store, name, settings, now);
+  const { permits, complete } = await readPermits(store, name, settings, now);
   // The store can count permits without reading them, but not those of a rate limit, some of which
   // have expired.
   if (complete || settings.kind === "starts") return { used: permits.length, usedExact: complete };
@@ -290,38 +270,33 @@ async function usedOf(
 }
 
 /** A permit, with the key of the limit to which it belongs. */
-type PermitSeen = PermitRecord & { readonly key: string };
+type KeyedPermit = PermitRecord & { readonly key: string };
 
-/** The number of permits in use and the tasks that hold them, by key. */
-async function holdersOf(
-  store: Store,
-  name: string,
-  permits: readonly PermitSeen[],
-): Promise<Map<string, { readonly used: number; readonly tasks: readonly string[] }>> {
-  const holders = new Map<string, { used: number; readonly tasks: string[] }>();
-  const holdersOfKey = (key: string) => {
-    const known = holders.get(key) ?? { used: 0, tasks: [] };
-    holders.set(key, known);
-    return known;
+/** The number of a key's permits that are in use, and the tasks that hold them. */
+type Holders = { used: number; readonly tasks: string[] };
+
+async function readHolders(store: Store, name: string, permits: readonly KeyedPermit[]) {
+  const byKey = new Map<string, Holders>();
+  const holdersOf = (key: string) => {
+    const holders = byKey.get(key) ?? { used: 0, tasks: [] };
+    byKey.set(key, holders);
+    return holders;
   };
-  for (const { key } of permits) holdersOfKey(key).used += 1;
+  for (const { key } of permits) holdersOf(key).used += 1;
   // A permit that a worker lends to its tasks has no `id`; `lentTo` finds those tasks.
   for (const { key, id } of [...permits, ...(await lentTo(store, name, permits))]) {
-    if (id !== undefined) holdersOfKey(key).tasks.push(id);
+    if (id !== undefined) holdersOf(key).tasks.push(id);
   }
-  return holders;
+  return byKey;
 }
 
 /** The permits that count now, out of the first 1,000. */
-async function permitsOf(
+async function readPermits(
   store: Store,
   name: string,
   { kind, budget, perMs: perMsNow }: LimitSettings,
   now: number,
-): Promise<{
-  readonly permits: readonly PermitSeen[];
-  readonly complete: boolean;
-}> {
+): Promise<{ readonly permits: readonly KeyedPermit[]; readonly complete: boolean }> {
   const range = permitRange({ name });
   const { entries, more } = await new PageReader(store).range(range, { limit: PERMITS_MAX });
   const permits = entries.flatMap((entry) => {
@@ -340,7 +315,7 @@ async function permitsOf(
 /** Number of waiting tasks that have each limit, by its name. */
 async function countWaiting(store: Store): Promise<Map<string, number>> {
   const counts = new Map<string, number>();
-  await mapConcurrent(await subqueueKinds(store), async ({ queue, names }) => {
+  await mapConcurrent(await listSubqueueSets(store), async ({ queue, names }) => {
     const count = await countIn(store, subqueuesOf(queue, names));
     for (const name of names.split("+")) counts.set(name, (counts.get(name) ?? 0) + count);
   });

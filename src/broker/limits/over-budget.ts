@@ -1,10 +1,7 @@
 /**
- * Detects that a waiting task can never start, because it costs more than its whole budget. A
- * budget is a rate limit in which each start has a cost. An enqueue refuses such a task, but the
- * budget may be lowered afterwards.
- *
- * The live feeds that report a task's status to browsers use this. The budget can change while the
- * task does not, so a feed checks an affected task again periodically.
+ * Detects that a waiting task can never start, because it costs more than its whole budget (a rate
+ * limit with costs). An enqueue refuses such a task, but the budget may be lowered afterwards. So
+ * the live feeds that report a task's status to browsers check an affected task periodically.
  */
 import { Wakeup } from "../../base/async/wakeup.ts";
 import { systemClock } from "../../base/time/clock.ts";
@@ -93,8 +90,7 @@ export async function* withFits(
       next = await nextState;
     }
   } finally {
-    // Not awaited, because a generator's `return` waits for its pending `next`, which may take
-    // long.
+    // Not awaited, because a generator's `return` waits for its pending `next`.
     source.return?.().catch(() => {});
   }
 }

@@ -11,9 +11,12 @@ export function pauseOf(
 ): LimitPause | undefined {
   const { paused } = settings ?? {};
   if (!paused) return undefined;
-  const inForce = [paused[""], Object.hasOwn(paused, key) ? paused[key] : undefined].filter(
-    (pause) => pause !== undefined && (pause.until ?? Number.POSITIVE_INFINITY) > now,
-  ) as LimitPause[];
-  const until = (pause: LimitPause) => pause.until ?? Number.POSITIVE_INFINITY;
-  return inForce.sort((a, b) => until(b) - until(a))[0];
+  const pauses = [paused[""], Object.hasOwn(paused, key) ? paused[key] : undefined];
+  const inForce = pauses.filter((pause) => pause && endOfPause(pause) > now) as LimitPause[];
+  return inForce.sort((a, b) => endOfPause(b) - endOfPause(a))[0];
+}
+
+/** When a pause ends; `Infinity` if it lasts until the limit is resumed. */
+export function endOfPause({ until }: LimitPause): number {
+  return until ?? Number.POSITIVE_INFINITY;
 }

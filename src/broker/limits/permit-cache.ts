@@ -3,20 +3,17 @@
  * possibly stale copy of the limits' settings and permits, and does no I/O.
  *
  * A limit of three has the permits 0, 1 and 2 for each of its keys, such as each customer. The
- * permits of one limit and key are a "semaphore", named `{limit}/{key}`. A permit is an entry in
- * the store. A task gets it in the commit by which a worker takes the task (the "take"), on the
- * condition (a "guard") that the permit is free. So there is never a fourth: if this cache is out
- * of date, the take is refused. How long a permit counts depends on the limit's kind:
+ * permits of one limit and key are a "semaphore", named `{limit}/{key}`. A task's take writes its
+ * permit to the store, with a guard that the permit is free. So there is never a fourth: if this
+ * cache is out of date, the take is refused. How long a permit counts depends on the limit's kind:
  *
  * - `running` and `unfinished`: until the commit by which its task stops running, or ends.
  * - `starts`, a rate limit: for one period from the start time stored in it. Then it is reused.
  * - `ready` needs no permit. Nor does a budget, a rate limit with costs: its costs are reserved
  *   here, and charged before the take (`budget.ts`).
  *
- * The owner feeds the cache with what it reads and watches (`set`, `taken`, `freed`, `seen`). For
- * each take it calls `reserve`, commits, and calls `settle`. A reservation lasts until then, even
- * if another worker gets the permit and frees it meanwhile. Otherwise the next task would get the
- * permit, and overtake the one whose take is refused.
+ * The owner feeds the cache with what it reads and watches. For each take it calls `reserve`,
+ * commits, and calls `settle`. `PermitStatus` describes what happens to a permit meanwhile.
  *
  * There are four special cases:
  *
@@ -43,12 +40,12 @@ import { decodePermit, isForStart, isGivenBack } from "../../task/records/decode
 import { type LimitNumber, type LimitRecord, numberFor } from "../../task/records/limit-record.ts";
 import { BudgetCache, type BudgetLimit, isBudget } from "./budget-cache.ts";
 import { KnownSettings } from "./known-settings.ts";
-import { pauseOf } from "./pauses.ts";
+import { endOfPause, pauseOf } from "./pauses.ts";
 import { type HeldPermit, Semaphore } from "./semaphore.ts";
 import type { StartCosts } from "./start-costs.ts";
 
 /** No permit is issued while more than this many are held above a lowered limit. */
-const ABOVE_MAX = 8;
+const ABOVE_LIMIT_MAX = 8;
 /** Below this limit, workers keep no spare permits, so users can see which task holds each. */
 const LENT_COUNT_MIN = 16;
 /** Workers take spare permits below `QUIET_SHARE` usage, and keep none above `CROWDED_SHARE`. */
@@ -113,6 +110,16 @@ export interface PermitLack {
   readonly budget?: BudgetLimit;
 }
 
+/** How a task gets past one of its limits. */
+interface Choice {
+  readonly limit: LimitRecord;
+  /** The permit to take, or `"spare"` for one that the worker lends. Absent if none is needed. */
+  readonly number?: number | "spare";
+  readonly perMs?: number | undefined;
+  /** After a limit was lowered: guards that the blocked permits are still free. */
+  readonly blockedGuards?: readonly Guard[];
+}
+
 const NO_GUARDS: Guard[] = [];
 
 /** Records which permits are held, and reserves free ones for takes. */
@@ -125,19 +132,16 @@ export class PermitCache {
   /** Offset of the search for a free permit. Workers use different ones to avoid collisions. */
   readonly #searchOffset: number;
   /** The cache has all permits up to this revision. */
-  #permitsSeen: Revision = 0;
+  #permitsKnownAt: Revision = 0;
   /** Shared by every semaphore without held permits. */
   readonly #emptySemaphore: Semaphore;
 
-  constructor(from = 0) {
-    this.#searchOffset = from;
-    this.#emptySemaphore = new Semaphore(from);
+  constructor(searchOffset = 0) {
+    this.#searchOffset = searchOffset;
+    this.#emptySemaphore = new Semaphore(searchOffset);
   }
 
-  /**
-   * Records the settings of a limit as changed at `revision`; `undefined` if it has none. Removing
-   * settings is a change like any other: it may lower the number.
-   */
+  /** Records the settings of a limit as changed at `revision`; `undefined` if they were removed. */
   set(name: string, entry: Entry | undefined, revision: Revision = entry?.modRevision ?? 0): void {
     this.#settings.set(name, entry, revision);
   }
@@ -147,7 +151,7 @@ export class PermitCache {
    * removed, so if the cache had some, it issues no permit until `set` or `resetLimits` tells that.
    */
   missing(name: string, readAt: Revision): void {
-    this.#settings.missing(name, readAt);
+    this.#settings.noteAbsent(name, readAt);
   }
 
   /**
@@ -156,8 +160,8 @@ export class PermitCache {
    * issued until those above its new number are known.
    */
   seen(revision: Revision): boolean {
-    const before = this.#permitsSeen;
-    this.#permitsSeen = Math.max(before, revision);
+    const before = this.#permitsKnownAt;
+    this.#permitsKnownAt = Math.max(before, revision);
     return this.#settings.newest > before;
   }
 
@@ -170,23 +174,16 @@ export class PermitCache {
     if (budget !== undefined) this.budgets.note(budget, { key, value }, modRevision);
     const { semaphore, number = 0 } = parsePermitKey(key) ?? {};
     if (semaphore === undefined) return undefined;
-    const before = this.#semaphores.get(semaphore)?.held.get(number);
-    const preempt = isGivenBack(value);
-    // An entry that is no newer than the known one is ignored. The exception: after its own take, a
-    // worker may know the permit's revision, but not yet that it is preemptible.
-    const addsPreempt = before?.revision === modRevision && preempt && !before.preempt;
-    if (before && !before.reserved && before.revision >= modRevision && !addsPreempt)
-      return semaphore;
+    const before = this.#permitsOf(semaphore).held.get(number);
+    const isPreemptible = isGivenBack(value);
+    const isKnown = before && before.status !== "reserved" && before.revision >= modRevision;
+    // After its own take, a worker may know the permit's revision, but not yet this flag.
+    const addsFlag = before?.revision === modRevision && isPreemptible && !before.isPreemptible;
+    if (isKnown && !addsFlag) return semaphore;
     // Only the permit of a rate limit has a start time. Any other counts until it is deleted.
-    const { at } = (isForStart(value) && readOr({ key, value }, decodePermit)) || {};
-    // `contested`: the store has issued the permit while it is reserved here.
-    const contested = before?.reserved ?? before?.contested;
-    const held = {
-      revision: modRevision,
-      ...(at !== undefined && { at }),
-      ...(contested && { contested }),
-    };
-    this.#hold(semaphore, number, preempt ? { ...held, preempt } : held);
+    const at = isForStart(value) ? readOr({ key, value }, decodePermit)?.at : undefined;
+    const status = !before || before.status === "issued" ? "issued" : "contested";
+    this.#setPermit(semaphore, number, { status, revision: modRevision, at, isPreemptible });
     return semaphore;
   }
 
@@ -208,31 +205,31 @@ export class PermitCache {
     if (!record || record.kind === limit.kind || record.kind === "starts") return limit;
     if (record.kind === "ready") return { ...limit, kind: "ready" };
     // The stored kind is `running` or `unfinished`, and the task has another.
-    const { perMs: _over, ...own } = limit;
+    const { perMs: _period, ...rest } = limit;
     const { count } = numberFor(record, limit.key);
-    return { ...own, kind: limit.kind === "unfinished" ? "unfinished" : "running", count };
+    return { ...rest, kind: limit.kind === "unfinished" ? "unfinished" : "running", count };
   }
 
   /** What a limit has available for regular tasks, which may also preempt idle ones. */
-  supply(given: LimitRecord, now: number): Supply {
-    const limit = this.inForce(given);
+  supply(ofTask: LimitRecord, now: number): Supply {
+    const limit = this.inForce(ofTask);
     const { record, revision } = this.#settings.of(limit.name);
-    const isShut = pauseOf(record, limit.key, now) || revision > this.#permitsSeen;
-    if (isShut) return { free: Number.NEGATIVE_INFINITY, givenBack: [] };
+    const isClosed = pauseOf(record, limit.key, now) || revision > this.#permitsKnownAt;
+    if (isClosed) return { free: Number.NEGATIVE_INFINITY, givenBack: [] };
     if (limit.kind === "ready") return { free: Number.POSITIVE_INFINITY, givenBack: [] };
-    if (isBudget(limit)) return { free: this.#fitting(limit, now), givenBack: [] };
+    if (isBudget(limit)) return { free: this.#tasksThatFit(limit, now), givenBack: [] };
     const semaphore = semaphoreOf(limit);
     const { count, perMs } = this.numberOf(limit);
-    const permits = this.#semaphores.get(semaphore) ?? this.#emptySemaphore;
-    const givenBack = permits.preemptible === 0 ? [] : [...permits.held].filter(isPreemptible);
+    const permits = this.#permitsOf(semaphore);
+    const candidates = permits.preemptible === 0 ? [] : [...permits.held];
     const free = count - permits.count(0, perMs, now);
     // After the limit was lowered, the permits from `usable` on are blocked or above the limit.
     const usable = count - permits.count(count, perMs, now);
     const isBlocked = free > 0 && permits.holdsBlocked(count, perMs, now);
     return {
       free: isBlocked ? 0 : free,
-      givenBack: givenBack
-        .filter(([number]) => !isBlocked || number >= usable)
+      givenBack: candidates
+        .filter(([number, { isPreemptible }]) => isPreemptible && (!isBlocked || number >= usable))
         .sort(([, a], [, b]) => b.revision - a.revision)
         .map(([number, { revision }]) => ({ key: permitKey(semaphore, number), revision })),
     };
@@ -242,7 +239,7 @@ export class PermitCache {
   freed(key: string, revision: Revision): string | undefined {
     const { semaphore, number = 0 } = parsePermitKey(key) ?? {};
     if (semaphore === undefined) return undefined;
-    const held = this.#semaphores.get(semaphore)?.held.get(number);
+    const held = this.#permitsOf(semaphore).held.get(number);
     if (held && held.revision < revision) this.#noteAbsent(semaphore, number, held);
     return semaphore;
   }
@@ -252,7 +249,7 @@ export class PermitCache {
     this.#settings.reset(entries, removedBy);
   }
 
-  /** Replaces all held permits; reservations stay. */
+  /** Replaces all issued permits; reservations stay. */
   resetPermits(entries: readonly Entry[]): void {
     for (const [semaphore, { held }] of [...this.#semaphores]) {
       for (const [number, permit] of [...held]) this.#noteAbsent(semaphore, number, permit);
@@ -273,28 +270,23 @@ export class PermitCache {
     return limits.map((limit) => this.inForce(limit)).filter(isBudget);
   }
 
-  /** Whether a limit is paused for its key. */
   isPaused({ name, key }: LimitRecord, now: number): boolean {
     return pauseOf(this.#settings.of(name).record, key, now) !== undefined;
   }
 
   /** Whether a task costs more than the whole of this budget. */
-  isOverBudget(given: LimitRecord): boolean {
-    const limit = this.inForce(given);
+  isOverBudget(ofTask: LimitRecord): boolean {
+    const limit = this.inForce(ofTask);
     return isBudget(limit) && limit.cost > this.numberOf(limit).count;
   }
 
-  /** How many tasks of this cost fit into a budget now. */
-  #fitting(limit: BudgetLimit, now: number): number {
+  #tasksThatFit(limit: BudgetLimit, now: number): number {
     const { rate, used } = this.budgets.expected(limit, now);
     if (used > rate.count) return 0;
     return limit.cost === 0 ? rate.count : Math.floor((rate.count - used) / limit.cost);
   }
 
-  /**
-   * The first semaphore that keeps a task with these limits from starting; `undefined` if it can
-   * start.
-   */
+  /** The first semaphore that keeps a task with these limits from starting, if any. */
   obstacle(limits: readonly LimitRecord[], now: number, lender?: Lender): PermitLack | undefined {
     // A full budget is reported only if no other limit is full. The budget then keeps capacity for
     // the task, which is pointless if the task could not use it.
@@ -310,12 +302,12 @@ export class PermitCache {
 
   /** About how many more tasks with these limits could start now. */
   available(limits: readonly LimitRecord[], now: number): number {
-    const counts = limits.map((given) => {
-      const limit = this.inForce(given);
+    const counts = limits.map((ofTask) => {
+      const limit = this.inForce(ofTask);
       if (limit.kind === "ready") return Number.POSITIVE_INFINITY;
-      if (isBudget(limit)) return this.#fitting(limit, now);
+      if (isBudget(limit)) return this.#tasksThatFit(limit, now);
       const { count, perMs } = this.numberOf(limit);
-      return count - (this.#semaphores.get(semaphoreOf(limit))?.count(0, perMs, now) ?? 0);
+      return count - this.#permitsOf(semaphoreOf(limit)).count(0, perMs, now);
     });
     return Math.max(0, Math.min(...counts));
   }
@@ -340,8 +332,8 @@ export class PermitCache {
     const wanted: PermitWanted[] = [];
     const lent: LentPermit[] = [];
     let startBy: number | undefined;
-    for (const { limit, number, revision, perMs, above } of choices) {
-      guards.push(this.#settings.of(limit.name).guard, ...above);
+    for (const { limit, number, perMs, blockedGuards = NO_GUARDS } of choices) {
+      guards.push(this.#settings.of(limit.name).guard, ...blockedGuards);
       const semaphore = semaphoreOf(limit);
       if (isBudget(limit)) this.budgets.reserve(semaphore, limit.cost);
       const spare = number === "spare" && lender?.take(semaphore, this.numberOf(limit).count);
@@ -350,13 +342,14 @@ export class PermitCache {
       if (perMs !== undefined) startBy = now + marginMs;
       const startRecord = perMs === undefined ? undefined : { at: now + marginMs, perMs };
       const key = permitKey(semaphore, number);
-      const lentFor = lender && this.#isQuiet(limit) ? limit : undefined;
+      const revision = this.#permitsOf(semaphore).revisionOf(number);
+      const lentFor = lender && this.#shouldTakeSpares(limit) ? limit : undefined;
       wanted.push({ key, revision, semaphore, number, kind: limit.kind, lentFor, startRecord });
     }
     for (const { semaphore, number, revision, startRecord } of wanted) {
-      const { at: past = 0 } = this.#semaphores.get(semaphore)?.held.get(number) ?? {};
-      const held = { revision, reserved: true, past } as const;
-      this.#hold(semaphore, number, startRecord ? { ...held, at: startRecord.at } : held);
+      const replacedAt = this.#permitsOf(semaphore).held.get(number)?.at;
+      const at = startRecord?.at;
+      this.#setPermit(semaphore, number, { status: "reserved", revision, at, replacedAt });
     }
     return startBy === undefined ? { guards, wanted, lent } : { guards, wanted, lent, startBy };
   }
@@ -366,8 +359,8 @@ export class PermitCache {
    * is ending. That task has held the permit `key` since `revision`. No reservation is needed,
    * because the permit stays held. `undefined` if the permit cannot be passed on.
    */
-  passed(given: LimitRecord, key: string, revision: Revision, now: number): Permits | undefined {
-    const limit = this.inForce(given);
+  passed(ofTask: LimitRecord, key: string, revision: Revision, now: number): Permits | undefined {
+    const limit = this.inForce(ofTask);
     const semaphore = semaphoreOf(limit);
     const isSingle = limit.kind === "running" && this.numberOf(limit).count === 1;
     // `free` is 0 if just this permit is held. It is negative during a pause, and while permits
@@ -380,18 +373,15 @@ export class PermitCache {
 
   /** Whether a limit of running tasks is so full that workers must not keep spare permits. */
   isCrowded(limit: LimitRecord): boolean {
-    const permits = this.#semaphores.get(semaphoreOf(limit)) ?? this.#emptySemaphore;
+    const permits = this.#permitsOf(semaphoreOf(limit));
     return permits.running > this.numberOf(limit).count * CROWDED_SHARE;
   }
 
-  /**
-   * Whether to take spare permits: the limit is large and mostly free, and another take is in
-   * flight.
-   */
-  #isQuiet(limit: LimitRecord): boolean {
+  /** True if the limit is large and mostly free, and another take is in flight. */
+  #shouldTakeSpares(limit: LimitRecord): boolean {
     const { count } = this.numberOf(limit);
     if (limit.kind !== "running" || count < LENT_COUNT_MIN) return false;
-    const { reserved, running } = this.#semaphores.get(semaphoreOf(limit)) ?? this.#emptySemaphore;
+    const { reserved, running } = this.#permitsOf(semaphoreOf(limit));
     return reserved > 0 && running < count * QUIET_SHARE;
   }
 
@@ -402,61 +392,64 @@ export class PermitCache {
   settle({ wanted }: Permits, revision?: Revision): boolean {
     let hasFreed = false;
     for (const { semaphore, number, startRecord } of wanted) {
-      const held = this.#semaphores.get(semaphore)?.held.get(number);
-      if (held?.contested) {
-        const { contested: _ended, ...issued } = held;
-        this.#hold(semaphore, number, issued);
+      const held = this.#permitsOf(semaphore).held.get(number);
+      if (held?.status === "contested") {
+        this.#setPermit(semaphore, number, { ...held, status: "issued" });
       }
-      if (!held?.reserved) continue;
+      if (held?.status !== "reserved") continue;
       hasFreed ||= revision === undefined;
       if (revision !== undefined) {
-        const taken = startRecord ? { revision, at: startRecord.at } : { revision };
-        this.#hold(semaphore, number, taken);
+        this.#setPermit(semaphore, number, { status: "issued", revision, at: startRecord?.at });
       } else if (held.revision === 0) this.#drop(semaphore, number);
-      // The reservation was to reuse an expired permit of a rate limit. Restore its start time,
-      // which may count again if the period has grown.
-      else this.#hold(semaphore, number, { revision: held.revision, at: held.past ?? 0 });
+      else {
+        // The take was to reuse an expired start, which may count again if the period has grown.
+        const at = held.replacedAt ?? 0;
+        this.#setPermit(semaphore, number, { status: "issued", revision: held.revision, at });
+      }
     }
     return hasFreed;
   }
 
   /** Chooses a permit of one limit without reserving it, or says until when there is none. */
-  #choose(given: LimitRecord, now: number, lender?: Lender): Choice | PermitLack {
-    const limit = this.inForce(given);
+  #choose(ofTask: LimitRecord, now: number, lender?: Lender): Choice | PermitLack {
+    const limit = this.inForce(ofTask);
     const semaphore = semaphoreOf(limit);
     const { record, revision } = this.#settings.of(limit.name);
     const paused = pauseOf(record, limit.key, now);
-    if (paused) return { semaphore, until: paused.until ?? Number.POSITIVE_INFINITY };
-    if (limit.kind === "ready") return { limit, revision: 0, above: [] };
+    if (paused) return { semaphore, until: endOfPause(paused) };
+    if (limit.kind === "ready") return { limit };
     if (isBudget(limit)) {
       const until = this.budgets.expected(limit, now).fitsAt(limit.cost);
-      return until > now ? { semaphore, until, budget: limit } : { limit, revision: 0, above: [] };
+      return until > now ? { semaphore, until, budget: limit } : { limit };
     }
     // The settings have changed, and the permits up to that change are not known yet.
-    if (revision > this.#permitsSeen) {
-      return { semaphore, until: Number.POSITIVE_INFINITY };
-    }
+    if (revision > this.#permitsKnownAt) return { semaphore, until: Number.POSITIVE_INFINITY };
     const { count, perMs } = this.numberOf(limit);
-    const permits = this.#semaphores.get(semaphore) ?? this.#emptySemaphore;
-    // The number of permits that are held above the limit, because it was lowered.
-    const above = permits.count(count, perMs, now);
-    if (above === 0 && limit.kind === "running" && lender?.has(semaphore, count)) {
-      return { limit, number: "spare", revision: 0, above: NO_GUARDS };
+    const permits = this.#permitsOf(semaphore);
+    // Permits are held above the limit only after it was lowered.
+    const aboveLimit = permits.count(count, perMs, now);
+    if (aboveLimit === 0 && limit.kind === "running" && lender?.has(semaphore, count)) {
+      return { limit, number: "spare" };
     }
-    if (above > ABOVE_MAX || permits.count(0, perMs, now) >= count)
-      return lackOf(semaphore, permits, perMs);
-    if (permits.holdsBlocked(count, perMs, now)) return lackOf(semaphore, permits, perMs);
-    const usable = count - above;
-    const blockedGuards: Guard[] = above === 0 ? NO_GUARDS : [];
-    for (let number = usable; number < count; number += 1) {
-      blockedGuards.push(keyUnchanged(permitKey(semaphore, number), permits.revisionOf(number)));
+    const isFull =
+      aboveLimit > ABOVE_LIMIT_MAX ||
+      permits.count(0, perMs, now) >= count ||
+      permits.holdsBlocked(count, perMs, now);
+    const usable = count - aboveLimit;
+    const number = isFull ? undefined : permits.choose(usable, perMs, now);
+    if (number === undefined) return { semaphore, until: permits.nextExpiry(perMs) };
+    const blockedGuards: Guard[] = aboveLimit === 0 ? NO_GUARDS : [];
+    for (let blocked = usable; blocked < count; blocked += 1) {
+      blockedGuards.push(keyUnchanged(permitKey(semaphore, blocked), permits.revisionOf(blocked)));
     }
-    const number = permits.choose(usable, perMs, now);
-    if (number === undefined) return lackOf(semaphore, permits, perMs);
-    return { limit, number, revision: permits.revisionOf(number), perMs, above: blockedGuards };
+    return { limit, number, perMs, blockedGuards };
   }
 
-  #hold(semaphore: string, number: number, held: HeldPermit): void {
+  #permitsOf(semaphore: string): Semaphore {
+    return this.#semaphores.get(semaphore) ?? this.#emptySemaphore;
+  }
+
+  #setPermit(semaphore: string, number: number, held: HeldPermit): void {
     const permits = this.#semaphores.get(semaphore) ?? new Semaphore(this.#searchOffset);
     this.#semaphores.set(semaphore, permits);
     permits.hold(number, held);
@@ -468,14 +461,12 @@ export class PermitCache {
     else if (this.#preemptible.size > 0) this.#preemptible.delete(semaphore);
   }
 
-  /**
-   * Records that the store has no entry for a permit. A reservation of it stays, also a contested
-   * one, but now expects the entry to be absent (revision 0).
-   */
+  /** Records that a permit has no entry. A reservation stays, and now expects none. */
   #noteAbsent(semaphore: string, number: number, held: HeldPermit): void {
-    if (held.reserved) this.#hold(semaphore, number, { ...held, revision: 0 });
-    else if (held.contested) this.#hold(semaphore, number, { revision: 0, reserved: true });
-    else this.#drop(semaphore, number);
+    if (held.status === "issued") this.#drop(semaphore, number);
+    else if (held.status === "reserved")
+      this.#setPermit(semaphore, number, { ...held, revision: 0 });
+    else this.#setPermit(semaphore, number, { status: "reserved", revision: 0 });
   }
 
   #drop(semaphore: string, number: number): void {
@@ -485,24 +476,4 @@ export class PermitCache {
     this.#notePreemptible(semaphore, permits);
     if (permits.isEmpty) this.#semaphores.delete(semaphore);
   }
-}
-
-function isPreemptible([, { preempt }]: readonly [number, HeldPermit]): boolean {
-  return preempt === true;
-}
-
-/** How a task gets past one of its limits. */
-interface Choice {
-  readonly limit: LimitRecord;
-  /** The permit to take, or `"spare"` for one that the worker lends. Absent if none is needed. */
-  readonly number?: number | "spare";
-  readonly revision: Revision;
-  readonly perMs?: number | undefined;
-  /** After a limit was lowered: guards that the blocked permits are still free. */
-  readonly above: readonly Guard[];
-}
-
-function lackOf(semaphore: string, permits: Semaphore, perMs: number | undefined): PermitLack {
-  const until = perMs === undefined ? Number.POSITIVE_INFINITY : permits.nextAt(perMs);
-  return { semaphore, until };
 }

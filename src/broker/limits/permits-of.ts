@@ -2,9 +2,9 @@
  * Answers questions about limits for callers that do not watch them all the time, as a worker does.
  * Each function reads the current state of a few limits into a new `PermitCache`, and asks that.
  *
- * A task needs a permit of each of its limits to start. A limit may count separately for each key,
- * such as each customer. A budget is a rate limit with costs; it has a record of costs in place of
- * permits.
+ * A task needs a permit of each of its limits to start. A budget is a rate limit with costs, and
+ * has a record of costs in place of permits. `semaphoreOf` names a limit together with one of its
+ * keys.
  */
 
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
@@ -21,15 +21,18 @@ import {
 import { openLimits } from "../../task/records/index-entries.ts";
 import type { LimitRecord } from "../../task/records/limit-record.ts";
 import type { ReadyRecord } from "../../task/records/records.ts";
+import type { BudgetLimit } from "./budget-cache.ts";
 import { BudgetWriter, type BudgetWriterDeps } from "./budget-writer.ts";
 import { PermitCache, type Permits } from "./permit-cache.ts";
 import { StartCosts } from "./start-costs.ts";
 
 /**
- * Up to this many keys of a limit are read one by one. Beyond that, all its permits are read at
- * once. `small` applies to the periodic diagnosis, which takes small samples.
+ * If more keys of a limit are needed, all its permits are read at once. `small` applies to the
+ * periodic diagnosis.
  */
-const KEYS_APART = { full: 16, small: Number.POSITIVE_INFINITY };
+const KEY_READS_MAX = { full: 16, small: Number.POSITIVE_INFINITY };
+
+const NO_PERMITS: Permits = { guards: [], wanted: [], lent: [] };
 
 /** Reads the current settings and permits of some limits into a cache. */
 export async function readPermitCache(
@@ -45,7 +48,7 @@ export async function readPermitCache(
     const settings = await store.get(limitKey(name));
     cache.set(name, settings);
     // The key `undefined` gives the range of all permits of the limit.
-    const keysToRead = keys.size <= sampleSize(store, KEYS_APART) ? [...keys] : [undefined];
+    const keysToRead = keys.size <= sampleSize(store, KEY_READS_MAX) ? [...keys] : [undefined];
     await mapConcurrent(keysToRead, async (key) => {
       const { entries, revision } = await listAll(store, permitRange({ name, key }));
       cache.seen(revision);
@@ -68,9 +71,11 @@ export async function permitsFor(
   task: ReadyRecord,
   marginMs: number,
 ): Promise<Permits | undefined> {
-  // `openLimits` leaves out the limits whose permits the task has kept from an earlier attempt.
-  const [limits, now] = [openLimits(task, task), deps.runtime.clock.now()];
-  if (limits.length === 0) return { guards: [], wanted: [], lent: [] };
+  // The ready entry has both the task's limits and the permits that it has kept from an earlier
+  // attempt. `openLimits` returns the limits for which it still needs one.
+  const limits = openLimits(task, task);
+  if (limits.length === 0) return NO_PERMITS;
+  const now = deps.runtime.clock.now();
   const cache = await readPermitCache(deps.store, limits);
   const permits = cache.reserve(limits, now, marginMs);
   return withCosts(permits, new BudgetWriter(deps, cache.budgets), task, cache.budgetsOf(limits));
@@ -82,37 +87,29 @@ export async function permitsFor(
  */
 export function withCosts(
   permits: Permits | undefined,
-  ...[writer, task, charges]: ConstructorParameters<typeof StartCosts>
+  writer: BudgetWriter,
+  task: Partial<ReadyRecord>,
+  charges: readonly BudgetLimit[],
 ): Permits | undefined {
   if (!permits || (charges.length === 0 && !task.paid)) return permits;
   return { ...permits, costs: new StartCosts(writer, task, charges) };
 }
 
-/**
- * Gets the limits of each waiting task. Tells for each whether they would let it start, if it were
- * the only task.
- */
+/** Gets the limits of waiting tasks. Tells for each whether it could start if it were alone. */
 export type MayStart = (tasks: readonly (readonly LimitRecord[])[]) => Promise<readonly boolean[]>;
 
-/**
- * Creates a `MayStart` for the time `now`. Tasks with the same limits, keys and costs are checked
- * once.
- */
+/** Creates a `MayStart` that checks tasks with the same limits, keys and costs only once. */
 export function mayStartAt(store: Store, now: number): MayStart {
   const answers = new Map<string, boolean>();
   return async (tasks) => {
-    const subqueues = tasks.map(
-      (limits) => `${subqueueOf(limits)} ${limits.map(({ cost }) => cost)}`,
-    );
-    const unknown = new Map(
-      tasks.flatMap((limits, index) => {
-        const subqueue = subqueues[index] as string;
-        return answers.has(subqueue) ? [] : [[subqueue, limits] as const];
-      }),
-    );
-    const cache = await readPermitCache(store, [...unknown.values()].flat());
-    for (const [subqueue, limits] of unknown)
-      answers.set(subqueue, cache.obstacle(limits, now) === undefined);
-    return subqueues.map((subqueue) => answers.get(subqueue) === true);
+    const unanswered = new Map<string, readonly LimitRecord[]>();
+    const memoKeys = tasks.map((limits) => {
+      const memoKey = `${subqueueOf(limits)} ${limits.map(({ cost }) => cost)}`;
+      if (!answers.has(memoKey)) unanswered.set(memoKey, limits);
+      return memoKey;
+    });
+    const cache = await readPermitCache(store, [...unanswered.values()].flat());
+    for (const [memoKey, limits] of unanswered) answers.set(memoKey, !cache.obstacle(limits, now));
+    return memoKeys.map((memoKey) => answers.get(memoKey) === true);
   };
 }

@@ -1,44 +1,47 @@
 /**
  * The in-memory bookkeeping of the permits of one limit, for one of its keys.
  *
- * A limit of three has the permits 0, 1 and 2, and a task needs one to run. A worker first reserves
- * a permit here, and then has the store issue it in the commit that takes the task (the "take").
- * Most permits count until they are freed. The permit of a rate limit, called a "start", has a
- * time, and counts for the limit's period (`perMs`) from then. It stays here afterwards, until it
- * is reused or deleted.
+ * A limit of three has the permits 0, 1 and 2, and a task needs one to run. Most permits count
+ * until they are freed. The permit of a rate limit, called a "start", counts for the limit's period
+ * (`perMs`) from its time. It stays here afterwards, until it is reused or deleted.
  */
 
 import type { Revision } from "../../store/store.ts";
 
-/** A permit that is issued or reserved. */
+/**
+ * - `issued`: the store has the permit.
+ * - `reserved`: a take of this process that has not ended yet is to write it.
+ * - `contested`: the store has issued it, perhaps to another worker, while it was reserved. If it
+ *   is freed before the take ends, it is `reserved` again. Otherwise the next task would get it,
+ *   and overtake the one whose take is refused.
+ */
+type PermitStatus = "issued" | "reserved" | "contested";
+
+/** A permit that is not free. */
 export interface HeldPermit {
+  readonly status: PermitStatus;
   /** The revision that last wrote its entry in the store; 0 if it has no entry yet. */
   readonly revision: Revision;
   /** For a start: the latest time at which the task has started. */
-  readonly at?: number;
+  readonly at?: number | undefined;
   /** Held by an idle-priority task, which gives it back when other tasks wait for it. */
-  readonly preempt?: boolean;
-  /** Reserved for a take that is not committed yet. */
-  readonly reserved?: true;
-  /** Issued by the store while it was reserved here for a take that has not ended yet. */
-  readonly contested?: true;
+  readonly isPreemptible?: boolean;
   /** For a reservation that reuses an expired start: the time of that start. */
-  readonly past?: number;
+  readonly replacedAt?: number | undefined;
 }
 
 /** The permits of one key of a limit that are issued or reserved, by number. */
 export class Semaphore {
   readonly #held = new Map<number, HeldPermit>();
-  /** Highest number held so far. */
-  #highest = -1;
+  #highestEverHeld = -1;
   /** Offset of the search for a free permit. Workers use different ones to avoid collisions. */
   #searchOffset: number;
   #reserved = 0;
   #preemptible = 0;
   #starts = 0;
 
-  constructor(from: number) {
-    this.#searchOffset = from;
+  constructor(searchOffset: number) {
+    this.#searchOffset = searchOffset;
   }
 
   get isEmpty(): boolean {
@@ -65,14 +68,12 @@ export class Semaphore {
     return this.#preemptible;
   }
 
-  /** Records a permit as held. */
   hold(number: number, held: HeldPermit): void {
     this.#updateCounters(number, held);
     this.#held.set(number, held);
-    if (number > this.#highest) this.#highest = number;
+    if (number > this.#highestEverHeld) this.#highestEverHeld = number;
   }
 
-  /** Records a permit as free. */
   free(number: number): void {
     this.#updateCounters(number, undefined);
     this.#held.delete(number);
@@ -81,8 +82,8 @@ export class Semaphore {
   /** Adjusts the counters for replacing the permit `number` by `held`. */
   #updateCounters(number: number, held: HeldPermit | undefined): void {
     const before = this.#held.get(number);
-    this.#reserved += (held?.reserved ? 1 : 0) - (before?.reserved ? 1 : 0);
-    this.#preemptible += (held?.preempt ? 1 : 0) - (before?.preempt ? 1 : 0);
+    this.#reserved += Number(held?.status === "reserved") - Number(before?.status === "reserved");
+    this.#preemptible += (held?.isPreemptible ? 1 : 0) - (before?.isPreemptible ? 1 : 0);
     this.#starts += (held?.at === undefined ? 0 : 1) - (before?.at === undefined ? 0 : 1);
   }
 
@@ -91,11 +92,11 @@ export class Semaphore {
    * Without `perMs`, as for a limit of running tasks, starts do not count.
    */
   count(from: number, perMs: number | undefined, now: number): number {
-    if (from > this.#highest) return 0;
+    if (from > this.#highestEverHeld) return 0;
     if (from === 0 && perMs === undefined) return this.running;
     let count = 0;
     for (const number of this.#held.keys()) {
-      if (number >= from && this.isOut(number, perMs, now)) count += 1;
+      if (number >= from && this.#isInUse(number, perMs, now)) count += 1;
     }
     return count;
   }
@@ -115,30 +116,28 @@ export class Semaphore {
     return this.#held.get(number)?.revision ?? 0;
   }
 
-  /** Whether a permit currently counts against the limit. */
-  isOut(number: number, perMs: number | undefined, now: number): boolean {
+  #isInUse(number: number, perMs: number | undefined, now: number): boolean {
     const held = this.#held.get(number);
     if (held === undefined) return false;
-    const { at } = held;
-    if (at === undefined) return true;
-    if (perMs === undefined) return false;
-    return at + perMs > now;
+    if (held.at === undefined) return true;
+    return perMs !== undefined && held.at + perMs > now;
   }
 
   /** The number of a permit below `end` that is free or expired; `undefined` if there is none. */
   choose(end: number, perMs: number | undefined, now: number): number | undefined {
     for (let step = 0; step < end; step += 1) {
       const number = (this.#searchOffset + step) % end;
-      if (this.isOut(number, perMs, now)) continue;
+      if (this.#isInUse(number, perMs, now)) continue;
       if (!this.isEmpty) this.#searchOffset = number + 1;
       return number;
     }
     return undefined;
   }
 
-  /** When the first start stops counting. */
-  nextAt(perMs: number): number {
+  /** When the first start stops counting; `Infinity` if the limit has no period. */
+  nextExpiry(perMs: number | undefined): number {
     let next = Number.POSITIVE_INFINITY;
+    if (perMs === undefined) return next;
     for (const { at = 0 } of this.#held.values()) if (at > 0) next = Math.min(next, at + perMs);
     return next;
   }

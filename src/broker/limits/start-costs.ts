@@ -1,20 +1,20 @@
 /**
  * Tracks what one attempt of a task pays to its budgets. A budget is a rate limit in which each
  * start has a cost, such as an estimated number of tokens. It is named `{limit}/{key}`
- * (`semaphoreOf`). A payment goes through these stages:
+ * (`semaphoreOf`). Take a workflow whose estimate is 100:
  *
- * 1. The estimated cost is reserved in the worker's cache, before this object is created.
+ * 1. 100 is reserved in the worker's cache, before this object is created.
  * 2. `charge` writes it to the store, before the worker takes the task.
- * 3. `begin` notes that the handler has begun. The handler may then `set` the real cost, and the
- *    difference is charged or refunded.
- * 4. `close` refunds the cost if the handler never began, and returns the payments, which are
- *    stored in the task's state (`paid`). A workflow that resumes finds them there, and does not
- *    pay again.
+ * 3. `begin` notes that the handler has begun. Without that, `close` would refund the 100.
+ * 4. The handler may `set` the real cost, say 70. Then 30 is refunded.
+ * 5. `close` returns the payment of 70 for the task's state (`paid`). When the workflow resumes, it
+ *    finds the payment there, and does not pay again.
+ * 6. But if a step finds the budget overdrawn (`waitFor`), the workflow returns to its queue and
+ *    pays again. The 70 is then stored as `prepaid`: a later `set(90)` leaves only 20 to pay.
  *
- * A "share" is an amount that this task has added to a budget, and may refund:
- * `[time slice, time, cost]`. A share has one owner, so it is never refunded twice: taking a
- * workflow removes the shares from its state, and only the attempt's outcome puts the remaining
- * ones back. After a crash, they stay spent.
+ * A `CostShare` is an amount that this task has added to a budget, and may refund. It is never
+ * refunded twice: taking a workflow removes the shares from its state, and only the attempt's
+ * outcome puts the remaining ones back. After a crash, they stay spent.
  */
 import { publish } from "../../base/events/events.ts";
 import type { AttemptCosts } from "../../task/attempts/attempt.ts";
@@ -33,14 +33,14 @@ const SHARES_MAX = 8;
  * A charge is dated ahead to give the handler time to begin: by at least this fraction of the
  * budget's period, or by `MARGIN_MS` if that is less.
  */
-const MARGIN_SHARE = 0.005;
+const MARGIN_FRACTION = 0.005;
 const MARGIN_MS = 1_000;
 
 /** The task's payment to one budget. */
 interface Account {
   readonly limit: LimitRecord;
   /** True if this attempt pays; false if an earlier attempt of the workflow has paid. */
-  readonly isNew: boolean;
+  readonly paysNow: boolean;
   /** The amount that has been charged, or is being written. */
   cost: number;
   /** What `cost` is to become. */
@@ -48,11 +48,8 @@ interface Account {
   shares: readonly CostShare[];
   /** The handler has set the cost. */
   real?: 1 | undefined;
-  /**
-   * The real cost that the workflow had paid before it had to wait for this budget and pay again.
-   * It is subtracted from the cost that the handler sets.
-   */
-  readonly earlier: number;
+  /** The real cost that the workflow had paid before it had to pay again (stage 6). */
+  readonly prepaid: number;
   /** The running correction of `cost`, if there is one. */
   writing?: Promise<void> | undefined;
 }
@@ -62,13 +59,12 @@ export class StartCosts implements AttemptCosts {
   /** The handler must begin by this time, or its cost does not count long enough. */
   startBy: number | undefined;
   /** The budgets that had no capacity for the charge. */
-  readonly lacking: string[] = [];
+  readonly fullBudgets: string[] = [];
   /** The budgets for which a step of the workflow has to wait. */
   readonly #awaited = new Set<string>();
   readonly #writer: BudgetWriter;
   readonly #accounts: readonly Account[];
-  /** Whether the task had recorded steps before this attempt. */
-  readonly #hadSteps: boolean;
+  readonly #hadStepsBefore: boolean;
   #reserved: readonly BudgetLimit[];
   #hasBegun = false;
 
@@ -78,15 +74,16 @@ export class StartCosts implements AttemptCosts {
    */
   constructor(writer: BudgetWriter, task: Partial<ReadyRecord>, charges: readonly BudgetLimit[]) {
     this.#writer = writer;
-    this.#hadSteps = hasSteps(task);
+    this.#hadStepsBefore = hasSteps(task);
     this.#reserved = charges;
-    this.#accounts = (task.limits ?? []).flatMap((own): Account[] => {
-      const limit = charges.find(({ name }) => name === own.name);
-      const earlier = (task.steps && task.paid?.[earlierKey(own)]?.cost) || 0;
-      if (limit) return [{ limit, isNew: true, cost: 0, wanted: limit.cost, shares: [], earlier }];
-      const { cost, shares = [], real } = task.paid?.[semaphoreOf(own)] ?? {};
+    this.#accounts = (task.limits ?? []).flatMap((limit): Account[] => {
+      const prepaid = (task.steps && task.paid?.[prepaidKey(limit)]?.cost) || 0;
+      const due = charges.find(({ name }) => name === limit.name);
+      if (due)
+        return [{ limit: due, paysNow: true, cost: 0, wanted: due.cost, shares: [], prepaid }];
+      const { cost, shares = [], real } = task.paid?.[semaphoreOf(limit)] ?? {};
       if (cost === undefined) return [];
-      return [{ limit: own, isNew: false, cost, wanted: cost, shares, real, earlier }];
+      return [{ limit, paysNow: false, cost, wanted: cost, shares, real, prepaid }];
     });
   }
 
@@ -96,12 +93,12 @@ export class StartCosts implements AttemptCosts {
   }
 
   /**
-   * The payments to store when the task is taken. After a crash, a stored payment counts only if
-   * the task has steps, which prove that its handler began. Steps from before this attempt prove
-   * nothing about a new payment, so a task that has some lists no new payment yet.
+   * The payments to store with the take, in case the worker crashes. The next attempt trusts them
+   * only if the task has steps, which show that the handler began. If it has steps already, they
+   * would vouch for a handler that never began, so this attempt's own payments are left out.
    */
   get paid(): Paid {
-    const paid = this.#accounts.filter(({ isNew }) => !isNew || !this.#hadSteps);
+    const paid = this.#accounts.filter(({ paysNow }) => !paysNow || !this.#hadStepsBefore);
     return Object.fromEntries(paid.map(({ limit, cost }) => [semaphoreOf(limit), { cost }]));
   }
 
@@ -112,20 +109,21 @@ export class StartCosts implements AttemptCosts {
    */
   async charge(waiter: Waiter | undefined, marginMs: number): Promise<boolean> {
     const charges = this.#accounts.map(async (account) => {
-      const { limit, isNew, wanted } = account;
-      if (!isNew) return true;
+      const { limit, paysNow, wanted } = account;
+      if (!paysNow) return true;
       const share = await this.#writer.change(limit, (budget) => {
         if (budget.fitsAt(waiter ? wanted : 0, waiter) > budget.now) return undefined;
-        const leastMs = Math.min(MARGIN_MS, budget.rate.perMs * MARGIN_SHARE);
+        const leastMs = Math.min(MARGIN_MS, budget.rate.perMs * MARGIN_FRACTION);
         if (waiter) budget.forget(waiter.id);
         return budget.spend(wanted, Math.ceil(budget.now + Math.max(marginMs, leastMs)));
       });
       if (!share) {
-        this.lacking.push(semaphoreOf(limit));
+        this.fullBudgets.push(semaphoreOf(limit));
         return false;
       }
       Object.assign(account, { cost: wanted, shares: [share] });
-      this.startBy = Math.min(this.startBy ?? share[1], share[1]);
+      const [, datedAt] = share;
+      this.startBy = Math.min(this.startBy ?? datedAt, datedAt);
       return true;
     });
     await Promise.allSettled(charges);
@@ -138,14 +136,12 @@ export class StartCosts implements AttemptCosts {
     this.#hasBegun = true;
   }
 
-  /**
-   * Sets the real cost for the budget `name`, or for all. Returns whether there is such a budget.
-   */
+  /** Sets the real cost for the budget `name`, or for all. Returns whether there is such a one. */
   set(cost: number, name: string | undefined): boolean {
     const named = this.#accounts.filter(({ limit }) => name === undefined || limit.name === name);
     for (const account of named) {
       account.real = 1;
-      this.#setCost(account, Math.max(0, cost - account.earlier));
+      this.#setCost(account, Math.max(0, cost - account.prepaid));
     }
     return named.length > 0;
   }
@@ -161,23 +157,22 @@ export class StartCosts implements AttemptCosts {
   }
 
   /**
-   * Ends the attempt's payments, and returns those to store in the task's state. Never rejects. A
-   * new payment is refunded if the handler has not begun, or if `isUnbegun`. If the task returns to
-   * its queue (`isReleased`), the payments to the budgets of `waitFor` are left out, so that it
-   * waits for these budgets and pays again like a new task.
+   * Refunds this attempt's payments if the handler has not begun, or if `isUnbegun`. Returns the
+   * payments to store in the task's state. If the task returns to its queue (`isReleased`), those
+   * to the budgets of `waitFor` are left out (stage 6). Never rejects.
    */
   async close(isUnbegun = false, isReleased = false): Promise<Paid> {
     this.#unreserve();
-    const staysPaid = ({ isNew }: Account) => !isNew || (this.#hasBegun && !isUnbegun);
-    for (const account of this.#accounts) if (!staysPaid(account)) this.#setCost(account, 0);
+    const isRefunded = ({ paysNow }: Account) => paysNow && (!this.#hasBegun || isUnbegun);
+    for (const account of this.#accounts) if (isRefunded(account)) this.#setCost(account, 0);
     await Promise.all(this.#accounts.map(({ writing }) => writing));
     const paid: Record<string, Payment> = {};
     for (const account of this.#accounts) {
       const { limit, cost, shares, real } = account;
       const paysAgain = isReleased && this.#awaited.has(semaphoreOf(limit));
-      const earlier = account.earlier + (paysAgain && real ? cost : 0);
-      if (earlier > 0) paid[earlierKey(limit)] = { cost: earlier };
-      if (paysAgain || !staysPaid(account)) continue;
+      const prepaid = account.prepaid + (paysAgain && real ? cost : 0);
+      if (prepaid > 0) paid[prepaidKey(limit)] = { cost: prepaid };
+      if (paysAgain || isRefunded(account)) continue;
       paid[semaphoreOf(limit)] = { cost, shares, ...(real && { real }) };
     }
     return paid;
@@ -202,8 +197,8 @@ export class StartCosts implements AttemptCosts {
         // `mayBeDone`: an earlier try may have been stored, so a refund must not be repeated.
         account.shares = await this.#writer.change(account.limit, (budget, mayBeDone) =>
           more > 0
-            ? withMore(budget, account.shares, more)
-            : withLess(mayBeDone ? undefined : budget, account.shares, -more),
+            ? chargeMore(budget, account.shares, more)
+            : refund(mayBeDone ? undefined : budget, account.shares, -more),
         );
       } catch (error) {
         // The failed write may have freed the shares, so they must not be freed again.
@@ -216,33 +211,25 @@ export class StartCosts implements AttemptCosts {
   }
 }
 
-/** The key of `Account.earlier` among the payments. No budget's name begins with a space. */
-function earlierKey(limit: LimitRecord): string {
+/** The key of `prepaid` among the stored payments. No budget's name begins with a space. */
+function prepaidKey(limit: LimitRecord): string {
   return ` ${semaphoreOf(limit)}`;
 }
 
 /** Charges a further `cost` to the budget, and returns the shares with the new one. */
-function withMore(
-  budget: Budget,
-  shares: readonly CostShare[],
-  cost: number,
-): readonly CostShare[] {
+function chargeMore(budget: Budget, shares: readonly CostShare[], cost: number): CostShare[] {
   return [...shares, budget.spend(cost, budget.now)].slice(-SHARES_MAX);
 }
 
 /** Takes `cost` from the newest shares, and refunds it to `budget` if given. Returns the rest. */
-function withLess(
-  budget: Budget | undefined,
-  shares: readonly CostShare[],
-  cost: number,
-): CostShare[] {
+function refund(budget: Budget | undefined, shares: readonly CostShare[], cost: number) {
   const rest: CostShare[] = [];
-  let left = cost;
-  for (const [slice, at, own] of shares.toReversed()) {
-    const freed = Math.min(left, own);
-    left -= freed;
+  let toRefund = cost;
+  for (const [slice, at, amount] of shares.toReversed()) {
+    const freed = Math.min(toRefund, amount);
+    toRefund -= freed;
     if (freed > 0) budget?.free([slice, at, freed]);
-    if (freed < own) rest.unshift([slice, at, own - freed]);
+    if (freed < amount) rest.unshift([slice, at, amount - freed]);
   }
   return rest;
 }

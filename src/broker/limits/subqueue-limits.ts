@@ -1,15 +1,12 @@
 /**
- * Samples the tasks of a queue that wait under limits, for views and diagnosis, and works out which
- * limits each group of them has.
+ * Samples the tasks of a queue that wait under limits, and works out which limits each subqueue has
+ * (see `subqueue-sample.ts`).
  *
- * Waiting tasks with the same limits and the same limit keys (such as a customer) form a
- * "subqueue". Subqueues whose limits have the same names are of one `SubqueueKind`.
- *
- * The values of the entries contain the tasks' inputs, so only the store keys are read if possible.
- * That is usually enough: the store key has the names and keys of the limits, and the limits'
- * stored settings supply their types and numbers. The values are needed if a limit has no stored
- * settings, if it is a budget (each task has its own cost), or if it has become a rate limit while
- * tasks wait (these keep their old type).
+ * The values of ready entries contain the tasks' inputs, so only their store keys are read if
+ * possible. A store key has the names of the limits and the task's key for each, as in
+ * `…/api+mail/{bucket}/acme+acme/…`. The limits' stored settings supply the rest. The values are
+ * needed if a limit has no stored settings, if it is a budget (each task has its own cost), or if
+ * it has become a rate limit while tasks wait (these keep their old kind).
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { groupBy } from "../../base/collections/group-by.ts";
@@ -27,21 +24,21 @@ import {
 } from "../../task/records/limit-record.ts";
 import { readLimit } from "./limit-settings.ts";
 import {
-  type SubqueueKind,
+  listSubqueueSets,
+  type SampledSubqueue,
   type SubqueueSample,
-  type SubqueueSeen,
-  sampleFirstSubqueues,
+  type SubqueueSet,
   sampleQueue,
-  subqueueKinds,
+  sampleSmall,
 } from "./subqueue-sample.ts";
 
 /** A subqueue with the limits that its first task waits for; `undefined` if that is damaged. */
-export interface LimitedSubqueue extends SubqueueSeen {
+export interface LimitedSubqueue extends SampledSubqueue {
   readonly limits: readonly LimitRecord[] | undefined;
 }
 
 /** The subqueues of a queue, as far as they were read. */
-export interface LimitedSubqueues extends SubqueueSample {
+interface LimitedSubqueues extends SubqueueSample {
   readonly subqueues: readonly LimitedSubqueue[];
   /** Their entries have no values. */
   readonly keysOnly: boolean;
@@ -49,36 +46,32 @@ export interface LimitedSubqueues extends SubqueueSample {
 
 type SettingsByName = ReadonlyMap<string, LimitSettings>;
 
-/**
- * Samples a queue's subqueues. With `prefersKeys`, reads no values if the limits can be told
- * without them.
- */
+/** Samples a queue's subqueues. With `mayOmitValues`, reads only store keys if those suffice. */
 export async function sampleSubqueues(
   store: Store,
   queue: string,
-  prefersKeys = true,
+  mayOmitValues = true,
 ): Promise<LimitedSubqueues> {
-  const kinds = await subqueueKinds(store, queue);
-  if (kinds.length === 0) return { subqueues: [], complete: true, keysOnly: false };
+  const sets = await listSubqueueSets(store, queue);
+  if (sets.length === 0) return { subqueues: [], complete: true, keysOnly: false };
   // The periodic diagnosis reads only a few subqueues, so it can afford their values.
-  if (usesSmallSamples(store)) return byValues(await sampleFirstSubqueues(store, kinds));
-  const settings = prefersKeys ? await readSettings(store, kinds) : undefined;
+  if (usesSmallSamples(store)) return withLimitsFromValues(await sampleSmall(store, sets));
+  const settings = mayOmitValues ? await readSettings(store, sets) : undefined;
   if (settings) {
-    const { subqueues: seen, complete } = await sampleQueue(store, queue, kinds, true);
-    const subqueues = seen.map((subqueue) => ({
+    const sample = await sampleQueue(store, queue, sets, { keysOnly: true });
+    const subqueues = sample.subqueues.map((subqueue) => ({
       ...subqueue,
-      limits: limitsByKey(subqueue, settings),
+      limits: limitsFromStoreKey(subqueue, settings),
     }));
-    const isKnown = subqueues.every(({ limits }) => limits);
-    if (isKnown && !(await predatesRate(store, subqueues, settings))) {
-      return { subqueues, complete, keysOnly: true };
+    const areAllKnown = subqueues.every(({ limits }) => limits);
+    if (areAllKnown && !(await hasTasksOfOlderKind(store, subqueues, settings))) {
+      return { subqueues, complete: sample.complete, keysOnly: true };
     }
   }
-  return byValues(await sampleQueue(store, queue, kinds, false));
+  return withLimitsFromValues(await sampleQueue(store, queue, sets, { keysOnly: false }));
 }
 
-/** Takes the limits of each subqueue from the value of its first entry. */
-function byValues({ subqueues, complete }: SubqueueSample): LimitedSubqueues {
+function withLimitsFromValues({ subqueues, complete }: SubqueueSample): LimitedSubqueues {
   const limited = subqueues.map((subqueue) => ({
     ...subqueue,
     limits: limitsIn(subqueue.heads[0]),
@@ -95,9 +88,9 @@ function limitsIn(entry: Entry | undefined): readonly LimitRecord[] | undefined 
 /** The settings of all these limits; `undefined` if one is missing or a budget. */
 async function readSettings(
   store: Store,
-  kinds: readonly SubqueueKind[],
+  sets: readonly SubqueueSet[],
 ): Promise<SettingsByName | undefined> {
-  const names = new Set(kinds.flatMap((kind) => kind.names.split("+")));
+  const names = new Set(sets.flatMap((set) => set.names.split("+")));
   const found = new Map<string, LimitSettings>();
   await mapConcurrent([...names], async (name) => {
     const { settings } = await readLimit(store, name);
@@ -106,8 +99,7 @@ async function readSettings(
   return found.size === names.size ? found : undefined;
 }
 
-/** Takes the limits of a subqueue from its store key, which has their names joined by `+`. */
-function limitsByKey({ range }: SubqueueSeen, stored: SettingsByName): LimitRecord[] | undefined {
+function limitsFromStoreKey({ range }: SampledSubqueue, stored: SettingsByName) {
   const keys = limitKeysIn(range.start);
   const limits: LimitRecord[] = [];
   for (const [at, name] of (limitNamesIn(range.start) ?? "").split("+").entries()) {
@@ -119,24 +111,22 @@ function limitsByKey({ range }: SubqueueSeen, stored: SettingsByName): LimitReco
   return limits;
 }
 
-/**
- * Whether some tasks were enqueued before their limit became a rate limit (`starts`). For the rate
- * limits that have replaced another definition, this reads the oldest task of each kind of
- * subqueue.
- */
-async function predatesRate(
+/** Whether tasks predate their limit's change to a rate limit. Reads each set's oldest task. */
+async function hasTasksOfOlderKind(
   store: Store,
   subqueues: readonly LimitedSubqueue[],
   stored: SettingsByName,
 ): Promise<boolean> {
   const isRedefinedRate = ({ name }: LimitRecord) => {
     const settings = stored.get(name);
-    return settings?.kind === "starts" && settings.declared?.superseded.length !== 0;
+    // Settings without a history may have been redefined too.
+    const wasNeverRedefined = settings?.declared?.superseded.length === 0;
+    return settings?.kind === "starts" && !wasNeverRedefined;
   };
   const doubtful = subqueues.filter(({ limits }) => limits?.some(isRedefinedRate));
-  const kinds = groupBy(doubtful, ({ range }) => limitNamesIn(range.start) ?? "");
-  const found = await mapConcurrent([...kinds.values()], async (own) => {
-    const oldest = own.flatMap(({ heads }) => heads).reduce(olderOf);
+  const sets = groupBy(doubtful, ({ range }) => limitNamesIn(range.start) ?? "");
+  const found = await mapConcurrent([...sets.values()], async (ofSet) => {
+    const oldest = ofSet.flatMap(({ heads }) => heads).reduce(olderOf);
     const limits = limitsIn(await store.get(oldest.key));
     return !limits || limits.some((limit) => isRedefinedRate(limit) && limit.kind !== "starts");
   });

@@ -1,22 +1,18 @@
 /**
  * Samples the tasks that wait under limits, for views and diagnosis, at a bounded cost.
  *
- * Tasks with the same limits and the same limit keys (such as a customer) wait in one "subqueue",
- * and there may be any number of these. Subqueues whose limits have the same names are of one
- * "kind". Within a kind, they are spread over "buckets" by a hash of their limit keys. So the
- * entries are ordered by queue, kind, bucket and subqueue, and each of these is a range in the
- * store.
+ * Tasks with the same limits and the same limit keys wait in one "subqueue", and there may be any
+ * number of these. For a task with the limits `api` and `mail`, both for the customer `acme`, the
+ * ready entry is under `ready/{queue}/9/api+mail/{bucket}/acme+acme/`. So each of these is a range:
+ * the queue, the "set" of subqueues with the same limits, the bucket (a hash of the limit keys),
+ * and the subqueue.
  *
- * If there are few tasks, all are read. Otherwise each bucket is read by itself: only the first
- * tasks of each subqueue are read, and the rest of the subqueue is skipped. That covers some ten
- * thousand subqueues. If there are more, some are read from each bucket, and most from the fullest
- * buckets, because the long subqueues are there. Numbers that rest on such a sample are lower
- * bounds.
- *
- * The periodic diagnosis takes a "small" sample, which has only the first subqueues of each kind;
- * `further-subqueues.ts` finds others.
+ * If there are few tasks, all are read. Otherwise the first tasks of each subqueue are read, bucket
+ * by bucket. That covers some ten thousand subqueues. If there are more, most are read from the
+ * fullest buckets, where the long subqueues are, and numbers that rest on the sample are too low.
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
+import { groupBy } from "../../base/collections/group-by.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { afterKey, countIn, inRange, type KeyRange } from "../../store/range.ts";
 import type { Entry, Store } from "../../store/store.ts";
@@ -29,106 +25,101 @@ import {
 } from "../../task/keys/limit-keys.ts";
 import { readyRange } from "../../task/keys/ready-keys.ts";
 
-/** A queue, or a kind, with at most this many tasks is read in full. */
+/** A queue, or a set, with at most this many tasks is read in full. */
 const READ_WHOLE_QUEUE_MAX = 500;
-const READ_WHOLE_KIND_MAX = 64;
-/** Most buckets that are read. */
-const BUCKETS_MAX = 512;
-/** Most tasks read per bucket: many until {@link COST_MAX} is used up, and then few. */
+const READ_WHOLE_SET_MAX = 64;
+/** Most sets that are read bucket by bucket. */
+const SEARCHED_SETS_MAX = 512 / SUBQUEUE_BUCKETS;
+/** Most tasks read per bucket: many until a sample has read `BYTES_MAX`, and then few. */
 const FEW_TASKS = 4;
 const MANY_TASKS = 1_000;
-/** Bytes after which only few tasks are read per bucket, and what each read counts besides. */
-const COST_MAX = 32 * 1024 * 1024;
-const READ_COST = 1_000;
-/** Tasks per read while subqueues are short. */
+const BYTES_MAX = 32 * 1024 * 1024;
+const OVERHEAD_BYTES_PER_READ = 1_000;
+/** Tasks per read, unless the subqueues have `LONG_SUBQUEUE_MIN` tasks or more on average. */
 const PAGE = 64;
-/** Tasks of each kind after which a small sample ends, and per read. */
-const SMALL = { most: 32, page: 16 };
-/** Average length from which subqueues count as long. */
 const LONG_SUBQUEUE_MIN = 8;
-/** Most kinds of subqueues that are listed. */
-const KINDS_MAX = 1_000;
-/** Most reads to find the kinds of subqueues. */
-const SKIPS_MAX = 4_000;
+/** The periodic diagnosis reads this many tasks of each set, and per read. */
+const SMALL_TASKS_MAX = 32;
+const SMALL_PAGE = 16;
+/** Most sets that are listed, and most reads to find them. */
+const SETS_MAX = 1_000;
+const SET_READS_MAX = 4_000;
 
 /** A subqueue, as far as it was read. */
-export interface SubqueueSeen {
+export interface SampledSubqueue {
   readonly range: KeyRange;
-  /** Its first tasks, at least one; all of them unless it is `long`. */
+  /** Its first tasks, at least one. */
   readonly heads: readonly Entry[];
   /** There may be more tasks after these. */
-  readonly long: boolean;
+  readonly hasMore: boolean;
 }
 
 /** The subqueues of a queue or of some limits, as far as they were read. */
 export interface SubqueueSample {
-  readonly subqueues: readonly SubqueueSeen[];
+  readonly subqueues: readonly SampledSubqueue[];
   /** False if there are more subqueues. */
   readonly complete: boolean;
 }
 
 /** Subqueues whose tasks have limits of the same names. */
-export interface SubqueueKind {
+export interface SubqueueSet {
   readonly queue: string;
   /** Names of the limits, joined by `+`. */
   readonly names: string;
 }
 
-/** Samples the subqueues of one queue. `kinds` are its kinds, from {@link subqueueKinds}. */
+/** With `keysOnly`, the entries are read without their values, which contain the tasks' inputs. */
+type ReadMode = { readonly keysOnly: boolean };
+
+/** Samples the subqueues of one queue. `sets` are its sets, from {@link listSubqueueSets}. */
 export async function sampleQueue(
   store: Store,
   queue: string,
-  kinds: readonly SubqueueKind[],
-  keysOnly: boolean,
+  sets: readonly SubqueueSet[],
+  mode: ReadMode,
 ): Promise<SubqueueSample> {
   const range = subqueuesRange(queue);
   // A read without values shows cheaply whether the queue is small enough to be read in full.
-  const keys = await sampleFirst(store, range, READ_WHOLE_QUEUE_MAX, true);
-  const isFew = keys.complete && !keysOnly;
-  const all = isFew ? await sampleFirst(store, range, READ_WHOLE_QUEUE_MAX, false) : keys;
-  return all.complete ? all : sampleKinds(store, kinds, keysOnly);
+  let page = await readPage(store, range, READ_WHOLE_QUEUE_MAX, { keysOnly: true });
+  if (page.complete && !mode.keysOnly)
+    page = await readPage(store, range, READ_WHOLE_QUEUE_MAX, mode);
+  return page.complete ? page : sampleSets(store, sets, mode);
 }
 
-/** Samples the subqueues of these kinds: small kinds in full, and the others bucket by bucket. */
-export async function sampleKinds(
+/** Samples the subqueues of these sets: small sets in full, and the others bucket by bucket. */
+export async function sampleSets(
   store: Store,
-  kinds: readonly SubqueueKind[],
-  keysOnly: boolean,
+  sets: readonly SubqueueSet[],
+  mode: ReadMode,
 ): Promise<SubqueueSample> {
-  const first = await mapConcurrent(kinds, ({ queue, names }) =>
-    sampleFirst(store, subqueuesOf(queue, names), READ_WHOLE_KIND_MAX, keysOnly),
+  const firstPages = await mapConcurrent(sets, ({ queue, names }) =>
+    readPage(store, subqueuesOf(queue, names), READ_WHOLE_SET_MAX, mode),
   );
-  const tooLarge = kinds.filter((_, index) => first[index]?.complete === false);
-  const searched = tooLarge.slice(0, BUCKETS_MAX / SUBQUEUE_BUCKETS);
+  const tooLarge = sets.filter((_, index) => firstPages[index]?.complete === false);
+  const searched = tooLarge.slice(0, SEARCHED_SETS_MAX);
   const buckets = searched.flatMap(({ queue, names }) =>
     Array.from({ length: SUBQUEUE_BUCKETS }, (_, bucket) => subqueuesOf(queue, names, bucket)),
   );
   const counts = await mapConcurrent(buckets, (bucket) => countIn(store, bucket));
   const fullest = [...buckets.entries()].sort(([a], [b]) => (counts[b] ?? 0) - (counts[a] ?? 0));
-  let cost = 0;
-  const found = await mapConcurrent(fullest, ([, bucket]) =>
-    sampleBucket(store, bucket, { limit: PAGE, keysOnly }, (entries) => {
-      cost += READ_COST + entries.reduce((sum, entry) => sum + costOf(entry), 0);
-      return cost < COST_MAX ? MANY_TASKS : FEW_TASKS;
-    }),
+  const traffic = { bytes: 0 };
+  const tasksMax = () => (traffic.bytes < BYTES_MAX ? MANY_TASKS : FEW_TASKS);
+  const ofBuckets = await mapConcurrent(fullest, ([, bucket]) =>
+    readHeads(store, bucket, { limit: PAGE, ...mode }, tasksMax, traffic),
   );
-  // For the kinds that were not searched by bucket, the first read has to do.
-  const rest = first.filter((_, index) => !searched.includes(kinds[index] as SubqueueKind));
-  return joined([...rest, ...found]);
+  // For the sets that were not searched by bucket, the first page has to do.
+  const rest = firstPages.filter((_, index) => !searched.includes(sets[index] as SubqueueSet));
+  return joined([...rest, ...ofBuckets]);
 }
 
-function costOf({ key, value }: Entry): number {
-  return value.byteLength || key.length;
-}
-
-/** Reads the first subqueues of each kind, with their values. */
-export async function sampleFirstSubqueues(
+/** For the periodic diagnosis: reads only the first subqueues of each set, with their values. */
+export async function sampleSmall(
   store: Store,
-  kinds: readonly SubqueueKind[],
+  sets: readonly SubqueueSet[],
 ): Promise<SubqueueSample> {
-  const page = { limit: SMALL.page, keysOnly: false };
-  const samples = await mapConcurrent(kinds, ({ queue, names }) =>
-    sampleBucket(store, subqueuesOf(queue, names), page, () => SMALL.most),
+  const page = { limit: SMALL_PAGE, keysOnly: false };
+  const samples = await mapConcurrent(sets, ({ queue, names }) =>
+    readHeads(store, subqueuesOf(queue, names), page, () => SMALL_TASKS_MAX),
   );
   return joined(samples);
 }
@@ -140,85 +131,83 @@ function joined(samples: readonly SubqueueSample[]): SubqueueSample {
   };
 }
 
-/** Reads the first `limit` entries of a range, and groups them by subqueue. */
-async function sampleFirst(
-  store: Store,
-  range: KeyRange,
-  limit: number,
-  keysOnly: boolean,
-): Promise<SubqueueSample> {
+async function readPage(store: Store, range: KeyRange, limit: number, { keysOnly }: ReadMode) {
   const { entries, more } = await new PageReader(store).range(range, { limit, keysOnly });
   return { subqueues: subqueuesIn(entries, more), complete: !more };
 }
 
 /**
- * Reads the subqueues in a range, and skips the rest of the last subqueue of each page. `spend`
- * gets the entries of each read, and returns how many tasks may be read from the range in total.
+ * Reads the first tasks of the subqueues in a range, until it has `tasksMax()` tasks: after each
+ * page, it skips the rest of that page's last subqueue. Adds what it reads to `traffic`.
  */
-async function sampleBucket(
+async function readHeads(
   store: Store,
   { start, end }: KeyRange,
-  { limit: page, keysOnly }: { readonly limit: number; readonly keysOnly: boolean },
-  spend: (entries: readonly Entry[]) => number,
+  { limit: pageSize, keysOnly }: ReadMode & { readonly limit: number },
+  tasksMax: () => number,
+  traffic = { bytes: 0 },
 ): Promise<SubqueueSample> {
   const reader = new PageReader(store);
-  const subqueues: SubqueueSeen[] = [];
-  let [from, limit, count] = [start, page, 0];
-  for (let most = spend([]); count < most; ) {
+  const subqueues: SampledSubqueue[] = [];
+  let [from, limit, count] = [start, pageSize, 0];
+  traffic.bytes += OVERHEAD_BYTES_PER_READ;
+  while (count < tasksMax()) {
     const { entries, more } = await reader.range({ start: from, end }, { limit, keysOnly });
-    most = spend(entries);
+    traffic.bytes += OVERHEAD_BYTES_PER_READ;
+    for (const { key, value } of entries) traffic.bytes += value.byteLength || key.length;
     count += entries.length;
-    const found = subqueuesIn(entries, more);
-    subqueues.push(...found);
-    const last = found.at(-1);
-    if (!last?.long) return { subqueues, complete: true };
+    const inPage = subqueuesIn(entries, more);
+    subqueues.push(...inPage);
+    const last = inPage.at(-1);
+    if (!last?.hasMore) return { subqueues, complete: true };
     from = last.range.end;
-    // If this page had few subqueues, they are long, and most of a full page would be wasted on
-    // one.
-    limit = found.length <= Math.max(1, entries.length / LONG_SUBQUEUE_MIN) ? FEW_TASKS : page;
+    // Most of a full page would be wasted on one long subqueue.
+    const areLong = inPage.length <= Math.max(1, entries.length / LONG_SUBQUEUE_MIN);
+    limit = areLong ? FEW_TASKS : pageSize;
   }
   return { subqueues, complete: false };
 }
 
 /** Groups consecutive entries by subqueue; if there are `more`, the last subqueue may go on. */
-function subqueuesIn(entries: readonly Entry[], more: boolean): SubqueueSeen[] {
-  const subqueues = new Map<string, { readonly range: KeyRange; readonly heads: Entry[] }>();
-  for (const entry of entries) {
-    const range = subqueueRange(entry.key);
-    const known = subqueues.get(range.start);
-    if (known) known.heads.push(entry);
-    else subqueues.set(range.start, { range, heads: [entry] });
-  }
-  const seen = [...subqueues.values()];
-  return seen.map((subqueue, index) => ({ ...subqueue, long: more && index === seen.length - 1 }));
+function subqueuesIn(entries: readonly Entry[], more: boolean): SampledSubqueue[] {
+  const groups = [...groupBy(entries, ({ key }) => subqueueRange(key).start).values()];
+  return groups.map((heads, index) => {
+    const range = subqueueRange((heads[0] as Entry).key);
+    return { range, heads, hasMore: more && index === groups.length - 1 };
+  });
+}
+
+/** Lists the sets of subqueues, in all queues, whose tasks have this limit. */
+export async function setsWithLimit(store: Store, limit: string): Promise<SubqueueSet[]> {
+  return (await listSubqueueSets(store)).filter(({ names }) => names.split("+").includes(limit));
 }
 
 /**
- * Lists the kinds of subqueues in the queue `only`, or in all queues. Each read fetches one key,
+ * Lists the sets of subqueues in the queue `only`, or in all queues. Each read fetches one key,
  * and then skips the whole range to which that key belongs.
  */
-export async function subqueueKinds(store: Store, only?: string): Promise<SubqueueKind[]> {
-  const kinds: SubqueueKind[] = [];
+export async function listSubqueueSets(store: Store, only?: string): Promise<SubqueueSet[]> {
+  const sets: SubqueueSet[] = [];
   const { start, end } = only === undefined ? readyRange() : subqueuesRange(only);
   let from = start;
-  for (let skips = 0; skips < SKIPS_MAX && kinds.length < KINDS_MAX; skips += 1) {
+  for (let reads = 0; reads < SET_READS_MAX && sets.length < SETS_MAX; reads += 1) {
     const rest = { start: from, end };
     const page = await new PageReader(store).range(rest, { limit: 1, keysOnly: true });
     const key = page.entries[0]?.key;
     if (key === undefined) break;
-    // A key that belongs to no kind is that of a task without limits. If it comes before the
-    // queue's subqueues, skip to them; if after them, skip to the next queue.
     const queue = /^ready\/([^/]+)\//.exec(key)?.[1];
-    const subqueues = queue === undefined ? undefined : subqueuesRange(queue);
     const names = limitNamesIn(key);
     if (queue !== undefined && names !== undefined) {
-      kinds.push({ queue, names });
+      sets.push({ queue, names });
       from = subqueuesOf(queue, names).end;
-    } else if (subqueues && key < subqueues.start) from = subqueues.start;
-    else if (queue !== undefined && subqueues && !inRange(subqueues, key))
-      from = readyRange(queue).end;
-    // Not a key of etask.
-    else from = afterKey(key);
+    } else from = queue === undefined ? afterKey(key) : skipToSubqueues(queue, key);
   }
-  return kinds;
+  return sets;
+}
+
+/** Where to go on after a key of this queue that is in no set, mostly a task without limits. */
+function skipToSubqueues(queue: string, key: string): string {
+  const subqueues = subqueuesRange(queue);
+  if (key < subqueues.start) return subqueues.start;
+  return inRange(subqueues, key) ? afterKey(key) : readyRange(queue).end;
 }

@@ -2,11 +2,10 @@
  * Lists the calls that are running on nodes, for `app.agents`, the dashboard and diagnosis. A call
  * is one run of an agent's method for a task. The list is merged from three sources:
  *
- * - *Recorded* calls. Normally an agent stores an `Acceptance` record before it begins a method.
- * - *Unrecorded* calls, which have no such record. They are found by reading the running tasks,
- *   whose progress records name their agents.
- * - *Stray* calls, which were declared lost although their methods still run. The agent lists them
- *   in its own record.
+ * - Recorded calls. Normally an agent stores an `Acceptance` record before it begins a method.
+ * - Unrecorded calls, which are found by reading the progress records of the running tasks.
+ * - Calls that were declared lost although their methods still run. The agent lists them in its own
+ *   record, as `strays`.
  */
 import { groupBy } from "../../base/collections/group-by.ts";
 import { readBounded } from "../../store/bounded-reads.ts";
@@ -59,9 +58,7 @@ export async function recordedCall(
   return { ...call, status: state === "running" ? "running" : "abandoned" };
 }
 
-/**
- * The recorded and unrecorded calls of a node. To find the latter, this reads all running tasks.
- */
+/** The recorded and unrecorded calls of a node. Reads all running tasks for the latter. */
 export async function readNodeCalls(store: Store, agent: string): Promise<NodeCall[]> {
   const recorded = await readRecordedCalls(store, agent);
   // `listHeld` returns the ids of all tasks that workers may be running.
@@ -79,8 +76,7 @@ export async function readNodeCalls(store: Store, agent: string): Promise<NodeCa
 /** The calls that these running tasks are making, according to the tasks' own records. */
 async function readUnrecordedCalls(store: Store, ids: readonly string[]) {
   const calls = await readBounded(store, ids, async (id, store) => {
-    // Most tasks call no node and may have large inputs, so the small progress record is read
-    // first.
+    // Most tasks call no node and may have large inputs, so the progress record is read first.
     const progress = await store.get(taskKey(id, "progress"));
     const task = progress && readOr(progress, decodeProgress)?.agent && (await readTask(store, id));
     const agent = task && agentRunning(task);
@@ -90,8 +86,8 @@ async function readUnrecordedCalls(store: Store, ids: readonly string[]) {
   return calls.flat();
 }
 
-/** Adds the agent's stray calls to `calls`. They hold no permits of limits. */
-export async function withStrayCalls(
+/** Adds the calls that were declared lost but still run. They hold no permits of limits. */
+export async function withLostCalls(
   store: Store,
   agent: string,
   calls: readonly NodeCall[],
@@ -99,8 +95,8 @@ export async function withStrayCalls(
   const entry = await store.get(agentKey(agent));
   const live = entry && agentIn(entry);
   if (!live?.strays?.length) return [...calls];
-  const strays = straysOf(agent, live, await listAcceptances(store, agent));
-  const missing = strays.filter(({ id }) => !calls.some((call) => call.id === id));
+  const lostCalls = lostCallsOf(agent, live, await listAcceptances(store, agent));
+  const missing = lostCalls.filter(({ id }) => !calls.some((call) => call.id === id));
   const others = await readBounded(store, missing, async ({ id, at }, store): Promise<NodeCall> => {
     const task = await readTask(store, id);
     const state = task && currentState(task.spec, task.state).state;
@@ -132,13 +128,13 @@ export async function readCallsOfNodes(
   for (const { id } of recorded) running.delete(id);
   const unrecorded = await readUnrecordedCalls(store, [...running].slice(0, RUNNING_READS_MAX));
   const others = unrecorded.map(({ agent, id, at }) => ({ agent, id, at }));
-  const strays = [...live].flatMap(([agent, record]) => straysOf(agent, record, accepted));
-  const all = [...recorded, ...others, ...strays].sort((a, b) => a.at - b.at);
+  const lostCalls = [...live].flatMap(([agent, record]) => lostCallsOf(agent, record, accepted));
+  const all = [...recorded, ...others, ...lostCalls].sort((a, b) => a.at - b.at);
   return { calls: groupBy(all, ({ agent }) => agent), complete: running.size <= RUNNING_READS_MAX };
 }
 
 /** The calls that an agent says it still runs, although their records have ended or are gone. */
-function straysOf(
+function lostCallsOf(
   agent: string,
   { strays = [], startedAt }: AgentRecord,
   accepted: readonly Acceptance[],

@@ -1,7 +1,4 @@
-/**
- * Implements `app.agents.get`: reads one node with its running calls, the tasks that wait for it,
- * and the permits (units of limits) that are taken because of it.
- */
+/** `app.agents.get`: a node with its calls, its waiting tasks, and the permits taken for it. */
 import { listAll } from "../../coordination/follower.ts";
 import { readBounded } from "../../store/bounded-reads.ts";
 import type { Store } from "../../store/store.ts";
@@ -10,7 +7,7 @@ import { permitRange } from "../../task/keys/limit-keys.ts";
 import { listNodePermits } from "../../task/nodes/node-permits.ts";
 import { readOr, readTask } from "../../task/read/task-reader.ts";
 import { decodePermit } from "../../task/records/decode-limit.ts";
-import { type NodeCall, readNodeCalls, withStrayCalls } from "./calls.ts";
+import { type NodeCall, readNodeCalls, withLostCalls } from "./calls.ts";
 import { type NodeFailures, type NodeView, requireNode } from "./list.ts";
 import { type NodeWaiters, readNodeWaiters } from "./waiting.ts";
 
@@ -33,11 +30,7 @@ export interface NodeDetails extends NodeView, NodeWaiters {
   readonly failing?: NodeFailures | undefined;
 }
 
-/**
- * Reads the details of a node.
- *
- * @throws InvalidOptionsError (`INVALID_OPTIONS`) for an unknown node.
- */
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) for an unknown node. */
 export async function readNodeDetails(store: Store, name: string): Promise<NodeDetails> {
   const node = await requireNode(store, name);
   const waiters = await readNodeWaiters(store, name);
@@ -45,22 +38,15 @@ export async function readNodeDetails(store: Store, name: string): Promise<NodeD
   const callPermits = await readBounded(store, calls, (call, store) => permitsOfCall(store, call));
   // These permits stay taken although their attempts have ended. `overdue` means that the node has
   // not come back from a reboot.
-  const outlastingPermits = (await listNodePermits(store, name)).map(
-    ({ limit, key, task, overdue }): NodePermitView => ({
-      limit,
-      key,
-      task,
-      heldBy: overdue ? "node" : "call",
-    }),
-  );
+  const outlasting = (await listNodePermits(store, name)).map(({ limit, key, task, overdue }) => {
+    return { limit, key, task, heldBy: overdue ? "node" : "call" } as const;
+  });
   // The permit of a call that outlives its task is in both lists, so duplicates are dropped.
-  const permits = new Map(
-    [...callPermits.flat(), ...outlastingPermits].map((each) => [
-      `${each.limit} ${each.task}`,
-      each,
-    ]),
-  );
-  const all = await withStrayCalls(store, name, calls);
+  const permits = new Map<string, NodePermitView>();
+  for (const permit of [...callPermits.flat(), ...outlasting]) {
+    permits.set(`${permit.limit} ${permit.task}`, permit);
+  }
+  const all = await withLostCalls(store, name, calls);
   return { ...node, calls: all, ...waiters, permits: [...permits.values()] };
 }
 

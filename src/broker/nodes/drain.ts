@@ -20,7 +20,7 @@ import { isUnderWay, listAcceptances } from "../../task/nodes/acceptances.ts";
 import { type AgentRecord, agentIn } from "../../task/read/live-agents.ts";
 import { encodeRecord } from "../../task/records/records.ts";
 import { whoAndWhy } from "../moves/cancel.ts";
-import { readNodeCalls, withStrayCalls } from "./calls.ts";
+import { readNodeCalls, withLostCalls } from "./calls.ts";
 import { requireNode } from "./list.ts";
 
 /** How long a drain waits for the agent to confirm that it accepts no more calls. */
@@ -60,14 +60,13 @@ export async function drainNode(
   const [result] = await store.commit([
     { guards: [keyAbsent(key)], writes: [put(key, record)], witness: key },
   ]);
-  // The key only blocks calls that are recorded. For the others, the agent must have seen the
-  // drain.
+  // The key blocks only recorded calls. For the others, the agent must have seen the drain.
   await pollUntil(clock, CONFIRM_MS, async () => !(await readAgent(store, name))?.free);
   const isDone = () => hasNoCalls(store, name);
   if (waitMs === undefined || (await pollUntil(clock, waitMs, isDone))) {
     return result?.applied === true;
   }
-  const calls = await withStrayCalls(store, name, await readNodeCalls(store, name));
+  const calls = await withLostCalls(store, name, await readNodeCalls(store, name));
   const ids = calls.map(({ id }) => id);
   const which = ids.length > 0 ? ` (${firstFew(ids)})` : "";
   throw new WaitTimeoutError(
@@ -96,10 +95,10 @@ async function readAgent(store: Store, name: string): Promise<AgentRecord | unde
 async function pollUntil(
   clock: Clock,
   ms: number,
-  condition: () => Promise<boolean>,
+  check: () => Promise<boolean>,
 ): Promise<boolean> {
   for (const until = clock.monotonic() + ms; ; await clock.sleep(POLL_MS)) {
-    if (await condition()) return true;
+    if (await check()) return true;
     if (clock.monotonic() >= until) return false;
   }
 }

@@ -66,7 +66,6 @@ export async function forgetNode(
   if (!begin?.applied) {
     throw new InvalidOptionsError(`Node ${name} has a live agent. Stop the agent first.`);
   }
-  // With `keepTasks` this is a dry run, so `done` counts the tasks that stay.
   const { done, skipped, ids } = await cancelTasksOf(store, clock, name, { keepTasks, ...author });
   await releaseNode(store, name);
   if (!(await deleteIfOffSince(store, name, begin.revision))) {
@@ -75,6 +74,7 @@ export async function forgetNode(
         `may have been cancelled or failed. To see them, run: etask tasks list --node ${name}`,
     );
   }
+  // With `keepTasks` the cancel was a dry run, so `done` counts the tasks that it would have hit.
   return keepTasks ? { cancelled: 0, kept: done, ids } : { cancelled: done, kept: skipped, ids };
 }
 
@@ -85,9 +85,9 @@ export async function forgetNode(
  */
 async function deleteIfOffSince(store: Store, name: string, since: Revision): Promise<boolean> {
   const [node, agent] = [nodeKey(name), agentKey(name)];
-  const writtenAt = (await store.get(node))?.modRevision ?? 0;
-  if (writtenAt > since) return false;
-  const guards = [keyAbsent(agent), keyUnchanged(node, writtenAt)];
+  const nodeRevision = (await store.get(node))?.modRevision ?? 0;
+  if (nodeRevision > since) return false;
+  const guards = [keyAbsent(agent), keyUnchanged(node, nodeRevision)];
   const writes = [node, awayKey(name), drainKey(name)].map(del);
   const [result] = await store.commit([{ guards, writes, otherwise: [node, agent] }]);
   const { applied, reads } = result as PartResult;
@@ -112,15 +112,17 @@ async function cancelTasksOf(
     const { id, spec, state } = task;
     if (state?.state !== "running") return agentOfTask(task) === agent;
     const call = calls.get(id);
-    // Without a call of its current run (`edition`) here, a task needs the node only if it names
-    // it. The same holds if it chose the node by labels, because its next attempt goes elsewhere.
-    if (!call || call.byLabels || !isOfEdition(call, editionOf(spec, state)))
-      return spec.agent === agent;
-    // A call that has a result, or has rebooted the node, ends the task without another attempt.
-    const reboots = !call.retriedAs && restarts.get(id)?.edition === call.edition;
-    return call.end?.is !== "result" && !reboots;
+    const isOfThisRun = call && isOfEdition(call, editionOf(spec, state));
+    // A task that has chosen the node by labels goes elsewhere in its next attempt.
+    if (!isOfThisRun || call.byLabels) return spec.agent === agent;
+    const hasResult = call.end?.is === "result";
+    // `retriedAs`: a manual retry has only taken over the call of an earlier run.
+    const hasRebootedNode = !call.retriedAs && restarts.get(id)?.edition === call.edition;
+    // Either of these ends the task without another attempt.
+    return !hasResult && !hasRebootedNode;
   };
   const state = ["scheduled", "pending", "running"] as const;
+  const reason = reasonFor(agent);
   return actOnMany(
     {
       store,
@@ -128,8 +130,8 @@ async function cancelTasksOf(
       order: "id",
       ...selectionOf({ state }, clock.now(), needsNode),
       can: () => true,
-      act: async (id, seen) => {
-        await cancelTask(store, { clock }, id, { ...seen, ...author, reason: reasonFor(agent) });
+      act: async (id, ifUnchanged) => {
+        await cancelTask(store, { clock }, id, { ...ifUnchanged, ...author, reason });
         return true;
       },
     },
@@ -140,7 +142,7 @@ async function cancelTasksOf(
 /**
  * Called by a worker that has computed the agent of task `id`. Cancels the task if it got its
  * input, or was last retried, before a node of this name was forgotten. Otherwise returns the
- * revision of `forgotten/{name}`, or 0 if that key is absent.
+ * revision of `forgotten/{name}` (0 if it is absent), by which the worker guards the task's wait.
  */
 export async function cancelForForgottenNode(
   store: Store,
@@ -148,10 +150,10 @@ export async function cancelForForgottenNode(
   id: string,
   agent: string,
 ): Promise<Revision | "cancelled"> {
-  const forgottenAt = (await store.get(forgottenNodeKey(agent)))?.modRevision ?? 0;
-  const task = forgottenAt === 0 ? undefined : await readTask(store, id);
-  const isOlder = task && (task.spec.requestRevision ?? task.specRevision) < forgottenAt;
-  if (!isOlder) return forgottenAt;
+  const markerRevision = (await store.get(forgottenNodeKey(agent)))?.modRevision ?? 0;
+  const task = markerRevision === 0 ? undefined : await readTask(store, id);
+  const isOlder = task && (task.spec.requestRevision ?? task.specRevision) < markerRevision;
+  if (!isOlder) return markerRevision;
   await cancelTask(store, { clock }, id, { reason: reasonFor(agent) });
   return "cancelled";
 }

@@ -1,8 +1,6 @@
 /**
- * Derives the condition of a node, and the advice for its operator, from what is known about it.
- * The routing of calls, findings, `etask tasks why`, the dashboard and `etask agents list` all use
- * this function. So they agree, and one of them never advises a drain while another advises a
- * resume.
+ * Derives the condition of a node, and the advice for its operator. The routing of calls, findings,
+ * `why`, the dashboard and `etask agents list` all use this, so they never contradict each other.
  */
 
 /** What is known of a node. An optional flag that is absent counts as false. */
@@ -30,9 +28,7 @@ export interface NodeVerdict {
   readonly condition: NodeCondition;
   /** It is off, and neither a drain nor a reboot explains that. */
   readonly isMissing: boolean;
-  /**
-   * The operation to advise, if any: drain a faulty node, or resume a drained one that is healthy.
-   */
+  /** What to advise, if anything: drain a faulty node, or resume a drained one that is healthy. */
   readonly advice: "drainAgent" | "resumeAgent" | undefined;
 }
 

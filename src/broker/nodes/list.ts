@@ -155,19 +155,13 @@ function stateOf(
   return isUnreachable ? "unreachable" : "open";
 }
 
-/**
- * Returns the view of one node.
- *
- * @throws InvalidOptionsError (`INVALID_OPTIONS`) for an unknown node.
- */
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) for an unknown node. */
 export async function requireNode(store: Store, name: string): Promise<NodeView> {
   requireTaskName(name, "the node's name");
   const nodes = await listNodes(store);
   const node = nodes.find((each) => each.name === name);
   if (node) return node;
-  const known =
-    nodes.length === 0
-      ? "there are no agents"
-      : `known agents: ${firstFew(nodes.map((each) => each.name))}`;
-  throw new InvalidOptionsError(`No agent named ${name} has registered; ${known}.`);
+  const names = nodes.map((each) => each.name);
+  const hint = names.length === 0 ? "there are no agents" : `known agents: ${firstFew(names)}`;
+  throw new InvalidOptionsError(`No agent named ${name} has registered; ${hint}.`);
 }

@@ -29,10 +29,8 @@ export function isRebooting({ reboot }: { readonly reboot: NodeReboot | undefine
  * The reboots from which nodes are not back yet, by node; with `only`, that of one node. `live` has
  * the records of the live agents, and `away` says since when the others are off.
  *
- * A reboot is a restart record together with the agent's record of the call that announced it
- * (`listAcceptances`). It is reported while that call is open and no new agent process has
- * registered. It is also reported, as `overdue`, if its deadline has passed and the node is still
- * off.
+ * A reboot is reported while the call that announced it is open and no new agent process has
+ * registered, and as `overdue` if its deadline has passed and the node is still off.
  */
 export async function readReboots(
   store: Store,

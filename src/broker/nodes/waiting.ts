@@ -3,9 +3,9 @@
  *
  * No single index has them all, so candidates are collected from several, and then read and sorted:
  *
- * - the node's *waitlist*, which has the tasks that found its agent away or full;
+ * - the node's waitlist, which has the tasks that found its agent away or full;
  * - the waitlists of tasks that choose a node by labels, if those labels select this node;
- * - its *expected* tasks, which name the agent and are pending, or were just taken by a worker;
+ * - its "expected" tasks, which name the agent and are pending, or were just taken by a worker;
  * - the general indexes of pending (`ready`) and scheduled (`due`) tasks, searched up to a bound.
  */
 
@@ -126,14 +126,8 @@ async function readWaiter(store: Store, agent: string | undefined, id: string) {
   const { name, queue, priority, state, dueAt } = viewOf(task);
   if (state !== "pending" && state !== "scheduled") return undefined;
   const waitsFor = state === "pending" ? "queue" : task.state?.calls ? "node" : "time";
-  const waiter: NodeWaiter = {
-    id,
-    name,
-    queue,
-    priority,
-    waitsFor,
-    dueAt: waitsFor === "time" ? dueAt : undefined,
-  };
+  const ownDueAt = waitsFor === "time" ? dueAt : undefined;
+  const waiter: NodeWaiter = { id, name, queue, priority, waitsFor, dueAt: ownDueAt };
   return { waiter, order: callOrder(positionOf(task.spec, task.state)) };
 }
 

@@ -1,7 +1,7 @@
 /**
  * Lists failed tasks, for `app.tasks.failed`.
  *
- * A failed task has a *dead letter*: a small index entry with its name, reason and error, sorted by
+ * A failed task has a "dead letter": a small index entry with its name, reason and error, sorted by
  * queue and time of failure. A step has one only if its undo has failed. Most filters need only
  * these entries. A filter by node or by `roots` also reads each task, and a filter by tag goes
  * through the tag's index instead.
@@ -90,7 +90,8 @@ export async function listDeadLetters(
   options: DeadLetterListOptions,
 ): Promise<DeadLetterPage> {
   requireKnownKeys("tasks.failed", options, [...FILTER_OPTIONS, "limit", "cursor", "at"]);
-  const query = { store, clock, ...selectionOf(options, clock.now()), ...pagingOf(options) };
+  const selection = selectionOf(options, clock.now());
+  const query: Query = { store, clock, order: "letters", ...selection, ...pagingOf(options) };
   const needsTasks = (options.node ?? options.agent) !== undefined || options.roots;
   const read = query.tag ? lettersByTag : needsTasks ? lettersByTask : lettersFromIndex;
   const { items, cursor, revision } = await read(query);
@@ -106,40 +107,37 @@ export async function readFailures(
   until: Revision = Number.POSITIVE_INFINITY,
 ): Promise<{ readonly letters: readonly DeadLetter[]; readonly complete: boolean }> {
   const all = { ...selectionOf({}, 0), limit: Number.POSITIVE_INFINITY, cursor: undefined };
-  const { items, cursor } = await lettersFromIndex({ store, clock: systemClock, ...all }, until);
+  const query: Query = { store, clock: systemClock, order: "letters", ...all };
+  const { items, cursor } = await lettersFromIndex(query, until);
   return { letters: items, complete: cursor === undefined };
 }
 
 /** Reads a page from the index entries alone, skipping those written after the revision `until`. */
-function lettersFromIndex(
-  query: Omit<Query, "order">,
-  until: Revision = Number.POSITIVE_INFINITY,
-): Promise<QueryPage<DeadLetter>> {
+function lettersFromIndex(query: Query, until = Number.POSITIVE_INFINITY) {
   const letterOf = ({ entry }: Listed) =>
     entry && entry.modRevision <= until ? readLetter(entry) : undefined;
   // The 0 is the cost of an item: no task has to be read.
-  return queryIndex({ ...query, order: "letters" }, letterOf, 0);
+  return queryIndex(query, letterOf, 0);
 }
 
 /** Reads a page through a tag's index. */
-function lettersByTag(query: Omit<Query, "order">): Promise<QueryPage<DeadLetter>> {
+function lettersByTag(query: Query): Promise<QueryPage<DeadLetter>> {
   const letterOf = async (listed: Listed, store: Store) => {
     const task = await readTask(store, listed.id);
     if (task?.state?.state !== "failed" || task.state.at > query.untilMs) return undefined;
     // The tag's index has no dead letters, so the letter is rebuilt from the task.
     const { key, value } = failedEntry(task.spec, task.state);
-    return (
-      (await matchOf(query, { ...listed, task })) && readLetter(unwritten({ key, value: value() }))
-    );
+    const matches = await matchOf(query, { ...listed, task });
+    return matches && readLetter(unwritten({ key, value: value() }));
   };
-  return queryIndex({ ...query, order: "letters" }, letterOf);
+  return queryIndex(query, letterOf);
 }
 
 /** Reads a page for a filter that needs the whole task. */
-function lettersByTask(query: Omit<Query, "order">): Promise<QueryPage<DeadLetter>> {
+function lettersByTask(query: Query): Promise<QueryPage<DeadLetter>> {
   const letterOf = async (listed: Listed, store: Store) =>
     listed.entry &&
     (await matchOf({ store, fits: query.fits }, listed)) &&
     readLetter(listed.entry);
-  return queryIndex({ ...query, order: "letters" }, letterOf);
+  return queryIndex(query, letterOf);
 }

@@ -1,12 +1,10 @@
 /**
  * Waits until no task of a paused queue is running, for `app.queues.drain`.
  *
- * With each batch of tasks that it takes, a worker stores an *in-flight list* (`hand/`) of their
- * ids. These lists name every task that may be running, and get no new tasks of a paused queue. So
- * the queue is drained when one pass over the lists finds none of its tasks running.
- *
- * If a pass finds a running task, only that task is polled until it has ended, so a long wait reads
- * one key per poll. If the store is unavailable, polling goes on once it is back.
+ * With each take, a worker stores an in-flight list of the tasks' ids. These lists name every task
+ * that may be running, and get no new tasks of a paused queue. So the queue is drained when one
+ * pass over the lists finds none of its tasks running. If a pass finds one, only that task is
+ * polled until it has ended. If the store is unavailable, polling goes on once it is back.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -27,11 +25,7 @@ interface ListedTask {
   readonly listKey: string;
 }
 
-/**
- * Resolves when no task of a paused queue runs.
- *
- * @throws the signal's reason when it aborts first.
- */
+/** Resolves when no task of a paused queue runs, or throws the reason of `signal`. */
 export async function untilDrained(
   store: Store,
   runtime: Runtime,

@@ -3,11 +3,10 @@
  * began.
  *
  * It pages through the index of pending tasks and, on request, that of scheduled tasks. Each task
- * is removed by a `Part` of its own: a conditional transaction that applies only if the task is
- * unchanged. Most tasks are *fresh*, which means unchanged since their enqueue. If the spec is
- * small, their index entries have a copy of it, so many are removed per commit without being read.
- * All others, and those that change meanwhile, are read one by one. If the process dies half way,
- * another purge removes the rest.
+ * is removed by a part that applies only if the task is unchanged. Most tasks are "fresh":
+ * unchanged since their enqueue. If the spec is small, their index entries have a copy of it, so
+ * many are removed per commit without being read. All others, and those that change meanwhile, are
+ * read one by one. If the process dies half way, another purge removes the rest.
  *
  * These tasks stay:
  *
@@ -44,8 +43,7 @@ import { removePart } from "../../task/removal/remove-part.ts";
 /** Tasks per page: as many as a few commits hold. */
 const PAGE = 960;
 
-/** Options of a purge. */
-export interface PurgeCourse {
+interface PurgeQueueOptions {
   readonly includeScheduled: boolean;
   /** Ends the purge after the current page. */
   readonly signal: AbortSignal | undefined;
@@ -54,16 +52,11 @@ export interface PurgeCourse {
   readonly clock: Clock;
 }
 
-/**
- * Removes the pending tasks of a queue, and with `includeScheduled` the scheduled ones too. Returns
- * their number.
- *
- * @throws the reason of `signal` when that aborts.
- */
+/** Returns the number of tasks removed. Throws the reason of `signal` when that aborts. */
 export async function purgeQueue(
   store: Store,
   queue: string,
-  { includeScheduled, signal, onProgress, clock }: PurgeCourse,
+  { includeScheduled, signal, onProgress, clock }: PurgeQueueOptions,
 ): Promise<number> {
   const begin = await currentRevision(store);
   let removed = 0;
@@ -109,8 +102,7 @@ export async function purgeQueue(
   return removed;
 }
 
-/** A task that was found in an index. */
-interface WaitingTask {
+interface IndexedTask {
   readonly id: string;
   /** Removes the task. Only set if it has no state yet and the entry holds a copy of its spec. */
   readonly part: Part | undefined;
@@ -122,7 +114,7 @@ interface IndexScan {
   /** Revision at which to read from a key on; by default, and if `undefined`, the current one. */
   readonly revisionFrom?: (key: string) => Revision | undefined;
   /** The task in an index entry; `undefined` if the entry shows that the task stays. */
-  waitingIn(entry: Entry): WaitingTask | undefined;
+  waitingIn(entry: Entry): IndexedTask | undefined;
   /** Whether to remove a task that had to be read. */
   fits(task: StoredTask): boolean;
 }
@@ -143,17 +135,17 @@ async function* purge(
   for await (const page of pagesOf(source, range)) {
     const entries = page.entries.filter(({ modRevision }) => modRevision <= begin);
     const waiting = entries.flatMap((entry) => waitingIn(entry) ?? []);
-    const left = await removeFresh(store, waiting);
-    const done = await readBounded(store, left, async ({ id }, store) => {
+    const remaining = await removeFresh(store, waiting);
+    const answers = await readBounded(store, remaining, async ({ id }, store) => {
       const { answer } = await changeTask(store, id, decide).catch(ignoreNotFound);
       return answer;
     });
-    yield waiting.length - left.length + done.filter(Boolean).length;
+    yield waiting.length - remaining.length + answers.filter(Boolean).length;
   }
 }
 
 /** Removes unchanged tasks in bulk. Returns the tasks that are left. */
-async function removeFresh(store: Store, waiting: readonly WaitingTask[]): Promise<WaitingTask[]> {
+async function removeFresh(store: Store, waiting: readonly IndexedTask[]): Promise<IndexedTask[]> {
   const fresh = waiting.filter(({ part }) => part !== undefined);
   const parts = fresh.flatMap(({ part }) => part ?? []);
   const applied = await commitEach(store, parts);

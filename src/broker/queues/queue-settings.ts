@@ -77,13 +77,11 @@ export async function readRetention(
 }
 
 /**
- * Builds the transaction that replaces the settings `read` with `next`, if they are unchanged.
- * After a lost response, the value of the `witness` key shows whether it was applied.
+ * Builds the part that replaces the settings `read` with `next`, if they are unchanged.
  *
- * The record is never deleted, even if its last setting is reset. The commit by which a worker
- * takes a task is guarded by the revision of this record, or by its absence. A delayed copy of such
- * a commit may arrive after the worker has given up on it. If the record were deleted, a guard for
- * its absence would hold again, and that copy would take the task.
+ * The record is never deleted, even if its last setting is reset. A take is guarded by the revision
+ * of this record, or by its absence. If the record were deleted, a guard for its absence would hold
+ * again, and a delayed copy of a take that its worker has given up could apply.
  */
 export function settingsPart(queue: string, read: StoredSettings, next: QueueRecord): Part {
   const key = queueKey(queue);
@@ -94,9 +92,8 @@ export function settingsPart(queue: string, read: StoredSettings, next: QueueRec
   };
 }
 
-/** Validates options, and returns a function that applies them to the stored settings. */
+/** Validates the values, and returns a function that applies them to the stored settings. */
 export function resolveQueueOptions(given: QueueOptions): (before: QueueRecord) => QueueRecord {
-  requireKnownKeys("configure", given, QUEUE_OPTIONS);
   const changes = {
     retry: resolveIfSet(given.retry, resolveStoredRetry),
     timeout: resolveIfSet(given.timeout, resolveTimeout),
@@ -136,10 +133,7 @@ function withChanges<T extends object>(
   before: T,
   changes: { readonly [Member in keyof T]?: T[Member] | null | undefined },
 ): T {
-  const members = { ...before, ...definedOf(changes) };
+  const defined = Object.entries(changes).filter(([, value]) => value !== undefined);
+  const members = { ...before, ...Object.fromEntries(defined) };
   return Object.fromEntries(Object.entries(members).filter(([, value]) => value !== null)) as T;
-}
-
-function definedOf(members: object): object {
-  return Object.fromEntries(Object.entries(members).filter(([, value]) => value !== undefined));
 }

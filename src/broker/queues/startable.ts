@@ -3,9 +3,8 @@
  * the sum of three numbers: the running tasks that occupy a slot, the waiting tasks that could
  * start now, and the scheduled tasks that come due soon.
  *
- * Waiting tasks without limits are in the queue's *shards*, and could all start. Tasks with limits
- * are in *subqueues*, one for each combination of limits and keys, and count only as far as their
- * limits have free permits. Idle tasks, which run only on spare capacity, never count.
+ * Waiting tasks without limits could all start. Tasks with limits, which are in subqueues, count
+ * only as far as there are free permits. Idle tasks, which run only on spare capacity, never count.
  */
 
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
@@ -22,7 +21,7 @@ import { viewOf } from "../../task/read/view.ts";
 import { decodeDue } from "../../task/records/decode.ts";
 import { readPermitCache } from "../limits/permits-of.ts";
 import { sampleSubqueues } from "../limits/subqueue-limits.ts";
-import type { SubqueueSeen } from "../limits/subqueue-sample.ts";
+import type { SampledSubqueue } from "../limits/subqueue-sample.ts";
 import type { QueueLoad } from "./queue-view.ts";
 
 /** Maximum number of scheduled tasks to read, across all queues. */
@@ -101,9 +100,9 @@ async function startableWithLimits(store: Store, queue: string, now: number): Pr
   return { count: startable, exact: complete };
 }
 
-/** The number of a subqueue's tasks that are not idle. Unless it is `long`, `heads` has all. */
-function lengthOf(store: Store, { range, heads, long }: SubqueueSeen): Promise<number> | number {
-  if (long) return countIn(store, { start: range.start, end: idlePrefix(range.start) });
+/** The number of a subqueue's tasks that are not idle. */
+function lengthOf(store: Store, { range, heads, hasMore }: SampledSubqueue) {
+  if (hasMore) return countIn(store, { start: range.start, end: idlePrefix(range.start) });
   return heads.filter(({ key }) => !parseReadyKey(key)?.idle).length;
 }
 

@@ -1,10 +1,10 @@
 /**
- * Decodes the entries of the ready index, which lists the pending tasks, and finds the tasks that
- * have waited longest. The views of queues and `etask tasks why` use it.
+ * Decodes ready entries, and finds the tasks that have waited longest, for the views of queues and
+ * `etask tasks why`.
  *
- * An entry's key ends with a *sequence*, a ULID that contains a time. For most tasks, that is when
+ * An entry's key ends with a ULID (`sequence`), which contains a time. For most tasks, that is when
  * they became ready. Some became ready later, which only the entry's value shows; none did earlier.
- * Reading keys alone is much cheaper, so a search starts with *unread* entries, whose times are
+ * Reading keys alone is much cheaper, so a search starts with "unread" entries, whose times are
  * lower bounds. It reads their values in the order of these times, and stops when no remaining key
  * can beat what it has found.
  */
@@ -30,40 +30,43 @@ export interface WaitingEntry extends ReadyPosition {
   readonly readyAt: number | undefined;
   readonly limits: readonly LimitRecord[];
   /** The entry's key, if its value was not read. The true times may be later then. */
-  readonly unread: string | undefined;
+  readonly unreadKey: string | undefined;
 }
 
 /** Decodes an entry with its value. A task that was enqueued for later is ready from that time. */
-export function waitingOf(entry: Entry): WaitingEntry | undefined {
+function decodeValue(entry: Entry): WaitingEntry | undefined {
   const position = parseReadyKey(entry.key);
   if (!position) return undefined;
   const positionMs = timeOf(position.sequence);
   const ready = readOr(entry, decodeReady);
-  // A step has the position of its workflow, and a resumed workflow its old position, so their keys
-  // do not tell since when they are ready. The entry's `since` does, or a new step's `createdAt`.
-  const { spec, since = ready?.parent && spec?.createdAt } = ready ?? {};
+  const { id = "", name = "", spec, parent } = ready ?? {};
+  // A resumed workflow has its old position, and a new step that of its workflow. So their keys do
+  // not tell since when they are ready.
+  const since = ready?.since ?? (parent && spec?.createdAt);
   const readyAt = since ?? (positionMs && Math.max(positionMs, spec?.dueAt ?? 0));
-  const limits = ready ? openLimits(ready, ready) : [];
-  const { id = "", name = "" } = ready ?? {};
   const enqueuedAt = since ?? positionMs;
-  return { ...position, id, name, enqueuedAt, readyAt, limits, unread: undefined };
+  // The entry has both the task's limits and the permits that it holds already.
+  const limits = ready ? openLimits(ready, ready) : [];
+  return { ...position, id, name, enqueuedAt, readyAt, limits, unreadKey: undefined };
 }
 
-/**
- * Decodes entries. With `keysOnly` they have no values: the tasks are then unread, and get the
- * given `limits`, which are those of the key range that they were read from.
- */
-export function waitingIn(
+/** How entries were read. With `keysOnly`, their tasks get the `limits` of their subqueue. */
+interface EntrySource {
+  readonly keysOnly?: boolean;
+  readonly limits?: readonly LimitRecord[] | undefined;
+}
+
+/** Decodes ready entries, and skips the keys of other programs. */
+export function decodeWaiting(
   entries: readonly Entry[],
-  keysOnly: boolean,
-  limits: readonly LimitRecord[] = [],
+  { keysOnly, limits = [] }: EntrySource = {},
 ): WaitingEntry[] {
-  if (!keysOnly) return entries.flatMap((entry) => waitingOf(entry) ?? []);
+  if (!keysOnly) return entries.flatMap((entry) => decodeValue(entry) ?? []);
   return entries.flatMap(({ key }) => {
     const position = parseReadyKey(key);
     if (!position) return [];
     const at = timeOf(position.sequence);
-    return { ...position, id: "", name: "", enqueuedAt: at, readyAt: at, limits, unread: key };
+    return { ...position, id: "", name: "", enqueuedAt: at, readyAt: at, limits, unreadKey: key };
   });
 }
 
@@ -76,11 +79,13 @@ export function timeOf(sequence: string): number | undefined {
   }
 }
 
-/** Aborts a search on keys alone; see {@link keysFirst}. */
 class TooManyUnread extends Error {}
 
-/** Runs `search` on keys alone, and again with values if it had to read too many of them singly. */
-export async function keysFirst<T>(search: (prefersKeys: boolean) => Promise<T>): Promise<T> {
+/**
+ * Runs `search`, and allows it to read keys without values. If it then needs too many values,
+ * {@link loadValues} aborts it with `TooManyUnread`, and it runs again with values from the start.
+ */
+export async function keysFirst<T>(search: (mayOmitValues: boolean) => Promise<T>): Promise<T> {
   try {
     return await search(true);
   } catch (error) {
@@ -89,29 +94,26 @@ export async function keysFirst<T>(search: (prefersKeys: boolean) => Promise<T>)
   }
 }
 
-/**
- * Reads the values of unread tasks, and drops tasks that no longer wait. Call it within
- * {@link keysFirst}.
- */
-export async function readWaiting<Task extends WaitingEntry>(
+/** Reads unread tasks, and drops those that no longer wait. Call it within {@link keysFirst}. */
+export async function loadValues<Task extends WaitingEntry>(
   store: Store,
   tasks: readonly Task[],
 ): Promise<Task[]> {
-  const keys = tasks.flatMap(({ unread }) => unread ?? []);
+  const keys = tasks.flatMap(({ unreadKey }) => unreadKey ?? []);
   if (keys.length > SINGLES_MAX) throw new TooManyUnread();
   const entries = new Map(
     await mapConcurrent(keys, async (key) => [key, await store.get(key)] as const),
   );
   return tasks.flatMap((task) => {
-    if (task.unread === undefined) return [task];
-    const entry = entries.get(task.unread);
-    const read = entry && waitingOf(entry);
+    if (task.unreadKey === undefined) return [task];
+    const entry = entries.get(task.unreadKey);
+    const read = entry && decodeValue(entry);
     return read ? [{ ...task, ...read }] : [];
   });
 }
 
 /** Reads the `count` tasks with the earliest `time`. Call it within {@link keysFirst}. */
-export async function earliest<Task extends WaitingEntry>(
+export async function readEarliest<Task extends WaitingEntry>(
   store: Store,
   tasks: readonly Task[],
   time: "enqueuedAt" | "readyAt",
@@ -123,7 +125,7 @@ export async function earliest<Task extends WaitingEntry>(
   for (let size = count; rest[0]; size *= SEARCH_FACTOR) {
     const last = found[count - 1];
     if (last && byTime(last, rest[0]) <= 0) break;
-    const read = await readWaiting(store, rest.splice(0, size));
+    const read = await loadValues(store, rest.splice(0, size));
     found = [...found, ...read].sort(byTime).slice(0, count);
   }
   return found;

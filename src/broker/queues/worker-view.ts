@@ -1,5 +1,6 @@
 /** The public views of live and lost workers, and the functions that build them from the store. */
 
+import { groupBy } from "../../base/collections/group-by.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { LOST_RANGE } from "../../task/keys/keyspace.ts";
 import { nameInId } from "../../task/keys/worker-name.ts";
@@ -121,8 +122,7 @@ export async function listWorkers(store: Store): Promise<WorkerView[]> {
 
 /** Builds the views of workers, with the number of tasks that each one runs. */
 export function viewWorkers(workers: readonly LiveWorker[], running: RunningList): WorkerView[] {
-  const counts = new Map<string, number>();
-  for (const { worker } of running.tasks) counts.set(worker, (counts.get(worker) ?? 0) + 1);
+  const tasksByWorker = groupBy(running.tasks, ({ worker }) => worker);
   return workers.map((worker) => ({
     id: worker.id,
     name: nameInId(worker.id) ?? worker.host,
@@ -134,12 +134,10 @@ export function viewWorkers(workers: readonly LiveWorker[], running: RunningList
     kinds: worker.kinds,
     concurrency: worker.concurrency,
     ...(worker.hanging && { hanging: worker.hanging }),
-    ...(worker.obstacle && {
-      obstacle: { ...worker.obstacle, at: new Date(worker.obstacle.at) },
-    }),
+    ...(worker.obstacle && { obstacle: { ...worker.obstacle, at: new Date(worker.obstacle.at) } }),
     scale: worker.scale,
     room: worker.room && { ...worker.room, at: new Date(worker.room.at) },
-    running: counts.get(worker.id) ?? 0,
+    running: tasksByWorker.get(worker.id)?.length ?? 0,
     ...(worker.awake && { awake: awakeIn(worker) }),
     runningExact: running.complete,
     startedAt: new Date(worker.startedAt),

@@ -9,11 +9,11 @@ import { GRACE_MS, RULES } from "./rules.ts";
 import type { ProblemSeverity, ProblemSubject } from "./statement.ts";
 
 /**
- * Returns the reason with its subject and severity. `see` redacts the task, so that the subject
+ * Returns the reason with its subject and severity. `redact` redacts the task, so that the subject
  * names nothing that the reader may not see. A failure with `noAlert` gets no severity.
  */
-export function assessed(reason: WhyReason, task: TaskView | undefined, see: See): WhyReason {
-  const redacted = task && see(task);
+export function assessed(reason: WhyReason, task: TaskView | undefined, redact: See): WhyReason {
+  const redacted = task && redact(task);
   const subject = reason.subject ?? (redacted && subjectOf(reason, redacted));
   const isRoutine = task?.error?.noAlert && ["failed", "retry-later"].includes(reason.code);
   const severity = isRoutine ? undefined : severityOf(reason);

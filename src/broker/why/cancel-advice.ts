@@ -1,8 +1,3 @@
-/**
- * Builds the advice to cancel a task that seems stuck: a command, and cautions about the other
- * tasks that the cancel would affect.
- */
-
 import type { Store } from "../../store/store.ts";
 import { readOutlines } from "../../task/read/outline.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
@@ -11,9 +6,9 @@ import { tasksAbove } from "../../task/steps/above.ts";
 import { CHANGES, type CheckedRemedy, type Look } from "./changes.ts";
 
 /**
- * Normally the remedy is the cancel command. But if the task or one of its ancestors has undos, a
- * cancel may run them, which cannot be taken back. Then the remedy only shows that workflow's
- * steps.
+ * The advice to cancel a task that seems stuck, with cautions about the other tasks that this would
+ * affect. If the task or an ancestor has undos, a cancel may run them, which cannot be taken back.
+ * Then the remedy only shows that workflow's steps.
  */
 export async function cancelAdvice(
   store: Store,
@@ -21,12 +16,10 @@ export async function cancelAdvice(
 ): Promise<{ readonly cautions: readonly string[]; readonly remedy: Look | CheckedRemedy }> {
   const { id, spec, state } = task;
   const ancestors = tasksAbove(spec);
-  const cautions = [
-    ...(hasSteps(state) ? [`Cancelling ${id} also stops its unfinished steps`] : []),
-    ...(ancestors[0]
-      ? [`Cancelling ${id} fails workflow ${ancestors[0]}, unless that handles it`]
-      : []),
-  ];
+  const [parent] = ancestors;
+  const cautions: string[] = [];
+  if (hasSteps(state)) cautions.push(`Cancelling ${id} also stops its unfinished steps`);
+  if (parent) cautions.push(`Cancelling ${id} fails workflow ${parent}, unless that handles it`);
   const tree = [...(await readOutlines(store, ancestors)), task];
   const withUndos = tree.find((each) => each?.state?.undo);
   if (!withUndos) return { cautions, remedy: CHANGES.cancelOverdue(id) };

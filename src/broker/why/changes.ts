@@ -45,11 +45,8 @@ export function template(remedy: Look, command?: Look): CheckedRemedy {
 }
 
 /** Shows the plan of a retry. `dangerous`: that retry would repeat work. */
-export function retryPlan(
-  task: string,
-  more: { from?: string; dangerous?: true } = {},
-): CheckedRemedy {
-  return operation({ action: "retry", task, ...more, dryRun: true });
+export function retryPlan(task: string, how?: { from?: string; dangerous?: true }): CheckedRemedy {
+  return operation({ action: "retry", task, ...how, dryRun: true });
 }
 
 /** The advice that changes something. */

@@ -4,20 +4,18 @@
  * Then C is the "hold-up" of A.
  *
  * The search goes from a waiting task to the holders of its full limits, and from a sleeping
- * workflow to its steps, until it meets a task that cannot go on. A task that sleeps, runs normally
- * or waits for a planned reboot is no hold-up.
- *
- * Each task and limit is visited once, so the search ends on a cycle. `why-circle.ts` finds
- * deadlocks.
+ * workflow to its steps, until it finds a task that cannot go on. A task that sleeps, runs normally
+ * or waits for a planned reboot is no hold-up. Each task and limit is visited once, so the search
+ * ends on a cycle; `CircleSearch` reports those.
  */
 import { ageText } from "../../base/time/duration.ts";
 import { sampleSize } from "../../store/sampling.ts";
 import type { Store } from "../../store/store.ts";
 import { limitOnceMore } from "../../task/define/limit-options.ts";
 import { decodeSelector } from "../../task/nodes/node-selector.ts";
-import { type LiveWorker, readWorkers } from "../../task/read/live-workers.ts";
+import { readWorkers } from "../../task/read/live-workers.ts";
 import { readOutline } from "../../task/read/outline.ts";
-import { listRunning, type RunningList } from "../../task/read/running-view.ts";
+import { listRunning } from "../../task/read/running-view.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { readTimesByType } from "../../task/read/usual-times.ts";
 import { viewOf } from "../../task/read/view.ts";
@@ -27,11 +25,12 @@ import { hasHolders, type LimitRecord } from "../../task/records/limit-record.ts
 import { listNodes, type NodeView } from "../nodes/list.ts";
 import { isRebooting } from "../nodes/reboots.ts";
 import { readQueueSettings } from "../queues/queue-settings.ts";
+import type { WorkView } from "../queues/work-view.ts";
 import { holdersOf } from "./limit-holders.ts";
 import { because, type See, type WhyCode, type WhyReason, withError } from "./reason.ts";
 import { GRACE_MS, RULES } from "./rules.ts";
 import { allowanceOf } from "./too-long.ts";
-import { isHeldOften, lastingAbsences, whyHeldCall } from "./why-held-call.ts";
+import { isHeldOften, lastingAbsences, whyPostponedCall } from "./why-held-call.ts";
 import { whyScheduled } from "./why-scheduled.ts";
 import { obstaclesTo } from "./why-waiting.ts";
 
@@ -61,26 +60,23 @@ export interface HoldUp {
 }
 
 /** The live workers and running tasks, which a search reads at most once. */
-interface Work {
-  readonly workers: readonly LiveWorker[];
-  readonly running: RunningList;
-}
+type Work = Pick<WorkView, "workers" | "running">;
 
-/** One search. `see` redacts the tasks that its reasons describe. */
+/** One search, whose reasons describe tasks as `redact` leaves them. */
 export class HoldUpSearch {
   readonly #store: Store;
   readonly #now: number;
-  readonly #see: See;
+  readonly #redact: See;
   /** The results by task or limit. An entry is `undefined` during its visit, which ends cycles. */
   readonly #visited = new Map<string, HoldUp | undefined>();
   #readsLeft: number;
   #work: Work | undefined;
   #nodes: readonly NodeView[] | undefined;
 
-  constructor(store: Store, now: number, see: See, work?: Work) {
+  constructor(store: Store, now: number, redact: See, work?: Work) {
     this.#store = store;
     this.#now = now;
-    this.#see = see;
+    this.#redact = redact;
     this.#work = work;
     this.#readsLeft = sampleSize(store, READS_MAX);
   }
@@ -90,12 +86,13 @@ export class HoldUpSearch {
     const limit = fullLimitOf(task, reason);
     if (!limit) return undefined;
     return this.#once(`limit ${limit.name} ${limit.key}`, async () => {
-      const found: (HoldUp | undefined)[] = [];
+      const holdUps: (HoldUp | undefined)[] = [];
       for (const { id } of await holdersOf(this.#store, limit)) {
-        found.push(await this.#visit(id, depth));
+        holdUps.push(await this.#visit(id, depth));
       }
-      const worst = worstOf(found);
-      return worst && { ...worst, blocks: found.every((each) => each?.blocks) };
+      const worst =
+        holdUps.find((each) => each?.blocks) ?? holdUps.find((each) => each !== undefined);
+      return worst && { ...worst, blocks: holdUps.every((each) => each?.blocks) };
     });
   }
 
@@ -146,7 +143,7 @@ export class HoldUpSearch {
     const reasons = await this.obstaclesTo(task);
     const reason = reasons.find((each) => isBroken(each) || PAUSES.includes(each.code));
     const since = task.state?.at ?? task.spec.dueAt ?? task.spec.createdAt;
-    if (reason) return { task, reason, blocks: this.#hasLasted(since) };
+    if (reason) return { task, reason, blocks: this.#isPastGrace(since) };
     return firstBlocking(reasons, (each) => this.behindLimit(task, each, depth));
   }
 
@@ -157,47 +154,47 @@ export class HoldUpSearch {
   async #holdUpOfScheduled(task: StoredTask, depth: number): Promise<HoldUp | undefined> {
     const { asleep } = task.state ?? {};
     if (asleep && !asleep.failing) return this.amongSteps(task, depth);
-    const seen = this.#see(viewOf(task));
-    const [reason] = await whyScheduled(this.#store, this.#now, task, seen, async () => undefined);
+    const view = this.#redact(viewOf(task));
+    const [reason] = await whyScheduled(this.#store, this.#now, task, view, async () => undefined);
     if (!reason) return undefined;
     if (isBroken(reason)) return { task, reason, blocks: true };
-    if (NO_NODE.includes(reason.code)) return this.#withoutNode(task, reason);
+    if (NO_NODE.includes(reason.code)) return this.#holdUpWithoutNode(task, reason);
     if (asleep?.failing) {
       const { tries = 0, blocked, error } = asleep.failing;
       const keepsFailing = tries >= FAILURES_MIN && !error.noAlert;
       return { task, reason, blocks: Boolean(blocked) || keepsFailing };
     }
     if (reason.code === "retry-later") return { task, reason, blocks: this.#keepsFailing(task) };
-    const isHeld = reason.code === "put-off" && (await isHeldOften(this.#store, this.#now, task));
-    return isHeld ? { task, reason, blocks: await this.#lacksNodes() } : undefined;
+    if (reason.code !== "put-off" || !(await isHeldOften(this.#store, this.#now, task))) return;
+    return { task, reason, blocks: await this.#isAnyNodeUnavailable() };
   }
 
-  async #withoutNode(task: StoredTask, reason: WhyReason): Promise<HoldUp | undefined> {
+  async #holdUpWithoutNode(task: StoredTask, reason: WhyReason): Promise<HoldUp | undefined> {
     const nodes = (await this.#listNodes()).filter((node) => waitsForNode(task, node));
     if (nodes.some(isRebooting)) return undefined;
     const since = Math.max(task.spec.createdAt, ...nodes.map((node) => Number(node.offSince ?? 0)));
-    return { task, reason, blocks: this.#hasLasted(since) };
+    return { task, reason, blocks: this.#isPastGrace(since) };
   }
 
   /** A task that keeps failing or being postponed is a hold-up even during its next try. */
   async #holdUpDuringRetry(task: StoredTask): Promise<HoldUp | undefined> {
-    const seen = this.#see(viewOf(task));
+    const redacted = this.#redact(viewOf(task));
     if (await isHeldOften(this.#store, this.#now, task)) {
-      const reason = await whyHeldCall(this.#store, this.#now, seen);
-      return { task, reason, blocks: await this.#lacksNodes() };
+      const reason = await whyPostponedCall(this.#store, this.#now, redacted);
+      return { task, reason, blocks: await this.#isAnyNodeUnavailable() };
     }
     const last = task.attempts.at(-1);
-    if (!last?.error || !this.#keepsFailing(task) || this.#hasLasted(task.state?.at ?? 0)) {
-      return undefined;
-    }
+    if (!last?.error || !this.#keepsFailing(task)) return undefined;
+    // If this try has been pending or running for long, the failures no longer explain the wait.
+    if (this.#isPastGrace(task.state?.at ?? 0)) return undefined;
     const text = "It keeps failing, and is being tried again";
     const reason = because("retry-later", text, `etask tasks get ${task.id}`);
-    return { task, reason: withError(reason, seen.error), blocks: true };
+    return { task, reason: withError(reason, redacted.error), blocks: true };
   }
 
   /** A running task is a hold-up once it has exceeded its allowance (`too-long.ts`). */
   async #holdUpOfRunning(task: StoredTask): Promise<HoldUp | undefined> {
-    if (!this.#hasLasted(task.state?.takenAt ?? this.#now)) return undefined;
+    if (!this.#isPastGrace(task.state?.takenAt ?? this.#now)) return undefined;
     const allowance = allowanceOf(task, await readTimesByType(this.#store, this.#now));
     if (!allowance || allowance.until > this.#now) return undefined;
     const text = `It has been running for ${ageText(this.#now - allowance.since)}. ${allowance.basis}`;
@@ -206,15 +203,15 @@ export class HoldUpSearch {
 
   #keepsFailing({ attempts }: StoredTask): boolean {
     const failed = attempts.filter(({ error }) => error && !error.noAlert);
-    return failed.length >= FAILURES_MIN && this.#hasLasted(failed[0]?.endedAt ?? this.#now);
+    return failed.length >= FAILURES_MIN && this.#isPastGrace(failed[0]?.endedAt ?? this.#now);
   }
 
-  #hasLasted(since: number): boolean {
+  #isPastGrace(since: number): boolean {
     return this.#now - since >= GRACE_MS;
   }
 
-  /** Whether any node has been down or drained for longer than a restart takes. */
-  async #lacksNodes(): Promise<boolean> {
+  /** A `beforeCall` typically postpones its task while another node is down or drained. */
+  async #isAnyNodeUnavailable(): Promise<boolean> {
     return lastingAbsences(await this.#listNodes(), this.#now).length > 0;
   }
 
@@ -235,8 +232,8 @@ function isBroken({ code, stalled }: WhyReason): boolean {
  * key in sequence.
  */
 function fullLimitOf({ spec, state }: StoredTask, reason: WhyReason): LimitRecord | undefined {
-  if (reason.code !== "limit" || reason.stalled || reason.subject?.kind === "task")
-    return undefined;
+  const blamesTask = reason.stalled || reason.subject?.kind === "task";
+  if (reason.code !== "limit" || blamesTask) return undefined;
   const limits = openLimits(spec, state);
   const limit = reason.limit
     ? limits.find(({ name }) => name === reason.limit?.name)
@@ -248,13 +245,11 @@ function fullLimitOf({ spec, state }: StoredTask, reason: WhyReason): LimitRecor
 function waitsForNode({ state }: StoredTask, node: NodeView): boolean {
   const calls = state?.calls;
   if (typeof calls !== "object") return calls === node.name;
-  const { labels, after, only = after } = decodeSelector(calls.labels);
-  if (only !== undefined) return only === node.name;
+  // An earlier call that may still run on a node ties the task to that node.
+  const { labels, only, after } = decodeSelector(calls.labels);
+  const tiedTo = only ?? after;
+  if (tiedTo !== undefined) return tiedTo === node.name;
   return Object.entries(labels).every(([name, value]) => node.labels[name] === value);
-}
-
-function worstOf(found: readonly (HoldUp | undefined)[]): HoldUp | undefined {
-  return found.find((each) => each?.blocks) ?? found.find((each) => each !== undefined);
 }
 
 /** The first hold-up that blocks, or else the first of all. */
@@ -264,9 +259,9 @@ async function firstBlocking<Item>(
 ): Promise<HoldUp | undefined> {
   let first: HoldUp | undefined;
   for (const item of items) {
-    const found = await find(item);
-    if (found?.blocks) return found;
-    first ??= found;
+    const holdUp = await find(item);
+    if (holdUp?.blocks) return holdUp;
+    first ??= holdUp;
   }
   return first;
 }

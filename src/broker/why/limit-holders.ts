@@ -1,15 +1,12 @@
 /**
- * Lists the tasks that hold the permits of a limit, so that `why` can name who is in the way.
- *
- * A permit is a record in the store that normally names its task. A "lent" permit names only a
- * worker, which reuses it for successive tasks. A handler "hangs" if it keeps running after its
- * attempt has ended, for example by ignoring a timeout; it keeps its permit meanwhile.
+ * Lists the tasks that hold the permits of a limit, so that `why` can name who is in the way. A
+ * handler "hangs" if it keeps running after its attempt has ended. It keeps its permit meanwhile.
  */
 import { readBounded } from "../../store/bounded-reads.ts";
 import type { Store } from "../../store/store.ts";
 import { permitRange } from "../../task/keys/limit-keys.ts";
 import { locationText } from "../../task/keys/worker-name.ts";
-import { readWorkers } from "../../task/read/live-workers.ts";
+import { type LiveWorker, readWorkers } from "../../task/read/live-workers.ts";
 import { readOr, readRecords } from "../../task/read/task-reader.ts";
 import { decodePermit } from "../../task/records/decode-limit.ts";
 import {
@@ -30,10 +27,7 @@ export interface LimitHolder {
   readonly hangsIn?: string;
 }
 
-/**
- * The tasks that hold permits of a limit, or held them last. Those with hanging handlers come
- * first.
- */
+/** The tasks that hold permits of a limit, or held them last; those with hanging handlers first. */
 export async function holdersOf(
   store: Store,
   { name, key = "", kind }: Pick<LimitRecord, "name" | "key" | "kind">,
@@ -53,12 +47,15 @@ export async function holdersOf(
   });
   const hanging = checked.flat();
   if (hanging.length === 0) return all;
-  const workers = await readWorkers(store);
-  const first = hanging.map(({ id = "", worker }) => {
-    const live = workers.find((each) => each.id === worker);
-    return { id, hangsIn: live ? `the worker on ${locationText(live)}` : `worker ${worker}` };
-  });
+  const live = await readWorkers(store);
+  const first = hanging.map(({ id = "", worker }) => ({ id, hangsIn: workerText(worker, live) }));
   return [...first, ...all.filter(({ id }) => !hanging.some((each) => each.id === id))];
+}
+
+/** Names a worker by its host and process if it is among the `live` ones, or else by its id. */
+export function workerText(id: string, live: readonly LiveWorker[]): string {
+  const worker = live.find((each) => each.id === id);
+  return worker ? `the worker on ${locationText(worker)}` : `worker ${id}`;
 }
 
 /**

@@ -1,7 +1,15 @@
 /**
- * The types that `app.tasks.why` returns, and the helpers that build its reasons. A reason explains
- * the state of a task with a stable code, a text for people, and optionally a command that helps.
- * `because` creates one, and the `with…` functions return an extended copy.
+ * The types that `app.tasks.why` returns, and the helpers that build its reasons: `because` creates
+ * one, and the `with…` functions return an extended copy. A reason has its words twice, as a whole
+ * and in pieces, and its advice in up to three forms. For example:
+ *
+ *     text      "Attempt 2 starts in 5s: Error: timeout"
+ *     headline  "Attempt 2 starts in 5s"
+ *     cause     "Error: timeout"
+ *
+ *     remedy    "etask tasks retry a --input JSON"   for people; may have a placeholder
+ *     command   "etask tasks get a"                  for a shell; never has one
+ *     fix       { action: "cancel", task: "a" }      for a button, if `command` is that operation
  */
 import type { Revision } from "../../store/store.ts";
 import { failureText, type TaskFailure } from "../../task/failure.ts";
@@ -22,34 +30,34 @@ export type WhyCode =
   // compat(api): no longer reported.
   | "workers-outdated"
   | "no-idle-host"
-  | "places-taken"
+  | "places-taken" // All slots are busy.
   | "queue-limit"
   | "strict-order"
   | "limit-paused"
   | "limit"
   | "over-budget"
-  | "held-back"
-  | "next"
+  | "held-back" // The workers that have a free slot may not start it.
+  | "next" // Nothing but the tasks ahead of it.
   // It waits for a time.
   | "due-later"
   | "retry-later"
   | "replay-failed"
   | "key-missing"
-  | "put-off"
+  | "put-off" // Its handler or its `beforeCall` has snoozed.
   | "agent-away"
   | "agent-busy"
   | "agent-drained"
   | "agent-unreachable"
   | "no-such-agent"
   | "steps"
-  | "earlier-steps"
+  | "earlier-steps" // Tasks of its earlier run, or the task that it replaces, have to end first.
   | "debounced"
   | "due"
   | "no-beat"
   // compat(api): no longer reported.
   | "beat-outdated"
   // It has steps.
-  | "steps-passed-by"
+  | "steps-passed-by" // Its handler no longer requests some recorded steps.
   | "undo"
   // It runs.
   | "running"
@@ -85,11 +93,11 @@ export interface WhyReason {
   readonly cause?: string;
   /** The further sentences of `text`, except those about the options of its command. */
   readonly details?: readonly string[];
-  /** What keeps the task, or where it failed. */
+  /** What blocks the task, or where it failed. */
   readonly subject?: ProblemSubject;
   /** Absent if nothing is wrong. */
   readonly severity?: ProblemSeverity;
-  /** The limit that keeps it. */
+  /** The limit that blocks it. */
   readonly limit?: WhyLimit;
   /** What it waits for makes no progress: a deadlock, or a stuck holder of a slot or permit. */
   readonly stalled?: true;
@@ -114,7 +122,7 @@ export interface WhyLimit {
 /** The key of `HeldTasks`' list of further tasks to examine. A symbol, so that JSON omits it. */
 export const SUSPECTS: unique symbol = Symbol("suspects");
 
-/** Waiting tasks of a queue that are kept by the same obstacle. */
+/** Waiting tasks of a queue that are blocked by the same obstacle. */
 export interface HeldTasks {
   /** Why the first of them does not start. */
   readonly reason: WhyReason;
@@ -130,7 +138,7 @@ export interface HeldTasks {
   /** The one that has been ready for the longest time, and since when. */
   readonly first: string;
   readonly since: Date;
-  /** Set if `reason` may hide a stall: the tasks to examine besides `first`, of other keys. */
+  /** If set, even empty, the diagnosis checks `first` and these tasks for a hidden stall. */
   readonly [SUSPECTS]?: readonly string[];
 }
 
@@ -176,11 +184,11 @@ export function because(
 }
 
 /** Replaces the remedy of a reason, and its command. */
-export function withRemedy(old: WhyReason, given: WhyRemedy): WhyReason {
-  const { command: _command, fix: _fix, ...reason } = old;
-  if (!given) return { ...reason, remedy: undefined };
-  if (typeof given === "string") return { ...reason, remedy: given, command: given };
-  const { remedy, command, fix } = given;
+export function withRemedy(original: WhyReason, advice: WhyRemedy): WhyReason {
+  const { command: _command, fix: _fix, ...reason } = original;
+  if (!advice) return { ...reason, remedy: undefined };
+  if (typeof advice === "string") return { ...reason, remedy: advice, command: advice };
+  const { remedy, command, fix } = advice;
   return { ...reason, remedy, ...(command && { command }), ...(fix && { fix }) };
 }
 
@@ -193,11 +201,15 @@ export function stalled(reason: WhyReason, evidence: string): WhyReason {
  * Appends sentences to the `text` and `details` of a reason. `usage` is a sentence about how to use
  * the reason's command, and is appended only to `text`.
  */
-export function withDetails(reason: WhyReason, more: readonly string[], usage?: string): WhyReason {
+export function withDetails(
+  reason: WhyReason,
+  added: readonly string[],
+  usage?: string,
+): WhyReason {
   const bare = (sentence: string) => sentence.replace(/\.$/, "");
   const { text, headline = text, details = [] } = reason;
-  const whole = [text, ...more, ...(usage ? [usage] : [])].map(bare).join(". ");
-  return { ...reason, text: whole, headline, details: [...details, ...more.map(bare)] };
+  const whole = [text, ...added, ...(usage ? [usage] : [])].map(bare).join(". ");
+  return { ...reason, text: whole, headline, details: [...details, ...added.map(bare)] };
 }
 
 /** Appends an error to the text of a reason, and sets its `cause`. Pass the redacted error. */

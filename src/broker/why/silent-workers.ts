@@ -19,7 +19,7 @@ import { decodeWorker } from "../../task/records/decode-members.ts";
 /** Most workers that are read to explain one task. */
 const READS_MAX = 20;
 
-/** A worker whose renewal is overdue. */
+/** A worker whose lease renewal is overdue. */
 export interface SilentWorker {
   readonly id: string;
   /** Its host and process. */
@@ -64,9 +64,8 @@ export async function withSilence<View extends { readonly id: string }>(
   const silent = new Map((await listSilent(store)).map((worker) => [worker.id, worker]));
   return views.map((view) => {
     const worker = silent.get(view.id);
-    return worker
-      ? { ...view, silent: `The ${silenceText(worker)}. ${releaseText(worker)}.` }
-      : view;
+    if (!worker) return view;
+    return { ...view, silent: `The ${silenceText(worker)}. ${releaseText(worker)}.` };
   });
 }
 

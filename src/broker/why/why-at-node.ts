@@ -1,10 +1,7 @@
 /**
- * Explains for `why` what has become of a task's call to an agent. The agent's node may be running
- * the method, may be rebooting because of it, or may have finished it. A method can outlast its
- * task, so this applies to ended tasks too; a result that arrives after the task's end is a "late
- * result".
- *
- * The source is the call's `Acceptance`, the record that an agent writes before it begins a method.
+ * Explains for `why` what has become of a task's call to an agent, from the record that an agent
+ * writes before it begins a method (`Acceptance`). A method can outlast its task, so this applies
+ * to ended tasks too. A result that arrives after the task's end is a "late result".
  */
 import { ageText } from "../../base/time/duration.ts";
 import type { Store } from "../../store/store.ts";
@@ -14,56 +11,56 @@ import { downNodeAdvice } from "../../task/nodes/node-permits.ts";
 import { agentIn, readRestart } from "../../task/read/live-agents.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import type { TaskView } from "../../task/read/view.ts";
-import type { Look } from "./changes.ts";
 import { because, type WhyReason } from "./reason.ts";
 
-/** Returns at most one reason. `seen` is the task as redacted for the reader. */
+const LIST_AGENTS = "etask agents list";
+
+/** Returns at most one reason. The view is redacted, and may lack the agent's name. */
 export async function whyAtNode(
   store: Store,
   now: number,
-  task: StoredTask,
-  seen: TaskView,
+  { id, spec, state, progress }: StoredTask,
+  { agent: shownAgent, lateResult }: TaskView,
 ): Promise<readonly WhyReason[]> {
-  const agentName = task.state?.agent ?? task.progress?.agent;
-  const isRunning = task.state?.state === "running";
-  if (agentName === undefined && !isRunning) {
+  const agent = state?.agent ?? progress?.agent;
+  const isRunning = state?.state === "running";
+  const hasEndedWithoutAgent = agent === undefined && !isRunning;
+  if (hasEndedWithoutAgent) {
     const text = "Its handler returned after the task had ended, so a retry would repeat its work";
-    return seen.lateResult ? [because("late-result", text, `etask tasks get ${task.id}`)] : [];
+    return lateResult ? [because("late-result", text, `etask tasks get ${id}`)] : [];
   }
-  const all = await listAcceptances(store, agentName);
-  const call = all.find(({ id, record }) => id === task.id && record.end?.is !== "lost");
-  // The name of the agent is hidden from readers who may not see the task's input.
-  const name = seen.agent === undefined ? "its agent" : `agent ${seen.agent}`;
-  if (call && (isRunning || !call.record.end)) {
-    const permits = !isRunning && task.spec.limits ? "; the task keeps its permits meanwhile" : "";
-    const remedy: Look = seen.agent === undefined ? LIST_AGENTS : `etask agents get ${seen.agent}`;
-    return [because("at-node", `${await callText(store, now, call, name)}${permits}`, remedy)];
+  const calls = (await listAcceptances(store, agent)).filter((call) => call.id === id);
+  const name = shownAgent === undefined ? "its agent" : `agent ${shownAgent}`;
+  const call = calls.find(({ record }) => record.end?.is !== "lost");
+  // A call is open until its method has ended, and a worker has ended the task too.
+  const isCallOpen = call && (isRunning || !call.record.end);
+  if (isCallOpen) {
+    const permits = !isRunning && spec.limits ? "; the task keeps its permits meanwhile" : "";
+    const text = `${await callText(store, now, call, name)}${permits}`;
+    const show =
+      shownAgent === undefined ? LIST_AGENTS : (`etask agents get ${shownAgent}` as const);
+    return [because("at-node", text, show)];
   }
-  if (all.some((each) => each.id === task.id && isDown(each))) {
+  const hasMissedReboot = calls.some(isDown);
+  if (hasMissedReboot) {
     const text = `Its method stopped ${name}, which counts as down until it is back or forgotten`;
-    return [because("at-node", `${text}. ${downNodeAdvice(seen.agent ?? "NAME")}`, LIST_AGENTS)];
+    return [because("at-node", `${text}. ${downNodeAdvice(shownAgent ?? "NAME")}`, LIST_AGENTS)];
   }
-  if (seen.lateResult) {
+  if (lateResult) {
     const text = `Its method returned on ${name} after the task had ended`;
-    return [because("late-result", text, `etask tasks get ${task.id}`)];
+    return [because("late-result", text, `etask tasks get ${id}`)];
   }
-  const entry =
-    isRunning && agentName !== undefined ? await store.get(agentKey(agentName)) : undefined;
-  // No call is recorded. That needs an explanation only if the agent does not record its calls.
-  if (!entry || agentIn(entry)?.records) return [];
+  // No call is recorded. That needs an explanation only if a live agent runs it without a record.
+  if (!isRunning || agent === undefined) return [];
+  const entry = await store.get(agentKey(agent));
+  const recordsCalls = entry && agentIn(entry)?.records;
+  if (!entry || recordsCalls) return [];
   const text = `It is running on ${name}, which does not record its calls: a deploy releases its permits`;
   return [because("at-node", text, LIST_AGENTS)];
 }
 
-const LIST_AGENTS = "etask agents list";
-
 /** Describes an accepted call: it has finished, is running, or has rebooted its node. */
-async function callText(
-  store: Store,
-  now: number,
-  call: Acceptance,
-  name: string,
-): Promise<string> {
+async function callText(store: Store, now: number, call: Acceptance, name: string) {
   const { agent, id, record } = call;
   if (record.end)
     return `Its method has finished on ${name}, but no worker has recorded the outcome yet`;
@@ -72,6 +69,7 @@ async function callText(
   if (restart?.edition !== record.edition) {
     return `Its method has been running on ${name} for ${ageText(now - record.at)}`;
   }
-  const left = ageText(Math.max(0, restart.withinMs ?? restart.by - now));
-  return `Its method stopped ${name}, which must be back within ${left}`;
+  // The agent stores a duration, which the first worker or Beat to read it turns into a time.
+  const leftMs = restart.withinMs ?? restart.by - now;
+  return `Its method stopped ${name}, which must be back within ${ageText(Math.max(0, leftMs))}`;
 }

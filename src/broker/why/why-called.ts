@@ -1,11 +1,7 @@
 /**
  * Explains for `why` a task that waits for an agent, whose node may be busy, drained, unreachable
- * or offline. If the task names its agent, the records of that agent are read. If it selects nodes
- * by labels, the matching node that is closest to taking the task is explained, and the others are
- * counted.
- *
- * `seen` is the task as redacted for the reader. If its `waitsFor` is missing, the reader may not
- * see agent names or labels, and the texts say "its agent" instead.
+ * or offline. If the task selects nodes by labels, the matching node that is closest to taking the
+ * task is explained, and the others are counted.
  */
 import { groupBy } from "../../base/collections/group-by.ts";
 import { byWhom } from "../../base/text/by-whom.ts";
@@ -34,7 +30,7 @@ import {
   decodeUnreachable,
 } from "../../task/records/decode-members.ts";
 import type { AgentRecord } from "../../task/records/member-records.ts";
-import { type NodeCall, readRecordedCalls, withStrayCalls } from "../nodes/calls.ts";
+import { type NodeCall, readRecordedCalls, withLostCalls } from "../nodes/calls.ts";
 import { type NodeFaults, readNodeFaults } from "../nodes/faults.ts";
 import { judgeNode } from "../nodes/judge-node.ts";
 import { listNodes, type NodeState, type NodeView, signsOfNode } from "../nodes/list.ts";
@@ -44,25 +40,37 @@ import { because, stalled, type WhyReason, type WhyRemedy } from "./reason.ts";
 
 const LIST_AGENTS = "etask agents list";
 
-/** `calls` names the agent, or selects it by labels. `seen` is the redacted task. */
+/** `choice` names the agent, or selects it by labels. `task` may be redacted for the reader. */
 export async function whyCalled(
   store: Store,
   now: number,
-  calls: AgentChoice,
-  seen: TaskView,
+  choice: AgentChoice,
+  task: TaskView,
 ): Promise<WhyReason> {
-  if (typeof calls === "string") return whyAtAgent(store, now, calls, seen);
-  const selector = decodeSelector(calls.labels);
-  // An earlier call ties the task to one node: `only` may still run that call, and `after` does.
-  const { after, only = after } = selector;
-  if (only === undefined) return whyByLabels(store, now, selector, seen);
-  const running =
-    after && (await store.get(agentKey(after))) && (await readRecordedCalls(store, after));
-  if (!running) return whyAtAgent(store, now, only, seen);
-  const name = seen.waitsFor === undefined ? "its agent" : `agent ${only}`;
-  const own = running.filter(({ id }) => id === seen.id);
-  const text = `It is waiting for an earlier call to end on ${name}`;
-  return whyBusy(text, own, agentCommand("get", only, seen), now);
+  if (typeof choice === "string") return whyAtAgent(store, now, choice, task);
+  const selector = decodeSelector(choice.labels);
+  // An earlier call of the task ties it to a node. It may go `only` to a node that may still run
+  // that call. If a node is known to run it, the task goes anywhere, but `after` its end.
+  const { only, after } = selector;
+  const node = only ?? after;
+  if (node === undefined) return whyByLabels(store, now, selector, task);
+  if (!after || !(await store.get(agentKey(after)))) return whyAtAgent(store, now, node, task);
+  const earlierCalls = (await readRecordedCalls(store, after)).filter(({ id }) => id === task.id);
+  const text = `It is waiting for an earlier call to end on ${agentText(node, task)}`;
+  return whyBusy(text, earlierCalls, showAgent(node, task), now);
+}
+
+/** The names and labels of agents are hidden from readers who may not see the task's input. */
+function isRedacted({ waitsFor }: TaskView): boolean {
+  return waitsFor === undefined;
+}
+
+function agentText(name: string, task: TaskView): string {
+  return isRedacted(task) ? "its agent" : `agent ${name}`;
+}
+
+function showAgent(name: string, task: TaskView): WhyRemedy {
+  return isRedacted(task) ? LIST_AGENTS : `etask agents get ${name}`;
 }
 
 /** The words for the states of nodes, in the order in which a task can expect to get one. */
@@ -86,7 +94,7 @@ async function whyByLabels(
   store: Store,
   now: number,
   selector: NodeSelector,
-  seen: TaskView,
+  task: TaskView,
 ): Promise<WhyReason> {
   const { labels, method, except } = selector;
   const [views, known, live] = await Promise.all([
@@ -100,25 +108,23 @@ async function whyByLabels(
     .filter((view) => selects({ labels, method, except }, view.name, recordOf(view)))
     .sort((a, b) => states.indexOf(a.state) - states.indexOf(b.state));
   const hasLabels = Object.keys(labels).length > 0;
-  const these = seen.waitsFor === undefined ? "its labels" : `the labels ${labelsText(labels)}`;
+  const ofLabels = isRedacted(task) ? "its labels" : `the labels ${labelsText(labels)}`;
   if (!nodes[0]) {
-    const lacks =
-      views.length > 0 ? `${hasLabels ? `${these} and ` : ""}the method ${method}` : these;
-    const text = hasLabels || views.length > 0 ? `no node has ${lacks}` : "no node has registered";
-    return because(
-      "no-such-agent",
-      `It is waiting for an agent, but ${text}`,
-      `${LIST_AGENTS} --all`,
-    );
+    const needs = hasLabels ? [ofLabels] : [];
+    if (views.length > 0) needs.push(`the method ${method}`);
+    const lack = needs.length > 0 ? `no node has ${needs.join(" and ")}` : "no node has registered";
+    const text = `It is waiting for an agent, but ${lack}`;
+    return because("no-such-agent", text, `${LIST_AGENTS} --all`);
   }
+  // If the best node is drained, prefer one that the reader can be advised to resume.
   const faultsOf = nodes[0].drain && (await readNodeFaults(store, now));
   const nearest = (faultsOf && nodes.find((node) => mayResume(node, faultsOf))) || nodes[0];
-  const reason = await whyAtAgent(store, now, nearest.name, seen);
+  const reason = await whyAtAgent(store, now, nearest.name, task);
   if (nodes.length === 1) return reason;
   const counts = [...groupBy(nodes, stateWord)].map(
     ([word, { length }]) => `${length} ${length === 1 ? "is" : "are"} ${word}`,
   );
-  const all = `Any of ${nodes.length} nodes${hasLabels ? ` with ${these}` : ""} will do: ${counts.join(", ")}`;
+  const all = `Any of ${nodes.length} nodes${hasLabels ? ` with ${ofLabels}` : ""} will do: ${counts.join(", ")}`;
   return { ...reason, text: `${reason.text}. ${all}` };
 }
 
@@ -127,98 +133,79 @@ function mayResume(node: NodeView, faultsOf: NodeFaults): boolean {
   return judgeNode({ ...signsOfNode(node), ...faultsOf(node.name) }).advice === "resumeAgent";
 }
 
-/** Explains the wait for the agent named `calls`: it is drained, unreachable, busy or offline. */
+/** Explains the wait for one agent: it is drained, unreachable, busy or offline. */
 async function whyAtAgent(
   store: Store,
   now: number,
-  calls: string,
-  seen: TaskView,
+  name: string,
+  task: TaskView,
 ): Promise<WhyReason> {
-  // The name and labels of the agent are hidden from readers who may not see the task's input.
-  const mayShowName = seen.waitsFor !== undefined;
-  const name = mayShowName ? `agent ${calls}` : "its agent";
-  const entry = await store.get(agentKey(calls));
+  const waits = `It is waiting for ${agentText(name, task)}, which`;
+  const entry = await store.get(agentKey(name));
   const agent = entry && readOr(entry, decodeAgent);
   const [drain, report] = await Promise.all([
-    store.get(drainKey(calls)),
-    store.get(unreachableKey(calls)),
+    store.get(drainKey(name)),
+    store.get(unreachableKey(name)),
   ]);
   const unreachable = report && readOr(report, decodeUnreachable);
   // A report that the agent is unreachable counts only for the agent's current process.
   const isUnreachable = unreachable !== undefined && unreachable.incarnation === agent?.incarnation;
+  // An agent obeys a drain only if it `records` its calls.
+  const isDrained = drain && (!agent || agent.records);
   // A task with `whileDrained` may use a drained node, unless its agent lacks that feature.
-  const isTooOld = seen.whileDrained && agent?.drained && agent.freeWhileDrained === undefined;
-  if (drain && (!agent || agent.records) && (!seen.whileDrained || isTooOld)) {
-    const old = isTooOld ? "is too old for whileDrained, and " : "";
-    const by = byWhom(readOr(drain, decodeDrain) ?? {});
-    const text = `It is waiting for ${name}, which ${old}is drained${by}`;
-    const faults = (await readNodeFaults(store, now))(calls);
+  const isTooOld = task.whileDrained && agent?.drained && agent.freeWhileDrained === undefined;
+  if (isDrained && (!task.whileDrained || isTooOld)) {
+    const tooOld = isTooOld ? "is too old for whileDrained, and " : "";
+    const text = `${waits} ${tooOld}is drained${byWhom(readOr(drain, decodeDrain) ?? {})}`;
+    const faults = (await readNodeFaults(store, now))(name);
     const verdict = judgeNode({ isOff: !agent, isUnreachable, isDrained: true, ...faults });
-    if (verdict.advice) return because("agent-drained", text, agentCommand("resume", calls, seen));
+    const resume = isRedacted(task) ? LIST_AGENTS : CHANGES.resumeAgent(name);
+    if (verdict.advice) return because("agent-drained", text, resume);
     const trouble = verdict.condition === "down" ? "is down" : "has been failing";
-    return because(
-      "agent-drained",
-      `${text}. The node ${trouble}`,
-      agentCommand("get", calls, seen),
-    );
+    return because("agent-drained", `${text}. The node ${trouble}`, showAgent(name, task));
   }
   if (isUnreachable) {
-    const why = mayShowName ? ` from ${unreachable.from}: ${unreachable.error}` : "";
-    const text = `It is waiting for ${name}, which is registered but unreachable${why}`;
+    const why = isRedacted(task) ? "" : ` from ${unreachable.from}: ${unreachable.error}`;
+    const text = `${waits} is registered but unreachable${why}`;
     return because("agent-unreachable", text, LIST_AGENTS);
   }
   if (agent) {
-    const free = drain && seen.whileDrained ? (agent.freeWhileDrained ?? 0) : agent.free;
-    const text = `It is waiting for ${name}, which ${busyText(agent, free, seen)}`;
-    const occupants = await withStrayCalls(store, calls, await readRecordedCalls(store, calls));
-    const inTheWay = occupants.filter(({ id }) => free === 0 || id === seen.id);
-    return whyBusy(text, inTheWay, agentCommand("get", calls, seen), now);
+    const free = drain && task.whileDrained ? (agent.freeWhileDrained ?? 0) : agent.free;
+    const calls = await withLostCalls(store, name, await readRecordedCalls(store, name));
+    const inTheWay = calls.filter(({ id }) => free === 0 || id === task.id);
+    return whyBusy(`${waits} ${busyText(agent, free, task)}`, inTheWay, showAgent(name, task), now);
   }
-  const where = await absenceText(store, now, calls, seen.id);
-  return because("agent-away", `It is waiting for ${name}, ${where}`, `${LIST_AGENTS} --all`);
+  const absence = await absenceText(store, now, name, task.id);
+  return because("agent-away", `${waits} ${absence}`, `${LIST_AGENTS} --all`);
 }
 
-/** Says since when an agent is away, or that another task is rebooting its node. */
-async function absenceText(store: Store, now: number, calls: string, id: string): Promise<string> {
-  const [away, restart, reboots] = await Promise.all([
-    store.get(awayKey(calls)),
-    store.get(restartKey(calls, id)),
-    readReboots(store, new Map(), new Map(), calls),
+/** Says since when an agent is away, or that another task than `id` is rebooting its node. */
+async function absenceText(store: Store, now: number, name: string, id: string): Promise<string> {
+  const [away, ownRestart, reboots] = await Promise.all([
+    store.get(awayKey(name)),
+    store.get(restartKey(name, id)),
+    readReboots(store, new Map(), new Map(), name),
   ]);
-  const reboot = reboots.get(calls);
-  if (!restart && reboot && !reboot.overdue) {
-    return `which is rebooting, and is due back in ${leftText(reboot.until.getTime(), now)}`;
+  const timeUntil = (at: number) => ageText(Math.max(0, at - now));
+  const reboot = reboots.get(name);
+  if (!ownRestart && reboot && !reboot.overdue) {
+    return `is rebooting, and is due back in ${timeUntil(reboot.until.getTime())}`;
   }
   const since = away && readOr(away, decodeAway)?.since;
-  const { by } = (restart && readOr(restart, decodeRestart)) ?? {};
-  const until =
-    by === undefined
-      ? ""
-      : `; the task stopped it, and fails unless it is back in ${leftText(by, now)}`;
-  const where =
+  const deadline = ownRestart && readOr(ownRestart, decodeRestart)?.by;
+  const offline =
     since === undefined
-      ? "which is offline and has not been seen recently"
-      : `which has been offline since ${new Date(since).toISOString()} ` +
-        `(${ageText(now - since)})`;
-  return `${where}${until}`;
-}
-
-/** The command to show or resume an agent, or to list all if the reader may not see its name. */
-function agentCommand(verb: "get" | "resume", name: string, { waitsFor }: TaskView): WhyRemedy {
-  if (waitsFor === undefined) return LIST_AGENTS;
-  return verb === "resume" ? CHANGES.resumeAgent(name) : `etask agents get ${name}`;
+      ? "is offline and has not been seen recently"
+      : `has been offline since ${new Date(since).toISOString()} (${ageText(now - since)})`;
+  if (deadline === undefined) return offline;
+  return `${offline}; the task stopped it, and fails unless it is back in ${timeUntil(deadline)}`;
 }
 
 /**
  * Names the calls that occupy the agent. If one of them still runs although its attempt has ended,
  * names only that one, and marks the reason as stalled.
  */
-function whyBusy(
-  text: string,
-  calls: readonly NodeCall[],
-  remedy: WhyRemedy,
-  now: number,
-): WhyReason {
+function whyBusy(text: string, calls: readonly NodeCall[], remedy: WhyRemedy, now: number) {
   if (calls.length === 0) return because("agent-busy", text);
   const hung = calls.find(({ status }) => status === "abandoned");
   if (!hung) {
@@ -234,19 +221,11 @@ function whyBusy(
 }
 
 /** Why a live agent has not taken the task. `room` is its host's headroom for idle tasks. */
-function busyText(
-  { leaving, room }: AgentRecord,
-  free: number | undefined,
-  { when }: TaskView,
-): string {
+function busyText({ leaving, room }: AgentRecord, free: number | undefined, { when }: TaskView) {
   if (leaving) return "is stopping";
   if (free === 0) return "is at its concurrency limit";
   if (when === "idle" && room?.idle === false) {
     return `has no capacity for idle tasks: ${room.why.join(", ")}`;
   }
   return "has free capacity: the task continues within seconds";
-}
-
-function leftText(by: number, now: number): string {
-  return ageText(Math.max(0, by - now));
 }

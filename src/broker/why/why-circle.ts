@@ -29,7 +29,7 @@ export class CircleSearch {
     this.#now = now;
   }
 
-  /** Whether `limit` is deadlocked for task `id`: all its permits' holders wait for that task. */
+  /** Whether all holders of the limit's permits wait for task `id`. */
   shuts(limit: LimitRecord, id: string): Promise<boolean> {
     return this.#isDeadlocked(limit, new Set([id]));
   }

@@ -14,21 +14,21 @@ import { type Awaited, OPEN_MAX, readAwaited } from "../retry/deferral.ts";
 import { because, type WhyReason } from "./reason.ts";
 import { whyZombie } from "./why-zombie.ts";
 
-/** Explains the state of a step. */
-export type WhyStep = (step: StoredTask) => Promise<WhyReason | undefined>;
+/** Explains the state of a workflow's child task. */
+export type ExplainChild = (step: StoredTask) => Promise<WhyReason | undefined>;
 
-/** Explains a deferred task: one that starts only when certain earlier tasks have ended. */
+/** Names what a deferred task waits for. */
 export async function whyDeferred(
   store: Store,
   task: StoredTask,
   { dueAt }: TaskView,
-  whyStep: WhyStep,
+  explainChild: ExplainChild,
 ): Promise<WhyReason> {
   const awaited = await readAwaited(store, task);
   const due = dueAt ? `, but not before ${dueAt.toISOString()}` : "";
   switch (awaited.is) {
     case "steps":
-      return whyOpenSteps(awaited.steps, due, whyStep);
+      return whyOpenSteps(awaited.steps, due, explainChild);
     case "hooks":
       return whyHooks(awaited);
     case "replaced": {
@@ -46,12 +46,12 @@ export async function whyDeferred(
 }
 
 /** Lists the open tasks of the earlier run, and explains one: preferably one that is active. */
-async function whyOpenSteps(open: readonly StoredTask[], due: string, whyStep: WhyStep) {
+async function whyOpenSteps(open: readonly StoredTask[], due: string, explainChild: ExplainChild) {
   const active = open.find(({ state }) => state?.state === "running" || isUndoing(state));
   const step = active ?? (open[0] as StoredTask);
   const ids = [...new Set([step, ...open])].map(({ id }) => id);
   const names = ids.length < OPEN_MAX ? firstFew(ids, 5) : `${step.id} and many others`;
-  const why = isUndoing(step.state) ? await whyStep(step) : undefined;
+  const why = isUndoing(step.state) ? await explainChild(step) : undefined;
   const doing = why ? `is undoing its steps. ${why.text}` : "is being cancelled";
   const text =
     `It starts when these tasks of its earlier run have ended${due}: ${names}. ` +

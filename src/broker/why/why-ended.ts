@@ -25,38 +25,35 @@ const FAILED: Record<FailReason, string> = {
   "worker-lost": "its worker was lost each time",
 };
 
-/** `seen` is the task as redacted for the reader; texts that users wrote are taken only from it. */
-export function whyEnded(now: number, { id, spec, state }: StoredTask, seen: TaskView): WhyReason {
+/** Texts that users wrote are taken only from the `redacted` task. */
+export function whyEnded(
+  now: number,
+  { id, spec, state }: StoredTask,
+  redacted: TaskView,
+): WhyReason {
   const end = currentState(spec, state);
   const ago = `${ageText(now - end.at)} ago`;
-  const retryRemedy = CHANGES.retryTask(id);
-  const hook = seen.hook ? ` (its onFailed hook is task ${seen.hook})` : "";
+  const retry = CHANGES.retryTask(id);
+  const hook = redacted.hook ? ` (its onFailed hook is task ${redacted.hook})` : "";
   switch (end.state) {
     case "succeeded":
       if (end.resolved)
-        return because("succeeded", `It was resolved ${ago}${byWhom(seen.resolved ?? {})}`);
+        return because("succeeded", `It was resolved ${ago}${byWhom(redacted.resolved ?? {})}`);
       return because("succeeded", `It succeeded ${ago}, in attempt ${end.attempt}`);
     case "cancelled":
-      return because(
-        "cancelled",
-        `It was cancelled ${ago}${byWhom(seen.cancel ?? {})}`,
-        retryRemedy,
-      );
+      return because("cancelled", `It was cancelled ${ago}${byWhom(redacted.cancel ?? {})}`, retry);
     case "expired":
-      return because(
-        "expired",
-        `It expired ${ago}: no worker started it in time${hook}`,
-        retryRemedy,
-      );
+      return because("expired", `It expired ${ago}: no worker started it in time${hook}`, retry);
     default: {
       if (spec.replace && end.error?.code === "REPLACED_TOO_LATE") {
         const text = `It failed ${ago}, before its handler was called`;
-        return withError(because("failed", text, retryPlan(id, { dangerous: true })), seen.error);
+        const reason = because("failed", text, retryPlan(id, { dangerous: true }));
+        return withError(reason, redacted.error);
       }
       const why = failedBecause(end);
       const text = `It failed ${ago} after ${counted(end.attempt, "attempt")}, because ${why}`;
-      const remedy = isOutcomeUnknown(end.error) ? (`etask tasks get ${id}` as const) : retryRemedy;
-      const reason = withError(because("failed", text, remedy), seen.error);
+      const remedy = isOutcomeUnknown(end.error) ? (`etask tasks get ${id}` as const) : retry;
+      const reason = withError(because("failed", text, remedy), redacted.error);
       return { ...reason, text: `${reason.text}${hook}` };
     }
   }

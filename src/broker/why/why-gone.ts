@@ -1,7 +1,3 @@
-/**
- * Tells what happened to a task that no longer exists. Its last records are in the history of the
- * store, which reaches back some minutes.
- */
 import type { Clock } from "../../base/time/clock.ts";
 import { replay } from "../../store/replay.ts";
 import type { Store } from "../../store/store.ts";
@@ -16,14 +12,14 @@ import { whyEnded } from "./why-ended.ts";
 /** Silence after which a watch is taken to have sent all that it has. */
 const SILENCE_MS = 1_000;
 
-/** What happened to a task that no longer exists, as far as the store's history tells. */
+/** What happened to a task that is gone, from the store's history of the last few minutes. */
 export async function whyGone(
   store: Store,
   clock: Clock,
   id: string,
-  see: See,
+  redact: See,
 ): Promise<WhyReason> {
-  const task = await lastSeen(store, clock, id);
+  const task = await readRemoved(store, clock, id);
   if (!task) {
     const text = `There is no task ${id}, and the store's history shows no recent removal of it`;
     return because("unknown", text);
@@ -36,19 +32,20 @@ export async function whyGone(
     expireAt <= clock.now()
       ? "when its retention expired"
       : "manually, or to make room for other tasks";
-  const ended = whyEnded(clock.now(), task, see(viewOf(task)));
+  const ended = whyEnded(clock.now(), task, redact(viewOf(task)));
   return because("removed", `${ended.text}. It was removed ${how}`);
 }
 
 /** The records of a task just before it was last removed. */
-async function lastSeen(store: Store, clock: Clock, id: string): Promise<StoredTask | undefined> {
+async function readRemoved(
+  store: Store,
+  clock: Clock,
+  id: string,
+): Promise<StoredTask | undefined> {
   try {
     const until = await currentRevision(store);
-    const replayed = await replay(store, clock, taskRange(id), {
-      after: 0,
-      until,
-      silenceMs: SILENCE_MS,
-    });
+    const span = { after: 0, until, silenceMs: SILENCE_MS };
+    const replayed = await replay(store, clock, taskRange(id), span);
     const removed = replayed.events.findLast(
       ({ type, key }) => type === "delete" && key === taskKey(id, "spec"),
     );

@@ -1,9 +1,7 @@
 /**
- * Explains for `why` a "held" call: a task for an agent that its `beforeCall` hook has postponed by
- * snoozing. A rolling reboot, for example, does so while another node is "out" (down or drained).
- * So the explanation also lists the nodes that are out.
- *
- * `state.refused` counts how often the task was put back before any agent had accepted its call.
+ * Explains for `why` a task for an agent that its `beforeCall` hook has postponed by snoozing (the
+ * reason `put-off`). A rolling reboot, for example, does so while another node is down or drained.
+ * So the explanation also lists the nodes that are unavailable.
  */
 import { firstFew } from "../../base/text/first-few.ts";
 import { ageText } from "../../base/time/duration.ts";
@@ -18,16 +16,18 @@ import { isRebooting } from "../nodes/reboots.ts";
 import { because, type WhyReason } from "./reason.ts";
 import { GRACE_MS } from "./rules.ts";
 
-/** From this many snoozes on, a call is held "often". A single one may wait for a time of day. */
+/** This many snoozes count as "often". A single one may just wait for a time of day. */
 const SNOOZES_MIN = 2;
 
 /**
  * Whether a task is scheduled because `beforeCall` has postponed it, rather than because it lacks
  * an agent, its handler has snoozed, or it is paused.
  */
-export function isHeldCall({ state }: StoredTask): boolean {
+export function isPostponedCall({ state }: StoredTask): boolean {
+  // `refused` counts how often the task was given back before any agent had accepted its call.
   if (!state?.refused || waitOf(state) !== "time") return false;
-  return !hasYielded(state) && !isPaused(state) && state.waitsFor !== undefined;
+  const hasHandlerSnoozed = hasYielded(state);
+  return !hasHandlerSnoozed && !isPaused(state) && state.waitsFor !== undefined;
 }
 
 /**
@@ -37,17 +37,19 @@ export function isHeldCall({ state }: StoredTask): boolean {
 export async function isHeldOften(store: Store, now: number, task: StoredTask): Promise<boolean> {
   const { id, state, progress } = task;
   if (!state || (state.refused ?? 0) < SNOOZES_MIN) return false;
+  // A task that has been pending for longer than a moment waits for something else.
   if (state.state === "pending") return isUnstarted(state) && now - state.at < GRACE_MS;
-  if (state.state !== "running") return isHeldCall(task);
-  if (hasYielded(state) || hasSteps(state) || (state.agent ?? progress?.agent)) return false;
-  return !(await listAcceptances(store)).some((call) => call.id === id);
+  if (state.state !== "running") return isPostponedCall(task);
+  // A running task is still in `beforeCall` unless something shows that its call has begun.
+  const hasGotFurther = hasYielded(state) || hasSteps(state) || (state.agent ?? progress?.agent);
+  return !hasGotFurther && !(await listAcceptances(store)).some((call) => call.id === id);
 }
 
 /**
- * Gives the reason of the snooze, and the nodes that are out. `left` is the time until the next
+ * Gives the reason of the snooze, and the unavailable nodes. `left` is the time until the next
  * check, as text; it is absent during a check.
  */
-export async function whyHeldCall(
+export async function whyPostponedCall(
   store: Store,
   now: number,
   { id, waitsFor }: TaskView,
@@ -56,20 +58,21 @@ export async function whyHeldCall(
   const what = waitsFor ? `: ${waitsFor}` : "";
   const next = left === undefined ? "is checking again" : `checks again in ${left}`;
   const text = `It was postponed before its call, and ${next}${what}`;
-  const out = (await listNodes(store)).filter(isOut);
-  if (out.length === 0) return because("put-off", text, `etask tasks get ${id}`);
-  return because("put-off", `${text}. Meanwhile ${outText(out, now)}`, "etask agents list --all");
+  const unavailable = (await listNodes(store)).filter(isUnavailable);
+  if (unavailable.length === 0) return because("put-off", text, `etask tasks get ${id}`);
+  const meanwhile = `Meanwhile ${outText(unavailable, now)}`;
+  return because("put-off", `${text}. ${meanwhile}`, "etask agents list --all");
 }
 
-function isOut(node: NodeView): boolean {
+function isUnavailable(node: NodeView): boolean {
   return isNodeDown(node) || (node.drain !== undefined && !isRebooting(node));
 }
 
-/** The nodes that have been down or drained for longer than a restart takes; those down first. */
+/** The nodes that have been down or drained beyond the grace period; those down first. */
 export function lastingAbsences(nodes: readonly NodeView[], now: number): NodeView[] {
   const sinceOf = (node: NodeView) => (isNodeDown(node) ? node.offSince : node.drain?.at);
   return nodes
-    .filter((node) => isOut(node) && now - Number(sinceOf(node) ?? 0) >= GRACE_MS)
+    .filter((node) => isUnavailable(node) && now - Number(sinceOf(node) ?? 0) >= GRACE_MS)
     .sort((a, b) => Number(isNodeDown(b)) - Number(isNodeDown(a)));
 }
 
@@ -77,12 +80,11 @@ export function lastingAbsences(nodes: readonly NodeView[], now: number): NodeVi
 export function outText(nodes: readonly NodeView[], now: number): string {
   const down = nodes.filter(isNodeDown);
   const drained = nodes.filter((node) => !isNodeDown(node)).map(({ name }) => name);
-  const ofDrained =
-    drained.length === 1
-      ? `node ${drained[0]} is drained`
-      : `${drained.length} nodes are drained: ${firstFew(drained, 5)}`;
-  const parts = [down.length > 0 && downText(down, now), drained.length > 0 && ofDrained];
-  return parts.filter(Boolean).join(", and ");
+  const texts = down.length > 0 ? [downText(down, now)] : [];
+  if (drained.length === 1) texts.push(`node ${drained[0]} is drained`);
+  if (drained.length > 1)
+    texts.push(`${drained.length} nodes are drained: ${firstFew(drained, 5)}`);
+  return texts.join(", and ");
 }
 
 function downText(nodes: readonly NodeView[], now: number): string {

@@ -14,15 +14,14 @@ export async function withHoldUps(
   task: StoredTask,
   reasons: readonly WhyReason[],
 ): Promise<WhyReason[]> {
-  const followed: WhyReason[] = [];
+  const extended: WhyReason[] = [];
   for (const reason of reasons) {
     const isAsleep = reason.code === "steps" && !task.state?.asleep?.failing;
     const holdUp = await (isAsleep ? search.amongSteps(task) : search.behindLimit(task, reason));
-    followed.push(
-      holdUp && !quotesReason(reason, holdUp.reason) ? heldUpBy(reason, holdUp) : reason,
-    );
+    const isNews = holdUp && !quotesReason(reason, holdUp.reason);
+    extended.push(isNews ? heldUpBy(reason, holdUp) : reason);
   }
-  return followed;
+  return extended;
 }
 
 /** A reason with the cause behind it, and the remedy of that cause. */

@@ -1,38 +1,30 @@
 /**
  * For the dashboard's page of a limit: finds the tasks that have waited longest for the limit, and
  * explains why the first of them does not start.
- *
- * Waiting tasks are stored in subqueues, one for each combination of queue, limits and limit keys.
- * A "kind" of subqueue is one such set of limits, whose names are joined with `+`.
  */
 import type { Store } from "../../store/store.ts";
 import { keyText } from "../../task/keys/key-text.ts";
 import { readWorkers } from "../../task/read/live-workers.ts";
 import { listRunning } from "../../task/read/running-view.ts";
 import { readTask } from "../../task/read/task-reader.ts";
-import { sampleKinds, subqueueKinds } from "../limits/subqueue-sample.ts";
-import { earliest, keysFirst, waitingIn } from "../queues/waiting-entry.ts";
+import { sampleSets, setsWithLimit } from "../limits/subqueue-sample.ts";
+import { decodeWaiting, keysFirst, readEarliest } from "../queues/waiting-entry.ts";
 import type { LimitWaiter, WhyReason } from "./reason.ts";
 import { createJudge } from "./why-queue.ts";
 
 const SHOWN_MAX = 10;
 
-/**
- * Returns the longest-waiting tasks, oldest first, and the reason that `why` gives for the first.
- */
+/** Returns the longest-waiting tasks, oldest first, and the reason of `why` for the first. */
 export async function whyLimit(
   store: Store,
   now: number,
   limit: string,
 ): Promise<{ readonly first: readonly LimitWaiter[]; readonly reason: WhyReason | undefined }> {
-  const kinds = (await subqueueKinds(store)).filter(({ names }) =>
-    names.split("+").includes(limit),
-  );
-  // `keysFirst` tries to sample with keys alone, and repeats with values if that is too costly.
+  const sets = await setsWithLimit(store, limit);
   const longest = await keysFirst(async (keysOnly) => {
-    const { subqueues } = await sampleKinds(store, kinds, keysOnly);
-    const waiting = subqueues.flatMap(({ heads }) => waitingIn(heads, keysOnly));
-    return earliest(store, waiting, "readyAt", SHOWN_MAX);
+    const { subqueues } = await sampleSets(store, sets, { keysOnly });
+    const waiting = subqueues.flatMap(({ heads }) => decodeWaiting(heads, { keysOnly }));
+    return readEarliest(store, waiting, "readyAt", SHOWN_MAX);
   });
   const first = longest.flatMap(({ id, name, queue, readyAt, limits }) => {
     if (!id || readyAt === undefined) return [];

@@ -1,12 +1,8 @@
 /**
  * Explains for `why` a pending task that waits for its limits, with one reason for each limit that
  * keeps it from starting. A limit may be paused, may be full, or may be a budget (a rate limit in
- * which each task has a cost) with too little left. A limit of the kind `starts` is a rate limit.
- *
- * For a full concurrency limit, the tasks that hold its permits are examined in this order: whether
- * their calls still run on agents' nodes, whether they are deadlocked with this task, whether a
- * handler runs on after its attempt has ended, and whether they have all run for too long. A reason
- * is marked as "stalled" if the holders make no progress.
+ * which each task has a cost) with too little left. If the tasks that hold the permits of a full
+ * limit make no progress, the reason is marked as "stalled".
  */
 import { byWhom } from "../../base/text/by-whom.ts";
 import { firstFew } from "../../base/text/first-few.ts";
@@ -18,25 +14,26 @@ import { isTaskName } from "../../task/keys/names.ts";
 import { isUnderWay, listAcceptances } from "../../task/nodes/acceptances.ts";
 import { listNodePermits, type NodePermit, nodePermitText } from "../../task/nodes/node-permits.ts";
 import type { RunningTask } from "../../task/read/running-view.ts";
-import type { LimitNumber, LimitPause, LimitRecord } from "../../task/records/limit-record.ts";
+import type { LimitPause, LimitRecord } from "../../task/records/limit-record.ts";
 import type { Budget } from "../limits/budget.ts";
 import type { BudgetLimit } from "../limits/budget-cache.ts";
 import { readLimit } from "../limits/limit-settings.ts";
 import { pauseOf } from "../limits/pauses.ts";
+import type { PermitCache } from "../limits/permit-cache.ts";
 import { readPermitCache } from "../limits/permits-of.ts";
-import { CHANGES, type Look } from "./changes.ts";
+import { CHANGES } from "./changes.ts";
 import { holdersOf, type LimitHolder } from "./limit-holders.ts";
 import { because, stalled, type WhyLimit, type WhyReason, withRemedy } from "./reason.ts";
 import { RESTART_HITS } from "./rules.ts";
-import { behind, insteadOfRaising } from "./too-long.ts";
+import { withoutHigherLimit, withStateOfHolders } from "./stalled-holders.ts";
 import { CircleSearch } from "./why-circle.ts";
 
 /** A waiting task with its limits, and the running tasks among which holders are looked up. */
-interface Limited {
+interface LimitedTask {
   readonly id: string;
   readonly limits: readonly LimitRecord[];
   /** How many tasks with the same queue, limits and keys are ahead of it. */
-  readonly before: number;
+  readonly tasksAhead: number;
   readonly running: readonly RunningTask[];
   /** Whether to check that the workers of the tasks in the way still renew their leases. */
   readonly readsLeases?: boolean | undefined;
@@ -48,71 +45,76 @@ const DEADLOCK =
   "again. Cancelling a holder also helps, but " +
   "stops its other steps and runs its undos";
 
-/** The limits that keep a task from starting, with a remedy for each. */
+/** One reason for each limit that blocks the task. */
 export async function whyLimited(
   store: Store,
   now: number,
-  { id, limits, before, running, readsLeases }: Limited,
+  task: LimitedTask,
 ): Promise<readonly WhyReason[]> {
-  const circle = new CircleSearch(store, now);
-  const reasons = await Promise.all(
-    limits.map(async (limit) => {
-      const { settings } = await readLimit(store, limit.name);
-      const pause = pauseOf(settings, limit.key, now);
-      // The pause of a whole limit is stored under the empty key.
-      if (pause) return pauseReason(limit, pause, settings?.paused?.[""] === pause, now);
-      const cache = await readPermitCache(store, [limit]);
-      const [budget] = cache.budgetsOf([limit]);
-      if (budget) return whyBudget(cache.budgets.stored(budget, now), budget, { id, before });
-      const obstacle = cache.obstacle([limit], now);
-      if (!obstacle) return undefined;
-      // A rate limit has no holders. `inForce` is the limit as the store defines it now.
-      const holders =
-        limit.kind === "starts" && cache.inForce(limit).kind === "starts"
-          ? []
-          : await holdersOf(store, limit);
-      const facts = { before, leftMs: obstacle.until - now };
-      const fullOf = (some: readonly LimitHolder[]) =>
-        fullReason(cache.inForce(limit), cache.numberOf(limit), some, facts);
-      const full = fullOf(holders);
-      if (limit.kind === "starts") return full;
-      const atNodes = await permitsAtNodes(store, limit, holders);
-      if (atNodes[0]) {
-        const { text } = fullOf(holders.map(({ id }) => ({ id })));
-        const texts = [text, ...atNodes.slice(0, 3).map(nodePermitText)];
-        const remedy: Look = `etask agents get ${atNodes[0].node}`;
-        const held = because("limit", texts.join(". "), remedy, whyLimitOf(limit.name, limit.key));
-        // The wait is stalled if every holder's node is overdue.
-        const lost = new Set(atNodes.flatMap(({ overdue, task }) => (overdue ? task : [])));
-        const isLost = lost.size > 0 && lost.size >= holders.length;
-        return isLost ? { ...held, stalled: true as const } : held;
-      }
-      if (await circle.shuts(limit, id)) return stalled(withRaise(full, limit), DEADLOCK);
-      if (holders[0]?.hangsIn) {
-        const advice = `If the handler does not return, restart that worker to free the permit (${RESTART_HITS})`;
-        return stalled(insteadOfRaising(full, "etask workers list"), advice);
-      }
-      const holding = running.filter((task) => holders.some((each) => each.id === task.id));
-      const node = await guardedNode(store, limit, holders);
-      const safe = node === undefined ? full : insteadOfRaising(full, `etask agents get ${node}`);
-      return holding.length === holders.length
-        ? behind(store, safe, holding, now, readsLeases)
-        : safe;
-    }),
-  );
-  const found = reasons.filter((reason) => reason !== undefined);
-  return found.toSorted((a, b) => Number(blocksEntirely(b)) - Number(blocksEntirely(a)));
+  const deadlocks = new CircleSearch(store, now);
+  const explain = async (limit: LimitRecord) => {
+    const { settings } = await readLimit(store, limit.name);
+    const pause = pauseOf(settings, limit.key, now);
+    // The pause of a whole limit is stored under the empty key.
+    if (pause) return pauseReason(limit, pause, settings?.paused?.[""] === pause, now);
+    const cache = await readPermitCache(store, [limit]);
+    const [budget] = cache.budgetsOf([limit]);
+    if (budget) return whyBudget(cache.budgets.stored(budget, now), budget, task);
+    const obstacle = cache.obstacle([limit], now);
+    if (!obstacle) return undefined;
+    const describe = (holders: readonly LimitHolder[]) =>
+      fullReason(cache, limit, holders, task.tasksAhead, obstacle.until - now);
+    if (limit.kind !== "starts") return whyFull(store, now, task, limit, describe, deadlocks);
+    // A rate limit has no holders, unless it has got another kind since the task was enqueued.
+    return describe(cache.inForce(limit).kind === "starts" ? [] : await holdersOf(store, limit));
+  };
+  const explained = await Promise.all(task.limits.map(explain));
+  const reasons = explained.filter((reason) => reason !== undefined);
+  return reasons.toSorted((a, b) => Number(blocksEntirely(b)) - Number(blocksEntirely(a)));
+}
+
+/**
+ * Examines the holders of a full concurrency limit, in this order: whether their calls still run on
+ * agents' nodes, whether they are deadlocked with this task, whether a handler runs on after its
+ * attempt has ended, and whether they have all run for too long.
+ */
+async function whyFull(
+  store: Store,
+  now: number,
+  task: LimitedTask,
+  limit: LimitRecord,
+  describe: (holders: readonly LimitHolder[]) => WhyReason,
+  deadlocks: CircleSearch,
+): Promise<WhyReason> {
+  const holders = await holdersOf(store, limit);
+  const atNodes = await permitsAtNodes(store, limit, holders);
+  if (atNodes[0]) {
+    const { text } = describe(holders.map(({ id }) => ({ id })));
+    const texts = [text, ...atNodes.slice(0, 3).map(nodePermitText)];
+    const remedy = `etask agents get ${atNodes[0].node}` as const;
+    const reason = because("limit", texts.join(". "), remedy, whyLimitOf(limit));
+    const overdue = new Set(atNodes.filter((each) => each.overdue).map((each) => each.task));
+    const areAllOverdue = overdue.size > 0 && overdue.size >= holders.length;
+    return areAllOverdue ? { ...reason, stalled: true } : reason;
+  }
+  const full = describe(holders);
+  if (await deadlocks.shuts(limit, task.id)) return stalled(withRaise(full, limit), DEADLOCK);
+  if (holders[0]?.hangsIn) {
+    const advice = `If the handler does not return, restart that worker to free the permit (${RESTART_HITS})`;
+    return stalled(withoutHigherLimit(full, "etask workers list"), advice);
+  }
+  const node = await guardedNode(store, limit, holders);
+  const reason = node === undefined ? full : withoutHigherLimit(full, `etask agents get ${node}`);
+  const runningHolders = task.running.filter(({ id }) => holders.some((each) => each.id === id));
+  if (runningHolders.length !== holders.length) return reason;
+  return withStateOfHolders(store, reason, runningHolders, now, task.readsLeases);
 }
 
 /**
  * If the limit's key is the name of a node on which a holder has a call, returns that name. Such a
  * limit keeps calls on the node apart, such as a format and a reboot, so raising it is no remedy.
  */
-async function guardedNode(
-  store: Store,
-  { key }: LimitRecord,
-  holders: readonly LimitHolder[],
-): Promise<string | undefined> {
+async function guardedNode(store: Store, { key }: LimitRecord, holders: readonly LimitHolder[]) {
   const agent = key === undefined ? undefined : keyText(key);
   if (!isTaskName(agent)) return undefined;
   const calls = await listAcceptances(store, agent);
@@ -124,22 +126,17 @@ async function guardedNode(
  * The permits of this limit that are held for calls on nodes, overdue ones first. Includes those of
  * handlers whose attempts have ended, and which only wait for their methods to stop.
  */
-async function permitsAtNodes(
-  store: Store,
-  { name, key }: LimitRecord,
-  holders: readonly LimitHolder[],
-): Promise<NodePermit[]> {
-  const about = { limit: name, key: whyLimitOf(name, key).key };
-  const held = (await listNodePermits(store))
-    .filter((permit) => permit.limit === name && permit.key === about.key)
+async function permitsAtNodes(store: Store, limit: LimitRecord, holders: readonly LimitHolder[]) {
+  const { name, key } = whyLimitOf(limit);
+  const permits: NodePermit[] = (await listNodePermits(store))
+    .filter((permit) => permit.limit === name && permit.key === key)
     .toSorted((a, b) => Number(b.overdue) - Number(a.overdue));
   const hanging = new Set(holders.flatMap(({ id, hangsIn }) => (hangsIn ? id : [])));
   const calls = hanging.size > 0 ? (await listAcceptances(store)).filter(isUnderWay) : [];
-  const awaited = calls.filter(({ id }) => hanging.has(id));
-  return [
-    ...held,
-    ...awaited.map(({ agent, id }) => ({ ...about, node: agent, task: id, overdue: false })),
-  ];
+  for (const { agent, id } of calls) {
+    if (hanging.has(id)) permits.push({ limit: name, key, node: agent, task: id, overdue: false });
+  }
+  return permits;
 }
 
 /** Whether waiting for a free permit would not help. Such reasons are listed first. */
@@ -152,31 +149,28 @@ function pauseReason(
   pause: LimitPause,
   isForAll: boolean,
   now: number,
-): WhyReason {
+) {
   const whose = isForAll || key === undefined ? "" : ` for ${keyText(key)}`;
   const since =
     pause.until === undefined
       ? `was paused${whose} ${ageText(now - pause.at)} ago`
       : `is paused${whose} for another ${ageText(pause.until - now)}`;
-  const limit: WhyLimit = { ...whyLimitOf(name, isForAll ? undefined : key), paused: true };
+  const pausedKey = isForAll ? undefined : key;
+  const limit: WhyLimit = { ...whyLimitOf({ name, key: pausedKey }), paused: true };
   const remedy = CHANGES.resumeLimit(limit);
   return because("limit-paused", `Limit ${name} ${since}${byWhom(pause)}`, remedy, limit);
 }
 
-interface FullFacts {
-  readonly before: number;
-  readonly leftMs: number;
-}
-
-/**
- * Describes a full limit. Its `more` suggests a higher value: twice the rate, or one more permit.
- */
+/** Describes a full limit, and suggests a higher value: twice the rate, or one more permit. */
 function fullReason(
-  { name, key, kind }: LimitRecord,
-  number: LimitNumber,
+  cache: PermitCache,
+  limit: LimitRecord,
   holders: readonly LimitHolder[],
-  { before, leftMs }: FullFacts,
+  tasksAhead: number,
+  leftMs: number,
 ): WhyReason {
+  const { name, key, kind } = cache.inForce(limit);
+  const number = cache.numberOf(limit);
   const { count, perMs = 0 } = number;
   const tasks = `${count} task${count === 1 ? "" : "s"}${key === undefined ? "" : ` for ${keyText(key)}`}`;
   const holdersText = holders.length === 0 ? "" : `: ${firstFew(holders.map(holderText), 3)}`;
@@ -192,22 +186,21 @@ function fullReason(
     starts: `to start per ${durationText(perMs)}${next}`,
     ready: "per turn",
   }[kind];
-  const line = before === 0 ? "" : `; ${before} ${before === 1 ? "is" : "are"} ahead of it in line`;
-  const more = kind === "starts" ? count * 2 : count + 1;
-  const given = numberText({ ...number, count: Math.min(more, LIMIT_COUNT_MAX) });
-  const isMost = count >= LIMIT_COUNT_MAX;
-  return because(
-    "limit",
-    `Limit ${name} allows ${tasks} ${allowedText}${line}`,
-    `etask limits get ${name}`,
-    { ...whyLimitOf(name, key), ...(isMost ? undefined : { more: { [kind]: given } }) },
-  );
+  const text = `Limit ${name} allows ${tasks} ${allowedText}${aheadText(tasksAhead)}`;
+  const higherCount = Math.min(kind === "starts" ? count * 2 : count + 1, LIMIT_COUNT_MAX);
+  const more = { [kind]: numberText({ ...number, count: higherCount }) };
+  const about = count >= LIMIT_COUNT_MAX ? whyLimitOf(limit) : { ...whyLimitOf(limit), more };
+  return because("limit", text, `etask limits get ${name}`, about);
+}
+
+function aheadText(count: number): string {
+  return count === 0 ? "" : `; ${count} ${count === 1 ? "is" : "are"} ahead of it in line`;
 }
 
 /** Only a deadlock is a reason to raise a full limit. Otherwise the limit is doing its job. */
-function withRaise(full: WhyReason, { name, key }: LimitRecord): WhyReason {
+function withRaise(full: WhyReason, limit: LimitRecord): WhyReason {
   const [more] = Object.entries(full.limit?.more ?? {});
-  return withRemedy(full, more && CHANGES.raiseDeadlockedLimit(whyLimitOf(name, key), ...more));
+  return withRemedy(full, more && CHANGES.raiseDeadlockedLimit(whyLimitOf(limit), ...more));
 }
 
 function holderText({ id, hangsIn }: LimitHolder): string {
@@ -215,21 +208,16 @@ function holderText({ id, hangsIn }: LimitHolder): string {
   return `${id}, whose attempt has ended but whose handler is still running in ${hangsIn}`;
 }
 
-function whyLimitOf(name: string, key: string | undefined): WhyLimit {
+function whyLimitOf({ name, key }: { name: string; key?: string | undefined }): WhyLimit {
   return key === undefined ? { name } : { name, key: keyText(key) };
 }
 
-/** Why a budget keeps a task from starting, with `before` tasks ahead of it in its subqueue. */
-function whyBudget(
-  budget: Budget,
-  { name, key, cost }: BudgetLimit,
-  { id, before }: { readonly id: string; readonly before: number },
-): WhyReason | undefined {
+function whyBudget(budget: Budget, { name, key, cost }: BudgetLimit, task: LimitedTask) {
   const { rate, now, used } = budget;
   const isOver = cost > rate.count;
   const count = isOver ? cost : Math.min(COST_MAX, 2 * rate.count);
   const starts = numberText({ perMs: rate.perMs, count });
-  const about = { name, ...(key !== undefined && { key: keyText(key) }), more: { starts } };
+  const about = { ...whyLimitOf({ name, key }), more: { starts } };
   const whose = about.key === undefined ? "" : ` for ${about.key}`;
   const allows = `${name} allows ${rate.count} per ${durationText(rate.perMs)}${whose}`;
   if (isOver) {
@@ -237,15 +225,13 @@ function whyBudget(
     return because("over-budget", text, CHANGES.raiseBudget(about, starts), about);
   }
   // `next` is the task whose turn it is. If that is another task, its cost must fit first.
-  const ahead = budget.next?.id === id ? undefined : budget.next;
-  const leftMs = budget.fitsAt(cost + (ahead?.cost ?? 0)) - now;
+  const next = budget.next?.id === task.id ? undefined : budget.next;
+  const leftMs = budget.fitsAt(cost + (next?.cost ?? 0)) - now;
   if (leftMs <= 0) return undefined;
-  const facts = [
-    `Budget ${allows}, of which ${used} is used, and this task costs ${cost}`,
-    ahead
-      ? `task ${ahead.id} is next, and costs ${ahead.cost}`
-      : `there is room in ${ageText(leftMs + 999)}`,
-    ...(before === 0 ? [] : [`${before} ${before === 1 ? "is" : "are"} ahead of it in line`]),
-  ];
-  return because("limit", facts.join("; "), `etask limits get ${name}`, about);
+  const usage = `Budget ${allows}, of which ${used} is used, and this task costs ${cost}`;
+  const turn = next
+    ? `task ${next.id} is next, and costs ${next.cost}`
+    : `there is room in ${ageText(leftMs + 999)}`;
+  const text = `${usage}; ${turn}${aheadText(task.tasksAhead)}`;
+  return because("limit", text, `etask limits get ${name}`, about);
 }

@@ -14,7 +14,7 @@ import { because, type WhyReason, withDetails } from "./reason.ts";
 export const DOUBT_ADVICE =
   "If that clock is correct, the Beat can lead again within a minute. Otherwise sync it with NTP";
 
-/** Why no Beat will make a scheduled task ready, if that is so. */
+/** Empty if a Beat leads. */
 export async function whyNoBeat(store: Store): Promise<readonly WhyReason[]> {
   if (await store.get(LEADER_KEY)) return [];
   const doubt = await store.get(DOUBT_KEY);

@@ -47,9 +47,8 @@ export async function whyOpenWaits(
     .map(([key, { record }]) => ({ name: key, ...record }))
     .filter((step) => isOpenWait(step, generationOf(state), now))
     .sort((a, b) => (a.until ?? Number.MAX_VALUE) - (b.until ?? Number.MAX_VALUE));
-  const texts = await mapConcurrent(open.slice(0, WAITS_MAX), (step) =>
-    waitText(store, id, step, now),
-  );
+  const shown = open.slice(0, WAITS_MAX);
+  const texts = await mapConcurrent(shown, (step) => waitText(store, id, step, now));
   // With a signal that has arrived, the workflow may continue at once.
   if (texts.length === 0 || texts.includes(undefined)) return [];
   if (open.length > WAITS_MAX) texts.push(`It has ${open.length} open waits in all`);

@@ -25,34 +25,34 @@ export function pausedForKey({ error }: TaskView): boolean {
   return error?.code === "DECODE_FAILED";
 }
 
-/** `seen` is the task as redacted for the reader; error messages are taken only from it. */
+/** Error messages are taken only from the `redacted` task. */
 export async function whyPaused(
   store: Store,
   now: number,
   task: StoredTask,
-  seen: TaskView,
+  redacted: TaskView,
 ): Promise<WhyReason> {
   const view = viewOf(task);
   const { id, dueAt, worker } = view;
-  const { error } = seen;
+  const { error } = redacted;
   const leftMs = (dueAt?.getTime() ?? now) - now;
   const next = leftMs > 0 ? `in ${ageText(leftMs)}` : "due";
-  const look = `etask tasks get ${id}` as const;
+  const show = `etask tasks get ${id}` as const;
   if (pausedForKey(view)) {
     const cause = error?.message ? ` ${error.message.replace(/\.?$/, ".")}` : "";
     const text = `It was last tried by worker ${worker}, and waits for a key.${cause} The next try is ${next}`;
-    return because("key-missing", text, look);
+    return because("key-missing", text, show);
   }
   if (view.error?.code === "REPLAY_DIVERGED") {
     const { cause, exits } = await explainDivergence(store, task);
     const text = `It is paused, because ${codeOf(task)} ${cause}`;
-    return withDetails(because("replay-failed", text, look), [exits]);
+    return withDetails(because("replay-failed", text, show), [exits]);
   }
   const text =
     "It is paused, because a replay threw at a point that the workflow had already passed" +
     `${error ? `: ${failureText(error)}` : ""}. Roll back or fix the deploy. The next replay is ` +
     next;
-  return because("replay-failed", text, look);
+  return because("replay-failed", text, show);
 }
 
 /** The code that ran the last replay. */
@@ -66,39 +66,36 @@ function codeOf({ state }: StoredTask): string {
  * (`exits`). Both are made from the record that was stored with the pause. Unlike the error's
  * message, that record is not encrypted, and every reader may see it.
  */
-async function explainDivergence(
-  store: Store,
-  { id, state }: StoredTask,
-): Promise<Record<"cause" | "exits", string>> {
+async function explainDivergence(store: Store, { id, state }: StoredTask) {
   const { diverged } = await readPassed(store, id);
   // The record counts only if the last attempt has written it.
-  const facts = diverged?.takenAt === state?.takenAt ? diverged : undefined;
+  const divergence = diverged?.takenAt === state?.takenAt ? diverged : undefined;
   // Without strict replay, only a workflow that is being undone has such a pause.
   const isStrict = !isUndoing(state);
   const rollback = rollbackText(isStrict);
   // There is no current record if the code was just accepted with `acceptCode`. compat(data): nor
   // is there one if 0.7.0 has paused the workflow.
-  if (!facts) {
+  if (!divergence) {
     return {
       cause: "does not fit its history",
       exits: `Deploy a fix, with formerly if a step was renamed, or else with ctx.since; ${rollback}`,
     };
   }
-  if (facts.is === "path") {
-    const isWork = await leavesOutWork(store, id, facts);
+  if (divergence.is === "path") {
+    const isWork = await leavesOutWork(store, id, divergence);
     return {
-      cause: departureText(facts, isUndoing(state)),
-      exits: exitsText(id, facts, { isWork, isStrict }),
+      cause: departureText(divergence, isUndoing(state)),
+      exits: exitsText(id, divergence, { isWork, isStrict }),
     };
   }
-  if (facts.is === "since") {
+  if (divergence.is === "since") {
     return {
-      cause: `does not call ctx.since(${shown(facts.name)}), whose path the workflow has taken`,
+      cause: `does not call ctx.since(${shown(divergence.name)}), whose path the workflow has taken`,
       exits: "Start a worker whose code has that path",
     };
   }
   return {
-    cause: `has another type or task for the step ${shown(facts.name)} than the history`,
+    cause: `has another type or task for the step ${shown(divergence.name)} than the history`,
     exits: `Deploy code that keeps the old step for older workflows with ctx.since; ${rollback}`,
   };
 }

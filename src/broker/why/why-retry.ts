@@ -1,10 +1,10 @@
 /**
  * Checks the advice of `why` to retry a task, before a person sees it.
  *
- * The reason for an ended task suggests a plain retry by default. This file works out what that
- * retry would do. If it is safe, the reason stays as it is. If it cannot work, or may repeat work
- * that is done, the reason gets further sentences and another command, such as a dry run or a
- * resolve.
+ * The reason for an ended task suggests a plain retry by default. If that is safe, the reason stays
+ * as it is. Otherwise it gets further sentences and another command, such as a dry run or a
+ * resolve. The first case that applies wins: a retry that cannot work, then one that a person
+ * should decide on because of how the task ended, and then one whose plan repeats work.
  */
 
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -43,38 +43,36 @@ export function withRetryAdvice(
   now: number,
   task: StoredTask,
   reasons: readonly WhyReason[],
-  { usage }: { readonly usage: boolean } = { usage: true },
+  { usage: showsUsage }: { readonly usage: boolean } = { usage: true },
 ): Promise<WhyReason[]> {
   const checked = reasons.map(async (reason) => {
     const { fix } = reason;
     if (fix?.action !== "retry" || fix.task !== task.id) return reason;
     const advice = await adviceFor(store, now, task, reason);
     if (!advice) return reason;
-    const explained = withDetails(reason, advice.sentences, usage ? advice.usage : undefined);
+    const explained = withDetails(reason, advice.sentences, showsUsage ? advice.usage : undefined);
     const flag = advice.needsCheck && { [NEEDS_CHECK]: true as const };
     return withRemedy({ ...explained, ...flag }, advice.remedy);
   });
   return Promise.all(checked);
 }
 
-/**
- * Handles the cases in which the task cannot simply be retried, and then consults the retry's plan.
- * Returns `undefined` if the plain retry is good advice.
- */
+/** Returns `undefined` if the plain retry, which `reason` suggests, is good advice. */
 async function adviceFor(
   store: Store,
   now: number,
   task: StoredTask,
-  retry: WhyReason,
+  reason: WhyReason,
 ): Promise<RetryAdvice | undefined> {
   const { spec, state } = task;
   // For a workflow that has not ended, even a child, a retry only ends its pause or its backoffs.
   if (state && !isFinal(state.state)) return undefined;
   if (isUndoing(state)) return undoAdvice(store, task);
-  // A task that records a refused call may lack options of that call.
-  const lost = lostByRetry(task);
-  if (lost) {
-    const sentences = [lost, "Correct the call and repeat it, then remove this task"];
+  // A call from an SQL transaction that was refused leaves a failed task, which may lack the call's
+  // id or options such as `unique`. A retry would run without them.
+  const difference = lostByRetry(task);
+  if (difference) {
+    const sentences = [difference, "Correct the call and repeat it, then remove this task"];
     return { sentences, remedy: `etask tasks get ${task.id}` };
   }
   if (spec.parent) {
@@ -88,31 +86,41 @@ async function adviceFor(
     const sentences = [`Task ${error.holder} has its unique key now, so it cannot be retried`];
     return { sentences, remedy: undefined };
   }
-  const advice = await adviceByPlan(store, now, task);
+  const advice = adviceByEnd(task) ?? (await adviceByPlan(store, now, task));
   if (spec.unique === undefined && !spec.replace) return advice;
   const caution =
     "Its unique key was released when it ended, so check that no later task has done its work";
-  return { remedy: retry, ...advice, sentences: [caution, ...(advice?.sentences ?? [])] };
+  if (!advice) return { sentences: [caution], remedy: reason };
+  return { ...advice, sentences: [caution, ...advice.sentences] };
 }
 
-/** The advice that follows from how the task ended, and from the warnings of its retry's plan. */
+/** The advice that follows from how the task has ended. */
+function adviceByEnd(task: StoredTask): RetryAdvice | undefined {
+  const { id, spec, state } = task;
+  const hasInvalidInput = state?.error?.code === "INVALID_INPUT" && !hasSteps(state);
+  if (hasInvalidInput && !mayHaveDoneWork(task)) {
+    const sentences = ["A retry needs a valid input, or workers whose schema accepts this one"];
+    return { sentences, remedy: CHANGES.retryWithInput(id) };
+  }
+  // `ending` is set when a workflow begins to undo its steps.
+  const wasCancelledAndUndone = state?.state === "cancelled" && spec.ending;
+  if (!wasCancelledAndUndone) return undefined;
+  const sentences = ["The cancel is complete. Retry it only if its work is wanted after all"];
+  return { sentences, remedy: retryPlan(id) };
+}
+
+/** The advice that follows from the plan of a retry. */
 async function adviceByPlan(
   store: Store,
   now: number,
   task: StoredTask,
 ): Promise<RetryAdvice | undefined> {
-  const { id, spec, state } = task;
-  if (state?.error?.code === "INVALID_INPUT" && !hasSteps(state)) {
-    const sentences = ["A retry needs a valid input, or workers whose schema accepts this one"];
-    if (!mayHaveDoneWork(task)) return { sentences, remedy: CHANGES.retryWithInput(id) };
-  }
-  if (state?.state === "cancelled" && spec.ending) {
-    const sentences = ["The cancel is complete. Retry it only if its work is wanted after all"];
-    return { sentences, remedy: retryPlan(id) };
-  }
+  const { id, state } = task;
   if (await store.get(removingKey(id)))
     return { sentences: ["It is being removed, so it cannot be retried"], remedy: undefined };
   const plan = await planRetry(store, task, {});
+  // `cautions` are the warnings about work that may be done. `needsFrom` is the step whose result
+  // may have made the handler throw.
   const { cautions = [], needsFrom, expiresAt = Infinity } = plan;
   const warnings = [...cautions, ...plan.warnings];
   if (expiresAt <= now) {
@@ -127,15 +135,15 @@ async function adviceByPlan(
   }
   // Both remedies may repeat work that has succeeded, so they only show the plan.
   const usage = "Check the plan, then run the command without --dry-run";
-  const fromThere = needsFrom !== undefined && (await planFrom(store, task, needsFrom));
-  if (fromThere) {
-    const same =
+  const planFromStep = needsFrom !== undefined && (await planFrom(store, task, needsFrom));
+  if (planFromStep) {
+    const choice =
       "The handler threw this error itself. If its code is fixed, a plain retry is enough; " +
       `otherwise it needs new results, from ${shown(needsFrom)} or an earlier step. ` +
       "That repeats the step and all later ones, with their effects";
-    const all = new Set([same, ...warnings, ...fromThere.warnings]);
+    const sentences = [...new Set([choice, ...warnings, ...planFromStep.warnings])];
     const remedy = retryPlan(id, { from: needsFrom, dangerous: true });
-    return { sentences: [...all], usage, remedy, needsCheck };
+    return { sentences, usage, remedy, needsCheck };
   }
   if (warnings.length === 0) return undefined;
   return { sentences: warnings, usage, remedy: retryPlan(id, { dangerous: true }), needsCheck };

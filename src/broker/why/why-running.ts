@@ -3,9 +3,8 @@
  * runs and for how long. Before that come a pending cancel, a missing encryption key, and the steps
  * that a workflow waits for.
  *
- * If the worker is "silent" (late in renewing its lease) or gone (its lease has expired), the
- * answer says what will become of the task. A worker that has lost its lease may come back and
- * "reclaim" its tasks, which then count as running normally.
+ * If the worker is "silent" (late in renewing its lease) or gone, the answer says what will become
+ * of the task. A worker that has lost its lease may come back and "reclaim" its tasks.
  */
 import { byWhom } from "../../base/text/by-whom.ts";
 import { ageText } from "../../base/time/duration.ts";
@@ -21,7 +20,7 @@ import type { FailingStep } from "../../task/records/records.ts";
 import { readJournal } from "../../task/steps/step-record.ts";
 import { isUnlisted } from "../moves/relist.ts";
 import { isReclaimed } from "../moves/rescue-grace.ts";
-import { type Look, template } from "./changes.ts";
+import { template } from "./changes.ts";
 import { because, type See, type WhyReason, withDetails } from "./reason.ts";
 import { expiryText, findSilent, type SilentWorker, silenceText } from "./silent-workers.ts";
 import { whyAtNode } from "./why-at-node.ts";
@@ -50,17 +49,17 @@ export async function readRefusal(
   return undefined;
 }
 
-/** The reasons for a running task. `see` redacts the task for the reader. */
+/** The reasons for a running task, the most important first. */
 export async function whyRunning(
   store: Store,
   now: number,
   task: StoredTask,
-  see: See,
+  redact: See,
 ): Promise<readonly WhyReason[]> {
   const refusal = await readRefusal(store, now, task);
-  const seen = see({ ...viewOf(task), ...(refusal && { error: refusal.error }) });
+  const redacted = redact({ ...viewOf(task), ...(refusal && { error: refusal.error }) });
   const { id, state, cancel } = task;
-  const atNode = await whyAtNode(store, now, task, seen);
+  const atNode = await whyAtNode(store, now, task, redacted);
   const workers = await readWorkers(store);
   const worker = workers.find((each) => each.id === state?.worker);
   const reasons: WhyReason[] = [];
@@ -82,7 +81,7 @@ export async function whyRunning(
     const end = hasWorker ? "will end within seconds" : "ends when it is released";
     const left = leftMs > 0 && hasWorker ? `has ${ageText(leftMs)} left to stop` : end;
     const text =
-      `It was asked to stop ${ageText(now - cancel.at)} ago${byWhom(seen.cancel ?? {})}; it ` +
+      `It was asked to stop ${ageText(now - cancel.at)} ago${byWhom(redacted.cancel ?? {})}; it ` +
       `${left}`;
     reasons.push(because("told-to-stop", text));
   }
@@ -94,7 +93,7 @@ export async function whyRunning(
   }
   const summary = summaryOf(task);
   if (hasWorker && refusal) {
-    const text = `${BLOCKED}${seen.error ? `: ${failureText(seen.error)}` : ""}`;
+    const text = `${BLOCKED}${redacted.error ? `: ${failureText(redacted.error)}` : ""}`;
     reasons.push(because("retry-later", text, `etask tasks tree ${id}`));
   } else if (hasWorker && summary.steps) {
     const reason = await whySteps(store, now, id, summary);
@@ -106,12 +105,10 @@ export async function whyRunning(
     const where = worker
       ? `on ${locationText(worker)}`
       : `on worker ${state?.worker}, which lost its lease and has reclaimed it`;
-    const agent = seen.agent === undefined ? "" : `, on agent ${seen.agent}`;
+    const agent = redacted.agent === undefined ? "" : `, on agent ${redacted.agent}`;
     const text = `Attempt ${state?.attempt} has been running${since} ${where}${agent}`;
-    const look: Look = hasSteps(state)
-      ? `etask tasks tree ${id}`
-      : `etask tasks log ${id} --follow`;
-    reasons.push(because("running", text, look));
+    const show = hasSteps(state) ? (`etask tasks tree ${id}` as const) : undefined;
+    reasons.push(because("running", text, show ?? `etask tasks log ${id} --follow`));
   }
   return hasWorker ? [...reasons, ...atNode] : [...atNode, ...reasons];
 }
@@ -122,9 +119,7 @@ function whyWorkerSilent(task: StoredTask, worker: SilentWorker, isAtNode: boole
   return withDetails(reason, [expiryText(worker, outcomeOfExpiry(task, isAtNode))]);
 }
 
-/**
- * What happens when the worker's lease expires. `began` is set once `atMostOnce` work has begun.
- */
+/** The state has `began` once work under `atMostOnce` has begun. */
 function outcomeOfExpiry({ state, cancel }: StoredTask, isAtNode: boolean): string {
   if (cancel) return "the task, which was asked to stop, is released";
   if (isAtNode) return "another worker can take the task over";
@@ -133,11 +128,7 @@ function outcomeOfExpiry({ state, cancel }: StoredTask, isAtNode: boolean): stri
 }
 
 /** What becomes of a task whose worker has neither a lease nor reclaimed it. */
-function whyWorkerGone(
-  { state }: StoredTask,
-  workers: readonly LiveWorker[],
-  isAtNode: boolean,
-): WhyReason {
+function whyWorkerGone({ state }: StoredTask, workers: readonly LiveWorker[], isAtNode: boolean) {
   const gone = `Its worker ${state?.worker} is gone`;
   const others = workers.some(({ concurrency }) => concurrency > 0);
   const remedy = others ? undefined : template("etask worker --app FILE");

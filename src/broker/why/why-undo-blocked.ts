@@ -39,14 +39,14 @@ export async function whyUndoBlocked(
   explain: (task: StoredTask) => Promise<readonly WhyReason[]>,
 ): Promise<readonly WhyReason[]> {
   const { id, state } = task;
-  if (isBlocked(task, reasons)) return [offer(id, "Its undos")];
+  if (isBlocked(task, reasons)) return [noUndoHint(id, "Its undos")];
   if (!state || !hasSteps(state) || !cancelsSteps(state)) return [];
   let explained = 0;
   for await (const step of leftoverTasks(store, id, READ_MAX)) {
     if (!isUndoing(step.state)) continue;
     // Only the step is cancelled, so that the undos above it still run.
     if (isBlocked(step, await explain(step))) {
-      return [offer(step.id, `The undos of its step ${step.id}`)];
+      return [noUndoHint(step.id, `The undos of its step ${step.id}`)];
     }
     explained += 1;
     if (explained === EXPLAINED_MAX) break;
@@ -62,8 +62,8 @@ function isBlocked({ state }: StoredTask, reasons: readonly WhyReason[]): boolea
   return state.asleep?.failing !== undefined || hasAny(OBSTACLES);
 }
 
-/** Builds the hint. Skipping undos leaves work in place, so its command only shows the steps. */
-function offer(id: string, subject: string): WhyReason {
+/** Skipping undos leaves work in place, so the command only shows the steps. */
+function noUndoHint(id: string, subject: string): WhyReason {
   const text =
     `${subject} cannot finish at present. If you cannot fix that, check the steps. A cancel of ` +
     `${id} with --no-undo ends it without undoing them`;

@@ -8,8 +8,7 @@ import { because, type WhyReason } from "./reason.ts";
 
 /**
  * For `why`: names the signals that a task had not read when it ended, and says what becomes of
- * them. Signals that were sent with `signalOrStart` have `starts` set, and are kept for a later
- * run.
+ * them. Those from `signalOrStart` have `starts` set, and are kept for a later run.
  */
 export async function whyUnread(store: Store, task: StoredTask): Promise<WhyReason[]> {
   const { id, state } = task;

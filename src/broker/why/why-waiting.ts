@@ -3,10 +3,6 @@
  * collects all that applies: a paused queue, no suitable worker, the task's limits, no idle host,
  * no free slot, strict order, or workers that hold the task back. If nothing applies, the task is
  * only waiting for its turn, and the answer counts the tasks ahead of it.
- *
- * A queue stores its tasks without limits in shards, and the others in subqueues, one for each
- * combination of limits and limit keys. A worker's `room` is its host's headroom for tasks with
- * `when: "idle"`. A handler is "hanging" if it runs on after its attempt has ended.
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { byWhom } from "../../base/text/by-whom.ts";
@@ -37,7 +33,7 @@ import { CHANGES, type CheckedRemedy, type Look, template } from "./changes.ts";
 import { holdersOf } from "./limit-holders.ts";
 import { because, stalled, type WhyReason } from "./reason.ts";
 import { RESTART_HITS, STALL_MS } from "./rules.ts";
-import { behind } from "./too-long.ts";
+import { withStateOfHolders } from "./stalled-holders.ts";
 import { whyLimited } from "./why-limited.ts";
 import { whyZombie, zombieWithPermit } from "./why-zombie.ts";
 
@@ -45,7 +41,7 @@ import { whyZombie, zombieWithPermit } from "./why-zombie.ts";
 const SUBQUEUES_MAX = 128;
 
 /** The snapshot from which all tasks of one queue are explained. */
-export interface QueueFacts {
+export interface QueueSnapshot {
   readonly settings: QueueRecord;
   readonly workers: readonly LiveWorker[];
   readonly running: readonly RunningTask[];
@@ -67,10 +63,10 @@ export async function whyWaiting(
   const { spec, state } = task;
   const { queue } = positionOf(spec, state);
   const { record: settings } = await readQueueSettings(store, queue);
-  const ahead = await tasksBefore(store, now, waitingKey(spec, state), queue);
+  const ahead = await countAhead(store, now, waitingKey(spec, state), queue);
   const { tasks: running } = await listRunning(store);
-  const facts = { settings, workers: await readWorkers(store), running, readsLeases: true };
-  const reasons = await obstaclesTo(store, now, task, facts, ahead);
+  const snapshot = { settings, workers: await readWorkers(store), running, readsLeases: true };
+  const reasons = await obstaclesTo(store, now, task, snapshot, ahead);
   if (reasons.length > 0) return reasons;
   return [{ ...NEXT, text: `${NEXT.text}${aheadText(ahead)}` }];
 }
@@ -82,37 +78,37 @@ function aheadText({ count, complete }: Ahead): string {
 
 /**
  * Everything that keeps workers from taking a pending task, the most serious first. Without
- * `before`, the task is assumed to be the first of its queue.
+ * `ahead`, the task is assumed to be the first of its queue.
  */
 export async function obstaclesTo(
   store: Store,
   now: number,
   { spec, state }: StoredTask,
-  facts: QueueFacts,
-  before: Ahead = NONE_AHEAD,
+  snapshot: QueueSnapshot,
+  ahead: Ahead = NONE_AHEAD,
 ): Promise<readonly WhyReason[]> {
-  const { settings, workers, running, readsLeases } = facts;
-  const at = positionOf(spec, state);
-  const { queue } = at;
-  const limits = openLimits(spec, state);
+  const { settings, workers, running, readsLeases } = snapshot;
+  const { queue, idle: needsIdleHost = false } = positionOf(spec, state);
+  const allLimits = openLimits(spec, state);
   // The internal limit that runs tasks with one `unique` key in sequence gets its own explanation.
-  const onceMore = limitOnceMore({ name: spec.name, limits });
-  const others = limits.filter((limit) => limit !== onceMore);
-  const waits = { id: spec.id, limits: others, before: before.inSubqueue, running, readsLeases };
-  const limited = [
-    ...(onceMore ? await whyOnceMore(store, now, spec, onceMore) : []),
-    ...(await whyLimited(store, now, waits)),
-  ];
-  const { able, missing } = workersFor(workers, { spec, state });
-  const ready = able.filter(({ room }) => !at.idle || room?.idle);
+  const uniqueLimit = limitOnceMore({ name: spec.name, limits: allLimits });
+  const ofUniqueKey = uniqueLimit ? await whyUniqueKeyInUse(store, now, spec, uniqueLimit) : [];
+  const limits = allLimits.filter((limit) => limit !== uniqueLimit);
+  const limited = { id: spec.id, limits, tasksAhead: ahead.inSubqueue, running, readsLeases };
+  const ofLimits = await whyLimited(store, now, limited);
+  const { able, missing: noWorker } = workersFor(workers, { spec, state });
+  // A worker's `room` says whether its host has spare capacity.
+  const eligible = able.filter(({ room }) => !needsIdleHost || room?.idle);
   return [
     settings.paused && pausedReason(queue, settings.paused, now),
-    missing,
-    ...limited,
-    able.length > 0 && ready.length === 0 && noIdleHostReason(able, now),
-    ready.length > 0 && (await busyReason(store, queue, { ...facts, workers: ready }, before, now)),
-    settings.order === "strict" && before.first !== undefined && strictReason(queue, before.first),
-    heldBackReason(ready, running, at.idle === true),
+    noWorker,
+    ...ofUniqueKey,
+    ...ofLimits,
+    able.length > 0 && eligible.length === 0 && noIdleHostReason(able, now),
+    eligible.length > 0 &&
+      (await busyReason(store, queue, { ...snapshot, workers: eligible }, ahead, now)),
+    settings.order === "strict" && ahead.first !== undefined && strictReason(queue, ahead.first),
+    heldBackReason(eligible, running, needsIdleHost),
   ].filter((reason) => typeof reason === "object");
 }
 
@@ -134,44 +130,35 @@ function noIdleHostReason(workers: readonly LiveWorker[], now: number): WhyReaso
   return isNever ? stalled(reason, "No worker of its queue is set to take idle tasks") : reason;
 }
 
-/**
- * The reason if no worker has a free slot for a task of the queue. `behind` then checks whether the
- * tasks in those slots seem to hang.
- */
+/** The reason if no worker has a free slot for a task of the queue. */
 async function busyReason(
   store: Store,
   queue: string,
-  { workers, running, settings, readsLeases }: QueueFacts,
+  { workers, running, settings, readsLeases }: QueueSnapshot,
   ahead: Ahead,
   now: number,
 ): Promise<WhyReason | undefined> {
   const { concurrency: limit = Number.POSITIVE_INFINITY } = settings;
-  const before = aheadText(ahead);
-  const theirs = running.filter((task) => workers.some(({ id }) => id === task.worker));
-  const ofQueue = theirs.filter((task) => task.queue === queue);
+  const onWorkers = running.filter((task) => workers.some(({ id }) => id === task.worker));
+  const ofQueue = onWorkers.filter((task) => task.queue === queue);
   const runs = (id: string) => ofQueue.filter(({ worker }) => worker === id).length;
   const free = withFreeSlot(workers, running);
   if (free.some(({ id }) => runs(id) < limit)) return undefined;
   if (free.length > 0) {
-    const text = `Queue ${queue} is at its concurrency limit of ${limit} per worker${before}`;
-    const remedy: Look = `etask tasks list --queue ${queue} --state running`;
-    return behind(store, because("queue-limit", text, remedy), ofQueue, now, readsLeases);
+    const text = `Queue ${queue} is at its concurrency limit of ${limit} per worker${aheadText(ahead)}`;
+    const list = `etask tasks list --queue ${queue} --state running` as const;
+    return withStateOfHolders(store, because("queue-limit", text, list), ofQueue, now, readsLeases);
   }
   const slots = workers.reduce((sum, { concurrency }) => sum + concurrency, 0);
   const whose = counted(workers.length, "worker");
-  const text = `All slots are busy: ${counted(slots, "slot")} on ${whose}${hangingText(workers)}${before}`;
+  const text = `All slots are busy: ${counted(slots, "slot")} on ${whose}${hangingText(workers)}${aheadText(ahead)}`;
   const remedy = template(`etask worker --app FILE --queue ${queue}`, "etask workers list");
   const reason = because("places-taken", text, remedy);
-  return behind(store, reason, theirs, now, readsLeases);
+  return withStateOfHolders(store, reason, onWorkers, now, readsLeases);
 }
 
-/**
- * The workers with a free slot. A workflow that waits in memory uses none; a hanging handler does.
- */
-function withFreeSlot(
-  workers: readonly LiveWorker[],
-  running: readonly RunningTask[],
-): readonly LiveWorker[] {
+/** A workflow that waits in memory uses no slot. A handler that outlives its attempt uses one. */
+function withFreeSlot(workers: readonly LiveWorker[], running: readonly RunningTask[]) {
   return workers.filter((each) => {
     const { id, concurrency, hanging = 0 } = each;
     const working = running.filter(({ worker }) => worker === id).length - awakeIn(each);
@@ -228,34 +215,31 @@ interface Ahead {
  * Counts the tasks of the queue that are taken before the one with this key. Other subqueues count
  * only if their limits let a task start.
  */
-async function tasksBefore(store: Store, now: number, key: string, queue: string): Promise<Ahead> {
+async function countAhead(store: Store, now: number, key: string, queue: string): Promise<Ahead> {
   const order = readyOrder(key);
-  const own = inRange(subqueuesRange(queue), key) ? subqueueRange(key).start : undefined;
+  const ownPrefix = inRange(subqueuesRange(queue), key) ? subqueueRange(key).start : undefined;
   const { subqueues, complete } = await sampleSubqueues(store, queue);
-  const before = subqueues.flatMap(({ range: { start }, heads: [head], limits }) => {
-    const isBefore = head && start !== own && readyOrder(head.key) < order;
-    return isBefore && limits ? [{ start, limits }] : [];
+  const rivals = subqueues.flatMap(({ range: { start: prefix }, heads: [head], limits }) => {
+    const hasTaskAhead = head && prefix !== ownPrefix && readyOrder(head.key) < order;
+    return hasTaskAhead && limits ? [{ prefix, limits }] : [];
   });
-  const free = await mayStartAt(store, now)(before.map(({ limits }) => limits));
-  const open = before.filter((_, index) => free[index]).map(({ start }) => start);
-  const looked = open.slice(0, SUBQUEUES_MAX);
-  const starts = [...shardsOf(queue).map(({ prefix }) => prefix), ...looked];
+  const mayStart = await mayStartAt(store, now)(rivals.map(({ limits }) => limits));
+  const startable = rivals.filter((_, index) => mayStart[index]);
   // Keys sort in the order of taking, so each shard or subqueue needs only one range count.
-  const countBefore = (start: string) =>
+  const countIn = (start: string) =>
     store.range({ start, end: `${start}${order}` }, { limit: 1, count: true, keysOnly: true });
-  const inSubqueue = own === undefined ? undefined : await countBefore(own);
-  const pages = [
-    ...(await mapConcurrent(starts, countBefore)),
-    ...(inSubqueue ? [inSubqueue] : []),
-  ];
+  const ownPage = ownPrefix === undefined ? undefined : await countIn(ownPrefix);
+  const ranges = [...shardsOf(queue), ...startable.slice(0, SUBQUEUES_MAX)];
+  const pages = await mapConcurrent(ranges, ({ prefix }) => countIn(prefix));
+  if (ownPage) pages.push(ownPage);
   const [first] = pages
     .flatMap(({ entries }) => entries)
     .sort((a, b) => (readyOrder(a.key) < readyOrder(b.key) ? -1 : 1));
   const entry = first && (await store.get(first.key));
   return {
     count: pages.reduce((sum, { count = 0 }) => sum + count, 0),
-    complete: complete && looked.length === open.length,
-    inSubqueue: inSubqueue?.count ?? 0,
+    complete: complete && startable.length <= SUBQUEUES_MAX,
+    inSubqueue: ownPage?.count ?? 0,
     first: entry && readOr(entry, decodeReady)?.id,
   };
 }
@@ -265,27 +249,26 @@ async function tasksBefore(store: Store, now: number, key: string, queue: string
  * `replace`. That wait is implemented as a limit of 1. Raising it is no remedy, because two tasks
  * with one unique key would then run at once.
  */
-async function whyOnceMore(
+async function whyUniqueKeyInUse(
   store: Store,
   now: number,
   { id, replace }: StoredTask["spec"],
   limit: LimitRecord,
 ): Promise<readonly WhyReason[]> {
-  const reasons = await whyLimited(store, now, { id, limits: [limit], before: 0, running: [] });
+  const reasons = await whyLimited(store, now, { id, limits: [limit], tasksAhead: 0, running: [] });
   if (reasons.every(({ code }) => code !== "limit")) return reasons;
   const zombie = replace && (await zombieWithPermit(store, limit));
   if (zombie) return [await whyZombie(store, zombie)];
-  const first = (await holdersOf(store, limit))[0]?.id;
-  const whose = first === undefined ? "the current run" : first;
+  const holder = (await holdersOf(store, limit))[0]?.id;
   const text =
-    `It runs once more after ${whose} has ended: only one task with key ` +
+    `It runs once more after ${holder ?? "the current run"} has ended: only one task with key ` +
     `${keyText(limit.key ?? "")} runs at a time`;
+  const remedy = holder === undefined ? undefined : (`etask tasks why ${holder}` as const);
+  const reason = because("limit", text, remedy);
   const stall = reasons.find((each) => each.stalled);
-  const look: Look | undefined = first === undefined ? undefined : `etask tasks why ${first}`;
-  if (!stall) return [because("limit", text, look)];
-  // A stalled reason that offers a higher limit (`more`) is a deadlock. Drop that offer.
-  const [remedy, evidence] = stall.limit?.more
-    ? [look, "That task waits for this one in turn"]
-    : [stall, stall.text];
-  return [stalled(because("limit", text, remedy), evidence)];
+  if (!stall) return [reason];
+  // Only a deadlock still offers a higher limit (`more`). The remedy of any other stall is reused.
+  const isDeadlock = stall.limit?.more !== undefined;
+  if (isDeadlock) return [stalled(reason, "That task waits for this one in turn")];
+  return [stalled(because("limit", text, stall), stall.text)];
 }

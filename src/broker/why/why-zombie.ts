@@ -5,20 +5,19 @@
  */
 import type { Store } from "../../store/store.ts";
 import { permitRange } from "../../task/keys/limit-keys.ts";
-import { locationText } from "../../task/keys/worker-name.ts";
 import { readWorkers } from "../../task/read/live-workers.ts";
 import { readOr, readTask } from "../../task/read/task-reader.ts";
 import { decodePermit } from "../../task/records/decode-limit.ts";
 import type { LimitRecord } from "../../task/records/limit-record.ts";
 import { isFinal } from "../../task/records/state.ts";
 import type { Zombie } from "../moves/zombie-markers.ts";
+import { workerText } from "./limit-holders.ts";
 import { because, stalled, type WhyReason } from "./reason.ts";
 import { RESTART_HITS } from "./rules.ts";
 
 /** `id` is the zombie's task, and `root` is the replaced task: the same one, or an ancestor. */
 export async function whyZombie(store: Store, { id, root, worker }: Zombie): Promise<WhyReason> {
-  const live = (await readWorkers(store)).find((each) => each.id === worker);
-  const location = live ? `the worker on ${locationText(live)}` : `worker ${worker}`;
+  const location = workerText(worker, await readWorkers(store));
   const text =
     `It waits for the work that it replaces: the handler of task ${id} has ignored its signal, ` +
     `and is still running in ${location}`;

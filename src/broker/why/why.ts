@@ -4,7 +4,7 @@
  *
  * `whyOf` reads the task, and gets the main reasons from the `why-*.ts` file for its state. It then
  * appends further reasons, such as undone steps or unread signals. Each reason has a text and may
- * have a command that helps. The function `see` redacts a task to what the reader may see.
+ * have a command that helps.
  *
  * Nothing is stored for this. The store may change during the reads, so the task is read again at
  * the end. If its state has changed, the reads are repeated.
@@ -49,17 +49,16 @@ const DEPTH_MAX = 5;
 const READS_MAX = 5;
 
 /**
- * Like {@link whyOf}, for an id that a user has given. Also says if a "request" for the task is
- * waiting: a call that was made in a user's database transaction, and that a worker has yet to
- * carry out.
+ * Like {@link whyOf}, for an id that a user has given. Also says if a "request" for the task waits:
+ * a call that was made in a user's SQL transaction, and that a worker has yet to carry out.
  */
 export async function findWhy(
   deps: LocateDeps,
   given: string,
-  see?: See,
+  redact?: See,
   wait?: RequestWait,
 ): Promise<TaskWhy> {
-  const read = (store: Store, id: string) => whyOf(store, deps.clock, id, see);
+  const read = (store: Store, id: string) => whyOf(store, deps.clock, id, redact);
   const { value: why, isRequested } = await locateTask(deps, given, read, wait);
   if (!isRequested) return why;
   const isServed = (await deps.store.get(REQUEST_LEADER_KEY)) !== undefined;
@@ -73,12 +72,12 @@ export async function findWhy(
   return { ...why, reasons: [...why.reasons, request] };
 }
 
-/** Explains the state of a task. `see` redacts the task before any text is made from it. */
+/** Explains the state of a task. No text is made from what `redact` removes. */
 export async function whyOf(
   store: Store,
   clock: Clock,
   id: string,
-  see: See = (task) => task,
+  redact: See = (task) => task,
 ): Promise<TaskWhy> {
   for (let reads = 1; ; reads += 1) {
     const task = await readTask(store, id);
@@ -87,28 +86,32 @@ export async function whyOf(
       return { id, state: undefined, reasons: [reason], revision: 0 };
     }
     const now = clock.now();
-    const main = task ? await reasonsOf(store, now, task, see) : [];
-    const noWorker = task ? await whyNoWorker(store, task) : [];
-    const explain = (step: StoredTask) => reasonsOf(store, now, step, see);
     const reasons = task
-      ? [
-          ...(await withRetryAdvice(store, now, task, main)),
-          ...(await whyOpenWaits(store, now, task, main)),
-          ...noWorker,
-          ...(await whyOutcomeUnknown(store, task)),
-          ...(await whyUndo(store, task)),
-          ...(await whyUndoBlocked(store, task, [...main, ...noWorker], explain)),
-          ...(await whyStepsReplaced(store, task)),
-          ...(await whyUnread(store, task)),
-        ]
-      : [await whyGone(store, clock, id, see)];
+      ? await allReasons(store, now, task, redact)
+      : [await whyGone(store, clock, id, redact)];
     const after = await readTask(store, id);
     if (reads < READS_MAX && after?.stateRevision !== task?.stateRevision) continue;
     const state = task && currentState(task.spec, task.state).state;
     const view = task && viewOf(task);
-    const all = reasons.map((each) => assessed(each, view, see)) as [WhyReason, ...WhyReason[]];
+    const all = reasons.map((each) => assessed(each, view, redact)) as [WhyReason, ...WhyReason[]];
     return { id, state, reasons: all, revision: task?.revision ?? 0 };
   }
+}
+
+async function allReasons(store: Store, now: number, task: StoredTask, redact: See) {
+  const main = await reasonsOf(store, now, task, redact);
+  const noWorker = await whyNoWorker(store, task);
+  const explain = (step: StoredTask) => reasonsOf(store, now, step, redact);
+  return [
+    ...(await withRetryAdvice(store, now, task, main)),
+    ...(await whyOpenWaits(store, now, task, main)),
+    ...noWorker,
+    ...(await whyOutcomeUnknown(store, task)),
+    ...(await whyUndo(store, task)),
+    ...(await whyUndoBlocked(store, task, [...main, ...noWorker], explain)),
+    ...(await whyStepsReplaced(store, task)),
+    ...(await whyUnread(store, task)),
+  ];
 }
 
 /** Explains the state of a task that has been read, the most important reason first. */
@@ -116,10 +119,10 @@ export async function reasonsOf(
   store: Store,
   now: number,
   task: StoredTask,
-  see: See,
+  redact: See,
 ): Promise<readonly WhyReason[]> {
-  const reasons = await ownReasons(store, now, task, see);
-  return withHoldUps(new HoldUpSearch(store, now, see), task, reasons);
+  const reasons = await ownReasons(store, now, task, redact);
+  return withHoldUps(new HoldUpSearch(store, now, redact), task, reasons);
 }
 
 /** The reasons that follow from the task's state, before the search for their root causes. */
@@ -127,10 +130,10 @@ async function ownReasons(
   store: Store,
   now: number,
   task: StoredTask,
-  see: See,
+  redact: See,
   depth = 0,
 ): Promise<readonly WhyReason[]> {
-  const seen = see(viewOf(task));
+  const redacted = redact(viewOf(task));
   const { state } = currentState(task.spec, task.state);
   const waits = state === "pending" || state === "scheduled";
   const parentEnded = waits ? await whyParentEnded(store, task) : [];
@@ -139,15 +142,15 @@ async function ownReasons(
     case "pending":
       return whyWaiting(store, now, task);
     case "scheduled":
-      return whyScheduled(store, now, task, seen, async (step) => {
+      return whyScheduled(store, now, task, redacted, async (step) => {
         if (depth === DEPTH_MAX) return undefined;
-        const [first] = await ownReasons(store, now, step, see, depth + 1);
+        const [first] = await ownReasons(store, now, step, redact, depth + 1);
         return first;
       });
     case "running":
-      return whyRunning(store, now, task, see);
+      return whyRunning(store, now, task, redact);
     default:
-      return [whyEnded(now, task, seen), ...(await whyAtNode(store, now, task, seen))];
+      return [whyEnded(now, task, redacted), ...(await whyAtNode(store, now, task, redacted))];
   }
 }
 
@@ -172,10 +175,7 @@ async function whyNoWorker(store: Store, task: StoredTask): Promise<readonly Why
 }
 
 /** Names recorded steps in whose place the handler now requests others, as after a rename. */
-async function whyStepsReplaced(
-  store: Store,
-  { id, state }: StoredTask,
-): Promise<readonly WhyReason[]> {
+async function whyStepsReplaced(store: Store, { id, state }: StoredTask): Promise<WhyReason[]> {
   if (!hasSteps(state)) return [];
   const { steps } = await readPassed(store, id);
   const renamed = Object.entries(steps).flatMap(([name, { instead }]) =>
