@@ -5,22 +5,20 @@
  * its problem lasts, as when a sample of tasks misses it. So the store is searched for the tasks
  * that the alert was about. If one still has the problem, the alert stays open. Otherwise the last
  * post says which tasks are left failed, paused or waiting.
- *
- * The ledger is the list of all alerts with their states. An alert describes its tasks by an
- * `incident` (tasks that failed or expired in the same way) or by `affected` (task types, a queue
- * and an example task). `gone` counts the rounds of 10 s since its finding was last seen.
  */
 
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { shortened } from "../../base/text/printable.ts";
 import { readAftermath } from "../../diagnosis/aftermath.ts";
-import type { Finding, Scene } from "../../diagnosis/finding.ts";
+import type { Finding, Incident, Scene } from "../../diagnosis/finding.ts";
 import { type Leftover, LeftoverSearch } from "../../diagnosis/leftovers.ts";
 import {
   type AlertLedger,
   boundedTexts,
   byAlertId,
+  isOpen,
   type LedgerEntry,
+  type Texts,
   unpostedIn,
 } from "./ledger.ts";
 
@@ -29,72 +27,74 @@ const HEADLINE_LENGTH_MAX = 200;
 const NOTHING_LEFT = "No such task is left waiting, paused or failed";
 const OTHER_OPEN = "Another alert about such tasks is still open";
 
-type Texts = Pick<LedgerEntry, "message" | "advice">;
-
 /**
  * Returns `ledger` with each newly resolved alert either reopened, or given the text of its last
- * post. `before` is the previous round's ledger, and `scene` has the store and the time.
+ * post. `previous` is the ledger of the round before.
  */
 export async function withLastPosts(
-  scene: Scene,
+  context: Scene,
   ledger: AlertLedger,
-  before: AlertLedger,
+  previous: AlertLedger,
 ): Promise<AlertLedger> {
-  const search = new LeftoverSearch(scene);
+  const search = new LeftoverSearch(context);
   const unposted = new Set(unpostedIn(ledger));
+  /** The alert with the texts of its last post; `undefined` if its incident still goes on. */
+  const withLastPost = async (alert: LedgerEntry) => {
+    const texts = alert.incident
+      ? await incidentTexts(context, search, alert.incident)
+      : await affectedTexts(search, alert, ledger);
+    return texts && { ...alert, ...boundedTexts(texts) };
+  };
   const alerts = await mapConcurrent(ledger.alerts, async (alert) => {
     if (alert.status !== "resolved") return alert;
-    const earlier = before.alerts.find(({ id }) => id === alert.id) ?? alert;
-    const wasOpen = earlier.status !== "resolved";
-    // An alert that was resolved earlier gets a fresh text only if it is about to be posted.
-    if (!wasOpen && !unposted.has(alert)) return alert;
     const { id, code, affected } = alert;
-    const isSame = (finding: Finding) => byAlertId(before, [finding]).has(id);
-    const task = wasOpen && affected && (await search.stillHit(code, affected, isSame));
-    // A task still has the problem, so the alert goes back to its open state.
-    if (task) return { ...earlier, gone: 0, affected: { ...affected, task } };
-    const texts = await lastPostTexts(scene, search, alert, ledger);
-    if (texts) return { ...alert, ...boundedTexts(texts) };
-    return wasOpen ? { ...earlier, gone: 0 } : alert;
+    const earlier = previous.alerts.find((each) => each.id === id) ?? alert;
+    // An alert that was resolved earlier gets a fresh text only if it is about to be posted.
+    if (earlier.status === "resolved")
+      return unposted.has(alert) ? ((await withLastPost(alert)) ?? alert) : alert;
+
+    const reopened = { ...earlier, gone: 0 };
+    const isThisAlert = (finding: Finding) => byAlertId(previous, [finding]).has(id);
+    const taskWithProblem = affected && (await search.stillHit(code, affected, isThisAlert));
+    if (taskWithProblem) return { ...reopened, affected: { ...affected, task: taskWithProblem } };
+    return (await withLastPost(alert)) ?? reopened;
   });
   return { ...ledger, alerts };
 }
 
-/** The texts of an alert's last post; `undefined` if its tasks are still failing. */
-async function lastPostTexts(
-  { store, now }: Scene,
+/** The last post about tasks that failed or expired alike; `undefined` if that still happens. */
+async function incidentTexts({ store, now }: Scene, search: LeftoverSearch, incident: Incident) {
+  const texts = await readAftermath(store, now, incident);
+  if (!texts) return undefined;
+  const { name, since, state = "failed" } = incident.filter;
+  const groups = await search.leftOf({ types: [name], since });
+  // There is advice only while tasks of the incident remain, and `texts` counts those already.
+  // If none remain, the tasks in the same state have ended for another reason.
+  const hasOwnTasks = texts.advice !== "";
+  const otherGroups = groups.flatMap((group) => {
+    if (group.kind !== state) return group;
+    return hasOwnTasks ? [] : { ...group, text: `Apart from these: ${group.text}` };
+  });
+  return withLeftovers(texts, otherGroups);
+}
+
+/** The last post of any other alert. `affected` describes its tasks, if it is about tasks. */
+async function affectedTexts(
   search: LeftoverSearch,
-  { incident, affected, message }: LedgerEntry,
+  { affected, message }: LedgerEntry,
   { alerts }: AlertLedger,
-): Promise<Texts | undefined> {
-  if (incident) {
-    const texts = await readAftermath(store, now, incident);
-    if (!texts) return undefined;
-    const { name, since, state = "failed" } = incident.filter;
-    const all = await search.leftOf({ types: [name], since });
-    // `texts` already counts the incident's own failed or expired tasks, so that state is not
-    // listed twice. But if the incident has none left (there is no advice), tasks in that state
-    // have ended for another reason, and are listed.
-    const ifOtherCause = (leftovers: Leftover) =>
-      texts.advice === "" ? { ...leftovers, text: `Apart from these: ${leftovers.text}` } : [];
-    return withLeftovers(
-      texts,
-      all.flatMap((leftovers) => (leftovers.kind === state ? ifOtherCause(leftovers) : leftovers)),
-    );
-  }
+): Promise<Texts> {
   if (!affected) return { message, advice: "" };
   const [first = ""] = message.split(". ");
   const headline = shortened(first.replace(/\.$/, ""), HEADLINE_LENGTH_MAX);
-  const leftovers = await search.leftOf(affected);
-  if (leftovers.length > 0) return withLeftovers({ message: headline, advice: "" }, leftovers);
+  const groups = await search.leftOf(affected);
+  if (groups.length > 0) return withLeftovers({ message: headline, advice: "" }, groups);
   const { types } = affected;
   if (!types) return { message, advice: "" };
-  // Do not claim that all is well while another alert about these task types is open.
+  // Do not claim that all is well while the finding of another alert about these types is present.
   const hasOther = alerts.some(
     (other) =>
-      (other.status === "warning" || other.status === "error") &&
-      other.gone === 0 &&
-      other.affected?.types?.some((name) => types.includes(name)),
+      isOpen(other) && other.gone === 0 && other.affected?.types?.some((t) => types.includes(t)),
   );
   return { message: `${headline}. ${hasOther ? OTHER_OPEN : NOTHING_LEFT}`, advice: "" };
 }
@@ -103,9 +103,9 @@ async function lastPostTexts(
  * Appends a sentence for each group of leftover tasks. If there is no advice yet, suggests the
  * command that shows the first group.
  */
-function withLeftovers({ message, advice }: Texts, left: readonly Leftover[]): Texts {
+function withLeftovers({ message, advice }: Texts, groups: readonly Leftover[]): Texts {
   return {
-    message: [message, ...left.map(({ text }) => text)].join(". "),
-    advice: advice || (left[0] ? `For details, run: ${left[0].command}` : ""),
+    message: [message, ...groups.map(({ text }) => text)].join(". "),
+    advice: advice || (groups[0] ? `For details, run: ${groups[0].command}` : ""),
   };
 }

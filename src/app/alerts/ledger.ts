@@ -12,8 +12,7 @@
  * the finding has been absent for a minute. An alert is "unposted" while its status differs from
  * the last status that was posted.
  *
- * Durations are counted in rounds, so no clock has to be right. `finding[FACTS]` holds details of a
- * finding that are not shown to users.
+ * Durations are counted in rounds, so no clock has to be right.
  */
 
 import { shortened } from "../../base/text/printable.ts";
@@ -33,12 +32,12 @@ const MINUTE = 60_000 / ROUND_MS;
  */
 const ABSENT_ROUNDS = { once: MINUTE, again: 15 * MINUTE, forgotten: 60 * MINUTE };
 /** The rate limit: `BURST` posts may go out at once, and then one per this many rounds. */
-const PACE = 5 * MINUTE;
+const ROUNDS_PER_POST = 5 * MINUTE;
 const BURST = 5;
 const ALERTS_MAX = 200;
 const LENGTH_MAX = { message: 500, advice: 600 };
 
-/** One alert. */
+/** One alert. It is stored as JSON, so its fields cannot be renamed. */
 export interface LedgerEntry {
   /** A digest of the finding's key, which stays the same while the problem lasts. */
   readonly id: string;
@@ -67,10 +66,7 @@ export interface LedgerEntry {
 /** The alerts of one webhook. */
 export interface AlertLedger {
   readonly alerts: readonly LedgerEntry[];
-  /**
-   * The used part of the rate limit. Rises by {@link PACE} with each post, and falls by one in each
-   * round.
-   */
+  /** The used part of the rate limit: each post adds `ROUNDS_PER_POST`, each round takes one. */
   readonly spent: number;
   /** The number of posts that have failed in a row. */
   readonly failures: number;
@@ -90,7 +86,7 @@ export function afterRound(
   findings: readonly Finding[],
   now = 0,
 ): AlertLedger {
-  const { known, found, idOf } = matched(ledger, findings);
+  const { alertsById, found, idOf } = matchFindings(ledger, findings);
   // A summary finding may stand for others that it only counts. Their alerts stay open.
   const counted = new Set(findings.flatMap((each) => each[FACTS]?.counts ?? []).map(idOf));
   const whenUnlisted = (alert: LedgerEntry) =>
@@ -98,25 +94,26 @@ export function afterRound(
       ? { ...alert, gone: 0 }
       : whenMissing(alert);
   const alerts = [
-    ...[...found].map(([id, finding]) => whenFound(id, finding, known.get(id), idOf, now)),
+    ...[...found].map(([id, finding]) => whenFound(id, finding, alertsById.get(id), idOf, now)),
     ...ledger.alerts.filter(({ id }) => !found.has(id)).flatMap(whenUnlisted),
   ];
-  // A new alert normally waits for its second round. It skips that wait if it is the cause of
-  // alerts that are posted now, so that they appear together.
   const causesOfUnposted = new Set(alerts.filter(isUnposted).map(({ causedBy }) => causedBy));
-  const open = new Set(alerts.flatMap(({ id, status }) => (status === "resolved" ? [] : id)));
-  const withCauses = alerts.map((alert) => {
+  const unresolved = new Set(alerts.flatMap(({ id, status }) => (status === "resolved" ? [] : id)));
+  const adjustToCauses = (alert: LedgerEntry) => {
     const { id, status, causedBy } = alert;
     const finding = found.get(id);
-    if (!finding) return alert;
+    if (!finding || status === "resolved") return alert;
+    // A new alert skips the wait for its second round if it is the cause of alerts that are posted
+    // now, so that they appear together.
     if (status === "new")
       return causesOfUnposted.has(id) ? whenFound(id, finding, alert, idOf, now) : alert;
-    // If an alert outlasts its cause, it is posted again, now with its own advice.
-    if (!open.has(id) || !causedBy || finding.causedBy || open.has(causedBy)) return alert;
-    const { told: _told, causedBy: _cause, ...reset } = alert;
-    return whenFound(id, finding, reset, idOf, now);
-  });
-  return aged(ledger, withCauses.slice(0, ALERTS_MAX));
+    const outlastsCause = causedBy && !unresolved.has(causedBy) && !finding.causedBy;
+    if (!outlastsCause) return alert;
+    // It is posted again, now with its own advice.
+    const { told: _lastPosted, causedBy: _cause, ...neverPosted } = alert;
+    return whenFound(id, finding, neverPosted, idOf, now);
+  };
+  return withCountersAdvanced(ledger, alerts.map(adjustToCauses).slice(0, ALERTS_MAX));
 }
 
 /** The ids of the example tasks that the unresolved alerts have named most recently. */
@@ -128,19 +125,16 @@ export function openTasksIn({ alerts }: AlertLedger): string[] {
 
 /** The findings by the ids of their alerts. */
 export function byAlertId(ledger: AlertLedger, findings: readonly Finding[]): Map<string, Finding> {
-  return matched(ledger, findings).found;
+  return matchFindings(ledger, findings).found;
 }
 
-/**
- * Matches findings with alerts. Returns the ledger's alerts (`known`) and the findings (`found`),
- * both by alert id, and the function from a finding's key to its alert id.
- */
-function matched(ledger: AlertLedger, findings: readonly Finding[]) {
-  const known = new Map(ledger.alerts.map((alert) => [alert.id, alert]));
-  const formerIds = new Map(findings.map((each) => [keyOf(each), formerId(each, known)]));
+/** Indexes the alerts and the findings (`found`) by alert id. `idOf` takes a finding's key. */
+function matchFindings(ledger: AlertLedger, findings: readonly Finding[]) {
+  const alertsById = new Map(ledger.alerts.map((alert) => [alert.id, alert]));
+  const formerIds = new Map(findings.map((each) => [keyOf(each), formerId(each, alertsById)]));
   const idOf = (key: string) => formerIds.get(key) ?? digestOf(key);
   const found = new Map(findings.map((each) => [idOf(keyOf(each)), each]));
-  return { known, found, idOf };
+  return { alertsById, found, idOf };
 }
 
 function keyOf({ key, message }: Finding): string {
@@ -154,17 +148,13 @@ function keyOf({ key, message }: Finding): string {
 export function afterRepeatedRound(ledger: AlertLedger): AlertLedger {
   const older = (alert: LedgerEntry) =>
     alert.gone > 0 ? { ...alert, gone: alert.gone + 1 } : alert;
-  return aged(ledger, ledger.alerts.map(older));
+  return withCountersAdvanced(ledger, ledger.alerts.map(older));
 }
 
 /** The ledger with these alerts, and with its rate limit and backoff one round further. */
-function aged(ledger: AlertLedger, alerts: readonly LedgerEntry[]): AlertLedger {
-  return {
-    alerts,
-    spent: Math.max(0, ledger.spent - 1),
-    failures: ledger.failures,
-    wait: Math.max(0, ledger.wait - 1),
-  };
+function withCountersAdvanced(ledger: AlertLedger, alerts: readonly LedgerEntry[]): AlertLedger {
+  const { spent, failures, wait } = ledger;
+  return { alerts, spent: Math.max(0, spent - 1), failures, wait: Math.max(0, wait - 1) };
 }
 
 /**
@@ -172,18 +162,25 @@ function aged(ledger: AlertLedger, alerts: readonly LedgerEntry[]): AlertLedger 
  * keys of 0.7.0 had no errors. An alert that is stored as open under such a key keeps its id, or an
  * upgrade would report it as resolved.
  */
-function formerId(finding: Finding, known: Map<string, LedgerEntry>) {
+function formerId(finding: Finding, alertsById: Map<string, LedgerEntry>) {
   const { message, headline = message } = finding;
-  if (known.has(digestOf(keyOf(finding)))) return undefined;
+  if (alertsById.has(digestOf(keyOf(finding)))) return undefined;
   return [message, headline, `${headline}.`]
     .map((text) => text.replace(/\d[\d.]* ?[smhdM]\w*/g, ""))
     .concat(finding[FACTS]?.formerKey ?? [])
     .map((key) => digestOf(key))
-    .find((id) => known.has(id) && known.get(id)?.status !== "resolved");
+    .find((id) => alertsById.has(id) && alertsById.get(id)?.status !== "resolved");
 }
 
 /**
- * The next state of an alert whose finding is present in this round. `before` is its last state.
+ * The next state of an alert whose finding is present in this round.
+ *
+ *     before      becomes
+ *     (none)      new
+ *     new         warning or error, once its grace period is over
+ *     warning     warning or error
+ *     error       error
+ *     resolved    warning or error, in the second round in a row with the finding
  */
 function whenFound(
   id: string,
@@ -193,24 +190,24 @@ function whenFound(
   now: number,
 ): LedgerEntry {
   const { check, code = check, level, message } = finding;
-  const advice = adviceOf(finding);
   // An open alert that was posted with a cause keeps it, even if the finding no longer names one.
   const postedCause = before?.told && before.status !== "resolved" ? before.causedBy : undefined;
   const causedBy = finding.causedBy ? idOf(finding.causedBy) : postedCause;
-  const texts = boundedTexts({ message, advice });
+  const texts = boundedTexts({ message, advice: adviceOf(finding) });
   const incident = mergeIncident(before?.incident, finding[FACTS]?.incident);
   const affected = incident ? undefined : mergeAffected(before, affectedBy(finding, now));
   const { graceMs } = finding[FACTS] ?? {};
-  // A first sighting. A finding with a grace period also starts over once its end was posted.
-  if (!before || (graceMs && before.status === "resolved" && !isUnposted(before))) {
+  // A finding with a grace period gets that period again once its end was posted.
+  const startsOver = graceMs && before?.status === "resolved" && !isUnposted(before);
+  if (!before || startsOver) {
     const dueAt = graceMs && now + graceMs;
     return { id, code, ...texts, causedBy, incident, affected, dueAt, status: "new", gone: 0 };
   }
-  if (before.status === "new" && graceMs && now < (before.dueAt ?? 0)) return before;
+  const isInGracePeriod = before.status === "new" && graceMs && now < (before.dueAt ?? 0);
+  if (isInGracePeriod) return before;
   const isBack = before.status === "resolved";
-  // Like a new alert, a resolved one must be seen in two rounds in a row before it opens.
-  if (isBack && before.gone > 0) return { ...before, gone: 0 };
-  // An open alert never falls from error to warning.
+  const wasAbsentLastRound = before.gone > 0;
+  if (isBack && wasAbsentLastRound) return { ...before, gone: 0 };
   const status = level === "error" || before.status === "error" ? "error" : "warning";
   const alert = {
     ...before,
@@ -224,7 +221,8 @@ function whenFound(
   return isUnposted(alert) ? { ...alert, code, ...texts } : alert;
 }
 
-type Texts = Pick<LedgerEntry, "message" | "advice">;
+/** What a post says about one alert. */
+export type Texts = Pick<LedgerEntry, "message" | "advice">;
 
 /** Shortens the texts of an alert. */
 export function boundedTexts({ message, advice }: Texts): Texts {
@@ -246,8 +244,8 @@ function wholeSentences(text: string, lengthMax: number): string {
 }
 
 /**
- * Merges two rounds' views of an incident. It keeps the earlier start, stays unsafe to retry if it
- * ever was, and keeps excluding failures with `noAlert`.
+ * Merges two rounds' views of an incident. It keeps the earlier start, and stays unsafe to retry if
+ * it ever was.
  */
 function mergeIncident(
   before: Incident | undefined,
@@ -256,9 +254,10 @@ function mergeIncident(
   if (!before || !current) return current ?? before;
   const { since } = before.filter.since < current.filter.since ? before.filter : current.filter;
   const { error } = before.filter;
-  const isNarrower =
+  // If the earlier filter is the same one without failures that have `noAlert`, it is kept.
+  const skippedNoAlert =
     current.filter.error !== undefined && error === withoutRoutine(current.filter.error);
-  const filter = { ...current.filter, since, ...(isNarrower && { error }) };
+  const filter = { ...current.filter, since, ...(skippedNoAlert && { error }) };
   return { ...current, filter, mayRetry: before.mayRetry && current.mayRetry };
 }
 
@@ -286,8 +285,13 @@ function whenMissing(alert: LedgerEntry): LedgerEntry[] {
   return [{ ...alert, gone, ...(isResolved && { status: "resolved", advice: "" }) }];
 }
 
-function isUnposted({ status, told }: LedgerEntry): boolean {
-  return status !== "new" && status !== told;
+/** Whether an alert is neither new nor resolved. */
+export function isOpen({ status }: LedgerEntry): boolean {
+  return status === "warning" || status === "error";
+}
+
+function isUnposted({ status, told: lastPosted }: LedgerEntry): boolean {
+  return status !== "new" && status !== lastPosted;
 }
 
 /**
@@ -299,7 +303,8 @@ export function unpostedIn({ alerts, spent, wait }: AlertLedger): LedgerEntry[] 
   const unposted = alerts.filter(isUnposted);
   const isNewKind = ({ code, status }: LedgerEntry) =>
     status !== "resolved" && !alerts.some((each) => each.code === code && each.told === status);
-  return wait === 0 && (spent <= (BURST - 1) * PACE || unposted.some(isNewKind)) ? unposted : [];
+  const isWithinRateLimit = spent <= (BURST - 1) * ROUNDS_PER_POST;
+  return wait === 0 && (isWithinRateLimit || unposted.some(isNewKind)) ? unposted : [];
 }
 
 /**
@@ -312,20 +317,18 @@ export function afterPost(ledger: AlertLedger): AlertLedger {
     const [message = ""] = alert.status === "resolved" ? [] : alert.message.split(". ");
     return { ...alert, told: alert.status, message, advice: "" };
   });
-  return { ...NO_ALERTS, alerts, spent: Math.min(ledger.spent + PACE, BURST * PACE) };
+  const spent = Math.min(ledger.spent + ROUNDS_PER_POST, BURST * ROUNDS_PER_POST);
+  return { ...NO_ALERTS, alerts, spent };
 }
 
 /** The ledger after a post has failed. `askedMs` is the webhook's `Retry-After`. */
 export function afterFailedPost(ledger: AlertLedger, askedMs = 0): AlertLedger {
   const asked = Math.min(Math.ceil(askedMs / ROUND_MS), 60 * MINUTE);
-  const wait = Math.max(asked, Math.min(2 ** ledger.failures, PACE));
+  const wait = Math.max(asked, Math.min(2 ** ledger.failures, ROUNDS_PER_POST));
   return { ...ledger, failures: ledger.failures + 1, wait };
 }
 
-/**
- * Validates a stored ledger. Drops damaged alerts, and returns an empty ledger if the rest is
- * damaged.
- */
+/** Parses a stored ledger. Drops damaged alerts, and is empty if anything else is damaged. */
 export function ledgerIn(stored: unknown): AlertLedger {
   const { alerts, spent, failures, wait } = Object(stored);
   const isAlert = (alert: unknown) => {

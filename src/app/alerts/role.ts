@@ -42,9 +42,9 @@ export class AlertRole {
   /** The record's revision when this process last read or wrote it; 0 if there was none. */
   #revision = 0;
   /** When this process last saw the record change, by the monotonic clock. */
-  #changedAt = 0;
+  #recordChangedAt = 0;
   /** When another process was last seen to hold the role, by the monotonic clock. */
-  #takenAt = Number.NEGATIVE_INFINITY;
+  #otherHolderSeenAt = Number.NEGATIVE_INFINITY;
 
   constructor(store: Store, key: string, runtime: Runtime) {
     this.#store = store;
@@ -60,19 +60,21 @@ export class AlertRole {
    */
   async isAvailable(): Promise<boolean> {
     const { clock } = this.#runtime;
-    const wasTaken = clock.monotonic() - this.#takenAt < VACANT_MS;
-    const revision = this.isHeld || wasTaken ? await this.#readRevision() : 0;
-    if (this.isHeld && revision === this.#revision) return true;
-    // The record was rewritten since the last round, so another process still holds the role.
-    if (wasTaken && revision > this.#revision) {
-      this.#revision = revision;
-      this.#changedAt = clock.monotonic();
-    } else if (await this.#readRecord()) {
-      this.#takenAt = Number.NEGATIVE_INFINITY;
-      return true;
+    const otherHeldIt = clock.monotonic() - this.#otherHolderSeenAt < VACANT_MS;
+    if (this.isHeld || otherHeldIt) {
+      const revision = await this.#readRevision();
+      if (this.isHeld && revision === this.#revision) return true;
+      const otherHasRenewed = otherHeldIt && revision > this.#revision;
+      if (otherHasRenewed) {
+        this.#revision = revision;
+        this.#recordChangedAt = clock.monotonic();
+        this.#otherHolderSeenAt = clock.monotonic();
+        return false;
+      }
     }
-    this.#takenAt = clock.monotonic();
-    return false;
+    const holder = await this.#adoptRecord();
+    this.#otherHolderSeenAt = holder === "other" ? clock.monotonic() : Number.NEGATIVE_INFINITY;
+    return holder !== "other";
   }
 
   async #readRevision(): Promise<number> {
@@ -80,36 +82,31 @@ export class AlertRole {
     return (await this.#withTimeout(reading)).entries[0]?.modRevision ?? 0;
   }
 
-  /**
-   * Reads the record, and adopts its ledger if another process wrote it. Returns whether the role
-   * is this process's, or vacant.
-   */
-  async #readRecord(): Promise<boolean> {
+  /** Updates this view from the whole record, and returns who holds the role. */
+  async #adoptRecord(): Promise<"self" | "other" | "nobody"> {
     const { clock } = this.#runtime;
     const entry = await this.#withTimeout(this.#store.get(this.#key));
     const { by, at, ledger } = fieldsIn(entry?.value);
-    if (entry?.modRevision !== this.#revision) this.#changedAt = clock.monotonic();
+    if (entry?.modRevision !== this.#revision) this.#recordChangedAt = clock.monotonic();
     this.#revision = entry?.modRevision ?? 0;
     this.isHeld = by === this.#id;
-    if (this.isHeld) return true;
+    if (this.isHeld) return "self";
     this.ledger = ledgerIn(ledger);
     // The record's own time may be wrong if the holder's clock was ahead. So the role is also
     // vacant if we have seen no change for long enough.
-    const ages = [clock.now() - Number(at ?? 0), clock.monotonic() - this.#changedAt];
-    return ages.some((ms) => ms >= VACANT_MS);
+    const ages = [clock.now() - Number(at ?? 0), clock.monotonic() - this.#recordChangedAt];
+    return ages.some((ms) => ms >= VACANT_MS) ? "nobody" : "other";
   }
 
   /**
-   * Takes or renews the role by writing the record. Returns false if another process has written it
-   * since it was read.
+   * Takes or renews the role, and stores `ledger`, in one write. Returns false if another process
+   * has written the record since it was read.
    */
   async hold(ledger: AlertLedger = NO_ALERTS): Promise<boolean> {
     const key = this.#key;
     this.ledger = ledger;
     const value = encodeRecord({ by: this.#id, at: this.#runtime.clock.now(), ledger });
     const guards = [this.#revision ? keyUnchanged(key, this.#revision) : keyAbsent(key)];
-    // A conditional transaction. If its response is lost, the store reads the `witness` key to find
-    // out whether it was applied.
     const part = { guards, writes: [put(key, value)], witness: key };
     const [result] = await this.#withTimeout(this.#store.commit([part]));
     this.isHeld = result?.applied === true;

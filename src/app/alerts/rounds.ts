@@ -80,11 +80,8 @@ export class AlertRounds {
   #outageLedger = NO_ALERTS;
   /** The number of rounds in a row in which the store has failed. */
   #failedRounds = 0;
-  /**
-   * The number of the last diagnosis whose findings went into the ledger. A round may get the same
-   * diagnosis again.
-   */
-  #lastCheck: number | undefined;
+  /** Of the last diagnosis that went into the ledger. A round may get the same one again. */
+  #lastDiagnosisNumber: number | undefined;
   #posting: Promise<unknown> | undefined;
 
   constructor(deps: AlertRoundsDeps) {
@@ -105,11 +102,13 @@ export class AlertRounds {
    */
   async run(isWanted: boolean): Promise<void> {
     const { title } = this.#deps;
-    const isOpen = this.#outageLedger.alerts.some(({ status }) => status !== "resolved");
-    const takesPart = isWanted || isOpen;
-    this.#poster.isHeld &&= takesPart;
-    this.#deputy.isHeld &&= takesPart;
-    this.#outageLedger = afterRound(this.#outageLedger, takesPart ? await this.#takePart() : []);
+    const outageLedger = this.#outageLedger;
+    const hasOutageAlert = outageLedger.alerts.some(({ status }) => status !== "resolved");
+    const isCandidate = isWanted || hasOutageAlert;
+    // A role is given up by no longer renewing its record.
+    if (!isCandidate) for (const role of [this.#poster, this.#deputy]) role.isHeld = false;
+    const outage = isCandidate ? await this.#competeAndPost() : [];
+    this.#outageLedger = afterRound(outageLedger, outage);
     await this.#post(`${title}, as seen from ${hostname()}`, this.#outageLedger, (ledger) => {
       this.#outageLedger = ledger;
     });
@@ -119,9 +118,9 @@ export class AlertRounds {
    * Competes for the roles, and posts if this process is the poster. Normally returns no findings.
    * If the store fails and this process must report that, returns the outage.
    */
-  async #takePart(): Promise<Finding[]> {
+  async #competeAndPost(): Promise<Finding[]> {
     try {
-      if (await this.#mayPost()) await this.#postFindings();
+      if (await this.#competeForPoster()) await this.#postFindings();
       this.#failedRounds = 0;
       return [];
     } catch (error) {
@@ -137,10 +136,15 @@ export class AlertRounds {
   }
 
   /** Whether this process is the poster, or may become it. Any other must first be the deputy. */
-  async #mayPost(): Promise<boolean> {
+  async #competeForPoster(): Promise<boolean> {
     const deputy = this.#deputy;
-    if (this.#poster.isHeld) deputy.isHeld = false;
-    else if (!(await deputy.isAvailable()) || !(await deputy.hold())) return false;
+    if (this.#poster.isHeld) {
+      // The poster leaves the deputy's role to another process.
+      deputy.isHeld = false;
+    } else {
+      const isDeputy = (await deputy.isAvailable()) && (await deputy.hold());
+      if (!isDeputy) return false;
+    }
     return this.#poster.isAvailable();
   }
 
@@ -152,24 +156,27 @@ export class AlertRounds {
     // The diagnosis samples tasks. Make it include those that open alerts are about.
     diagnosis.follow(openTasksIn(poster.ledger));
     // `forAlerts` removes users' data from the tasks that findings describe.
-    const round = await within(diagnosis.round(forAlerts), { signals: [this.#deps.signal] });
-    if (!round) return;
-    const findings = round.findings.filter(({ code }) => code !== UNALERTED);
-    const before = poster.ledger;
-    const isRepeated = round.check === this.#lastCheck;
+    const result = await within(diagnosis.round(forAlerts), { signals: [this.#deps.signal] });
+    if (!result) return;
+    const { check: diagnosisNumber } = result;
+    // Missing workers raise no alert, because they may be scaled to zero on purpose.
+    const findings = result.findings.filter(({ code }) => code !== UNALERTED);
+    const previous = poster.ledger;
+    const isRepeated = diagnosisNumber === this.#lastDiagnosisNumber;
     const now = clock.now();
-    const next = isRepeated ? afterRepeatedRound(before) : afterRound(before, findings, now);
-    const after = await withLastPosts({ store, now, see: forAlerts }, next, before);
-    const isHeld = await poster.hold(after).catch((error: unknown) => {
+    const draft = isRepeated ? afterRepeatedRound(previous) : afterRound(previous, findings, now);
+    // Double-checks the alerts that the draft has resolved, and says what became of their tasks.
+    const ledger = await withLastPosts({ store, now, see: forAlerts }, draft, previous);
+    const isStillPoster = await poster.hold(ledger).catch((error: unknown) => {
       // The store has failed. That gets its own alert, and says nothing about the other findings,
       // so their alerts go back to the previous state.
-      poster.ledger = before;
+      poster.ledger = previous;
       throw error;
     });
-    this.#lastCheck = round.check;
-    if (!isHeld || unpostedIn(after).length === 0) return;
-    const quotes = hasMessages ? await quotesOf(after, findings, decoded) : undefined;
-    await this.#post(title, after, (ledger) => poster.hold(ledger), quotes);
+    this.#lastDiagnosisNumber = diagnosisNumber;
+    if (!isStillPoster || unpostedIn(ledger).length === 0) return;
+    const quotes = hasMessages ? await quotesOf(ledger, findings, decoded) : undefined;
+    await this.#post(title, ledger, (afterwards) => poster.hold(afterwards), quotes);
   }
 
   /** Sends the ledger's unposted alerts, and passes the ledger with the outcome to `record`. */

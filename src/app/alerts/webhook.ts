@@ -24,7 +24,7 @@ import type { HttpAnswer } from "../../kinds/http/http-client.ts";
 import { retryAfterMs } from "../../kinds/http/retry-after.ts";
 import { preloadParser } from "../../kinds/http/undici-parser.ts";
 import type { AlertPost } from "./alert-options.ts";
-import type { LedgerEntry } from "./ledger.ts";
+import { isOpen, type LedgerEntry } from "./ledger.ts";
 
 /** How long to wait for the answer to a post, and how much of it to read. */
 export const ALERT_ANSWER = { ms: 10_000, bytesMax: 65_536 } as const;
@@ -49,6 +49,7 @@ export const HTTP_CLIENT: OnDemand<{
 }> = new OnDemand(async () => {
   const { HttpClient, loadUndici } = await import("../../kinds/http/http-client.ts");
   const undici = await loadUndici();
+  // undici loads its parser only at the first request, when a deploy may have removed the file.
   preloadParser();
   return { HttpClient, undici };
 });
@@ -75,9 +76,34 @@ export function alertOf(
   all: readonly LedgerEntry[] = unposted,
   quotes: ReadonlyMap<string, string> = new Map(),
 ): AlertPost {
+  const groups = groupsOf(unposted, all);
+  const lines = groups.flatMap((group) =>
+    group.flatMap((alert, index) =>
+      linesOf(alert, unposted.includes(alert), index > 0, quotes.get(alert.id)),
+    ),
+  );
+  const listed = new Set(groups.flat());
+  const unlisted = unposted.filter((alert) => !listed.has(alert));
+  if (unlisted.length > 0) {
+    const kinds = new Set(unlisted.map(({ status, code }) => `${status} ${code}`));
+    lines.push(`And ${unlisted.length} more (${[...kinds].join(", ")}). Run: etask doctor`);
+  }
+  const text = [title, ...lines]
+    .map((line) => printable(line))
+    .join("\n")
+    .replace(/@(?=(channel|here|everyone|all)\b)/gi, "@\u200b");
+  // An unposted alert is never `new`; the test only narrows the type.
+  const findings = unposted.flatMap(({ id, code, status }) =>
+    status === "new" ? [] : { id, code, status },
+  );
+  return { text, findings };
+}
+
+/** The alerts that a post lists. Each group is a cause, followed by its consequences. */
+function groupsOf(unposted: readonly LedgerEntry[], all: readonly LedgerEntry[]): LedgerEntry[][] {
   const isUnposted = (alert: LedgerEntry) => unposted.includes(alert);
-  const open = all.filter((alert) => isUnposted(alert) || /warning|error/.test(alert.status));
-  const groups = byCause(open, ({ id }) => id)
+  const candidates = all.filter((alert) => isUnposted(alert) || isOpen(alert));
+  return byCause(candidates, ({ id }) => id)
     .filter(({ cause, consequences }) => [cause, ...consequences].some(isUnposted))
     .slice(0, LISTED_MAX)
     .map(({ cause, consequences }) => {
@@ -86,26 +112,6 @@ export function alertOf(
       const earlier = repeats ? consequences.filter((each) => !isUnposted(each)) : [];
       return [cause, ...[...consequences.filter(isUnposted), ...earlier].slice(0, NESTED_MAX)];
     });
-  const lines = groups.flatMap((group) =>
-    group.flatMap((alert, index) =>
-      linesOf(alert, isUnposted(alert), index > 0, quotes.get(alert.id)),
-    ),
-  );
-  const listed = new Set(groups.flat());
-  const rest = unposted
-    .filter((each) => !listed.has(each))
-    .map(({ status, code }) => `${status} ${code}`);
-  if (rest.length > 0) {
-    lines.push(`And ${rest.length} more (${[...new Set(rest)].join(", ")}). Run: etask doctor`);
-  }
-  const text = [title, ...lines]
-    .map((line) => printable(line))
-    .join("\n")
-    .replace(/@(?=(channel|here|everyone|all)\b)/gi, "@\u200b");
-  const findings = unposted.flatMap(({ id, code, status }) =>
-    status === "new" ? [] : { id, code, status },
-  );
-  return { text, findings };
 }
 
 /**
@@ -152,8 +158,10 @@ export async function tryPost(
     const answer = await send(timeout.signal);
     if (!answer) return undefined;
     const { status, header, body } = answer;
-    if (status >= 200 && status < 300) return warnIfRefused(body);
-    return { reason: `status ${status}`, waitMs: retryAfterMs(header, clock.now()) };
+    const isOk = status >= 200 && status < 300;
+    if (!isOk) return { reason: `status ${status}`, waitMs: retryAfterMs(header, clock.now()) };
+    warnIfRefused(body);
+    return undefined;
   } catch (error) {
     if (timeout.signal.aborted) return { reason: `no answer within ${ALERT_ANSWER.ms / 1_000} s` };
     return { reason: reasonOf(error) };
@@ -192,7 +200,7 @@ function reasonWithoutUrl(error: unknown): string {
  * Warns of an error code in the JSON of a successful answer, which is how DingTalk and Feishu
  * refuse a post. The post is not repeated, because another service may mean success by that code.
  */
-function warnIfRefused(body: Buffer | undefined): undefined {
+function warnIfRefused(body: Buffer | undefined): void {
   const answer = jsonIn(body);
   const field = ["errcode", "code"].find((name) => !SUCCESS_CODES.includes(answer[name] ?? 0));
   if (field === undefined) return;
