@@ -37,10 +37,12 @@ export interface TaggedRequest {
 }
 
 /**
- * Lists the stored requests that belong to the tag, in order. A request belongs to it if it came
- * with the tag. A signal or a cancel also belongs to it if its task has the tag. If that task does
- * not exist yet and the signal or cancel came without tags, the first request that would create the
- * task decides.
+ * Lists the stored requests that belong to the tag, in order. There are three ways to belong:
+ *
+ * - The request came with the tag.
+ * - It is a signal or a cancel, and its task has the tag.
+ * - It is a signal or a cancel without tags, its task does not exist yet, and the first request
+ *   that would create the task belongs to the tag.
  */
 export async function requestsWithTag(
   store: Store,
@@ -48,33 +50,29 @@ export async function requestsWithTag(
   signal: AbortSignal | undefined,
 ): Promise<TaggedRequest[]> {
   const found: TaggedRequest[] = [];
-  /** By task id: the first request that would create the task; `undefined` if it lacks the tag. */
-  const creators = new Map<string, TaggedRequest | undefined>();
-  const read = async (entry: Entry, store: Store) => {
+  /** By task id: the first request that would create the task. */
+  const creators = new Map<string, { belongs: boolean; byUndo: boolean }>();
+  const readRequest = async (entry: Entry, store: Store) => {
     const record = requestIn(entry.value);
     const isChange = record.op === "signal" || record.op === "cancel";
     const tags = tagsOfRequest(record);
-    const hasTag = tags?.includes(tag) ?? false;
     if (!isId(record.id)) return [];
-    const mayBelong = hasTag || isChange;
+    const needsTask = isChange || tags?.includes(tag);
     // With an option such as `unique`, an id may have joined a task that has another id.
-    const id = mayBelong ? await joinedId(store, record.id) : record.id;
-    const task = mayBelong ? await readOutline(store, id) : undefined;
+    const id = needsTask ? await joinedId(store, record.id) : record.id;
+    const task = needsTask ? await readOutline(store, id) : undefined;
     return [{ entry, id, task, isChange, tags, byUndo: record.task?.byUndo === true }];
   };
   for await (const page of pagesOf(new PageReader(store), REQUESTS_RANGE, { limit: PAGE_SIZE })) {
     signal?.throwIfAborted();
-    for (const { tags, ...each } of (
-      await readBounded(store, page.entries, read, PAGE_SIZE)
-    ).flat()) {
-      const { id, entry, isChange } = each;
-      const task = each.task?.spec.tags?.includes(tag) ? each.task : undefined;
-      const creator = isChange && !each.task && !tags ? creators.get(id) : undefined;
-      const belongs = tags?.includes(tag) || task !== undefined || creator !== undefined;
-      const byUndo = creator?.byUndo ?? each.byUndo;
-      const request = { ...each, entry: { ...entry, value: NO_VALUE }, task, byUndo };
-      if (!isChange && !creators.has(id)) creators.set(id, belongs ? request : undefined);
-      if (belongs) found.push(request);
+    const requests = await readBounded(store, page.entries, readRequest, PAGE_SIZE);
+    for (const { tags, ...request } of requests.flat()) {
+      const { id, task, isChange } = request;
+      const creator = isChange && !task && !tags ? creators.get(id) : undefined;
+      const belongs = Boolean(tags?.includes(tag) || hasTag(task, tag) || creator?.belongs);
+      const { byUndo } = creator ?? request;
+      if (!isChange && !creators.has(id)) creators.set(id, { belongs, byUndo });
+      if (belongs) found.push(trimmed({ ...request, byUndo }, tag));
     }
   }
   return found;
@@ -86,17 +84,23 @@ export async function requestsWithTag(
  */
 export async function refusedWithTag(store: Store, tag: string): Promise<TaggedRequest[]> {
   const found: TaggedRequest[] = [];
-  for await (const { entries } of pagesOf(new PageReader(store), REFUSED_RANGE, {
-    limit: PAGE_SIZE,
-  })) {
-    for (const entry of entries) {
+  for await (const page of pagesOf(new PageReader(store), REFUSED_RANGE, { limit: PAGE_SIZE })) {
+    for (const entry of page.entries) {
       const { id, tags, byUndo } = fieldsIn(entry.value);
       if (!isId(id) || !Array.isArray(tags) || !tags.includes(tag)) continue;
       const task = await readOutline(store, id);
-      const taggedTask = task?.spec.tags?.includes(tag) ? task : undefined;
-      const keyOnly = { ...entry, value: NO_VALUE };
-      found.push({ entry: keyOnly, id, task: taggedTask, isChange: false, byUndo: byUndo === 1 });
+      found.push(trimmed({ entry, id, task, isChange: false, byUndo: byUndo === 1 }, tag));
     }
   }
   return found;
+}
+
+/** Drops the value of a request's entry, and its task unless that has the tag. */
+function trimmed({ entry, task, ...rest }: TaggedRequest, tag: string): TaggedRequest {
+  const taggedTask = hasTag(task, tag) ? task : undefined;
+  return { ...rest, entry: { ...entry, value: NO_VALUE }, task: taggedTask };
+}
+
+function hasTag(task: StoredTask | undefined, tag: string): boolean {
+  return task?.spec.tags?.includes(tag) ?? false;
 }

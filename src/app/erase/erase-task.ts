@@ -1,11 +1,10 @@
 /**
- * Erases one top-level task for `app.erase`. `whyKept` checks that the task and all its descendants
- * (its "tree") have ended and need no attention. `eraseTask` then removes the tree, and the records
- * outside of it that could hold users' data: unread signals, records of calls at agents, deadlines
- * and deduplication keys.
+ * Erases one top-level task for `app.erase`. `whyNotRemovable` checks that the task and all its
+ * descendants (its "tree") have ended and need no attention. `eraseTask` then removes the tree, and
+ * the records outside of it that could hold users' data: unread signals, records of calls at
+ * agents, deadlines and deduplication keys.
  *
- * A `Part` is one conditional transaction: guards and writes. The deletions here are guarded by
- * `taskAsRead(root)`, so they apply only while the task is unchanged, and not after a retry.
+ * The deletions are guarded by `taskAsRead(root)`, so none applies after a retry of the task.
  */
 
 import { holderOf } from "../../broker/moves/claim-holder.ts";
@@ -43,7 +42,7 @@ import type { ErasedTree } from "./step-results.ts";
 export type Calls = ReadonlyMap<string, readonly Acceptance[]>;
 
 /** Why a task must not be erased; `undefined` if its whole tree has ended with a known outcome. */
-export async function whyKept(
+export async function whyNotRemovable(
   store: Store,
   root: StoredTask,
   calls: Calls,
@@ -75,60 +74,60 @@ export async function whyKept(
  *
  * Returns the removed tasks that have tags, each with the revision of the removal, so that the
  * caller can clean up the tag index. Returns none if the task was not removed. Tasks that may have
- * run transactional steps are added to `trees`, so that the caller can blank those steps' results.
+ * run transactional steps are added to `treesToBlank`, for the caller to blank those results.
  */
 export async function eraseTask(
   store: Store,
   root: StoredTask,
   calls: Calls,
-  trees: ErasedTree[],
+  treesToBlank: ErasedTree[],
 ): Promise<[id: string, at: Revision][]> {
   const guards = taskAsRead(root);
-  // `deleteFirst` is committed before the removal, and `deleteWithRoot` together with it.
-  const deleteFirst = await claimDeletes(store, root);
-  const deleteWithRoot = root.spec.signalsRead === undefined ? [] : [del(unreadKey(root.id))];
-  const tagged: string[] = [];
-  const ids: string[] = [];
+  const partsBeforeRoot = await claimDeletes(store, root);
+  const writesWithRoot = root.spec.signalsRead === undefined ? [] : [del(unreadKey(root.id))];
+  const taggedIds: string[] = [];
+  const idsToBlank: string[] = [];
   for await (const task of treeOf(store, root)) {
     const { id, spec } = task;
-    if (ownTags(spec).length > 0) tagged.push(id);
-    if (mayHaveCommitted(task)) ids.push(id);
+    if (ownTags(spec).length > 0) taggedIds.push(id);
+    if (mayHaveCommitted(task)) idsToBlank.push(id);
     for (const { agent } of calls.get(id) ?? []) {
-      deleteWithRoot.push(del(acceptanceKey(agent, id)), del(restartKey(agent, id)));
+      writesWithRoot.push(del(acceptanceKey(agent, id)), del(restartKey(agent, id)));
     }
     const signalKeys = await unreadSignalKeys(store, task);
-    const writes = task === root ? [] : deadlineDeletes(task);
-    // The "bell" is the key that tells a task that it has new signals.
-    if (signalKeys.length > 0) (task === root ? deleteWithRoot : writes).push(del(bellKey(id)));
-    // Too many signals for one commit, or those of a descendant, are deleted right away.
-    if (task === root && signalKeys.length < PART_OPS_MAX)
-      deleteWithRoot.push(...signalKeys.map(del));
-    else if (signalKeys.length > 0) await deleteRange(store, mailRange(id), guards);
-    if (writes.length > 0) deleteFirst.push({ guards, writes });
+    const notificationDeletes = signalKeys.length > 0 ? [del(bellKey(id))] : [];
+    if (task === root) {
+      writesWithRoot.push(...notificationDeletes);
+      // The signals go with the root, unless they are too many for one commit.
+      if (signalKeys.length < PART_OPS_MAX) writesWithRoot.push(...signalKeys.map(del));
+      else await deleteRange(store, mailRange(id), guards);
+    } else {
+      const writes = [...deadlineDeletes(task), ...notificationDeletes];
+      if (signalKeys.length > 0) await deleteRange(store, mailRange(id), guards);
+      if (writes.length > 0) partsBeforeRoot.push({ guards, writes });
+    }
   }
-  const goneAt = await removeWith(store, root, deleteFirst, deleteWithRoot);
-  if (goneAt !== undefined && ids.length > 0) trees.push({ ids, goneAt });
-  return goneAt === undefined ? [] : tagged.map((id) => [id, goneAt]);
+  const goneAt = await removeRoot(store, root, partsBeforeRoot, writesWithRoot);
+  if (goneAt === undefined) return [];
+  if (idsToBlank.length > 0) treesToBlank.push({ ids: idsToBlank, goneAt });
+  return taggedIds.map((id) => [id, goneAt]);
 }
 
 /**
- * Commits `first`, and then removes the task together with as many of `writes` as fit into that
- * commit. The other writes are committed beforehand. Returns the revision of the removal, or
+ * Commits `partsBefore`, and then removes the task together with as many of `writes` as fit into
+ * that commit. The other writes are committed beforehand. Returns the revision of the removal, or
  * `undefined` if the task stays.
  */
-async function removeWith(store: Store, root: StoredTask, first: Part[], writes: Write[]) {
-  // A task without steps is removed in one transaction. A workflow may need several.
+async function removeRoot(store: Store, root: StoredTask, partsBefore: Part[], writes: Write[]) {
+  // A task without steps is removed in one commit. A workflow may need several.
   const removal = hasSteps(root.state) ? undefined : removePart(root);
-  const rest = writes.splice(
-    removal ? Math.max(0, PART_OPS_MAX - removal.writes.length) : DELETIONS_MAX,
-  );
-  const before = [
-    ...first,
-    ...rest.map((write) => ({ guards: taskAsRead(root), writes: [write] })),
-  ];
-  if (before.length > 0) await commitEach(store, before);
-  if (!removal) return removeWorkflow(store, root, writes);
-  const [result] = await store.commit([{ ...removal, writes: [...removal.writes, ...writes] }]);
+  const space = removal ? Math.max(0, PART_OPS_MAX - removal.writes.length) : DELETIONS_MAX;
+  const fitting = writes.slice(0, space);
+  const excess = writes.slice(space).map((each) => ({ guards: taskAsRead(root), writes: [each] }));
+  const earlier = [...partsBefore, ...excess];
+  if (earlier.length > 0) await commitEach(store, earlier);
+  if (!removal) return removeWorkflow(store, root, fitting);
+  const [result] = await store.commit([{ ...removal, writes: [...removal.writes, ...fitting] }]);
   return result?.applied ? result.revision : undefined;
 }
 
@@ -158,19 +157,19 @@ async function unreadSignalKeys(store: Store, { id, state }: StoredTask) {
 }
 
 /**
- * The transaction that deletes the task's claim: the deduplication key that it holds for
+ * The part that deletes the task's claim: the deduplication key that it holds for
  * `throttle`, `debounce` or `unique.replace`. Such a key outlives its task, and may name a person.
  */
 async function claimDeletes(store: Store, task: StoredTask): Promise<Part[]> {
   const key = claimOf(task.spec);
   const entry = key === undefined ? undefined : await store.get(key);
   const claim = entry && readOr(entry, decodeClaim);
-  const at = claim?.until ?? claim?.checkAt;
-  if (!entry || claim?.id !== task.id || at === undefined) return [];
-  const writes = [del(entry.key), del(claimDeadlineKey(at, entry.key))];
+  const deadline = claim?.until ?? claim?.checkAt;
+  if (!entry || claim?.id !== task.id || deadline === undefined) return [];
+  const writes = [del(entry.key), del(claimDeadlineKey(deadline, entry.key))];
   if (task.spec.replace) {
     // Keep the key while a replaced task has not stopped, because the next enqueue must find it.
-    if (await holderOf(store, entry, at)) return [];
+    if (await holderOf(store, entry, deadline)) return [];
     writes.push(...(await staleMarkerDeletes(store, entry.key)));
   }
   return [{ guards: [...taskAsRead(task), keyUnchanged(entry.key, entry.modRevision)], writes }];

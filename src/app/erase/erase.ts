@@ -49,7 +49,7 @@ import { markErasure } from "../../task/removal/erasures.ts";
 import { tasksAbove } from "../../task/steps/above.ts";
 import { requireTag } from "../../task/tags.ts";
 import { refusedWithTag, requestsWithTag, type TaggedRequest } from "./erase-requests.ts";
-import { type Calls, eraseTask, whyKept } from "./erase-task.ts";
+import { type Calls, eraseTask, whyNotRemovable } from "./erase-task.ts";
 import { otherWorkflowAdvice } from "./other-workflow.ts";
 import {
   type EraseOptions,
@@ -107,13 +107,13 @@ class Erasure {
   readonly #options: EraseOptions;
   readonly #report = { removed: 0, removedSchedules: 0, left: [] as LeftItem[], leftCount: 0 };
   /** Removed workflows whose transactional steps may still have results in a user's database. */
-  readonly #trees: ErasedTree[] = [];
+  readonly #treesToBlank: ErasedTree[] = [];
   /** The statements that blank those results, for the report. */
   readonly #sql: string[] = [];
   /** Caches the advice for tagged steps of untagged workflows, by the id of the workflow. */
   readonly #advice = new Map<string, LeftAdvice>();
-  /** Tasks that were created after this revision are reported as new arrivals, and not erased. */
-  #startRevision: Revision = 0;
+  /** Tasks created after this revision are new arrivals. There are none until the passes begin. */
+  #startRevision: Revision = Number.POSITIVE_INFINITY;
   /** If a handler has called `erase`: its top-level task, which must not cancel itself. */
   #caller: string | undefined;
 
@@ -129,26 +129,33 @@ class Erasure {
   ): Promise<Omit<EraseReport, "historyUntil">> {
     const { dryRun, signal } = this.#options;
     signal?.throwIfAborted();
-    const own = caller === undefined ? undefined : await readTask(this.#store, caller);
-    this.#caller = own?.spec.parent?.root ?? own?.spec.parent?.id ?? caller;
+    const callerTask = caller === undefined ? undefined : await readTask(this.#store, caller);
+    this.#caller = callerTask?.spec.parent?.root ?? callerTask?.spec.parent?.id ?? caller;
     if (!dryRun) await this.#removeSchedules();
     if (!dryRun) await this.#removeRequests();
     this.#startRevision = await currentRevision(this.#store);
-    // The timeout counts from the end of the first pass.
-    let end: number | undefined;
-    const pass = () => this.#pass().finally(() => this.#blankResults());
-    for (let ms = POLL_MS_FIRST; !dryRun && (await pass()); ms *= 2) {
-      const now = this.#clock.monotonic();
-      end ??= now + timeoutMs;
-      if (now >= end) break;
-      await this.#clock.sleep(Math.min(ms, POLL_MS_MAX, end - now), signal);
-    }
+    if (!dryRun) await this.#repeatPasses(timeoutMs);
     await this.#survey();
     const { leftCount, removed, removedSchedules } = this.#report;
     const sql = this.#sql;
     const remaining = leftCount + (dryRun ? removed + removedSchedules : 0);
+    // A dry run has no statements. Its empty `sql` says that a real run may have some: the store
+    // has an identity, which `ctx.transaction` puts into its rows.
     const hasSql = dryRun ? removed > 0 && (await this.#store.get(IDENTITY_KEY)) : sql.length > 0;
     return { complete: remaining === 0, ...this.#report, ...(hasSql && { sql }) };
+  }
+
+  /** Makes passes until no other is needed. The timeout counts from the end of the first one. */
+  async #repeatPasses(timeoutMs: number): Promise<void> {
+    let end: number | undefined;
+    for (let pauseMs = POLL_MS_FIRST; ; pauseMs *= 2) {
+      const needsAnotherPass = await this.#pass().finally(() => this.#blankResults());
+      if (!needsAnotherPass) return;
+      const now = this.#clock.monotonic();
+      end ??= now + timeoutMs;
+      if (now >= end) return;
+      await this.#clock.sleep(Math.min(pauseMs, POLL_MS_MAX, end - now), this.#options.signal);
+    }
   }
 
   /**
@@ -182,10 +189,10 @@ class Erasure {
    */
   async #removeRequests(): Promise<void> {
     const { requests, revision } = await this.#requests();
-    const isSpared = ({ task, byUndo }: TaggedRequest) =>
-      byUndo || (task !== undefined && this.#whySpared(task, Infinity) !== undefined);
+    const isExempt = ({ task, byUndo }: TaggedRequest) =>
+      byUndo || (task !== undefined && this.#whyExempt(task) !== undefined);
     const wanted = requests.filter(
-      (request) => request.entry.createRevision <= revision && !isSpared(request),
+      (request) => request.entry.createRevision <= revision && !isExempt(request),
     );
     const ids = new Set<string>();
     const remove = async ({ entry, id, task }: TaggedRequest) => {
@@ -223,32 +230,33 @@ class Erasure {
     const store = this.#store;
     let needsAnotherPass = false;
     for await (const page of this.#topLevelPages()) {
-      const wanted = page.tasks.filter((task) => !this.#whySpared(task));
+      const wanted = page.tasks.filter((task) => !this.#whyExempt(task));
       const tasks = await mapConcurrent(wanted, (task) => this.#cancelAndReread(task), PAGE_SIZE);
       const calls = await this.#calls();
       const remove = async (task: StoredTask | undefined, store: Store) => {
         if (!task) return [];
-        const reason = await whyKept(store, task, calls);
-        const gone = reason ? [] : await eraseTask(store, task, calls, this.#trees);
-        if (gone.length > 0) this.#report.removed += 1;
-        else if (!reason || reason === "running") needsAnotherPass = true;
-        if (gone.length > 0 && task.spec.hookOf) await dismissFindings(store, task.id);
+        const reason = await whyNotRemovable(store, task, calls);
+        const removed = reason ? [] : await eraseTask(store, task, calls, this.#treesToBlank);
+        if (removed.length === 0) {
+          if (!reason || reason === "running") needsAnotherPass = true;
+          return [];
+        }
+        this.#report.removed += 1;
+        if (task.spec.hookOf) await dismissFindings(store, task.id);
         // The task's failure has started a hook, a task that may be newer than this page.
-        if (gone.length > 0 && task.state?.hooks) needsAnotherPass = true;
-        return gone;
+        if (task.state?.hooks) needsAnotherPass = true;
+        return removed;
       };
-      await cleanUpTrees(
-        store,
-        new Map((await readBounded(store, tasks, remove, PAGE_SIZE)).flat()),
-      );
-      if (this.#trees.length >= TREES_MAX) await this.#blankResults();
+      const removals = await readBounded(store, tasks, remove, PAGE_SIZE);
+      await cleanUpTrees(store, new Map(removals.flat()));
+      if (this.#treesToBlank.length >= TREES_MAX) await this.#blankResults();
     }
     return needsAnotherPass;
   }
 
   /** Blanks the results that the removed workflows' transactional steps have left in SQL rows. */
   async #blankResults(): Promise<void> {
-    this.#sql.push(...(await blankStepResults(this.#store, this.#trees.splice(0))));
+    this.#sql.push(...(await blankStepResults(this.#store, this.#treesToBlank.splice(0))));
   }
 
   /**
@@ -264,8 +272,8 @@ class Erasure {
     } catch (error) {
       if (!(error instanceof TaskNotFoundError || error instanceof TaskRunningError)) throw error;
     }
-    const now = await readTask(this.#store, id);
-    return now && isSame(now) ? now : undefined;
+    const current = await readTask(this.#store, id);
+    return current && isSame(current) ? current : undefined;
   }
 
   /**
@@ -292,8 +300,10 @@ class Erasure {
         const calls = await this.#calls();
         for (const task of tasks) {
           requested.delete(task.id);
-          const why = this.#whySpared(task) ?? (await whyKept(this.#store, task, calls));
-          if (dryRun && (why ?? "running") === "running") this.#report.removed += 1;
+          const why = this.#whyExempt(task) ?? (await whyNotRemovable(this.#store, task, calls));
+          // A real run would remove the task at once, or after it has cancelled it.
+          const wouldBeRemoved = why === undefined || why === "running";
+          if (dryRun && wouldBeRemoved) this.#report.removed += 1;
           else this.#reportLeft("task", task.id, why ?? "running", await this.#adviceOn(task, why));
         }
       }
@@ -326,17 +336,12 @@ class Erasure {
     if (this.#report.left.length < LEFT_MAX) this.#report.left.push(leftItem(...item));
   }
 
-  /**
-   * Why a task must be neither cancelled nor removed; `undefined` for most tasks. A task that was
-   * created after the revision `begin` is spared, unless it is the hook of a failed task.
-   */
-  #whySpared(
-    { id, spec, state, createRevision }: StoredTask,
-    begin = this.#startRevision,
-  ): LeftReason | undefined {
+  /** Why the erasure neither cancels nor removes a task; `undefined` for most tasks. */
+  #whyExempt({ id, spec, state, createRevision }: StoredTask): LeftReason | undefined {
     if (spec.parent) return "other-workflow";
     if (id === this.#caller) return "caller";
-    const isNew = createRevision > begin && !spec.hookOf;
+    // The hook of a failed task is erased, however new it is.
+    const isNew = createRevision > this.#startRevision && !spec.hookOf;
     const isDone = state?.state === "succeeded" || state?.state === "cancelled";
     if (spec.byUndo && (isNew || !isDone)) return "enqueued-by-undo";
     return isNew ? "new-arrival" : undefined;
@@ -373,7 +378,7 @@ class Erasure {
         const read = id === undefined ? undefined : await readRecords(store, id);
         if (!read || (read.unreadable && !read.task)) unreadable.push(id ?? entry.key);
         else if (!read.task) gone.set(read.id, read.readRevision);
-        // The task is newer than the entry, which is left from a removed task with the same id.
+        // The entry is left from an earlier task with this id, gone before this one was created.
         else if (read.task.createRevision > entry.modRevision)
           gone.set(read.id, read.task.createRevision - 1);
         else if (read.task.spec.tags?.includes(tag)) return [read.task];
