@@ -140,7 +140,6 @@ export interface AppPlan {
   readonly isReal: boolean;
   readonly name: string;
   readonly schedules: readonly DeclaredSchedule[];
-  /** The app's tasks, by name. */
   readonly registry: Registry;
   /** `undefined` if the app's workers start no Beat. */
   readonly beat: BeatOptions | undefined;

@@ -31,9 +31,9 @@ export function promiseOnFirstUse<App>(
  */
 function openThen<App>(
   this: { open(): Promise<App> },
-  ...given: Parameters<Promise<App>["then"]>
+  ...args: Parameters<Promise<App>["then"]>
 ): Promise<unknown> {
-  return this.open().then(...given);
+  return this.open().then(...args);
 }
 
 /** Caches the promise of `open`. After a failure, the next call tries again. */

@@ -1,7 +1,7 @@
 /**
  * `createApp` and the `App` class, which wires all services of etask to one store.
  *
- * 1. `createApp` validates the options into a "plan", and returns a lazy promise (`promiseOf`).
+ * 1. `createApp` validates the options into a "plan", and returns a lazy promise (`lazyAppOf`).
  * 2. On first use, `openApp` opens the store, checks the version of its data layout, and stores the
  *    schedules and limits that the code declares.
  * 3. The constructor of `App` creates the services, such as `app.tasks`, and binds the app's tasks
@@ -12,20 +12,24 @@
  * test's app takes the calls. And the handlers that `app.tasks.replay` runs get a "dry" app, whose
  * writes are discarded. That is why the members that use the store are getters.
  *
- * A "request" is a call, such as a cancel, that a user made in their own PostgreSQL transaction,
- * and that a process must carry out after the commit. The expression `X.loaded ?? (await X.load())`
- * gets a module that is loaded on first use.
+ * An app sees its store through layers, each of which wraps the one before:
+ *
+ *     app.store       the store as it was opened
+ *     checkedStore    its reads and watches are checked; all of etask's own code starts here
+ *     decoded         the app's codec encodes what is written and decodes what is read
+ *     writer          tells the app's workers of new tasks; refuses writes once the store has moved
  */
 
+import type { Runtime } from "../base/async/loop.ts";
 import { loadAll } from "../base/async/on-demand.ts";
 import { within } from "../base/async/within.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { logEvents } from "../base/events/event-log.ts";
 import { publish } from "../base/events/events.ts";
-import { type Clock, nextTurn, systemClock } from "../base/time/clock.ts";
+import { nextTurn, systemClock } from "../base/time/clock.ts";
 import { requireNoOptions } from "../base/values/options.ts";
 import { PAYLOAD_BYTES_MAX } from "../base/values/payload.ts";
-import { type Random, systemRandom } from "../base/values/random.ts";
+import { systemRandom } from "../base/values/random.ts";
 import { Beat } from "../beat/beat.ts";
 import { LEADER } from "../beat/on-demand.ts";
 import type { runTicker } from "../beat/ticker.ts";
@@ -159,7 +163,6 @@ type Release = (inUse?: Promise<unknown>) => Promise<void>;
 
 /** What opening an app has prepared. */
 interface Opened {
-  /** Tracks the version of the store's data layout. */
   readonly layout: LayoutMonitor;
   /** Functions that compare the schedules and limits in the app's code with the stored ones. */
   readonly declared: readonly Compare[];
@@ -195,32 +198,31 @@ export class App implements AsyncDisposable {
   /** @internal */ readonly host: AppHost;
   /** @internal */ readonly services: TaskServices;
   readonly #plan: AppPlan;
-  readonly #runtime: { clock: Clock; random: Random };
+  readonly #runtime: Runtime;
   readonly #release: Release;
   readonly #layout: LayoutMonitor;
-  /** Functions that compare the schedules and limits in the app's code with the stored ones. */
-  readonly #declared: readonly Compare[];
+  readonly #declarationChecks: readonly Compare[];
   /** Functions that disconnect the app's tasks from it. */
   readonly #unbinds: (() => void)[];
   /** The app's workers and Beats in this process. */
   readonly #workforce: Workforce;
   readonly #alerter: Alerter | undefined;
-  /** The app's real members, which the getters return unless there is a stand-in. */
-  readonly #own: Pick<App, (typeof STORE_MEMBERS)[number]>;
+  /** What the getters return unless there is a stand-in. */
+  readonly #realMembers: Pick<App, (typeof STORE_MEMBERS)[number]>;
   #closed: Promise<void> | undefined;
 
   /** @internal Use {@link createApp}. */
-  constructor(opened: Store, plan: AppPlan, release: Release, { layout, declared }: Opened) {
+  constructor(openedStore: Store, plan: AppPlan, release: Release, { layout, declared }: Opened) {
     const { clock, random, registry, payloadBytesMax, middleware } = plan;
-    const store = withCheckedWatches(withFreshReads(opened), clock, readyRange());
-    this.store = opened;
+    const store = withCheckedWatches(withFreshReads(openedStore), clock, readyRange());
+    this.store = openedStore;
     this.checkedStore = store;
     this.registry = registry;
     this.#plan = plan;
     this.#runtime = { clock, random };
     this.#release = release;
     this.#layout = layout;
-    this.#declared = declared;
+    this.#declarationChecks = declared;
     const decoded = withCodec(store, plan);
     this.queues = new Queues(store, this.#runtime, (queue, signal) =>
       carryOutMatching(this.services, { queue }, signal),
@@ -233,7 +235,7 @@ export class App implements AsyncDisposable {
     this.services = new TaskServices(decoded, this.#runtime, payloadBytesMax, {
       codec: { coder: plan.coder, stored: store },
       registry,
-      middleware: [...testStoreWarner(opened, plan.logger), ...middleware],
+      middleware: [...testStoreWarner(openedStore, plan.logger), ...middleware],
       begin: workforce.enqueue,
       writer: sameView(decoded, refusingOnceMoved(workforce.store, layout)),
       layout,
@@ -267,10 +269,10 @@ export class App implements AsyncDisposable {
     });
     this.host = host;
     this.#unbinds = plan.isStandIn ? [] : bindAll(registry, host);
-    // Replace the members that use the store by getters that prefer a stand-in.
-    this.#own = { ...this };
+    // Keep the real members aside, and replace the fields by getters that prefer a stand-in.
+    this.#realMembers = { ...this };
     for (const member of STORE_MEMBERS) {
-      const get = () => (this.#standIn ?? this.#own)[member];
+      const get = () => (this.#standIn ?? this.#realMembers)[member];
       Object.defineProperty(this, member, { get });
     }
     Object.defineProperty(this, DEFINITION, { value: plan.definition });
@@ -285,7 +287,7 @@ export class App implements AsyncDisposable {
     if (plan.isStandIn) return undefined;
     return (
       testFor(plan)?.app ??
-      STAND_INS.getStore()?.forOpen(plan, this.#own.store, (store) => {
+      STAND_INS.getStore()?.forOpen(plan, this.#realMembers.store, (store) => {
         const opened = { layout: new LayoutMonitor(store, this.#runtime), declared: [] };
         return new App(store, standInPlanOf(plan), () => store.close(), opened);
       })
@@ -294,8 +296,8 @@ export class App implements AsyncDisposable {
 
   /** @internal What `app.tasks.replay` needs. */
   get replayed(): ReplayedApp {
-    const own = { app: this, plan: dryPlanOf(this.#plan), context: STAND_INS };
-    return testFor(this.#plan)?.app.replayed ?? own;
+    const thisApp = { app: this, plan: dryPlanOf(this.#plan), context: STAND_INS };
+    return testFor(this.#plan)?.app.replayed ?? thisApp;
   }
 
   /** @deprecated Use `app.tasks.enqueue`. */
@@ -351,7 +353,7 @@ export class App implements AsyncDisposable {
       throw new InvalidOptionsError("The app is closed. Call createWorker() before app.close().");
     let startedAt = 0;
     const site = developmentSite(App.prototype.createWorker);
-    const parts = {
+    const deps = {
       store: this.checkedStore,
       coder: this.#plan.coder,
       runtime: this.#runtime,
@@ -363,7 +365,7 @@ export class App implements AsyncDisposable {
       resultBytesMax: this.#plan.payloadBytesMax,
       streamBytesMax: this.#plan.streamBytesMax,
       enqueuedAt: () => this.#workforce.enqueuedAt,
-      neglected: (id: string) => this.#own.services.parts.attendance.notice(id),
+      neglected: (id: string) => this.#realMembers.services.parts.attendance.notice(id),
       // Runs before the worker registers. Loads modules now, because a deploy may remove them.
       starting: async () => {
         if (this.#plan.isDry) throw new InvalidOptionsError(NO_WORKER_IN_REPLAY);
@@ -376,14 +378,15 @@ export class App implements AsyncDisposable {
           reviewForWorker(this.checkedStore, this.#plan),
         ]);
         startedAt = this.#runtime.clock.now();
-        const declared = types ? [...this.#declared, types] : this.#declared;
+        const declared = types ? [...this.#declarationChecks, types] : this.#declarationChecks;
         return openDeclarationCheck(this.checkedStore, this.#runtime, declared);
       },
-      tookByName: (spec: SpecRecord) => this.#own.services.byName.noteTaken(spec, startedAt),
+      tookByName: (spec: SpecRecord) =>
+        this.#realMembers.services.byName.noteTaken(spec, startedAt),
       stopped: (departure?: Promise<void>) => this.#workforce.remove(worker, departure),
-      ran: () => this.#workforce.dismissCompanion(),
+      ran: () => this.#workforce.stopCompanionBeat(),
     };
-    const worker: Worker = new Worker(parts, options);
+    const worker: Worker = new Worker(deps, options);
     // The workers check the declarations for the Beat that starts with them.
     this.#workforce.addWorker(worker, () => (this.#plan.beat ? this.addBeat() : undefined));
     if (this.store.inbox?.requests)
@@ -399,7 +402,7 @@ export class App implements AsyncDisposable {
   #replaceReloaded(worker: Worker, site: Site, options?: WorkerOptions): Promise<void> {
     const { site: appSite, name: appName, definition, clock } = this.#plan;
     const { tasks = [] } = definition;
-    const stop = () => worker.stop().then(() => this.#workforce.dismissCompanion());
+    const stop = () => worker.stop().then(() => this.#workforce.stopCompanionBeat());
     const { place } = this.host;
     return replaceReloaded({ worker, place, site, appSite, appName, tasks, options, stop }, clock);
   }
@@ -415,13 +418,13 @@ export class App implements AsyncDisposable {
     const producer = new Producer(store, this.#runtime, payloadBytesMax, nextSequence, options);
     const enqueue = producer.enqueueRequested.bind(producer);
     const noteSqlCall = byName.noteSqlCall.bind(byName);
-    const own = { store, stored, payloadBytesMax, nextSequence, enqueue, noteSqlCall };
+    const services = { store, stored, payloadBytesMax, nextSequence, enqueue, noteSqlCall };
     const hasTags = (name: string) => {
       const task = this.registry.find(name);
       return task && factsOf(task, false).tags !== undefined;
     };
     const hasHook = (name: string) => Boolean(this.registry.find(name)?.onFailed);
-    return { ...this.#runtime, ...own, hasTags, hasHook };
+    return { ...this.#runtime, ...services, hasTags, hasHook };
   }
 
   /**
@@ -434,12 +437,10 @@ export class App implements AsyncDisposable {
     if (test) return test.app.createBeat();
     if (this.#closed)
       throw new InvalidOptionsError("The app is closed. Call createBeat() before app.close().");
-    return this.addBeat(this.#declared);
+    return this.addBeat(this.#declarationChecks);
   }
 
-  /**
-   * @internal Creates a Beat. It checks the given declarations against the store; by default none.
-   */
+  /** @internal Creates a Beat that checks these declarations against the store. */
   addBeat(declared: readonly Compare[] = []): Beat {
     const { beat: options, middleware, coder } = this.#plan;
     // The ticker enqueues the runs of schedules. It gets a store that encodes, because a schedule
@@ -475,7 +476,7 @@ export class App implements AsyncDisposable {
    */
   close(...extra: []): Promise<void> {
     requireNoOptions("app.close", extra);
-    this.#closed ??= this.#end();
+    this.#closed ??= this.#shutDown();
     return this.#closed;
   }
 
@@ -483,11 +484,11 @@ export class App implements AsyncDisposable {
     return this.close();
   }
 
-  async #end(): Promise<void> {
+  async #shutDown(): Promise<void> {
     await this.#workforce.stop();
     // Only now, because running handlers may enqueue tasks until their workers have stopped.
     for (const unbind of this.#unbinds) unbind();
-    const { services, host } = this.#own;
+    const { services, host } = this.#realMembers;
     await services.consumer.close();
     await services.endWaits();
     const enqueued = services.producer.drain();
@@ -496,8 +497,8 @@ export class App implements AsyncDisposable {
     if (checked) await checked;
     // Stopped workers may still hold permits, and enqueues may outlive the app if another app
     // shares its store. Both still need the store.
-    const uses = [this.#workforce.departures, host.outliving];
-    await this.#release(uses.some((use) => use) ? Promise.all(uses) : undefined);
+    const pending = [this.#workforce.departures, host.outliving];
+    await this.#release(pending.some(Boolean) ? Promise.all(pending) : undefined);
   }
 }
 
@@ -522,7 +523,7 @@ export function createApp(options?: AppOptions): Promise<App>;
 export function createApp(options: AppOptions = {}): AppPromise<App> {
   try {
     const plan = appPlanOf(APP_OVERRIDE.change?.(options) ?? options);
-    const app = promiseOf({ ...plan, site: developmentSite(createApp) });
+    const app = lazyAppOf({ ...plan, site: developmentSite(createApp) });
     return Object.defineProperty(app, DEFINITION, { value: plan.definition });
   } catch (error) {
     // `change` is set while etask itself imports the user's app module, as for a command. Nobody
@@ -538,7 +539,7 @@ export function createApp(options: AppOptions = {}): AppPromise<App> {
  * Creates the lazy promise of an app, and binds the app's tasks so that their first use opens it.
  * During a test or a replay, the promise resolves to the stand-in instead.
  */
-function promiseOf(plan: AppPlan): AppPromise<App> {
+function lazyAppOf(plan: AppPlan): AppPromise<App> {
   let hasOpened = false;
   const closed = new AbortController();
   const openOwn = onceOpen(async () => {
@@ -590,7 +591,7 @@ function standInPlanOf(plan: AppPlan): AppPlan {
 async function openInTest({ app, store, clock, guests }: OpenTest, plan: AppPlan): Promise<App> {
   const { definition } = plan;
   if (appDefinitionOf(app) === definition) return app;
-  const moved = {
+  const testOverrides = {
     given: store,
     clock,
     schedules: [],
@@ -598,17 +599,16 @@ async function openInTest({ app, store, clock, guests }: OpenTest, plan: AppPlan
     alertTarget: undefined,
     logger: false,
   } satisfies Partial<AppPlan>;
-  const guest = guests.get(definition) ?? openApp({ ...plan, ...moved });
+  const guest = guests.get(definition) ?? openApp({ ...plan, ...testOverrides });
   guests.set(definition, guest);
   return guest;
 }
 
 /** Opens the store, stores the app's declarations, and creates the app. Cleans up on failure. */
 async function openApp(plan: AppPlan): Promise<App> {
-  const { given, registry, schedules } = plan;
-  const { clock, random, logger, telemetry } = plan;
+  const { given: storeOption, registry, schedules, clock, random, logger, telemetry } = plan;
   if (logger) {
-    const warning = storeWarning(plan.definition, given, process.env);
+    const warning = storeWarning(plan.definition, storeOption, process.env);
     if (warning !== undefined) logger.warn?.(warning, {});
   }
   const stopLogging = logger ? logEvents(logger) : () => {};
@@ -619,7 +619,7 @@ async function openApp(plan: AppPlan): Promise<App> {
   const closeStore = async () => {
     const reported = stopReports?.();
     if (reported) await reported;
-    if (plan.isDry || !isOpenStore(given)) await store?.close();
+    if (plan.isDry || !isOpenStore(storeOption)) await store?.close();
   };
   const release: Release = async (inUse) => {
     try {
@@ -636,7 +636,8 @@ async function openApp(plan: AppPlan): Promise<App> {
   try {
     const definitions = await definitionsOf(plan);
     if (plan.isDry) store = await (REPLAY.loaded ?? (await REPLAY.load())).openDryStore(plan);
-    else store = isOpenStore(given) ? given : await openStoreAt(given, { clock, random });
+    else if (isOpenStore(storeOption)) store = storeOption;
+    else store = await openStoreAt(storeOption, { clock, random });
     stopReports = reportLosses(store, { clock, random }, () => Boolean(app?.ownWorkers.length));
     if (testFor(plan)) throw new StoreClosedError("A test app was opened meanwhile.");
     const fresh = withFreshReads(store);
@@ -678,10 +679,7 @@ function withCodec(store: Store, { coder, clock, random }: AppPlan): PlainStore 
  * Opens a store. Apps share one connection per URL, except for `memory:`, and unless they have
  * their own clock or source of random numbers.
  */
-function openStoreAt(
-  url: string | StoreConfig,
-  runtime: { clock: Clock; random: Random },
-): Promise<Store> {
+function openStoreAt(url: string | StoreConfig, runtime: Runtime): Promise<Store> {
   const isOrdinary = runtime.clock === systemClock && runtime.random === systemRandom;
   return isOrdinary ? openSharedStore(url) : openStore(url, runtime);
 }

@@ -66,7 +66,6 @@ export class Callbacks {
     if (!address) throw new CallbackClosedError("unknown");
     options.signal?.throwIfAborted();
     const given = { ...address, token, value: copy, sequence: nextSequence() };
-    // An epoch is a period in which the store has lost no writes. See `requireNoLoss`.
     const epoch = store.epochs?.current;
     const sent = await sendToCallback(writer, clock, given);
 

@@ -52,12 +52,12 @@ export interface BulkChange extends Pick<ManyWork, "can" | "act" | "concerns" | 
  */
 export async function changeMany(
   services: TaskServices,
-  given: TaskFilter,
+  uncheckedFilter: TaskFilter,
   { state, fits, deletesRequests, ...change }: BulkChange,
   options: ManyOptions,
 ): Promise<ManyReport> {
   const { store, writer, clock } = services;
-  const filter = requireFilter(given);
+  const filter = requireFilter(uncheckedFilter);
   const selection = selectionOf({ state, ...filter }, clock.now(), fits);
   const stuck = await carryOutMatching(services, filter, options.signal);
   const report = await actOnMany({ store, clock, order: "id", ...selection, ...change }, options);

@@ -35,7 +35,10 @@ export class AppHost implements Host {
   readonly payloadBytesMax: BytesMax;
   /** Replaces the app's task of the same name by a new definition, as after a hot reload. */
   readonly takeOver: Host["takeOver"];
-  /** The number of the app's running handlers that have no async context. `runFor` counts them. */
+  /**
+   * The number of the app's running handlers that have no async context to name their app.
+   * `runFor` in `task/define/bindings.ts` keeps it, to decide where their `task.delay()` goes.
+   */
   unmarked = 0;
   readonly #enqueues = new PendingCalls();
   /** The services that a handle needs. They are looked up for each use, as the app may close. */
@@ -53,11 +56,12 @@ export class AppHost implements Host {
    * under way have ended. `undefined` if there is nothing to wait for.
    */
   get outliving(): Promise<unknown> | undefined {
-    return hostFor(this) === this ? undefined : this.#enqueues.drained();
+    const isReplaced = hostFor(this) !== this;
+    return isReplaced ? this.#enqueues.drained() : undefined;
   }
 
   async enqueue(request: EnqueueRequest, wait?: WaitOptions): Promise<TaskHandle> {
-    if (this.#current !== this) return this.#current.enqueue(request, wait);
+    if (this.#activeHost !== this) return this.#activeHost.enqueue(request, wait);
     const { services } = this.app;
     this.#enqueues.begin();
     try {
@@ -68,15 +72,15 @@ export class AppHost implements Host {
   }
 
   enqueueMany(...[requests, wait]: Parameters<Host["enqueueMany"]>): Promise<TaskHandle[]> {
-    if (this.#current !== this) return this.#current.enqueueMany(requests, wait);
+    if (this.#activeHost !== this) return this.#activeHost.enqueueMany(requests, wait);
     const { services } = this.app;
     const handleOf: HandleMaker = (receipt) => services.handle(receipt, this.#handleDeps);
     return this.#enqueues.track(services.producer.enqueueMany(requests, handleOf, wait));
   }
 
-  enqueueEach(...given: Parameters<Host["enqueueEach"]>): Promise<EnqueuedCount> {
-    if (this.#current !== this) return this.#current.enqueueEach(...given);
-    return this.#enqueues.track(this.app.services.producer.enqueueEach(...given));
+  enqueueEach(...args: Parameters<Host["enqueueEach"]>): Promise<EnqueuedCount> {
+    if (this.#activeHost !== this) return this.#activeHost.enqueueEach(...args);
+    return this.#enqueues.track(this.app.services.producer.enqueueEach(...args));
   }
 
   /** A handle for an existing task. The revision 0 means that its creation is unknown. */
@@ -84,8 +88,8 @@ export class AppHost implements Host {
     return this.app.services.handle({ id, revision: 0, created: false }, this.#handleDeps);
   }
 
-  /** The host to use now: another app's during a test, or after this app has closed. */
-  get #current(): Host {
+  /** `hostFor` replaces a closed app, and the getter `app.host` replaces an app during a test. */
+  get #activeHost(): Host {
     return hostFor(this).app.host;
   }
 }
@@ -110,11 +114,11 @@ export function enqueuerOnFirstUse(
   };
   return {
     payloadBytesMax,
-    enqueue: (request, wait) => withOpenApp(wait, (app, rest) => app.enqueue(request, rest)),
+    enqueue: (request, wait) => withOpenApp(wait, (host, rest) => host.enqueue(request, rest)),
     enqueueMany: (requests, wait) =>
-      withOpenApp(wait, (app, rest) => app.enqueueMany(requests, rest)),
+      withOpenApp(wait, (host, rest) => host.enqueueMany(requests, rest)),
     enqueueEach: (requests, kind, wait) =>
-      withOpenApp(wait, (app, rest) => app.enqueueEach(requests, kind, rest)),
+      withOpenApp(wait, (host, rest) => host.enqueueEach(requests, kind, rest)),
     handle: (id) => handleOnFirstUse(id, async () => (await open()).host.handle(id)),
   };
 }
@@ -126,27 +130,28 @@ function handleOnFirstUse(id: string, find: () => Promise<TaskHandle>): TaskHand
     id,
     revision: 0,
     created: false,
+    // This handle comes from an id, not from an enqueue that created the task.
     enqueued: "joined",
     toJSON: () => id,
-    result: async (...given) => (await handle()).result(...given),
-    settle: async (...given) => (await handle()).settle(...given),
-    state: async (...given) => (await handle()).state(...given),
-    async *watch(...given) {
-      yield* (await handle()).watch(...given);
+    result: async (...args) => (await handle()).result(...args),
+    settle: async (...args) => (await handle()).settle(...args),
+    state: async (...args) => (await handle()).state(...args),
+    async *watch(...args) {
+      yield* (await handle()).watch(...args);
     },
-    log: async (...given) => (await handle()).log(...given),
+    log: async (...args) => (await handle()).log(...args),
     stream: (stream, options = {}) =>
       readerOfEvents(stream, options, async function* (name) {
         const reader = (await handle()).stream(name, options);
         yield* reader;
         return reader.ended;
       }),
-    cancel: async (...given) => (await handle()).cancel(...given),
-    signal: async (...given) => (await handle()).signal(...given),
-    ask: async (...given) => (await handle()).ask(...given),
-    reschedule: async (...given) => (await handle()).reschedule(...given),
-    setPriority: async (...given) => (await handle()).setPriority(...given),
-    edit: async (...given) => (await handle()).edit(...given),
+    cancel: async (...args) => (await handle()).cancel(...args),
+    signal: async (...args) => (await handle()).signal(...args),
+    ask: async (...args) => (await handle()).ask(...args),
+    reschedule: async (...args) => (await handle()).reschedule(...args),
+    setPriority: async (...args) => (await handle()).setPriority(...args),
+    edit: async (...args) => (await handle()).edit(...args),
     retry: (async (options) => (await handle()).retry(options)) as TaskHandle["retry"],
   };
 }

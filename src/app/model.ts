@@ -2,9 +2,6 @@
  * `app.broker` and `app.backend`: the Broker and the Backend of Celery's model. Both are thin
  * facades without state of their own. They forward to `Tasks`, which is `app.tasks`, and to
  * `TaskServices`, the producer, editor and other services that all of an app's APIs share.
- *
- * A parameter `...extra: []` catches options that a caller passes to a method that has none, so
- * that `requireNoOptions` can refuse them.
  */
 
 import type { OwnWorker } from "../backend/attendance.ts";

@@ -1,6 +1,6 @@
 /**
- * `app.tasks` and `app.workers`. They are the "nouns" of operations such as `tasks.cancel`, which
- * `operations/table.ts` also offers as commands and over HTTP.
+ * `app.tasks` and `app.workers`. `operations/table.ts` also offers their methods as commands and
+ * over HTTP.
  *
  * The methods validate their arguments, and delegate to `broker/` for changes and to `backend/` and
  * `task/` for reads. `TaskServices` holds the state that they share.
@@ -8,9 +8,6 @@
  * On PostgreSQL, a call in a user's own transaction may be stored as a "request", which etask
  * carries out after the commit. So reads go through `locateTask` and changes through `order`, which
  * take the earlier requests for a task into account.
- *
- * A parameter `...extra: []` catches options that a caller passes to a method that has none, so
- * that `requireNoOptions` can refuse them.
  */
 
 import { followLog } from "../backend/follow-log.ts";
@@ -75,12 +72,7 @@ import type { SendSignalOptions, Signal } from "../task/define/signal.ts";
 import type { StreamOptions, StreamReader, TaskStream } from "../task/define/stream.ts";
 import type { AnyTask, ArgumentsOf, HandleOf } from "../task/define/typed-by-name.ts";
 import { requireId, requireTaskName } from "../task/keys/names.ts";
-import {
-  type ManyOptions,
-  type ManyReport,
-  type ManyWork,
-  splitManyOptions,
-} from "../task/query/act-on-many.ts";
+import { type ManyOptions, type ManyReport, splitManyOptions } from "../task/query/act-on-many.ts";
 import {
   FILTERS,
   type ListOptions,
@@ -134,15 +126,14 @@ export interface FollowLogOptions extends LogOptions {
 type SignalValue<Value, Options> =
   [value: NoInfer<Value>, options?: Options | undefined] | (undefined extends Value ? [] : never);
 
-/** The tasks that a bulk operation applies to. */
-type BulkScope = Omit<BulkChange, "act">;
-
-const UNFINISHED: BulkScope = {
+/** The tasks that `cancelMany` applies to. */
+const UNFINISHED: Omit<BulkChange, "act"> = {
   state: ["scheduled", "pending", "running"],
   can: ({ state }) => !isFinal(state),
   deletesRequests: true,
 };
-const WAITING: BulkScope = {
+/** The tasks that `editMany` applies to. */
+const WAITING: Omit<BulkChange, "act"> = {
   state: ["scheduled", "pending"],
   can: ({ state }) => state === "scheduled" || state === "pending",
 };
@@ -189,14 +180,13 @@ export class Tasks {
     wait?: WaitOptions,
   ): Promise<TaskHandle> {
     const { registry, services } = this.#app;
-    const task = registry.find(requireTaskName(name)) ?? name;
-    const made = requestOf(task, input, services.payloadBytesMax, options);
-    const request = made instanceof Promise ? await made : made;
+    const definition = registry.find(requireTaskName(name));
+    const checked = requestOf(definition ?? name, input, services.payloadBytesMax, options);
+    const request = checked instanceof Promise ? await checked : checked;
     const sent = services.producer.enqueue(request, wait);
-    // If the app does not define the task, `byName` warns of options that the call should have had.
-    return services.handle(
-      await (task === name ? services.byName.during(name, [options ?? {}], sent) : sent),
-    );
+    // Without a definition, `byName` warns of options that the call should have had.
+    const receipt = await (definition ? sent : services.byName.during(name, [options ?? {}], sent));
+    return services.handle(receipt);
   }
 
   /**
@@ -219,7 +209,8 @@ export class Tasks {
       throw new InvalidOptionsError("Tasks cannot share an id. Give each item its own id.");
     }
     const { registry, host } = this.#app;
-    const task = registry.find(requireTaskName(name)) ?? name;
+    const definition = registry.find(requireTaskName(name));
+    const task = definition ?? name;
     const { payloadBytesMax } = host;
     function* requests() {
       for (const [index, { input, ...own }] of items.entries()) {
@@ -232,7 +223,7 @@ export class Tasks {
       }
     }
     const sent = host.enqueueMany(requests());
-    if (task !== name) return sent;
+    if (definition) return sent;
     const calls = items.map((own) => ({ ...options, ...own }));
     return this.#services.byName.during(name, calls, sent);
   }
@@ -419,7 +410,7 @@ export class Tasks {
     if (input) inputOf(input.value, payloadBytesMax);
     return retryMany(
       { store, clock, beforeListing: (filter) => carryOutMatching(this.#services, filter) },
-      (id, change, view) => editor.through(view).retry(id, change),
+      (id, change, boundReads) => editor.through(boundReads).retry(id, change),
       options,
     );
   }
@@ -444,12 +435,12 @@ export class Tasks {
     options: ManyOptions & Omit<CancelOptions, "ifRevision" | "tx"> = {},
   ): Promise<ManyReport> {
     const names = ["reason", "by", "grace", "undo"];
-    const { many, own } = splitManyOptions("cancelMany", options, names);
-    resolveCancel(own);
-    if (own.undo === false) return terminateMany(this.#services, filter, own, many);
-    return this.#many(filter, UNFINISHED, many, async (id, seen) => {
-      return (await this.cancel(id, { ...own, ...seen })).outcome !== "ended";
-    });
+    const { many, own: cancel } = splitManyOptions("cancelMany", options, names);
+    resolveCancel(cancel);
+    if (cancel.undo === false) return terminateMany(this.#services, filter, cancel, many);
+    const act = async (id: string, ifUnchanged: IfRevision) =>
+      (await this.cancel(id, { ...cancel, ...ifUnchanged })).outcome !== "ended";
+    return changeMany(this.#services, filter, { ...UNFINISHED, act }, many);
   }
 
   /**
@@ -463,13 +454,14 @@ export class Tasks {
     const can = ({ state, parent }: TaskView) => state !== "running" && parent === undefined;
     const removable = { state: TASK_STATES, can, deletesRequests: true };
     let refusal: TooLargeForFullEtcdError | undefined;
-    const report = await this.#many(filter, removable, many, (id, seen, view) =>
-      removeTask(view(this.#services.writer), id, seen, "keep").catch((error: unknown) => {
+    const findings = "keep";
+    const act: BulkChange["act"] = (id, ifUnchanged, boundReads) =>
+      removeTask(boundReads(this.#services.writer), id, ifUnchanged, findings).catch((error) => {
         if (!(error instanceof TooLargeForFullEtcdError)) throw error;
         refusal ??= error;
         return false;
-      }),
-    );
+      });
+    const report = await changeMany(this.#services, filter, { ...removable, act }, many);
     if (refusal) throw refusal;
     return report;
   }
@@ -485,35 +477,24 @@ export class Tasks {
   ): Promise<ManyReport> {
     const { many } = splitManyOptions("editMany", options, []);
     resolveEdit("editMany", change, this.#services.clock.now());
-    return this.#many(filter, WAITING, many, async (id, seen) => {
+    const act = async (id: string, ifUnchanged: IfRevision) => {
       try {
-        await this.edit(id, { ...change, ...seen });
+        await this.edit(id, { ...change, ...ifUnchanged });
         return true;
       } catch (error) {
         // The change is valid, but this task would become ready too late to run.
         if (error instanceof InvalidOptionsError) return false;
         throw error;
       }
-    });
-  }
-
-  /**
-   * Calls `act` for each task that matches the filter and the scope. `act` gets the id and, as
-   * `seen`, an `ifRevision` option with which the change applies only to the task as it was listed.
-   */
-  #many(
-    filter: TaskFilter,
-    scope: BulkScope,
-    options: ManyOptions,
-    act: ManyWork["act"],
-  ): Promise<ManyReport> {
-    return changeMany(this.#services, filter, { ...scope, act }, options);
+    };
+    return changeMany(this.#services, filter, { ...WAITING, act }, many);
   }
 
   /** Removes a task that waits or has ended, or else its request. Returns whether it existed. */
   remove(id: string, options?: IfRevision): Promise<boolean> {
     const { writer, order } = this.#services;
     const remove = (store: Store, found: string) => removeTask(store, found, options);
+    // With a last argument, the call goes ahead even if earlier requests for the task are stuck.
     const removed = order.change(writer, id, remove, () => {});
     // If no task existed, delete the requests that would create it, unless the caller named a
     // revision.

@@ -3,9 +3,12 @@
  * `task.delay()` and all handles share one `TaskServices`, so that they see each other's writes and
  * share their watches of the store.
  *
- * A `PlainStore` is the store as seen through the app's codec, and an `EncodedStore` has the values
- * as they are stored. An epoch is a period in which the store has lost no writes; a restore ends
- * it.
+ * The services use three views of the store. All go through `OwnWrites`, so that a read never
+ * returns a task's state from before the app's own write.
+ *
+ *     store      with the app's codec, for reads
+ *     writer     the same, for writes that may put a task into a queue
+ *     encoded    without the codec, for the services that read values as they are stored
  */
 
 import { Attendance, type OwnWorker } from "../backend/attendance.ts";
@@ -44,7 +47,6 @@ interface ServiceOptions {
   /** Commits a new task, and lets a free worker of this process take it in the same commit. */
   readonly begin?: BeginNew | undefined;
   readonly writer?: PlainStore;
-  /** Tracks the version of the store's data layout. */
   readonly layout?: LayoutMonitor;
   readonly order?: RequestOrder;
   /** With a codec: its coder, and the store below it. */
@@ -70,7 +72,6 @@ export class TaskServices {
    * own PostgreSQL transactions.
    */
   readonly order: RequestOrder;
-  /** Enqueues tasks. */
   readonly producer: Producer;
   /** Changes existing tasks: cancels, edits, signals and retries them. */
   readonly editor: TaskEditor;
@@ -80,19 +81,18 @@ export class TaskServices {
   readonly byName: CallsByName;
   /** Everything that a handle needs. */
   readonly parts: BackendHandleDeps;
-  /** Remembers the app's own writes, so that its reads of tasks never return an older state. */
   readonly writes: OwnWrites;
   readonly #epochs: Epochs | undefined;
   readonly #stopListening: (() => void) | undefined;
 
-  constructor(given: PlainStore, runtime: Runtime, bytesMax: BytesMax, options: ServiceOptions) {
+  constructor(plain: PlainStore, runtime: Runtime, bytesMax: BytesMax, options: ServiceOptions) {
     const { clock } = runtime;
     const { registry = new Registry([]), middleware, begin, layout } = options;
     this.writes = new OwnWrites(clock);
-    this.#epochs = given.epochs;
-    this.#stopListening = given.epochs?.onLoss(({ next }) => this.writes.forget(next));
-    const store = this.writes.through(given);
-    const writer = this.writes.through(options.writer ?? given);
+    this.#epochs = plain.epochs;
+    this.#stopListening = plain.epochs?.onLoss(({ next }) => this.writes.forget(next));
+    const store = this.writes.through(plain);
+    const writer = this.writes.through(options.writer ?? plain);
     this.store = store;
     this.writer = writer;
     this.clock = clock;
@@ -114,12 +114,13 @@ export class TaskServices {
     this.consumer = new Consumer(writer, runtime, bytesMax, layout);
     const { control = this.editor, workers = () => [] } = options;
     const { coder = new Coder(undefined, clock) } = options.codec ?? {};
-    // The services below read values as they are stored. Without a codec, that is the same store.
-    const stored = this.writes.through<Store>(options.codec?.stored ?? given);
-    const waiters = new Waiters(stored, runtime, this.writes);
-    this.byName = new CallsByName(stored, clock, coder.encodes);
-    const attendance = new Attendance(stored, runtime, () => this.#awaited(), workers);
-    const streams = new StreamWatch(stored, runtime);
+    const encoded = this.writes.through<Store>(options.codec?.stored ?? plain);
+    const waiters = new Waiters(encoded, runtime, this.writes);
+    this.byName = new CallsByName(encoded, clock, coder.encodes);
+    // Warns if a task that the app waits for has no worker to run it.
+    const attendance = new Attendance(encoded, runtime, () => this.#awaited(), workers);
+    const streams = new StreamWatch(encoded, runtime);
+    // A handle lists its id in `watched` while it watches the task.
     this.parts = { store, streams, coder, clock, control, waiters, attendance, watched: [] };
   }
 
@@ -134,17 +135,17 @@ export class TaskServices {
   }
 
   /**
-   * Creates a handle from the receipt of an enqueue. The handle calls `parts` each time it is used,
+   * Creates a handle from the receipt of an enqueue. The handle calls `deps` each time it is used,
    * so it can switch to another app's services after this app has closed.
    */
-  handle(receipt: HandleFacts, parts = (): BackendHandleDeps => this.parts): BackendHandle {
+  handle(receipt: HandleFacts, deps = (): BackendHandleDeps => this.parts): BackendHandle {
     const { created, deposited, revision } = receipt;
     // A task that was just created is known to be unfinished at that revision. That does not hold
     // if it was enqueued in a user's transaction (`deposited`), or if the write may have been lost.
     const isKnownUnfinished =
       created && deposited === undefined && !this.writes.mayBeLost(revision);
     return new BackendHandle(
-      parts,
+      deps,
       receipt,
       isKnownUnfinished ? revision : undefined,
       this.#epochs?.current,

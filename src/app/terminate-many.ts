@@ -33,22 +33,24 @@ export async function terminateMany(
   const selection = selectionOf(requireFilter(filter), clock.now());
   // Bulk changes normally pass `ifRevision`, and skip a task that has changed since it was listed.
   // Here that would skip a workflow that keeps writing, and the cancel of its child would then
-  // start its undos. So `isMeant` tests the filter again, on the records that the cancel's commit
-  // is conditional on.
+  // start its undos. So `isStillSelected` tests the filter again, on the records that guard the
+  // cancel's commit.
   const act: BulkChange["act"] = async (id, { ifRevision: listedRevision = 0 }) => {
-    const isMeant = (task: StoredTask) => {
+    const isStillSelected = (task: StoredTask) => {
       const view = viewOf(task);
-      const hasEndedWithParent = view.cancel?.undo === false;
-      const fits = hasEndedWithParent || (mayRunCode(task, view) && selection.fits(task, view));
       // A task that was created after the listing is another task with the same id.
-      return fits && task.createRevision <= listedRevision;
+      if (task.createRevision > listedRevision) return false;
+      // The cancel of its parent may have ended the task, so that a filter by state now misses it.
+      const wasTerminated = view.cancel?.undo === false;
+      return wasTerminated || (mayHaveOpenWork(task, view) && selection.fits(task, view));
     };
-    await editor.cancel(id, cancel, isMeant);
+    await editor.cancel(id, cancel, isStillSelected);
     return true;
   };
+  // Tasks in every state can be changed. `fits` is the cheap test, and `concerns` the exact one.
   const change: BulkChange = {
     state: TASK_STATES,
-    fits: mayRunCode,
+    fits: mayHaveOpenWork,
     concerns: hasOpenWork,
     can: () => true,
     act,
@@ -59,7 +61,7 @@ export async function terminateMany(
 }
 
 /** A test without further reads: whether a task is unfinished, or may have left work behind. */
-function mayRunCode(task: StoredTask, { state }: TaskView): boolean {
+function mayHaveOpenWork(task: StoredTask, { state }: TaskView): boolean {
   return !isFinal(state) || hasSteps(task.state) || task.spec.replace !== undefined;
 }
 

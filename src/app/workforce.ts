@@ -10,7 +10,6 @@
 import { within } from "../base/async/within.ts";
 import { publish } from "../base/events/events.ts";
 import { leaveAtSignals } from "../base/process/leave-at-signals.ts";
-import type { StopSignalName } from "../base/process/stop-signals.ts";
 import type { Clock } from "../base/time/clock.ts";
 import type { Beat } from "../beat/beat.ts";
 import type { BeginNew } from "../broker/enqueue/enqueue.ts";
@@ -38,17 +37,13 @@ export class Workforce {
   readonly #beats = new Set<Beat>();
   /** One promise for each stopped worker that still needs the store; see {@link departures}. */
   readonly #departures = new Set<Promise<void>>();
-  /** The Beat that started with the workers. */
-  #companion: Beat | undefined;
-  /** The background loop of {@link runBeside}. */
+  #companionBeat: Beat | undefined;
   #backgroundLoop: { readonly ending: AbortController; readonly ended: Promise<void> } | undefined;
-  /** Removes the listeners for stop signals. */
   #removeSignalListeners: (() => void) | undefined;
 
   constructor(store: Store, clock: Clock, alerter?: AsyncDisposable) {
     this.#alerter = alerter;
-    // The outer function is called with the transactions of each commit, and the inner one with
-    // their results.
+    // The outer function gets the parts of each commit, and the inner one their results.
     this.store = new ObservedStore(store, (parts) => {
       if (this.#workers.size === 0) return undefined;
       return (results) => {
@@ -72,15 +67,15 @@ export class Workforce {
   addWorker(worker: Worker, createBeat: () => Beat | undefined): void {
     this.#workers.add(worker);
     if (this.#beats.size === 0) {
-      this.#companion = createBeat();
-      this.#companion?.start();
+      this.#companionBeat = createBeat();
+      this.#companionBeat?.start();
     }
     this.#handleSignals();
   }
 
   /**
-   * Commits the transaction (`part`) that creates a task. If one of these workers has a free slot,
-   * it takes the task in the same commit.
+   * Commits the part that creates a task. If one of these workers has a free slot, it takes
+   * the task in the same commit.
    */
   readonly enqueue: BeginNew = (part, commit) => {
     for (const worker of this.#workers) {
@@ -123,10 +118,10 @@ export class Workforce {
   }
 
   /** Stops the Beat that started with the workers, if no worker is left. */
-  async dismissCompanion(): Promise<void> {
-    const beat = this.#companion;
+  async stopCompanionBeat(): Promise<void> {
+    const beat = this.#companionBeat;
     if (this.#workers.size > 0 || !beat) return;
-    this.#companion = undefined;
+    this.#companionBeat = undefined;
     await beat.stop();
     this.#beats.delete(beat);
     if (this.#workers.size + this.#beats.size === 0) this.#ignoreSignals();
@@ -151,12 +146,10 @@ export class Workforce {
 
   #handleSignals(): void {
     this.#removeSignalListeners ??= leaveAtSignals(this.#clock, async (signal) => {
-      for (const worker of this.#workers) publishStopping(worker, signal);
+      for (const { id: worker, running } of this.#workers) {
+        if (worker !== undefined) publish("etask:worker:stopping", { worker, signal, running });
+      }
       await this.stop();
     });
   }
-}
-
-function publishStopping({ id: worker, running }: Worker, signal: StopSignalName): void {
-  if (worker !== undefined) publish("etask:worker:stopping", { worker, signal, running });
 }

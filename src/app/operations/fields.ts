@@ -87,7 +87,7 @@ export const PAGING: InputFields = {
 };
 
 /** For changes that must apply only if nothing has changed since the caller's last read. */
-export const SEEN: InputFields = {
+export const IF_REVISION: InputFields = {
   ifRevision: field("integer", "only if unchanged since this revision"),
 };
 
@@ -220,7 +220,7 @@ export const FLAGGED_OPTIONS: Readonly<Record<"once" | "both", readonly string[]
 };
 
 /** When a schedule runs. */
-export const RHYTHM: InputFields = {
+export const TIMING: InputFields = {
   cron: textField(
     "expression",
     "cron expression: 5 fields, 6 with seconds first, or an alias like @daily",

@@ -49,14 +49,14 @@ import {
   eachWith,
   FAILED_FILTER,
   field,
+  IF_REVISION,
   NOTED,
   onlyFields,
   PAGING,
   PAST,
   payloadField,
-  RHYTHM,
-  SEEN,
   TASK_FILTER,
+  TIMING,
   taskFields,
   textField,
   WATCH_FILTER,
@@ -77,9 +77,7 @@ export interface TaskOperations {
   actions(id: string): Promise<ActionLog>;
   /** The task once it has ended, or as it is after the timeout. */
   wait(id: string, options?: PollOptions): Promise<TaskView>;
-  /**
-   * The next changes of the matching tasks; pass `after` on to miss none. See also `watch`.
-   */
+  /** The next changes of the matching tasks; pass `after` on to miss none. See also `watch`. */
   changes(
     options?: PollOptions &
       Pick<TaskFilter, "prefix" | "tag" | "roots"> & { readonly after?: Revision },
@@ -326,7 +324,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     help: "Cancels unfinished tasks.",
     right: "cancel",
     args: TASK,
-    options: { ...CANCEL, ...SEEN },
+    options: { ...CANCEL, ...IF_REVISION },
     returns: "{ id, outcome, state, revision }",
     run: ({ tasks }, { id, ...options }) => tasks.cancel(id, options),
   }),
@@ -343,7 +341,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     help: "Changes the input, queue, priority or start time of waiting or scheduled tasks.",
     right: "edit",
     args: TASK,
-    options: { ...CHANGE, ...NOTED, ...SEEN },
+    options: { ...CHANGE, ...NOTED, ...IF_REVISION },
     returns: "{ id, revision }",
     run: async ({ tasks }, { id, ...change }) => ({ id, revision: await tasks.edit(id, change) }),
   }),
@@ -369,7 +367,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
       ...PLAN,
       ...CHANGE,
       ...NOTED,
-      ...SEEN,
+      ...IF_REVISION,
     },
     returns:
       "{ id, revision, generation, warnings }; with dryRun, { reruns, keeps, warnings, cautions, divergence }.",
@@ -403,7 +401,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
       rerun: textField("step", "also rerun this step, as in a retry", { list: true }),
       ...NOTED,
       ...PLAN,
-      ...SEEN,
+      ...IF_REVISION,
     },
     returns: "{ id, revision, resumed, reruns, keeps, warnings }",
     run: ({ tasks }, { id, ...options }) => tasks.resolve(id, planOptions(options)),
@@ -412,7 +410,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     help: "Removes tasks with their results, logs and history.",
     right: "remove",
     args: TASK,
-    options: SEEN,
+    options: IF_REVISION,
     returns: "{ id, removed }",
     run: async ({ tasks }, { id, ...options }) => ({
       id,
@@ -468,7 +466,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     right: "pause",
     createsStore: true,
     args: QUEUE,
-    options: { ...NOTED, ...SEEN },
+    options: { ...NOTED, ...IF_REVISION },
     returns: CHANGED,
     run: ({ queues }, { queue, ...options }) => queues.pause(queue, options),
   }),
@@ -476,7 +474,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     help: "Resumes a paused queue.",
     right: "pause",
     args: QUEUE,
-    options: SEEN,
+    options: IF_REVISION,
     returns: CHANGED,
     run: ({ queues }, { queue, ...options }) => queues.resume(queue, options),
   }),
@@ -521,7 +519,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
         },
         { nullable: true },
       ),
-      ...SEEN,
+      ...IF_REVISION,
     },
     returns: CHANGED,
     run: ({ queues }, { queue, ...options }) => queues.set(queue, options),
@@ -557,7 +555,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
         { nullable: true },
       ),
       key: textField("key", "only for this key"),
-      ...SEEN,
+      ...IF_REVISION,
     },
     returns: CHANGED,
     run: ({ limits }, { name, ...options }) => limits.set(name, options),
@@ -570,7 +568,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
       for: field("duration", "how long to pause (default: until resumed)"),
       ...KEY,
       ...NOTED,
-      ...SEEN,
+      ...IF_REVISION,
     },
     returns: CHANGED,
     run: ({ limits }, { name, ...options }) => limits.pause(name, options),
@@ -579,7 +577,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     help: "Resumes a paused limit.",
     right: "pause",
     args: LIMIT,
-    options: { ...KEY, ...SEEN },
+    options: { ...KEY, ...IF_REVISION },
     returns: CHANGED,
     run: ({ limits }, { name, ...options }) => limits.resume(name, options),
   }),
@@ -587,7 +585,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     help: "Removes a limit's settings; the next app that declares the limit stores it again.",
     right: "configure",
     args: LIMIT,
-    options: SEEN,
+    options: IF_REVISION,
     returns: CHANGED,
     run: async ({ limits }, { name, ...options }) => {
       const removed = await limits.remove(name, options);
@@ -631,7 +629,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     },
     options: {
       input: ENQUEUE.input,
-      ...RHYTHM,
+      ...TIMING,
       ...SCHEDULE_POLICIES,
       ...taskFields("schedule"),
       replace: field("boolean", "replace the definition of an existing schedule"),
@@ -651,11 +649,11 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
       ...withoutDefaults({
         // Choosing the input amounts to enqueuing a task, so it needs that right, as in `create`.
         input: { ...ENQUEUE.input, right: "enqueue" },
-        ...RHYTHM,
+        ...TIMING,
         ...SCHEDULE_POLICIES,
         ...onlyFields(taskFields("schedule"), EDITED_TASK_OPTIONS),
       }),
-      ...SEEN,
+      ...IF_REVISION,
     },
     returns: "The schedule.",
     run: ({ schedules }, { name, ...changes }) => schedules.edit(name, changes),
@@ -666,19 +664,19 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     right: "read",
     options: {
       ...SCHEDULE,
-      ...RHYTHM,
+      ...TIMING,
       count: field("integer", "number of runs, 1 to 1000 (default: 10)"),
     },
     returns: "{ runs, timeZone }",
     run: async (
       { schedules },
-      { name, count, ...rhythm }: Partial<Given<"name" | "count" | "timeZone">>,
+      { name, count, ...timing }: Partial<Given<"name" | "count" | "timeZone">>,
     ) => {
-      if ((name === undefined) === (Object.keys(rhythm).length === 0)) {
+      if ((name === undefined) === (Object.keys(timing).length === 0)) {
         throw new InvalidOptionsError("Pass either a schedule name or one of cron, every or at.");
       }
-      const runs = await schedules.preview(name ?? rhythm, count);
-      const previewed = name === undefined ? rhythm : await schedules.get(name);
+      const runs = await schedules.preview(name ?? timing, count);
+      const previewed = name === undefined ? timing : await schedules.get(name);
       return { runs, timeZone: previewed?.timeZone };
     },
   }),
@@ -686,7 +684,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     help: "Pauses a schedule; its existing tasks continue.",
     right: "schedules",
     args: SCHEDULE,
-    options: { ...NOTED, ...SEEN },
+    options: { ...NOTED, ...IF_REVISION },
     returns: "The schedule.",
     run: ({ schedules }, { name, ...options }) => schedules.pause(name, options),
     redact: redactedSchedule,
@@ -695,7 +693,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     help: "Resumes a paused schedule from its next future run.",
     right: "schedules",
     args: SCHEDULE,
-    options: SEEN,
+    options: IF_REVISION,
     returns: "The schedule.",
     run: ({ schedules }, { name, ...options }) => schedules.resume(name, options),
     redact: redactedSchedule,

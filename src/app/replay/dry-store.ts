@@ -24,7 +24,6 @@ export async function openDryStore({ given, clock, random }: AppPlan): Promise<S
 /**
  * Reads a store, and discards all writes. A commit still gets the answer that the real store would
  * give, so a handler that enqueues outside of a step takes the same path as in a worker.
- * `PassingStore` forwards every member that is not overridden here.
  */
 export class DryStore extends PassingStore {
   readonly #clock: Clock;
@@ -63,8 +62,8 @@ export class DryStore extends PassingStore {
   }
 
   /**
-   * Evaluates each part, which is one conditional transaction, without applying its writes. A part
-   * counts as applied if its guards hold. If not, its `otherwise` keys are read for the caller.
+   * Applies no writes. A part counts as applied if its guards hold. If not, its `otherwise` keys
+   * are read for the caller.
    */
   override async commit(parts: readonly Part[]): Promise<PartResult[]> {
     // Yield to the event loop. Code that loops until it sees its own write would otherwise keep the

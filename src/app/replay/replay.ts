@@ -18,7 +18,7 @@ import { withCanvas } from "../../canvas/plan.ts";
 import { runFor } from "../../task/define/bindings.ts";
 import type { HandlerApp } from "../../task/define/context.ts";
 import { FILTERS, type Selection, selectionOf, type TaskFilter } from "../../task/query/filter.ts";
-import { matchOf, type Query, queryIndex } from "../../task/query/query.ts";
+import { matchOf, queryIndex } from "../../task/query/query.ts";
 import { currentRevision } from "../../task/read/current-revision.ts";
 import { isFinal } from "../../task/records/state.ts";
 import {
@@ -118,18 +118,10 @@ async function* pagesOf(app: HandlerApp, selection: Selection): AsyncGenerator<r
   const begin = await currentRevision(store);
   const fits: Selection["fits"] = (task, view) =>
     task.createRevision <= begin && isReplayable(task) && selection.fits(task, view);
+  const query = { ...selection, fits, store, clock, order: "id", limit: PAGE_SIZE } as const;
   let cursor: string | undefined;
   do {
-    const query: Query = {
-      ...selection,
-      fits,
-      store,
-      clock,
-      order: "id",
-      limit: PAGE_SIZE,
-      cursor,
-    };
-    const page = await queryIndex(query, async (listed, view) => {
+    const page = await queryIndex({ ...query, cursor }, async (listed, view) => {
       return (await matchOf({ store: view, fits }, listed))?.id;
     });
     yield page.items;
