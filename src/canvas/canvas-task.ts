@@ -4,7 +4,7 @@
  *
  * All canvases share one task name, so workers need no definition of them. When a canvas is
  * enqueued, `wrap` stores its "plan", a JSON description of the combination, together with the
- * input. Any worker can then execute that plan as a workflow (`play` in `plan.ts`).
+ * input. Any worker can then execute that plan as a workflow (see `plan.ts`).
  */
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { InvalidOptionsError } from "../base/errors.ts";
@@ -20,8 +20,13 @@ import {
 import type { TaskHandle } from "../task/define/handle.ts";
 import { resolveStoredRetry, type StoredRetryOptions } from "../task/define/retry-policy.ts";
 import { BaseTask, type RegisteredTask } from "../task/define/task.ts";
-import { claimText, definitionOf, type SharedOptions, sharedIn } from "./part.ts";
-import { type CanvasInput, canvasInput, type Plan, play } from "./plan.ts";
+import {
+  definitionOf,
+  type InheritedOptions,
+  inheritedOptionsOf,
+  planIdentityText,
+} from "./part.ts";
+import { type CanvasInput, canvasInput, executePlan, type Plan } from "./plan.ts";
 
 /** What a canvas is made of. */
 export interface Canvas {
@@ -29,10 +34,10 @@ export interface Canvas {
   /** The schema of its input. */
   readonly input: StandardSchemaV1 | undefined;
   /**
-   * Builds the plan. `shared` has the options of the canvas that its parts inherit. This is done
-   * for each enqueue, because only then is it known which of the parts an app lists.
+   * Builds the plan. This is done for each enqueue, because only then is it known which of the
+   * parts an app lists.
    */
-  plan(shared: SharedOptions): Plan;
+  plan(inherited: InheritedOptions): Plan;
 }
 
 /** A combined task. */
@@ -54,26 +59,29 @@ export class CanvasTask<In, Out> extends BaseTask<In, Out> {
    * task name, so a hash of the plan tells them apart.
    */
   get claimScope(): string {
-    return hash(claimText(this.#canvas.plan({}))).toString(36);
+    return hash(planIdentityText(this.#canvas.plan({}))).toString(36);
   }
 
   /** The stored input: the plan together with the actual input. */
   wrap(input: unknown, options: DelayOptions = {}): CanvasInput {
-    const plan = this.#canvas.plan({ ...sharedIn(this), ...sharedIn(options) });
+    const plan = this.#canvas.plan({ ...inheritedOptionsOf(this), ...inheritedOptionsOf(options) });
     return canvasInput(plan, input, options);
   }
 
   /** The handler of a canvas that was derived with its own name, and so stores no plan. */
   run(input: In, ctx: TaskContext): Promise<never> {
-    const plan = this.#canvas.plan(sharedIn(this));
-    return play(plan, input, ctx, definitionOf) as Promise<never>;
+    const plan = this.#canvas.plan(inheritedOptionsOf(this));
+    return executePlan(plan, input, ctx, definitionOf) as Promise<never>;
   }
 
   /**
    * Without a name, the derived task is a canvas with other options. With a name, it is a task that
-   * an app lists like any other, with this canvas as its handler.
+   * an app lists like any other, with this canvas as its handler. The type `never` fits each of the
+   * overloads of `BaseTask.derive`, whose types are the ones that users see.
    */
   override derive(extension: TaskOptions & { readonly name?: string }): never {
+    // An ordinary derived task has validated and merged the options, but it is no canvas. So they
+    // are copied to a new canvas, which passes them on to its parts.
     const derived = super.derive(extension) as BaseTask<In, Out>;
     const copy = new CanvasTask<In, Out>(this.#canvas);
     for (const member of ["input", ...TASK_OPTIONS] as (keyof TaskOptions)[]) {
@@ -82,17 +90,17 @@ export class CanvasTask<In, Out> extends BaseTask<In, Out> {
     if ((derived.isolate ?? "inline") !== "inline") throw refused("cannot run isolated");
     // Validates that the retry policy can be stored, because the parts get it through the plan.
     if (derived.retry) resolveStoredRetry(derived.retry as StoredRetryOptions);
-    if (derived.name !== CANVAS)
-      return BaseTask.prototype.derive.call(copy, extension as object) as never;
+    const isNamed = derived.name !== CANVAS;
+    // The named task is derived from the copy, so that its handler's plan has the new options.
+    if (isNamed) return BaseTask.prototype.derive.call(copy, extension as object) as never;
     for (const member of ["run", "mapError", "onFailed"]) {
       if (member in extension)
         throw refused(
           `with its own ${member} needs a name and must be listed in createApp({ tasks })`,
         );
     }
-    return Object.assign(copy, {
-      methods: (handle: TaskHandle<Out>) => derived.methods?.(handle),
-    }) as never;
+    const methods = (handle: TaskHandle<Out>) => derived.methods?.(handle);
+    return Object.assign(copy, { methods }) as never;
   }
 }
 

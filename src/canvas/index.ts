@@ -23,7 +23,7 @@ import { tagsFollowInput } from "../task/tags.ts";
 import { CanvasTask } from "./canvas-task.ts";
 import { warnOfGroupOptions } from "./group-options.ts";
 import { schemaOfAll, schemaOfEach } from "./input-schema.ts";
-import { ownIn, type SharedOptions } from "./part.ts";
+import { firstUninheritedOption, type InheritedOptions } from "./part.ts";
 import { isCanvas, type Plan, planOf } from "./plan.ts";
 
 /** How a task runs for each of many inputs. */
@@ -111,9 +111,9 @@ export function chain(...tasks: readonly unknown[]): unknown {
   if (tasks.length < 2) throw new InvalidOptionsError("A chain needs at least two tasks.");
   const parts = tasks.map(requirePart);
   // Nested chains are flattened.
-  const plan = (shared: SharedOptions): Plan => ({
+  const plan = (inherited: InheritedOptions): Plan => ({
     chain: parts.flatMap((part) => {
-      const own = planOf(part, shared);
+      const own = planOf(part, inherited);
       return "chain" in own ? own.chain : [own];
     }),
   });
@@ -147,8 +147,8 @@ export function group(parts: unknown, options?: unknown): unknown {
   warnOfGroupOptions(options);
   return new CanvasTask({
     parts: named.map(({ part }) => part),
-    plan: (shared) => ({
-      group: Object.fromEntries(named.map(({ name, part }) => [name, planOf(part, shared)])),
+    plan: (inherited) => ({
+      group: Object.fromEntries(named.map(({ name, part }) => [name, planOf(part, inherited)])),
     }),
     input: schemaOfAll(named.map(({ part }) => part.input)),
   });
@@ -166,7 +166,7 @@ export function each<In, Out>(
   if (options.chunk !== undefined) requireChunks(part);
   return new CanvasTask({
     parts: [part],
-    plan: (shared) => ({ each: planOf(part, shared), ...Object.fromEntries(numbers) }),
+    plan: (inherited) => ({ each: planOf(part, inherited), ...Object.fromEntries(numbers) }),
     input: schemaOfEach(part.input),
   });
 }
@@ -179,7 +179,7 @@ function requirePart(task: unknown): RegisteredTask {
   if (!isTask(task)) {
     throw new InvalidOptionsError(`Each part of a canvas must be a task; got ${shown(task)}.`);
   }
-  const own = isCanvas(task) ? ownIn(task) : undefined;
+  const own = isCanvas(task) ? firstUninheritedOption(task) : undefined;
   if (own === undefined) return task;
   throw new InvalidOptionsError(
     `A nested canvas cannot have its own ${own}. Set it on the outer canvas or on the parts, or ` +

@@ -4,8 +4,7 @@
  * back to something that `ctx.run` accepts (`stepOf`) when a worker executes the plan.
  *
  * The entry has the task's name and options, such as `{ task: "resize", queue: "images" }`, so that
- * a worker without the task's definition can start it. Which options are stored is selected from
- * the table of all task options in `enqueue-options.ts`.
+ * a worker without the task's definition can start it.
  */
 import {
   type DelayOptions,
@@ -22,10 +21,13 @@ import { tagsFollowInput } from "../task/tags.ts";
 
 /** The names in `PLANNED`, as a type. */
 type Planned = OptionWith<{ given: { delay: 1 }; steps: { part: "yes" | "late" } }>;
-/** The names in `SHARED`, as a type. */
-type Shared = OptionWith<{ reaches: { parts: true }; defined: object }>;
+/** The names in `INHERITED`, as a type. */
+type Inherited = OptionWith<{ reaches: { parts: true }; defined: object }>;
 
-/** The options that apply to a part and can be stored. */
+/**
+ * The options that an entry stores, such as `queue`, `priority`, `tags`, `limit` and `retry`. They
+ * are those in the table of all options that `delay` accepts and that apply to a part.
+ */
 const PLANNED = optionsWhere(
   ({ given, steps }) => given.delay && (steps?.part === "yes" || steps?.part === "late"),
 ) as readonly Planned[];
@@ -38,22 +40,24 @@ export interface TaskPlan extends Pick<DelayOptions, Exclude<Planned, "limit">> 
   readonly keyed?: true;
 }
 
-/** Options of a canvas that hold for each of its parts, unless the part has its own. */
-const SHARED = optionsWhere(({ reaches, steps }) => reaches.parts && steps) as readonly Shared[];
+/** The options that parts inherit from their canvas, such as `retry`, `timeout` and `when`. */
+const INHERITED = optionsWhere(
+  ({ reaches, steps }) => reaches.parts && steps,
+) as readonly Inherited[];
 
-/** See {@link SHARED}. */
-export type SharedOptions = Pick<DelayOptions, Shared>;
+/** See {@link INHERITED}. */
+export type InheritedOptions = Pick<DelayOptions, Inherited>;
 
 /** Picks from `options` those that the parts of a canvas inherit. */
-export function sharedIn(options: TaskOptions): SharedOptions {
-  return withoutUndefined(SHARED.map((option) => [option, options[option]]));
+export function inheritedOptionsOf(options: TaskOptions): InheritedOptions {
+  return withoutUndefined(INHERITED.map((option) => [option, options[option]]));
 }
 
 /** The name of the first option that is set, and that parts do not inherit; else `undefined`. */
-export function ownIn(options: TaskOptions): string | undefined {
-  const shared: readonly string[] = SHARED;
+export function firstUninheritedOption(options: TaskOptions): string | undefined {
+  const inherited: readonly string[] = INHERITED;
   return TASK_OPTIONS.find(
-    (option) => options[option as keyof TaskOptions] !== undefined && !shared.includes(option),
+    (option) => options[option as keyof TaskOptions] !== undefined && !inherited.includes(option),
   );
 }
 
@@ -65,7 +69,7 @@ export function definitionOf(plan: TaskPlan): RegisteredTask | undefined {
 }
 
 /**
- * The plan entry of a single task. `shared` has the options that it inherits from its canvas.
+ * The plan entry of a single task. `inherited` has the options from its canvas.
  *
  * A task may be a variant, made with `derive`, of one that an app lists. Workers know only the
  * listed task, so the variant's `changes` must be stored in the entry, which is impossible for a
@@ -73,25 +77,27 @@ export function definitionOf(plan: TaskPlan): RegisteredTask | undefined {
  *
  * @throws TaskUnboundError (`TASK_UNBOUND`) if it was derived in a way that workers cannot know.
  */
-export function taskPlan(task: RegisteredTask, shared: SharedOptions): TaskPlan {
+export function taskPlan(task: RegisteredTask, inherited: InheritedOptions): TaskPlan {
   const changes = changesOf(task);
   const { name, limit, tags } = task;
-  const keyed = limitsFollowInput(limit);
-  if (keyed && changes?.limit && isListed(task))
+  const hasComputedLimit = limitsFollowInput(limit);
+  if (hasComputedLimit && changes?.limit && isListed(task))
     throw needsName(task, `function in ${hasBudget(limit) ? "limit" : "limit.key"}`);
-  const tagged = tagsFollowInput(tags);
-  if (tagged && changes?.tags && isListed(task)) throw needsName(task, "function in tags");
+  const hasComputedTags = tagsFollowInput(tags);
+  if (hasComputedTags && changes?.tags && isListed(task)) throw needsName(task, "function in tags");
   // Workers take `retry` and `timeout` from their own definition. So store only a variant's change,
   // or the canvas's value if the task has none.
   const policy = (option: "retry" | "timeout") =>
-    changes?.[option] ?? (task[option] === undefined ? shared[option] : undefined);
-  const planned = (option: Planned): readonly [string, unknown] => {
+    changes?.[option] ?? (task[option] === undefined ? inherited[option] : undefined);
+  const fieldOf = (option: Planned): readonly [string, unknown] => {
     if (option === "retry" || option === "timeout") return [option, policy(option)];
-    if (option === "atMostOnce") return [option, task.atMostOnce || shared.atMostOnce];
-    if (option === "limit" ? keyed : option === "tags" && tagged) return ["keyed", true];
-    return [option, task[option] ?? shared[option as Shared]];
+    if (option === "atMostOnce") return [option, task.atMostOnce || inherited.atMostOnce];
+    // A function of the input cannot be stored, so the entry only says that there is one.
+    if (option === "limit" && hasComputedLimit) return ["keyed", true];
+    if (option === "tags" && hasComputedTags) return ["keyed", true];
+    return [option, task[option] ?? inherited[option as Inherited]];
   };
-  const plan: TaskPlan = withoutUndefined([["task", name], ...PLANNED.map(planned)]);
+  const plan: TaskPlan = withoutUndefined([["task", name], ...PLANNED.map(fieldOf)]);
   // Warn now of options that a part ignores: the executing worker may lack the definition.
   warnOfStep(task, "part");
   DEFINITIONS.set(plan, task);
@@ -99,7 +105,7 @@ export function taskPlan(task: RegisteredTask, shared: SharedOptions): TaskPlan 
 }
 
 /**
- * compat(data): the fields of an entry that older versions know. Only these go into `claimText`, so
+ * compat(data): the fields of an entry that older versions know. Only these identify a plan, so
  * that all versions compute the same keys.
  */
 const CLAIMED = ["task", "queue", "priority", "totalTimeout", "expiresIn"];
@@ -108,31 +114,32 @@ const CLAIMED = ["task", "queue", "priority", "totalTimeout", "expiresIn"];
  * A text that identifies a plan. Its hash separates the `unique`, `throttle` and `debounce` keys of
  * different canvases.
  */
-export function claimText(plan: unknown): string {
+export function planIdentityText(plan: unknown): string {
   return JSON.stringify(plan, (_key, value: unknown) => {
     if (typeof (Object(value) as Partial<TaskPlan>).task !== "string") return value;
     return Object.fromEntries(
-      Object.entries(value as object).filter(([at]) => CLAIMED.includes(at)),
+      Object.entries(value as object).filter(([field]) => CLAIMED.includes(field)),
     );
   });
 }
 
 /**
  * A planned task as `ctx.run` takes it: with the options of its plan, and for the rest those of
- * `known`, the definition that this worker has.
+ * its definition, if this worker has that.
  */
-export function stepOf(plan: TaskPlan, known: RegisteredTask | undefined): BaseTask {
+export function stepOf(plan: TaskPlan, definition: RegisteredTask | undefined): BaseTask {
   const step: Record<string, unknown> = {
     name: plan.task,
-    input: known?.input,
-    agentOf: known?.agentOf,
-    callsAgent: known ? known.callsAgent : plan.whileDrained,
+    input: definition?.input,
+    agentOf: definition?.agentOf,
+    // Only a task that calls an agent may have `whileDrained`, so that option implies it.
+    callsAgent: definition ? definition.callsAgent : plan.whileDrained,
     run: notRunnable,
     bind: notRunnable,
   };
   // A plain loop, because this runs for every part each time a canvas is replayed.
   for (const option of TASK_OPTIONS as (keyof TaskOptions)[]) {
-    const value = (plan as TaskOptions)[option] ?? known?.[option];
+    const value = (plan as TaskOptions)[option] ?? definition?.[option];
     if (value !== undefined) step[option] = value;
   }
   return step as unknown as BaseTask;

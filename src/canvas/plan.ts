@@ -5,7 +5,7 @@
  * For example, `chain(a, group({ b, c }))` has the plan `{ chain: [{ task: "a" }, { group: { b: {
  * task: "b" }, c: { task: "c" } } }] }`.
  *
- * Every worker has a built-in workflow, `CanvasPlayer`, whose handler calls `play`. That walks the
+ * Every worker has the built-in `PlanWorkflow`, whose handler calls `executePlan`. That walks the
  * plan, and calls `ctx.run` for a task, `ctx.all` for a group, and `ctx.map` for `each`.
  */
 import { CANVAS, kindOf, standInOf } from "../base/values/canvas-names.ts";
@@ -14,7 +14,13 @@ import type { DelayOptions } from "../task/define/enqueue-options.ts";
 import type { TaskHeaders } from "../task/define/headers.ts";
 import type { Registry } from "../task/define/registry.ts";
 import { BaseTask, type RegisteredTask } from "../task/define/task.ts";
-import { type SharedOptions, sharedIn, stepOf, type TaskPlan, taskPlan } from "./part.ts";
+import {
+  type InheritedOptions,
+  inheritedOptionsOf,
+  stepOf,
+  type TaskPlan,
+  taskPlan,
+} from "./part.ts";
 
 /** Combined tasks as data. The plan is stored with the input, so any worker can run it. */
 export type Plan =
@@ -23,7 +29,7 @@ export type Plan =
   | { readonly group: Readonly<Record<string, Plan>> }
   | EachPlan;
 
-/** A plan for each of many inputs. */
+/** A plan for each of many inputs. `chunk` and `open` are the options of `each()`. */
 interface EachPlan {
   readonly each: Plan;
   readonly chunk?: number;
@@ -53,12 +59,12 @@ export function canvasInput(
 type Steps = Pick<TaskContext, "run" | "map" | "all">;
 
 /**
- * The plan of a task: that of a canvas, or just the task. Options in `shared` hold for the parts
- * that have none of their own.
+ * The plan of a task: that of a canvas, or just the task. Options in `inherited` hold for the parts
+ * that have none of their own. A canvas's `wrap` builds its stored input, which has the plan.
  */
-export function planOf(task: RegisteredTask, shared: SharedOptions = {}): Plan {
-  if (!isCanvas(task)) return taskPlan(task, shared);
-  return (task.wrap(undefined, { ...shared, ...sharedIn(task) }) as CanvasInput).plan;
+export function planOf(task: RegisteredTask, inherited: InheritedOptions = {}): Plan {
+  if (!isCanvas(task)) return taskPlan(task, inherited);
+  return (task.wrap(undefined, { ...inherited, ...inheritedOptionsOf(task) }) as CanvasInput).plan;
 }
 
 /** Whether a task is a canvas, also one of another copy of the package. */
@@ -72,8 +78,8 @@ export function isCanvas(
 export function partsOf(plan: Plan): { readonly tasks: number; readonly lists: number } {
   if ("task" in plan) return { tasks: 1, lists: 0 };
   if ("each" in plan) return { tasks: 0, lists: 1 };
-  const parts = Object.values("chain" in plan ? plan.chain : plan.group).map(partsOf);
-  const sum = (of: "tasks" | "lists") => parts.reduce((total, part) => total + part[of], 0);
+  const counts = Object.values("chain" in plan ? plan.chain : plan.group).map(partsOf);
+  const sum = (of: "tasks" | "lists") => counts.reduce((total, count) => total + count[of], 0);
   return { tasks: sum("tasks"), lists: sum("lists") };
 }
 
@@ -81,27 +87,26 @@ export function partsOf(plan: Plan): { readonly tasks: number; readonly lists: n
  * Executes a plan, with each of its tasks as a step of the current workflow. `at` is the path to
  * this node of the plan, from which steps get names such as `2.b.resize`.
  */
-export function play(
+export function executePlan(
   plan: Plan,
   input: unknown,
   ctx: Steps,
   find: Find,
   at: readonly string[] = [],
 ): Promise<unknown> {
-  const part = (one: Plan, given: unknown, name: string) =>
-    play(one, given, ctx, find, [...at, name]);
+  const executeChild = (child: Plan, childInput: unknown, name: string) =>
+    executePlan(child, childInput, ctx, find, [...at, name]);
   if ("task" in plan) {
-    return ctx.run(partOf(plan, find), input, {
-      as: nameAt([...at, plan.task]),
-      ...policyOf(plan),
-    });
+    const task = taskToRun(plan, find);
+    return ctx.run(task, input, { as: nameAt([...at, plan.task]), ...policyOf(plan) });
   }
-  if ("chain" in plan) return inSequence(plan.chain, input, part);
+  if ("chain" in plan) return executeChain(plan.chain, input, executeChild);
   if ("group" in plan) {
-    const names = Object.entries(plan.group);
-    return ctx.all(Object.fromEntries(names.map(([name, one]) => [name, part(one, input, name)])));
+    const children = Object.entries(plan.group);
+    const results = children.map(([name, child]) => [name, executeChild(child, input, name)]);
+    return ctx.all(Object.fromEntries(results));
   }
-  return playEach(plan, input, ctx, find, at);
+  return executeEach(plan, input, ctx, find, at);
 }
 
 /** Joins a path into a step name. That must begin with a letter or digit, so `_` gets a prefix. */
@@ -112,14 +117,14 @@ function nameAt(at: readonly string[]): string {
 /**
  * The task to pass to `ctx.run` for a part. If the part's limit or tags depend on its input
  * (`keyed`), only its definition can compute them. A worker that lacks the definition therefore
- * wraps the part in a canvas of its own, under a name that only workers with the definition take.
+ * wraps the part `resize` in a canvas named `etask.canvas.resize`, which only workers with the
+ * definition take.
  */
-function partOf(plan: TaskPlan, find: Find): BaseTask {
-  const known = find(plan);
-  if (known || !plan.keyed) return stepOf(plan, known);
+function taskToRun(plan: TaskPlan, find: Find): BaseTask {
+  const definition = find(plan);
+  if (definition || !plan.keyed) return stepOf(plan, definition);
   const { queue, priority, tags, task } = plan;
-  const canvas = player(plan, find);
-  return Object.assign(canvas, { name: standInOf(task), queue, priority, tags });
+  return Object.assign(workflowOf(plan, find), { name: standInOf(task), queue, priority, tags });
 }
 
 /** The `retry` and `timeout` of a plan entry, as step options that override the definition. */
@@ -128,25 +133,25 @@ function policyOf({ retry, timeout }: TaskPlan): Pick<TaskPlan, "retry" | "timeo
 }
 
 /**
- * Runs the parts of a chain, from the index `done` on. Where possible, a part gets the promise of
+ * Runs the links of a chain, from the one at `index` on. Where possible, a link gets the promise of
  * the previous result as its input. The steps are then all requested at once, and each starts when
  * the previous one has ended, without running the workflow's handler in between.
  */
-function inSequence(
-  parts: readonly Plan[],
+function executeChain(
+  links: readonly Plan[],
   input: unknown,
-  play: (part: Plan, input: unknown, name: string) => Promise<unknown>,
-  done = 0,
+  executeLink: (link: Plan, input: unknown, name: string) => Promise<unknown>,
+  index = 0,
 ): Promise<unknown> {
-  const part = parts[done] as Plan;
-  const result = play(part, input, String(done + 1));
-  if (done + 1 === parts.length) return result;
-  const goOn = (given: unknown) => inSequence(parts, given, play, done + 1);
-  return canPassAsPromise(part) ? goOn(result) : result.then(goOn);
+  const link = links[index] as Plan;
+  const result = executeLink(link, input, String(index + 1));
+  if (index + 1 === links.length) return result;
+  const executeRest = (next: unknown) => executeChain(links, next, executeLink, index + 1);
+  return canPassAsPromise(link) ? executeRest(result) : result.then(executeRest);
 }
 
 /**
- * Whether the promise of this plan's result can be passed unresolved as the next part's input. That
+ * Whether the promise of this plan's result can be passed unresolved as the next link's input. That
  * works for the promise of a task, and for a group of such promises, but not for `each`.
  */
 function canPassAsPromise(plan: Plan): boolean {
@@ -160,7 +165,7 @@ function endsInTask(plan: Plan): boolean {
   return "task" in plan;
 }
 
-async function playEach(
+async function executeEach(
   { each, chunk, open }: EachPlan,
   input: unknown,
   ctx: Steps,
@@ -173,19 +178,19 @@ async function playEach(
     ...(chunk !== undefined && { chunk }),
     ...(open !== undefined && { open }),
   };
-  const inner = "task" in each ? partOf(each, find) : player(each, find);
+  const inner = "task" in each ? taskToRun(each, find) : workflowOf(each, find);
   return (await ctx.map(inner, (await input) as unknown[], options)).toArray();
 }
 
 /** A task that executes always the same plan. */
-function player(plan: Plan, find: Find): BaseTask {
-  const task = new CanvasPlayer(find);
+function workflowOf(plan: Plan, find: Find): BaseTask {
+  const task = new PlanWorkflow(find);
   task.wrap = (input, options) => canvasInput(plan, input, options);
   return task;
 }
 
 /** Runs every canvas. */
-class CanvasPlayer extends BaseTask {
+class PlanWorkflow extends BaseTask {
   readonly name: string = CANVAS;
   wrap?: (input: unknown, options?: DelayOptions) => unknown;
   readonly #find: Find;
@@ -195,10 +200,10 @@ class CanvasPlayer extends BaseTask {
     this.#find = find;
   }
 
-  run(given: unknown, ctx: TaskContext): Promise<unknown> {
-    const { plan, input } = given as CanvasInput;
-    const { headers, ...own } = plan;
-    return play(own, input, headers ? withHeaders(ctx, headers) : ctx, this.#find);
+  run(stored: unknown, ctx: TaskContext): Promise<unknown> {
+    const { plan, input } = stored as CanvasInput;
+    const { headers, ...tree } = plan;
+    return executePlan(tree, input, headers ? withHeaders(ctx, headers) : ctx, this.#find);
   }
 }
 
@@ -214,13 +219,14 @@ function withHeaders(ctx: Steps, headers: TaskHeaders): Steps {
 
 /** Extends a worker's registry with the built-in workflow that executes plans. */
 export function withCanvas(registry: Pick<Registry, "find">): Pick<Registry, "find"> {
-  const canvas = new CanvasPlayer((plan) => registry.find(plan.task));
+  const canvas = new PlanWorkflow((plan) => registry.find(plan.task));
   const find = (name: string) => {
-    // `kind` is the task that a worker must know for this name: none for a canvas, the wrapped task
-    // for a wrapper from `partOf`, and otherwise the name itself.
-    const kind = kindOf(name);
-    const known = kind === undefined ? canvas : registry.find(kind);
-    return known && kind !== name ? canvas : known;
+    const neededTask = kindOf(name);
+    if (neededTask === undefined) return canvas;
+    const definition = registry.find(neededTask);
+    // A wrapper such as `etask.canvas.resize` runs as a canvas, but only where `resize` is defined.
+    const isWrapper = neededTask !== name;
+    return isWrapper && definition ? canvas : definition;
   };
   return { find };
 }
