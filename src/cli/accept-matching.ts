@@ -45,16 +45,19 @@ export async function acceptMatching(run: CommandRun): Promise<void> {
     cli.exitCode = EXIT.failed;
     return output.note("No workflow was changed.");
   }
-  const ids = dryRun ? divergences.map(({ id }) => id) : await acceptEach(run, divergences);
+  // `ifDivergence` accepts only the divergences that were shown.
+  const acceptances = divergences.map(({ id, ...ifDivergence }) => {
+    return { id, acceptCode: true, ifDivergence };
+  });
+  const ids = dryRun ? divergences.map(({ id }) => id) : await retryEach(run, acceptances);
   const missed = divergences.length - ids.length;
   if (missed > 0) cli.exitCode = EXIT.failed;
   const skipped = pages.reduce((sum, page) => sum + page.skipped, missed);
   const cursor = pages.at(-1)?.cursor;
   const more = cursor !== undefined;
   if (output.json) {
-    const retried = ids.length;
     return output.record({
-      retried,
+      retried: ids.length,
       skipped,
       ids,
       more,
@@ -81,14 +84,4 @@ function groupLines(workflows: readonly DivergedWorkflow[]): string[] {
     `Plan for ${firstFew(ids, IDS_SHOWN_MAX)}:`,
     ...divergenceLines(divergence),
   ]);
-}
-
-/** Accepts only the divergences that were shown. Returns the ids that it has changed. */
-function acceptEach(run: CommandRun, workflows: readonly DivergedWorkflow[]): Promise<string[]> {
-  const inputs = workflows.map(({ id, ...ifDivergence }) => ({
-    id,
-    acceptCode: true,
-    ifDivergence,
-  }));
-  return retryEach(run, inputs);
 }

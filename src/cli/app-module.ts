@@ -34,13 +34,13 @@ export interface AppModule {
   readonly options: AppOptions;
   readonly app?: App | Promise<App> | undefined;
   /** True if no other export adds to the options of `app`, so that `app` can be used as it is. */
-  readonly isWhole?: boolean;
+  readonly isAppComplete?: boolean;
   /** Says that the module's store is probably not the intended one. */
   readonly warning?: string | undefined;
 }
 
 /** Applies the flags of a command, other than `--store`, to the options of an app. */
-export type AppFlags = (options: AppOptions) => AppOptions;
+export type ApplyFlags = (options: AppOptions) => AppOptions;
 
 /** The module exists but throws while it is loaded, so another argument would not help. */
 export class ModuleFailedError extends InvalidOptionsError {}
@@ -58,7 +58,7 @@ export interface StoreChoice {
  * The store URL from `--store`, or else `ETASK_STORE`, or else the default folder. An app's own
  * `store` option, which ranks just below `--store`, is not considered here.
  */
-export function usualStore({ store, app }: StoreChoice, env: NodeJS.Dict<string>): string {
+export function storeUrlOrDefault({ store, app }: StoreChoice, env: NodeJS.Dict<string>): string {
   return store ?? (env.ETASK_STORE || (app === undefined ? DEFAULT_STORE : defaultStoreFor(app)));
 }
 
@@ -72,14 +72,14 @@ export function usualStore({ store, app }: StoreChoice, env: NodeJS.Dict<string>
 export async function loadApp(
   file: string,
   { store, recordedIn }: StoreChoice,
-  flags: AppFlags,
+  flags: ApplyFlags,
   env: NodeJS.Dict<string>,
 ): Promise<AppModule> {
   const path = resolve(file);
   await requireFile(path, recordedIn);
-  const usual = () => usualStore({ app: file }, env);
+  const usual = () => storeUrlOrDefault({ app: file }, env);
   let warning: string | undefined;
-  const change: AppFlags = (own) => {
+  const change: ApplyFlags = (own) => {
     if (store === undefined) warning ??= unreadEnvWarning(own, env);
     const used = store ?? inPackage(own.store, recordedIn) ?? usual();
     // The command logs events itself, so the default logger would repeat them.
@@ -111,11 +111,11 @@ export async function loadApp(
     tasks: [...new Set([...(own.tasks ?? []), ...tasks])],
     schedules: [...new Set([...(own.schedules ?? []), ...schedules])],
   };
-  const isWhole =
+  const isAppComplete =
     tasks.every((task) => own.tasks?.includes(task)) &&
     schedules.every((schedule) => own.schedules?.includes(schedule)) &&
     Object.keys(middlewareOptionsIn(exported)).every((option) => option in own);
-  return { options, app, isWhole, warning };
+  return { options, app, isAppComplete, warning };
 }
 
 /**

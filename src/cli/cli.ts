@@ -2,13 +2,16 @@
  * What all commands of the `etask` program share: their environment (`Cli`), and the ways to open a
  * store or an app.
  *
- * `withStore` opens only the store. `withApp` opens an app for a short command, and `openApp` opens
- * one for a long-running process such as a worker. The app comes from the "app module", the user's
- * file that `--app` names. Without that flag, `package.json` may name the module; it is then the
- * "recorded" app, and `recordedIn` is the path of that `package.json`.
+ *     withStore    only the store, for a short command
+ *     withApp      an app, for a short command
+ *     openApp      an app, for a long-running process such as a worker
+ *
+ * The app comes from the "app module", the user's file that `--app` names. Without that flag,
+ * `package.json` may name the module; it is then the "recorded" app, and `recordedIn` is the path
+ * of that `package.json`.
  *
  * The store is the first of `--store`, the app's `store` option, `ETASK_STORE` and the project's
- * `.etask` folder. Several warnings here tell the user when that is probably not the intended one.
+ * `.etask` folder. Without `--store`, warnings say when that is probably not the intended one.
  */
 import { readdirSync } from "node:fs";
 import { type App, type AppOptions, createApp } from "../app/app.ts";
@@ -30,11 +33,11 @@ import {
 } from "../store/store-url.ts";
 import { type MissingOptions, missingText } from "../task/enqueue/missing-options.ts";
 import {
-  type AppFlags,
+  type ApplyFlags,
   type AppModule,
   loadApp,
   type StoreChoice,
-  usualStore,
+  storeUrlOrDefault,
 } from "./app-module.ts";
 import type { Output } from "./output.ts";
 import type { RecordedApp } from "./recorded-app.ts";
@@ -73,11 +76,11 @@ export interface GlobalOptions extends StoreChoice {
  * Replaces `app` in a command's options with that app's store and codec. A read-only command uses
  * this, because opening the real app would store its schedules and limits.
  */
-export async function storeAlone<T extends StoreChoice>(cli: Cli, given: T): Promise<T> {
-  const { app: file, ...others } = given;
-  if (file === undefined) return given;
-  const bare: AppFlags = (options) => ({ ...options, tasks: [], [FOR_COMMAND]: true });
-  const { store, codec } = (await loadForCommand(cli, file, given, bare)).options;
+export async function storeChoiceOf<T extends StoreChoice>(cli: Cli, choice: T): Promise<T> {
+  const { app: file, ...others } = choice;
+  if (file === undefined) return choice;
+  const noTasks: ApplyFlags = (options) => ({ ...options, tasks: [], [FOR_COMMAND]: true });
+  const { store, codec } = (await loadForCommand(cli, file, choice, noTasks)).options;
   const rest = { ...others, ...(codec && { codec }) };
   if (typeof store !== "object") return { ...rest, store } as T;
   const storeConfig = isStoreConfig(store) ? store : store.config;
@@ -98,20 +101,20 @@ async function loadForCommand(
   cli: Cli,
   file: string,
   choice: StoreChoice,
-  flags: AppFlags,
+  flags: ApplyFlags,
 ): Promise<AppModule> {
   using _noting = noteTsconfigConflict(cli);
   const note = (text: string) => cli.output.note(text);
-  if (choice.recordedIn === undefined) return await loadAndWarn(cli, file, choice, flags, note);
+  if (choice.recordedIn === undefined) return await loadModule(cli, file, choice, flags, note);
   const definitions: AppOptions[] = [];
-  const collecting: AppFlags = (own) => {
-    definitions.push(own);
-    return flags(own);
+  const collecting: ApplyFlags = (definition) => {
+    definitions.push(definition);
+    return flags(definition);
   };
   const { stdout, stderr } = process;
   const { write } = stdout;
   stdout.write = stderr.write.bind(stderr);
-  const module = await loadAndWarn(cli, file, choice, collecting, note).finally(() => {
+  const module = await loadModule(cli, file, choice, collecting, note).finally(() => {
     stdout.write = write;
   });
   cli.recordedApp = { file, definitions: [...definitions, module.options] };
@@ -127,11 +130,11 @@ async function loadForCommand(
   return module;
 }
 
-async function loadAndWarn(
+async function loadModule(
   { env }: Cli,
   file: string,
   choice: StoreChoice,
-  flags: AppFlags,
+  flags: ApplyFlags,
   warn: (text: string) => void,
 ): Promise<AppModule> {
   const module = await loadApp(file, choice, flags, env);
@@ -146,7 +149,7 @@ async function loadAndWarn(
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) for `memory:`, which would end with the command.
  */
 export function storeUrlOf({ env }: Cli, choice: StoreChoice): string {
-  const url = usualStore(choice, env);
+  const url = storeUrlOrDefault(choice, env);
   if (parseStoreUrl(url).driver !== "memory") return url;
   throw new InvalidOptionsError(
     "A memory: store exists only in one process and would be lost when this command exits. " +
@@ -155,7 +158,7 @@ export function storeUrlOf({ env }: Cli, choice: StoreChoice): string {
 }
 
 /** A warning if the project of `--app` uses another store than the one at `url`. */
-function storeWarningOf(url: string, { store, app }: StoreChoice): string | undefined {
+function otherProjectWarning(url: string, { store, app }: StoreChoice): string | undefined {
   // A path in `--store` is relative to the working directory, like any other argument.
   return store === undefined && app !== undefined ? otherStoreWarning(url, app) : undefined;
 }
@@ -186,7 +189,7 @@ export function isMissing(url: string): boolean {
  * Whether the store does not exist and the command should not create it. If so, prints a note, and
  * the caller uses an empty store in memory instead.
  */
-function staysMissing({ output }: Cli, { addsNothing }: StoreUse, url: string): boolean {
+function noteIfStaysMissing({ output }: Cli, { addsNothing }: StoreUse, url: string): boolean {
   if (!addsNothing || !isMissing(url)) return false;
   output.note(`The store ${url} does not exist yet. ${MISSING_STORE_ADVICE}`);
   return true;
@@ -195,15 +198,15 @@ function staysMissing({ output }: Cli, { addsNothing }: StoreUse, url: string): 
 /** Opens the store, calls `use`, and closes the store. */
 export async function withStore<T>(
   cli: Cli,
-  options: StoreUse,
+  choice: StoreUse,
   use: (store: Store) => Promise<T>,
 ): Promise<T> {
-  const url = storeUrlOf(cli, options);
-  const isImplicitStore = options.store === undefined;
+  const url = storeUrlOf(cli, choice);
   const warning =
-    storeWarningOf(url, options) ?? (isImplicitStore ? otherAppWarning(url, cli.env) : undefined);
+    otherProjectWarning(url, choice) ??
+    (choice.store === undefined ? otherAppWarning(url, cli.env) : undefined);
   if (warning !== undefined) cli.output.note(warning);
-  const target = staysMissing(cli, options, url) ? "memory:" : (options.storeConfig ?? url);
+  const target = noteIfStaysMissing(cli, choice, url) ? "memory:" : (choice.storeConfig ?? url);
   // No separate thread for writes: it takes time to start, and a command waits for them anyway.
   const store = await openStore(target, { inline: true });
   try {
@@ -213,61 +216,58 @@ export async function withStore<T>(
   }
 }
 
-/**
- * Opens the app of `--app` with the command's flags, or one without tasks. Its store is the first
- * of `--store`, the app's `store` option, `ETASK_STORE` and the project's `.etask`.
- */
+/** Opens the app of `--app` with the command's flags, or one without tasks. */
 export async function openApp(
   cli: Cli,
   choice: StoreUse,
-  flags: AppFlags,
+  flags: ApplyFlags,
   warn: (text: string) => void,
 ): Promise<App> {
   const module =
     choice.app === undefined
       ? { options: flags({ logger: false }) }
-      : await loadAndWarn(cli, choice.app, choice, flags, warn);
-  return openLoaded(cli, choice, module, warn);
+      : await loadModule(cli, choice.app, choice, flags, warn);
+  return appOfModule(cli, choice, module, warn);
 }
 
 /** Returns the module's exported app if it can be used as it is, and otherwise creates one. */
-async function openLoaded(
+async function appOfModule(
   cli: Cli,
   choice: StoreUse,
-  { options, app, isWhole }: AppModule,
+  { options, app, isAppComplete }: AppModule,
   warn: (text: string) => void,
 ): Promise<App> {
-  const { store = usualStore(choice, cli.env) } = options;
-  const exported = isWhole ? app : undefined;
+  const { store = storeUrlOrDefault(choice, cli.env) } = options;
+  const exported = isAppComplete ? app : undefined;
   if (typeof store === "object") return exported ?? createApp(options);
   const url = storeUrlOf(cli, { store });
-  const warning = storeWarningOf(url, choice);
+  const warning = otherProjectWarning(url, choice);
   if (warning !== undefined) warn(warning);
-  const isImplicitStore = choice.store === undefined && url === usualStore(choice, cli.env);
-  const fallback = isImplicitStore ? fallbackWarning(url, cli.env) : undefined;
+  const isDefault = choice.store === undefined && url === storeUrlOrDefault(choice, cli.env);
+  const fallback = isDefault ? fallbackWarning(url, cli.env) : undefined;
   if (fallback !== undefined) warn(fallback);
-  if (staysMissing(cli, choice, url)) return createApp({ ...options, store: "memory:" });
+  if (noteIfStaysMissing(cli, choice, url)) return createApp({ ...options, store: "memory:" });
   return exported ?? createApp({ ...options, store: url });
 }
 
 /** Opens the app of `--app`, or else one without tasks, calls `use`, and closes it. */
 export async function withApp<T>(
   cli: Cli,
-  options: StoreUse,
+  choice: StoreUse,
   use: (app: App) => Promise<T>,
 ): Promise<T> {
   const note = (text: string) => cli.output.note(text);
   // With `FOR_COMMAND`, an app does not store its limits and schedules. The local code may not be
   // the deployed code, so they are stored only if the user has passed `--app` explicitly.
-  const flags: AppFlags = (own) => ({ ...own, [FOR_COMMAND]: options.recordedIn !== undefined });
-  const module =
-    options.app === undefined ? undefined : await loadForCommand(cli, options.app, options, flags);
+  const { app: file, recordedIn } = choice;
+  const flags: ApplyFlags = (options) => ({ ...options, [FOR_COMMAND]: recordedIn !== undefined });
+  const module = file === undefined ? undefined : await loadForCommand(cli, file, choice, flags);
   const stopLogging = logEvents({
-    warn: (message, facts) => {
+    warn: (message, fields) => {
       // All other events show in the command's result or error.
-      if (NOTED_EVENTS.includes(String(facts.event))) cli.output.note(message, facts);
-      if (facts.event === "etask:task:options-missing") {
-        const { name, missing } = facts as { name: string; missing: MissingOptions };
+      if (NOTED_EVENTS.includes(String(fields.event))) cli.output.note(message, fields);
+      if (fields.event === "etask:task:options-missing") {
+        const { name, missing } = fields as { name: string; missing: MissingOptions };
         cli.output.note(missingFlagsText(name, missing), { name, missing });
       }
     },
@@ -276,11 +276,11 @@ export async function withApp<T>(
     await using app = await opening;
     return await use(app);
   };
-  if (module?.app) return run(openLoaded(cli, options, module, note)).finally(stopLogging);
-  // Schedules that belong to no app are stored only by workers and Beats.
-  const own = { codec: options.codec, ...module?.options, schedules: [] };
-  const onStore = (store: Store) => run(createApp({ ...own, store, logger: false }));
-  return withStore(cli, options, onStore).finally(stopLogging);
+  if (module?.app) return run(appOfModule(cli, choice, module, note)).finally(stopLogging);
+  // The module exports no app. Schedules that it exports are stored only by workers and Beats.
+  const options = { codec: choice.codec, ...module?.options, schedules: [] };
+  const onStore = (store: Store) => run(createApp({ ...options, store, logger: false }));
+  return withStore(cli, choice, onStore).finally(stopLogging);
 }
 
 /** Says which flags a command without `--app` needs to match the task's definition. */

@@ -20,6 +20,7 @@ export type FlagReader = (given: GivenFlags, cli: Cli) => Promise<OperationInput
 /** Overrides the flag name of a field; `false` means that the field has no flag. */
 export type FlagNames = Readonly<Record<string, string | false>>;
 
+type ValueReader = (flags: GivenFlags, cli: Cli) => unknown;
 type Reader = (text: string, flag: string, cli: Cli) => unknown;
 
 /** A field that only the command has, or that it reads in its own way. */
@@ -53,38 +54,36 @@ export function addFlags(
   names: FlagNames = {},
   prefix = "--",
 ): FlagReader {
-  const readers = Object.entries(fields).flatMap(([name, field]) => {
-    const flag = names[name] ?? prefix + name.replace(/[A-Z]/g, (each) => `-${each.toLowerCase()}`);
-    if (flag === false) return [];
+  const addFlag = (flag: string, name: string, field: FlagField): ValueReader => {
     if (field.fields) {
-      const inner = addFlags(command, field.fields, {}, `${flag}-`);
-      const read = async (given: GivenFlags, cli: Cli): Promise<unknown> => {
-        const found = await inner(given, cli);
-        return Object.keys(found).length > 0 ? found : undefined;
+      const readNested = addFlags(command, field.fields, {}, `${flag}-`);
+      return async (flags, cli) => {
+        const nested = await readNested(flags, cli);
+        return Object.keys(nested).length > 0 ? nested : undefined;
       };
-      return [{ name, read }];
     }
     if (field.negation) {
       const negated = new Option(flag.replace("--", "--no-"), field.negation);
       command.addOption(negated);
-      const read = (given: GivenFlags, _cli: Cli): unknown =>
-        given[negated.attributeName()] === false ? false : undefined;
-      return [{ name, read }];
+      return (flags) => (flags[negated.attributeName()] === false ? false : undefined);
     }
     const option = optionOf(flag, field);
     // `--at` and `--in` both set the start time, so they exclude each other.
     command.addOption(name === "at" && "in" in fields ? option.conflicts("in") : option);
     const convert = field.read ?? TYPES[field.type][1];
-    const read = ({ [option.attributeName()]: value }: GivenFlags, cli: Cli) => {
+    return ({ [option.attributeName()]: value }, cli) => {
       if (field.none && value === "none") return null;
       return convert && typeof value === "string" ? convert(value, flag, cli) : value;
     };
-    return [{ name, read }];
+  };
+  const readers = Object.entries(fields).flatMap(([name, field]) => {
+    const flag = names[name] ?? prefix + name.replace(/[A-Z]/g, (each) => `-${each.toLowerCase()}`);
+    return flag === false ? [] : { name, read: addFlag(flag, name, field) };
   });
-  return async (given, cli) => {
+  return async (flags, cli) => {
     const input: Record<string, unknown> = {};
     for (const { name, read } of readers) {
-      const value = await read(given, cli);
+      const value = await read(flags, cli);
       if (value !== undefined) input[name] = value;
     }
     return input;

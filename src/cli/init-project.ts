@@ -4,10 +4,6 @@
  * A folder without code becomes a TypeScript package of ES modules. Any other keeps its language,
  * its module system and its `src/`. No file is overwritten: `package.json` and `.gitignore` get
  * missing entries, all other existing files stay as they are.
- *
- * `initProject` inspects the folder, chooses file names and extensions, computes the new text of
- * each file, and writes the files that differ. It installs nothing, and returns the commands that
- * the user should run next.
  */
 import { existsSync } from "node:fs";
 import { mkdir, readdir, readFile, writeFile } from "node:fs/promises";
@@ -46,57 +42,49 @@ type FileUpdate = (before: string | undefined) => string;
 const NO_CODE =
   /^(\..*|node_modules|package(-lock)?\.json|(pnpm-|yarn\.|bun\.)lock.*|(readme|license)(\..*)?)$/i;
 const TYPESCRIPT = /^tsconfig.*\.json$|\.[cm]?tsx?$/;
-/** Scripts that an earlier `etask init` wrote, perhaps for the other language. */
-const OWN_SCRIPT =
+/**
+ * Scripts that an earlier `etask init` wrote, perhaps for the other language, such as
+ * `etask worker --app src/tasks.ts` or `tsx --import etask/env producer.mts`.
+ */
+const GENERATED_SCRIPT =
   /^etask worker$|^(etask worker --app|node|tsx) (--import etask\/env )?(src\/)?(etask-)?(tasks|producer)\.m?[jt]s$/;
 
 /**
- * Writes a task, a program that enqueues it, and what they need.
+ * Writes a task, a program that enqueues it, and what they need. It installs nothing.
  *
- * @param given the language; by default it follows from the existing files
+ * @param language by default it follows from the existing files
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) when the folder cannot be created, or has a file
  *   that cannot be read.
  */
-export async function initProject(where: string, given?: "ts" | "js"): Promise<InitReport> {
+export async function initProject(where: string, language?: "ts" | "js"): Promise<InitReport> {
   const folder = resolve(where);
-  const names = await namesIn(folder);
-  const packageText = (await textOf(folder, "package.json")) ?? "{}\n";
-  const manifest = parseJson("package.json", packageText) as Manifest;
-  const fresh = names.every((name) => NO_CODE.test(name));
-  const typescript = given ? given === "ts" : fresh || usesTypeScript(names, manifest);
-  // The app module that `package.json` already names, if any.
-  const recorded = recordedModuleOf(manifest, "package.json");
-  const module = fresh || manifest.type === "module";
-  const code = names.includes("src") ? "src/" : "";
-  // A bundler cannot resolve an import without an extension to an `.mts` file, so a bundled project
-  // gets `.ts` files, unless an earlier run has already chosen `.mts`.
-  const hasMts = recorded?.endsWith(".mts") || existsSync(join(folder, `${code}tasks.mts`));
-  const isBundled = typescript && !hasMts && (await usesBundler(folder));
-  const style = styleOf(typescript, module, isBundled, names.includes("tsconfig.json"));
-  const [tasks, producer] = freePaths(folder, code, style.extension);
+  const project = await inspectProject(folder, language);
+  const { packageText, manifest, isNew, recordedApp, sourceDir, style } = project;
+  const { typescript } = style;
+  const [tasksPath, producerPath] = freePaths(folder, sourceDir, style.extension);
 
   // The task file becomes the project's app module unless `package.json` names another. The
   // extension is ignored, because an earlier `etask init` may have used the other language.
-  const isTheApp = stemOf(recorded ?? tasks) === stemOf(tasks);
-  const worker = isTheApp ? "etask worker" : `etask worker --app ${tasks}`;
-  const runProducer = `${typescript ? "tsx" : "node"} --import etask/env ${producer}`;
+  const isTheApp = stemOf(recordedApp ?? tasksPath) === stemOf(tasksPath);
+  const runWorker = isTheApp ? "etask worker" : `etask worker --app ${tasksPath}`;
+  const runProducer = `${typescript ? "tsx" : "node"} --import etask/env ${producerPath}`;
   const scripts: readonly Member[] = [
-    ["scripts", scriptName(manifest, "worker", worker), worker],
-    ["scripts", scriptName(manifest, "producer", producer), runProducer],
+    ["scripts", scriptName(manifest, "worker", runWorker), runWorker],
+    ["scripts", scriptName(manifest, "producer", producerPath), runProducer],
   ];
   const missing = await missingPackages(folder, manifest, typescript);
   const members = [...scripts, ...missing];
   const wanted = members.filter(([group, name]) => mayOverwrite(group, manifest[group]?.[name]));
   const files: Readonly<Record<string, FileUpdate>> = {
-    [tasks]: (before) => before ?? taskFile(style),
-    [producer]: (before) => before ?? producerFile(style, tasks.slice(code.length)),
+    [tasksPath]: (before) => before ?? taskFile(style),
+    [producerPath]: (before) => before ?? producerFile(style, tasksPath.slice(sourceDir.length)),
     ...(typescript && { "tsconfig.json": (before) => before ?? TSCONFIG }),
     "package.json": () => {
-      let text = fresh ? withMember(packageText, ["type"], "module") : packageText;
+      let text = isNew ? withMember(packageText, ["type"], "module") : packageText;
       for (const [group, name, value] of wanted) text = withMember(text, [group, name], value);
-      if (isTheApp) text = withMember(text, ["etask", "app"], tasks);
+      if (isTheApp) text = withMember(text, ["etask", "app"], tasksPath);
       // Add env files only to a new setup. In an existing one they could select another store.
-      return recorded ? text : withMember(text, ["etask", "envFiles"], USUAL_ENV_FILES);
+      return recordedApp ? text : withMember(text, ["etask", "envFiles"], USUAL_ENV_FILES);
     },
     ".gitignore": withStoreIgnored,
   };
@@ -109,6 +97,30 @@ export async function initProject(where: string, given?: "ts" | "js"): Promise<I
       ...scripts.map(([, name]) => `${manager} run ${name}`),
     ],
   };
+}
+
+/** Reads what the folder has, and chooses the extension and syntax of the new files. */
+async function inspectProject(folder: string, language: "ts" | "js" | undefined) {
+  const names = await namesIn(folder);
+  const packageText = (await textOf(folder, "package.json")) ?? "{}\n";
+  const manifest = parseJson("package.json", packageText) as Manifest;
+  const isNew = names.every((name) => NO_CODE.test(name));
+  const typescript = language ? language === "ts" : isNew || usesTypeScript(names, manifest);
+  const recordedApp = recordedModuleOf(manifest, "package.json");
+  const isEsm = isNew || manifest.type === "module";
+  const sourceDir = names.includes("src") ? "src/" : "";
+
+  // In a CommonJS project, `.mts` or `.mjs` marks the files as ES modules. But a bundler cannot
+  // resolve an import without an extension to an `.mts` file, so a bundled project gets `.ts`
+  // files, unless an earlier run has already chosen `.mts`.
+  const hasMts = recordedApp?.endsWith(".mts") || existsSync(join(folder, `${sourceDir}tasks.mts`));
+  const isBundled = typescript && !hasMts && (await usesBundler(folder));
+  const [ts, js] = isEsm || isBundled ? (["ts", "js"] as const) : (["mts", "mjs"] as const);
+  const extension = typescript ? ts : js;
+  // Every tsconfig.json accepts imports ending in `.js`. The one we write also accepts `.ts`.
+  const imported = names.includes("tsconfig.json") ? js : extension;
+  const style: ProjectStyle = { typescript, extension, imported, awaits: isEsm || !typescript };
+  return { packageText, manifest, isNew, recordedApp, sourceDir, style };
 }
 
 /**
@@ -147,28 +159,7 @@ function usesTypeScript(
 
 /** Whether a member of package.json is missing, or was written by `etask init`. */
 function mayOverwrite(group: Member[0], value: string | undefined): boolean {
-  return value === undefined || (group === "scripts" && OWN_SCRIPT.test(value));
-}
-
-/**
- * Chooses the extension and syntax of the new files. In a CommonJS project without a bundler,
- * `.mts` or `.mjs` marks them as ES modules. `configured` says that a tsconfig.json exists.
- */
-function styleOf(
-  typescript: boolean,
-  module: boolean,
-  isBundled: boolean,
-  configured: boolean,
-): ProjectStyle {
-  const before = module || isBundled ? "" : "m";
-  const extension = `${before}${typescript ? "ts" : "js"}`;
-  return {
-    typescript,
-    extension,
-    // Every tsconfig.json accepts imports ending in `.js`. The one we write also accepts `.ts`.
-    imported: configured ? `${before}js` : extension,
-    awaits: module || !typescript,
-  };
+  return value === undefined || (group === "scripts" && GENERATED_SCRIPT.test(value));
 }
 
 /**
@@ -176,8 +167,8 @@ function styleOf(
  * user's own file, so both get the prefix `etask-`. If both exist, they are assumed to be from an
  * earlier run.
  */
-function freePaths(folder: string, code: string, extension: string): readonly [string, string] {
-  const pathOf = (name: string) => `${code}${name}.${extension}`;
+function freePaths(folder: string, sourceDir: string, extension: string): [string, string] {
+  const pathOf = (name: string) => `${sourceDir}${name}.${extension}`;
   const [tasks, producer] = [pathOf("tasks"), pathOf("producer")];
   const [hasTasks, hasProducer] = [tasks, producer].map((path) => existsSync(join(folder, path)));
   if (hasTasks === hasProducer) return [tasks, producer];
@@ -216,17 +207,17 @@ async function write(
   folder: string,
   files: Readonly<Record<string, FileUpdate>>,
 ): Promise<InitReport["files"]> {
-  const made = await Promise.all(
-    Object.entries(files).map(async ([path, wanted]) => {
+  const updates = await Promise.all(
+    Object.entries(files).map(async ([path, update]) => {
       const before = await textOf(folder, path);
-      return { path, before, after: wanted(before) };
+      return { path, before, after: update(before) };
     }),
   );
-  for (const { path, before, after } of made) {
+  for (const { path, before, after } of updates) {
     if (after !== before) await writeFile(join(folder, path), after);
   }
   return Object.fromEntries(
-    made.map(({ path, before, after }) => {
+    updates.map(({ path, before, after }) => {
       const changed = before === undefined ? "created" : "changed";
       return [path, after === before ? "kept" : changed];
     }),

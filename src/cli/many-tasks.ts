@@ -6,7 +6,13 @@
  * command has the flags of both, and refuses combinations that mix the two ways.
  */
 import type { Command } from "commander";
-import { BULK, eachWith, type InputFields, onlyFields, SEEN } from "../app/operations/fields.ts";
+import {
+  BULK,
+  eachWith,
+  IF_REVISION,
+  type InputFields,
+  onlyFields,
+} from "../app/operations/fields.ts";
 import { fieldsOf, type OperationInput } from "../app/operations/operation.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import type { ManyProgress } from "../index.ts";
@@ -44,42 +50,40 @@ export function changeCommand(
   presentation: ChangePresentation,
 ): (group: Command, cli: Cli) => void {
   return (group, cli) => {
+    const { ifRevision: _ifRevision, dryRun, ...changeFields } = operationOf(name).options ?? {};
     // An operation with its own `dryRun` option can show a plan for a single task.
-    const { ifRevision: _seen, dryRun: hasPlan, ...own } = operationOf(name).options ?? {};
+    const hasPlan = dryRun !== undefined;
     const manyFields = fieldsOf(operationOf(`${name}Many`));
     const command = commandFor(group, name, presentation);
     command.argument("[ids...]", "task ids; omit to select by filters");
     const filterFields = singleValued(manyFields.filter?.fields ?? {});
     const readFilter = addFlags(command, filterFields, presentation.filterFlags);
     command.option("--all", "select all tasks that the command applies to");
-    const bulkFields = onlyFields(manyFields, [
-      ...Object.keys(BULK),
-      "skipWarnings",
-      "skipCautions",
-    ]);
-    const readBulk = addFlags(command, bulkFields);
-    const readOwn = addFlags(command, own, presentation.flags);
-    // `SEEN` adds `--if-revision`: change the task only if it is still as the user saw it.
-    const readSeen = addFlags(command, SEEN);
+    const bulkNames = [...Object.keys(BULK), "skipWarnings", "skipCautions"];
+    const readBulk = addFlags(command, onlyFields(manyFields, bulkNames));
+    const readChange = addFlags(command, changeFields, presentation.flags);
+    const readIfRevision = addFlags(command, IF_REVISION);
     presentation.moreFlags?.(command);
     command.action(async (ids: readonly string[]) => {
-      const given = command.optsWithGlobals();
-      const [options, seen] = [await readOwn(given, cli), await readSeen(given, cli)];
-      const bulk = await readBulk(given, cli);
-      // With a plan, `--dry-run` is allowed together with ids, so it is hidden from that check.
-      const flags = { ...given, ...bulk, ...(hasPlan && { dryRun: false }) };
-      const filter = filterUnlessIds(ids, await readFilter(given, cli), flags);
-      presentation.check?.(options);
-      const input = { filter, ...bulk, ...(manyFields.change ? { change: options } : options) };
-      await runWithApp({ cli, given, input }, name, (run) => {
-        if (filter)
-          return presentation.many?.(run) ?? changeMatching(run, `${name}Many`, presentation.done);
-        return actOnEach(cli, ids, async (id) => {
-          const one = { id, ...options, ...seen };
-          if (hasPlan) await performPlanned(run, name, { ...one, ...bulk }, presentation.render);
-          else print(run, await perform(run, name, one), presentation.render);
+      const flags = command.optsWithGlobals();
+      const change = await readChange(flags, cli);
+      const ifRevision = await readIfRevision(flags, cli);
+      const bulk = await readBulk(flags, cli);
+      const filterFlags = await readFilter(flags, cli);
+      const filter = filterUnlessIds(ids, filterFlags, { ...flags, ...bulk }, hasPlan);
+      presentation.check?.(change);
+      const { render, done, many } = presentation;
+      const changeByFilter = (run: CommandRun) =>
+        many?.(run) ?? changeMatching(run, `${name}Many`, done);
+      const changeByIds = (run: CommandRun) =>
+        actOnEach(cli, ids, async (id) => {
+          const input = { id, ...change, ...ifRevision };
+          if (hasPlan) await performPlanned(run, name, { ...input, ...bulk }, render);
+          else print(run, await perform(run, name, input), render);
         });
-      });
+      // Some bulk operations take the change as one field, the others as separate options.
+      const input = { filter, ...bulk, ...(manyFields.change ? { change } : change) };
+      await runWithApp({ cli, given: flags, input }, name, filter ? changeByFilter : changeByIds);
     });
   };
 }
@@ -99,13 +103,14 @@ function filterUnlessIds(
   ids: readonly string[],
   filter: OperationInput,
   { all, dryRun, limit, cursor, ifRevision, skipWarnings, skipCautions }: OperationInput,
+  allowsDryRunWithIds: boolean,
 ): OperationInput | undefined {
   if (filter.prefix === "") {
     throw new InvalidOptionsError("--prefix is empty; for all tasks, use --all.");
   }
   const filtered = Object.keys(filter).length > 0;
   if (ids.length > 0) {
-    if (filtered || all || dryRun || limit !== undefined || cursor) {
+    if (filtered || all || (dryRun && !allowsDryRunWithIds) || limit !== undefined || cursor) {
       throw new InvalidOptionsError(
         "Task ids cannot be combined with filters, --all, --limit, --cursor or --dry-run.",
       );

@@ -21,7 +21,7 @@ import {
 import { OPERATIONS } from "../app/operations/table.ts";
 import { shellOption } from "../base/text/shell-word.ts";
 import type { Page } from "../index.ts";
-import { type Cli, storeAlone, withApp } from "./cli.ts";
+import { type Cli, storeChoiceOf, withApp } from "./cli.ts";
 import { addFlags, type FlagNames, type FlagReader, type GivenFlags } from "./flags.ts";
 import { unstoredAdvice } from "./recorded-app.ts";
 
@@ -113,7 +113,7 @@ export async function runWithApp(
   use: (run: CommandRun) => Promise<void>,
 ): Promise<void> {
   const reads = onlyReads(operationOf(name));
-  const chosen = reads ? await storeAlone(cli, given) : given;
+  const chosen = reads ? await storeChoiceOf(cli, given) : given;
   // An explicit `--app` stores the module's limits and schedules first, so that the operation can
   // change them. Otherwise, only an operation with `createsStore` creates a missing store.
   const declares = chosen.app !== undefined && chosen.recordedIn === undefined;

@@ -1,10 +1,10 @@
 /**
  * Runs `etask tasks retry` or `resolve` for one task, with a preview.
  *
- * The operation first runs as a dry run, which returns a *plan*: the steps that run again, those
+ * The operation first runs as a dry run, which returns a plan: the steps that run again, those
  * that are kept, warnings, and cautions about work that may be done already. The plan is printed,
  * and if it has risks, a user at a terminal must confirm it or pass `--yes`. Then, without
- * `--dry-run`, the operation runs for real. A *divergence* in a plan means that the workflow's code
+ * `--dry-run`, the operation runs for real. A divergence in a plan means that the workflow's code
  * requests another step than the recorded one.
  */
 import { createInterface } from "node:readline";
@@ -20,10 +20,8 @@ import { type CommandRun, type Presentation, perform, print } from "./operation-
 const typedLines = new WeakMap<Cli, AsyncIterator<string>>();
 
 /** Adds `--yes` to a command. */
-export const addYesFlag: NonNullable<Presentation["moreFlags"]> = (command) => {
-  command.option("--yes", "proceed in a terminal although the plan has warnings or cautions");
-  return undefined;
-};
+export const addYesFlag: NonNullable<Presentation["moreFlags"]> = (command) =>
+  void command.option("--yes", "proceed in a terminal although the plan has warnings or cautions");
 
 /** Whether a person is at the terminal, and has not agreed in advance. */
 export function asksFirst({ cli: { stdin, output }, given }: CommandRun): boolean {
@@ -59,8 +57,8 @@ export async function performPlanned(
   }
   // A diverged workflow gets a new revision with each replay, even while the user reads the plan.
   // So its change is conditional on the divergence instead of the revision.
-  const seen = divergence ? { ifDivergence: divergence } : { ifRevision };
-  print(run, await perform(run, name, { ...seen, ...input }), render);
+  const condition = divergence ? { ifDivergence: divergence } : { ifRevision };
+  print(run, await perform(run, name, { ...condition, ...input }), render);
 }
 
 /** The lines of a plan that describe a divergence. */

@@ -1,7 +1,7 @@
 /**
  * Implements `etask tasks retry` with a filter, by calling `tasks.retryMany` page by page.
  *
- * The retry of each task has a *plan*, which may contain *warnings*, and *cautions* that the task's
+ * The retry of each task has a plan, which may contain warnings, and cautions that the task's
  * work may be done already. A script retries all matches, unless its flags say to skip such tasks.
  * At a terminal, without `--yes` or `--dry-run`, both kinds are skipped at first. Unless
  * `--skip-cautions` is given, the user is then asked once whether to retry the tasks that have only
@@ -47,15 +47,15 @@ export async function* retryPages(
   const times = ["since", "until"].filter((name) => name in given);
   const fixed = times.map((name) => [name, new Date(momentMs(name, given[name], clock.now()))]);
   const filter = { ...given, ...Object.fromEntries(fixed) };
-  let left = Number(input.limit ?? Number.POSITIVE_INFINITY);
+  let remaining = Number(input.limit ?? Number.POSITIVE_INFINITY);
   let { cursor } = input;
   do {
-    const page = { ...input, ...options, filter, cursor, limit: Math.min(PAGE_SIZE, left) };
+    const page = { ...input, ...options, filter, cursor, limit: Math.min(PAGE_SIZE, remaining) };
     const report = await perform<RetryManyReport>(run, "tasks.retryMany", page);
-    left -= report.ids.length;
+    remaining -= report.ids.length;
     cursor = report.cursor;
     yield report;
-  } while (cursor !== undefined && left > 0);
+  } while (cursor !== undefined && remaining > 0);
 }
 
 /**
@@ -125,8 +125,8 @@ async function printCautions(run: CommandRun, ids: readonly string[]): Promise<v
 
 /** Retries the tasks that were skipped only for their cautions, if the user agrees. */
 async function askAboutCautions(run: CommandRun, retried: Retried): Promise<Retried> {
-  const left = Number(run.input.limit ?? Number.POSITIVE_INFINITY) - retried.ids.length;
-  const asked = retried.warned.filter(({ warnings }) => warnings.length === 0).slice(0, left);
+  const remaining = Number(run.input.limit ?? Number.POSITIVE_INFINITY) - retried.ids.length;
+  const asked = retried.warned.filter(({ warnings }) => warnings.length === 0).slice(0, remaining);
   if (asked.length === 0) return retried;
   const question = `Retry ${counted(asked.length, "task")} whose work may be done already?`;
   if (!(await agrees(run.cli, question))) {

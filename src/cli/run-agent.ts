@@ -14,10 +14,9 @@ import { serveAgent } from "../kinds/rpc/agent.ts";
 import type { AgentMethod } from "../kinds/rpc/agent-method.ts";
 import type { AgentOptions } from "../kinds/rpc/agent-options.ts";
 import { requireTaskName } from "../task/keys/names.ts";
-import type { AgentSettings } from "./agent-config.ts";
-import { readAgentConfig, readKeysFile } from "./agent-config.ts";
+import { type AgentSettings, readAgentConfig, readKeysFile } from "./agent-config.ts";
 import { AgentSources } from "./agent-sources.ts";
-import { type Cli, type StoreUse, storeAlone, storeUrlOf } from "./cli.ts";
+import { type Cli, type StoreUse, storeChoiceOf, storeUrlOf } from "./cli.ts";
 import { startLog } from "./start-log.ts";
 import { catchStopSignals } from "./stop-signal.ts";
 import type { WorkerLogLevel } from "./worker-log.ts";
@@ -31,30 +30,37 @@ export interface AgentArguments extends StoreUse {
 /** Serves until a stop signal. Checks all settings and programs before it opens the store. */
 export async function runRpcAgent(
   cli: Cli,
-  given: AgentArguments,
+  args: AgentArguments,
   flags: AgentSettings,
 ): Promise<void> {
-  const config = given.config === undefined ? undefined : await readAgentConfig(given.config);
+  const config = args.config === undefined ? undefined : await readAgentConfig(args.config);
   const sources = new AgentSources(flags, config);
   for (const note of sources.unitNotes()) cli.output.note(note);
   const options = await agentOptionsOf(cli, sources);
-  // A store in the configuration file, like `--store`, overrides the app module in package.json.
-  const hasOwnStore = given.recordedIn !== undefined && config?.settings.store !== undefined;
-  const choice: StoreUse = hasOwnStore ? {} : await storeAlone(cli, given);
-  const named = choice.store ?? config?.settings.store;
-  const urlOf = () => storeUrlOf(cli, named === undefined ? given : { store: named });
-  const url = choice.store === undefined ? await sources.check(["store"], urlOf) : urlOf();
-  using log = await startLog(cli.output, given.logLevel);
-  const warning = named === undefined ? fallbackWarning(url, cli.env) : undefined;
+  const fileStore = config?.settings.store;
+  const { url, isDefault, storeConfig, codec } = await resolveStore(cli, args, sources, fileStore);
+  using log = await startLog(cli.output, args.logLevel);
+  const warning = isDefault ? fallbackWarning(url, cli.env) : undefined;
   if (warning !== undefined) log.warn(warning);
   using stop = catchStopSignals(cli.clock);
-  const store = choice.storeConfig ?? url;
-  const agent = await serveAgent({ codec: choice.codec, ...options, store }).catch(
-    (error: unknown) => {
-      throw sources.startError(error);
-    },
-  );
+  const store = storeConfig ?? url;
+  const agent = await serveAgent({ codec, ...options, store }).catch((error: unknown) => {
+    throw sources.startError(error);
+  });
   await agent.run({ signal: stop.signal });
+}
+
+/**
+ * The agent's store is the first of `--store`, the store of `--app`, the one in the configuration
+ * file, the store of an app that `package.json` names, `ETASK_STORE` and the `.etask` folder.
+ */
+async function resolveStore(cli: Cli, args: StoreUse, sources: AgentSources, fileStore?: string) {
+  const skipsRecordedApp = args.recordedIn !== undefined && fileStore !== undefined;
+  const choice: StoreUse = skipsRecordedApp ? {} : await storeChoiceOf(cli, args);
+  const store = choice.store ?? fileStore;
+  const checkUrl = () => storeUrlOf(cli, store === undefined ? args : { store });
+  const url = choice.store === undefined ? await sources.check(["store"], checkUrl) : checkUrl();
+  return { ...choice, url, isDefault: store === undefined };
 }
 
 /** Validates the settings, checks each method's program, and returns the agent's options. */

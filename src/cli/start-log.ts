@@ -10,18 +10,19 @@ export const LOG_LEVELS: readonly WorkerLogLevel[] = ["debug", "info", "warn", "
 /**
  * Creates the log of a long-running command, and writes this process's events to it until it is
  * disposed of. The logging library is loaded only here, because short commands do not need it. With
- * `story`, which `etask worker --watch` passes, a terminal also shows a line for each thing that a
+ * `timeline`, which `etask worker --watch` passes, a terminal shows a line for each thing that a
  * task does.
  */
 export async function startLog(
   output: Output,
   level: WorkerLogLevel,
-  story?: { readonly clock: Clock },
+  timeline?: { readonly clock: Clock },
 ): Promise<Pino & Disposable> {
   // Keep the process running even if its output breaks, as when the terminal is closed.
   output.needed = false;
-  const { createWorkerLog, isPretty, loggerOf, logWithStory } = await import("./worker-log.ts");
+  const { createWorkerLog, isPretty, loggerOf, logWithTimeline } = await import("./worker-log.ts");
   const log = createWorkerLog(output, level);
-  const end = story && isPretty(output) ? logWithStory(log, story.clock) : logEvents(loggerOf(log));
+  const end =
+    timeline && isPretty(output) ? logWithTimeline(log, timeline.clock) : logEvents(loggerOf(log));
   return Object.assign(log, { [Symbol.dispose]: end });
 }

@@ -1,5 +1,5 @@
 /**
- * Prints the *story* of each task in the terminal of `etask worker --watch`: one line when a task
+ * Prints the timeline of each task in the terminal of `etask worker --watch`: one line when a task
  * starts, finishes a step, sleeps, waits, logs or ends. It is meant for development, and replaces
  * the ordinary log's messages about attempts and failures.
  *
@@ -28,8 +28,8 @@ const REPEATING_FINDING = /^(failed|retry-later|undo-failed|hook-failed|failures
 type LineKind = keyof typeof LINES_MAX;
 type Subject = Pick<StoryEntry, "id" | "name">;
 
-/** Wraps a logger so that it drops the messages which a {@link TaskStory} replaces. */
-export function besideStory(logger: Logger): Logger {
+/** Wraps a logger so that it drops the messages which a {@link TaskTimeline} replaces. */
+export function withoutTimelineEvents(logger: Logger): Logger {
   const isReplaced = ({ event, code }: LogFacts) =>
     REPLACED_EVENTS.includes(event) ||
     (event === "etask:beat:finding" && REPEATING_FINDING.test(String(code)));
@@ -39,8 +39,8 @@ export function besideStory(logger: Logger): Logger {
   return { debug: at("debug"), info: at("info"), warn: at("warn"), error: at("error") };
 }
 
-/** Writes the story of this process's tasks to a logger, until it is disposed of. */
-export class TaskStory implements Disposable {
+/** Writes the timeline of this process's tasks to a logger, until it is disposed of. */
+export class TaskTimeline implements Disposable {
   readonly #logger: Logger;
   readonly #clock: Clock;
   readonly #unsubscribe: readonly (() => void)[];

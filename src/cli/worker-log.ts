@@ -15,7 +15,7 @@ import type { LogLevel as Level } from "../base/events/event-texts.ts";
 import { printableJson } from "../base/text/printable.ts";
 import type { Clock } from "../base/time/clock.ts";
 import type { Colour, Output } from "./output.ts";
-import { besideStory, TaskStory } from "./task-story.ts";
+import { TaskTimeline, withoutTimelineEvents } from "./task-story.ts";
 
 /** Log levels; `silent` turns the log off. */
 export type WorkerLogLevel = Level | "silent";
@@ -62,15 +62,15 @@ export function loggerOf(log: Pino): Logger {
 }
 
 /**
- * Logs this process's events, plus a line for each thing that a task does (its "story"). Returns a
+ * Logs this process's events, plus a line for each thing that a task does. Returns a
  * function that stops both.
  */
-export function logWithStory(log: Pino, clock: Clock): () => void {
-  const story = new TaskStory(loggerOf(log), clock);
-  const endEvents = logEvents(besideStory(loggerOf(log)));
+export function logWithTimeline(log: Pino, clock: Clock): () => void {
+  const timeline = new TaskTimeline(loggerOf(log), clock);
+  const endEvents = logEvents(withoutTimelineEvents(loggerOf(log)));
   return () => {
     endEvents();
-    story[Symbol.dispose]();
+    timeline[Symbol.dispose]();
   };
 }
 

@@ -15,7 +15,7 @@ import { isRebooting } from "../../broker/nodes/reboots.ts";
 import type { DrainNodeOptions, NodeView } from "../../index.ts";
 import type { AgentView, ListAgentsOptions } from "../../kinds/rpc/list-agents.ts";
 import { collectOption } from "../arguments.ts";
-import { type Cli, type GlobalOptions, storeAlone, withApp } from "../cli.ts";
+import { type Cli, type GlobalOptions, storeChoiceOf, withApp } from "../cli.ts";
 import { failingText, printForgotten, printNode, stateText } from "../node-text.ts";
 import { addOperations } from "../operation-commands.ts";
 import type { Output } from "../output.ts";
@@ -81,16 +81,14 @@ export function addAgents(program: Command, cli: Cli): void {
 async function list(cli: Cli, options: ListArguments): Promise<void> {
   const { output } = cli;
   const labels = labelsOf(options.label ?? []);
-  const [{ items: agents }, { items: nodes }, failures] = await withApp(
-    cli,
-    // Read-only: use only the store of `--app`, and do not create a missing store.
-    { ...(await storeAlone(cli, options)), addsNothing: true },
-    (app) =>
-      Promise.all([
-        app.agents.list(tlsOf(options)),
-        app.agents.nodes({ labels }),
-        readFailingNodes(app.checkedStore),
-      ]),
+  // Read-only: use only the store of `--app`, and do not create a missing store.
+  const readOnly = { ...(await storeChoiceOf(cli, options)), addsNothing: true };
+  const [{ items: agents }, { items: nodes }, failures] = await withApp(cli, readOnly, (app) =>
+    Promise.all([
+      app.agents.list(tlsOf(options)),
+      app.agents.nodes({ labels }),
+      readFailingNodes(app.checkedStore),
+    ]),
   );
   const withOffline = options.all === true || options.label !== undefined;
   const live = new Map(agents.map((agent) => [agent.name, agent]));

@@ -2,7 +2,7 @@
 import { type Command, Option } from "commander";
 import { field } from "../../app/operations/fields.ts";
 import { aborted } from "../../base/async/aborted.ts";
-import type { AppFlags } from "../app-module.ts";
+import type { ApplyFlags } from "../app-module.ts";
 import { durationArgument } from "../arguments.ts";
 import { type Cli, type GlobalOptions, openApp } from "../cli.ts";
 import { addFlags, type FlagFields, type FlagReader } from "../flags.ts";
@@ -60,7 +60,7 @@ async function runBeat(cli: Cli, options: Options, read: FlagReader): Promise<vo
   const beatOptions = await read({ ...options }, cli);
   const address = options.http === undefined ? undefined : httpAddress(options.http);
   using log = await startLog(cli.output, options.logLevel);
-  const flags: AppFlags = (own) => ({ ...own, beat: { ...Object(own.beat), ...beatOptions } });
+  const flags: ApplyFlags = (own) => ({ ...own, beat: { ...Object(own.beat), ...beatOptions } });
   using stop = catchStopSignals(cli.clock);
   await using app = await openApp(cli, options, flags, (text) => log.warn(text));
   const beat = app.createBeat();

@@ -24,7 +24,7 @@ import {
   isMissing,
   MISSING_STORE_ADVICE,
   type StoreUse,
-  storeAlone,
+  storeChoiceOf,
   storeUrlOf,
   withStore,
 } from "../cli.ts";
@@ -78,7 +78,7 @@ async function doctor(
 ): Promise<void> {
   const { output } = cli;
   const options: StoreUse =
-    typeof selftestFlag === "string" ? { store: selftestFlag } : await storeAlone(cli, given);
+    typeof selftestFlag === "string" ? { store: selftestFlag } : await storeChoiceOf(cli, given);
   const url = storeUrlOf(cli, options);
   if (!output.json) output.line(`store ${redactStoreUrl(url)}`);
   if (!selftestFlag && isMissing(url)) {

@@ -3,7 +3,7 @@ import { InvalidOptionsError } from "../../base/errors.ts";
 import { shown } from "../../base/values/options.ts";
 import { schemaOf, wrongSchema } from "../../store/postgres/url.ts";
 import { parseStoreUrl } from "../../store/store-url.ts";
-import { type Cli, type GlobalOptions, storeAlone, storeUrlOf } from "../cli.ts";
+import { type Cli, type GlobalOptions, storeChoiceOf, storeUrlOf } from "../cli.ts";
 
 const ROLE = /^[\p{L}\p{N}_.@$ -]{1,63}$/u;
 
@@ -52,6 +52,6 @@ export function addPostgres(program: Command, cli: Cli): void {
 }
 
 async function schemaOfStore(cli: Cli, options: GlobalOptions): Promise<string | undefined> {
-  const location = parseStoreUrl(storeUrlOf(cli, await storeAlone(cli, options)));
+  const location = parseStoreUrl(storeUrlOf(cli, await storeChoiceOf(cli, options)));
   return location.driver === "postgres" ? location.schema : undefined;
 }

@@ -18,7 +18,7 @@ import type { Store } from "../../index.ts";
 import { openCopyTarget } from "../../store/open-store.ts";
 import { parseStoreUrl, redactStoreUrl } from "../../store/store-url.ts";
 import { META_KEY } from "../../task/keys/keyspace.ts";
-import { type Cli, type GlobalOptions, storeAlone, storeUrlOf, withStore } from "../cli.ts";
+import { type Cli, type GlobalOptions, storeChoiceOf, storeUrlOf, withStore } from "../cli.ts";
 
 const DRY_RUN = "show what would happen, and change nothing";
 
@@ -67,7 +67,7 @@ interface RestoreOptions extends GlobalOptions {
 /** Adds the commands to `etask store`. */
 export function addRestoreCommands(group: Command, cli: Cli): void {
   const action = (run: typeof restored) => async (_options: unknown, command: Command) => {
-    const options = await storeAlone(cli, command.optsWithGlobals<RestoreOptions>());
+    const options = await storeChoiceOf(cli, command.optsWithGlobals<RestoreOptions>());
     const url = storeUrlOf(cli, options);
     if (await isEmptySchema(cli, url)) throw emptyStore(url);
     // With `addsNothing`, a mistyped directory does not become a store.

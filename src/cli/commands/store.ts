@@ -1,8 +1,7 @@
 /**
  * Defines `etask store`, and implements two of its subcommands. `upgrade` raises the store's
- * *layout*, the version of its key format. `repair` finds *stranded* tasks, which would never start
- * or never end, and fixes them. A stranded task that is stored as running although no live worker
- * has it is called an *orphan*.
+ * layout, the version of its key format. `repair` fixes stranded tasks, which would never start or
+ * never end, such as an orphan: a task that is stored as running although no live worker has it.
  */
 import type { Command } from "commander";
 import { type OrphanedTask, rescueOrphans } from "../../beat/orphaned-tasks.ts";
@@ -12,7 +11,7 @@ import { META_KEY } from "../../task/keys/keyspace.ts";
 import { type LayoutUpgrade, upgradeLayout } from "../../task/processes/layout-upgrade.ts";
 import { readRecords } from "../../task/read/task-reader.ts";
 import { readMeta } from "../../task/records/meta.ts";
-import { type Cli, type GlobalOptions, storeAlone, withStore } from "../cli.ts";
+import { type Cli, type GlobalOptions, storeChoiceOf, withStore } from "../cli.ts";
 import { EXIT } from "../failure.ts";
 import { addStoreCopy } from "./store-copy.ts";
 import { addRestoreCommands } from "./store-restored.ts";
@@ -66,7 +65,7 @@ export function addStore(program: Command, cli: Cli): void {
       .option("--dry-run", "show what would happen, and change nothing")
       .addHelpText("after", help)
       .action(async (_options, command: Command) => {
-        const options = await storeAlone(cli, command.optsWithGlobals<StoreOptions>());
+        const options = await storeChoiceOf(cli, command.optsWithGlobals<StoreOptions>());
         // With `addsNothing`, a mistyped directory does not become a store.
         await withStore(cli, { ...options, addsNothing: true }, (store) =>
           run(cli, store, options),
@@ -107,9 +106,8 @@ async function repair(cli: Cli, store: Store, options: StoreOptions): Promise<vo
   // Throws if the layout is newer than this release.
   if (meta) readMeta(meta);
   const { tasks, orphans, complete } = await findStrandedTasks(store, clock.now());
-  for (const { id, state, repair: part } of tasks) {
-    // `part` is the conditional transaction that repairs the task, unless the task has changed.
-    const changed = !options.dryRun && (await store.commit([part]))[0]?.applied === true;
+  for (const { id, state, repair: repairPart } of tasks) {
+    const changed = !options.dryRun && (await store.commit([repairPart]))[0]?.applied === true;
     const outcome =
       state === "failed" ? "marked as failed: its spec is damaged" : "scheduled again";
     if (output.json) output.record({ id, state, changed });

@@ -13,7 +13,7 @@ import type { ReplayCheckOptions, ReplayGroup, ReplayProgress, ReplayReport } fr
 import { createMemoryStorage } from "../../store/memory/index.ts";
 import { StoreUrlError } from "../../store/store-url.ts";
 import { isEmpty } from "../../task/records/meta.ts";
-import { type AppFlags, usualStore } from "../app-module.ts";
+import { type ApplyFlags, storeUrlOrDefault } from "../app-module.ts";
 import { type Cli, type GlobalOptions, isMissing, noteTsconfigConflict, openApp } from "../cli.ts";
 import { EXIT } from "../failure.ts";
 import { addFlags } from "../flags.ts";
@@ -80,7 +80,7 @@ async function replay(
   // Adjusts the app's options: dry mode, and an empty memory store in place of a store that does
   // not exist. This must happen while the module loads, because an app that the module awaits opens
   // its store at once.
-  const dry: AppFlags = (own) => {
+  const dry: ApplyFlags = (own) => {
     if (typeof own.store !== "string" || !isMissing(own.store)) return { ...own, [DRY]: true };
     missingUrl = own.store;
     return { ...own, [DRY]: true, store: createMemoryStorage().open() };
@@ -104,7 +104,7 @@ async function replay(
  */
 function reportUnusedStore(cli: Cli, given: GlobalOptions, missingUrl: string | undefined): void {
   const isUnnamed = given.store === undefined && !cli.env.ETASK_STORE;
-  if (isUnnamed && missingUrl === usualStore(given, cli.env)) {
+  if (isUnnamed && missingUrl === storeUrlOrDefault(given, cli.env)) {
     throw new StoreUrlError(
       `No store is configured, and the default store ${missingUrl} does not exist, so no ` +
         "workflow was checked. Set ETASK_STORE to the store of your workers, or add: --store URL",

@@ -9,7 +9,7 @@ import { printable } from "../../base/text/printable.ts";
 import type { StreamEvent } from "../../index.ts";
 import { TaskNotFoundError } from "../../task/failure.ts";
 import { isFinal } from "../../task/records/state.ts";
-import { type Cli, type GlobalOptions, storeAlone, withApp } from "../cli.ts";
+import { type Cli, type GlobalOptions, storeChoiceOf, withApp } from "../cli.ts";
 import { EXIT } from "../failure.ts";
 import type { Output } from "../output.ts";
 import { catchStopSignals } from "../stop-signal.ts";
@@ -47,7 +47,7 @@ export function addTasksStream(tasks: Command, cli: Cli): void {
 }
 
 async function show(cli: Cli, id: string, named: string | undefined, given: StreamArguments) {
-  const { after, follow, ...global } = await storeAlone(cli, given);
+  const { after, follow, ...global } = await storeChoiceOf(cli, given);
   const { output } = cli;
   using stop = catchStopSignals(cli.clock);
   const { signal } = stop;

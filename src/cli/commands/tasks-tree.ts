@@ -1,10 +1,12 @@
 /**
  * Draws the result of `etask tasks tree ID`: a workflow with its steps, their child tasks, and
- * their tries. Each line has a name, a coloured state and details, as in `├─ charge  succeeded
- * after 2s`.
+ * their tries. Each line has a name, a coloured state and details:
  *
- * The functions build *blocks*: a block is the line of one item followed by the lines below it.
- * `branches` joins sibling blocks and adds the tree's connecting lines.
+ *     order-7  scheduled
+ *     ├─ charge  succeeded after 2s, 2 tries
+ *     │  ├─ try 1  failed after 40ms: Error: declined; pause of 1s
+ *     │  └─ try 2  succeeded after 35ms
+ *     └─ approval  waiting
  */
 import { byWhom } from "../../base/text/by-whom.ts";
 import { firstFew } from "../../base/text/first-few.ts";
@@ -27,6 +29,9 @@ then unfinished ones. Brackets name the nodes of a task and of its steps.
 const LOSER_CONTINUES =
   "a losing branch of ctx.race([…]) was not stopped; use named branches: ctx.race({ one: () => … })";
 
+/** The line of one item, followed by the lines below it. */
+type Block = string[];
+
 /** `etask tasks tree` */
 export const SHOW_TREE: Presentation = { notes: NOTES, examples: ["order-7"], render: printTree };
 
@@ -38,26 +43,27 @@ function printTree({ output, clock }: Cli, tree: WholeTree): void {
 
 /** One line per step and task, drawn as a tree. */
 function stepLines(output: Output, tree: TaskTree, now: number): string[] {
-  const { steps, unread, loserContinues } = tree;
-  const left = unread.length === 0 ? [] : [[`unread signals: ${printable(firstFew(unread, 5))}`]];
-  return branches([
-    ...tryLines(output, tree.task.attempts, now),
-    ...steps.map((step) => {
-      const passed = step.instead === undefined ? "" : `; replaced by ${step.instead}`;
-      const only = step.kind === "task" ? step.tasks[0] : undefined;
-      const own = `${titleOf(step.name, only)}  ${stepText(output, step, now)}${printable(passed)}`;
-      // A single task shares the line of its step.
-      if (only) return [own, ...stepLines(output, only, now)];
-      const some = step.tasks.map((task) => {
-        const name = task.task.id.slice(task.task.id.lastIndexOf("/") + 1);
-        const head = `${titleOf(name, task)}  ${taskText(output, task, now)}`;
-        return [head, ...stepLines(output, task, now)];
-      });
-      return [own, ...branches([...tryLines(output, step.tries ?? [], now), ...some])];
-    }),
-    ...left,
-    ...(loserContinues ? [[LOSER_CONTINUES]] : []),
-  ]);
+  const { task, steps, unread, loserContinues } = tree;
+  const blocks = tryBlocks(output, task.attempts, now);
+  blocks.push(...steps.map((step) => stepBlock(output, step, now)));
+  if (unread.length > 0) blocks.push([`unread signals: ${printable(firstFew(unread, 5))}`]);
+  if (loserContinues) blocks.push([LOSER_CONTINUES]);
+  return branches(blocks);
+}
+
+function stepBlock(output: Output, step: StepView, now: number): Block {
+  // A single task shares the line of its step.
+  const single = step.kind === "task" ? step.tasks[0] : undefined;
+  const text = single ? taskText(output, single, now) : stepText(output, step);
+  const replacement = step.instead === undefined ? "" : `; replaced by ${step.instead}`;
+  const line = `${titleOf(step.name, single)}  ${text}${printable(replacement)}`;
+  if (single) return [line, ...stepLines(output, single, now)];
+  const taskBlocks = step.tasks.map((child) => {
+    const name = child.task.id.slice(child.task.id.lastIndexOf("/") + 1);
+    const childLine = `${titleOf(name, child)}  ${taskText(output, child, now)}`;
+    return [childLine, ...stepLines(output, child, now)];
+  });
+  return [line, ...branches([...tryBlocks(output, step.tries ?? [], now), ...taskBlocks])];
 }
 
 /** A name, followed in brackets by the nodes (hosts of agents) of the task and its steps. */
@@ -67,23 +73,23 @@ function titleOf(name: string, tree: TaskTree | undefined): string {
 }
 
 /** One line for each try, if there was more than one or another is due. */
-function tryLines(output: Output, tries: readonly TryView[], now: number): string[][] {
+function tryBlocks(output: Output, tries: readonly TryView[], now: number): Block[] {
   if (!tries.some(({ attempt, retryAt }) => attempt > 1 || retryAt)) return [];
   return tries.flatMap(({ attempt, startedAt, endedAt, retryAt, outcome, error }, index) => {
-    // `missing` counts the tries before this one that are no longer stored. A try ends at `end`,
-    // its backoff lasts until `ready`, and the task is then queued until the `next` try starts.
-    const missing = attempt - (tries[index - 1]?.attempt ?? 0) - 1;
-    const next = tries.find((each) => each.attempt === attempt + 1)?.startedAt.getTime();
+    const droppedBefore = attempt - (tries[index - 1]?.attempt ?? 0) - 1;
     const end = endedAt?.getTime() ?? now;
-    const ready = Math.min(retryAt?.getTime() ?? next ?? end, next ?? Infinity);
+    const nextStart = tries.find((each) => each.attempt === attempt + 1)?.startedAt.getTime();
+    // A pause follows the try, unless the next try cuts it short. Then the task is in the queue.
+    const plannedPauseEnd = retryAt?.getTime() ?? nextStart ?? end;
+    const pauseEnd = Math.min(plannedPauseEnd, nextStart ?? Infinity);
     const text = [
       `${endedAt ? "after" : "for"} ${tookText(end - startedAt.getTime())}`,
       error ? `: ${failureText(error)}` : "",
-      ready > end ? `; pause of ${tookText(ready - end)}` : "",
-      queuedText((next ?? ready) - ready),
+      pauseEnd > end ? `; pause of ${tookText(pauseEnd - end)}` : "",
+      nextStart === undefined ? "" : queuedText(nextStart - pauseEnd),
     ];
     const line = [`try ${attempt}  ${coloured(output, outcome)} ${printable(text.join(""))}`];
-    return missing > 0 ? [[`… ${missing} more, no longer kept`], line] : [line];
+    return droppedBefore > 0 ? [[`… ${droppedBefore} more, no longer kept`], line] : [line];
   });
 }
 
@@ -96,10 +102,8 @@ function queuedText(ms: number): string {
   return ms >= 1_000 ? `, ${tookText(ms)} in the queue` : "";
 }
 
-/**
- * Joins blocks as siblings: `├─` or `└─` before each first line, and indentation before the rest.
- */
-function branches(blocks: readonly (readonly string[])[]): string[] {
+/** Joins blocks as siblings: `├─` or `└─` before each first line, an indent before the rest. */
+function branches(blocks: readonly Block[]): string[] {
   return blocks.flatMap(([head = "", ...rest], index) => {
     const last = index === blocks.length - 1;
     return [`${last ? "└─ " : "├─ "}${head}`, ...rest.map((line) => (last ? "   " : "│  ") + line)];
@@ -133,36 +137,38 @@ function taskText(output: Output, { task, queuedAt, startedAt }: TaskTree, now: 
   const end = finishedAt?.getTime() ?? now;
   const queued = queuedText((startedAt?.getTime() ?? end) - queuedAt.getTime());
   const took = tookText(end - createdAt.getTime());
-  const more = triesText(attempt) + queued;
-  const about = [
-    isFinal(state)
-      ? `after ${took}${more}`
-      : state === "running"
-        ? `for ${took} on ${worker}${more}`
-        : "",
+  const triesAndQueue = triesText(attempt) + queued;
+  return stateWithDetails(output, state, [
+    isFinal(state) ? `after ${took}${triesAndQueue}` : "",
+    state === "running" ? `for ${took} on ${worker}${triesAndQueue}` : "",
     task.stopping ? STOPPING : "",
     state === "scheduled" && waitsFor ? `waits for ${waitsFor}` : "",
     state !== "succeeded" && error ? failureText(error) : "",
     resolvedText(task),
     task.lateResult ? "has a late result" : "",
-  ];
-  const text = about.filter((each) => each !== "").join(": ");
-  return `${coloured(output, state)}${text && ` ${printable(text)}`}`;
+  ]);
 }
 
-/** The state of a step with its details. A step that is a single task shows that task's state. */
-function stepText(output: Output, step: StepView, now: number): string {
-  const { kind, state, counts, tasks, error, until, at, endedAt } = step;
-  const [only] = tasks;
-  if (kind === "task" && only) return taskText(output, only, now);
+/** The state of a step that is not a single task, with its details. */
+function stepText(output: Output, step: StepView): string {
+  const { counts, error, until, at, endedAt } = step;
   const tries = triesText(step.tries?.at(-1)?.attempt);
-  const took = endedAt ? `after ${tookText(endedAt.getTime() - at.getTime())}${tries}` : "";
-  const isLost = step.lost && state === "open";
-  const left = until && state === "open" && !isLost ? `until ${until.toISOString()}` : "";
-  const some = TASK_STATES.flatMap((each) => (counts?.[each] ? [`${counts[each]} ${each}`] : []));
-  const why = error ? failureText(error) : resolvedText(step);
-  const text = [took, some.join(", "), left, why].filter((each) => each !== "").join(": ");
-  const open = kind === "tasks" ? state : "waiting";
-  const word = isLost ? "lost its race" : state === "open" ? open : state;
-  return `${coloured(output, word)}${text && ` ${printable(text)}`}`;
+  const byState = TASK_STATES.flatMap((each) => (counts?.[each] ? `${counts[each]} ${each}` : []));
+  return stateWithDetails(output, stepStateText(step), [
+    endedAt ? `after ${tookText(endedAt.getTime() - at.getTime())}${tries}` : "",
+    byState.join(", "),
+    until && step.state === "open" && !step.lost ? `until ${until.toISOString()}` : "",
+    error ? failureText(error) : resolvedText(step),
+  ]);
+}
+
+function stepStateText({ kind, state, lost }: StepView): string {
+  if (state !== "open") return state;
+  if (lost) return "lost its race";
+  return kind === "tasks" ? "open" : "waiting";
+}
+
+function stateWithDetails(output: Output, state: string, details: readonly string[]): string {
+  const text = details.filter((each) => each !== "").join(": ");
+  return `${coloured(output, state)}${text && ` ${printable(text)}`}`;
 }

@@ -13,7 +13,7 @@ import {
   type Cli,
   type GlobalOptions,
   isMissing,
-  storeAlone,
+  storeChoiceOf,
   storeUrlOf,
   withApp,
 } from "../cli.ts";
@@ -53,7 +53,7 @@ export function addTasksWatch(tasks: Command, cli: Cli): void {
 }
 
 async function watch(cli: Cli, options: WatchArguments, filter: OperationInput): Promise<void> {
-  const { after, ...global } = await storeAlone(cli, options);
+  const { after, ...global } = await storeChoiceOf(cli, options);
   const { output } = cli;
   const given = after === undefined ? undefined : wholeNumber("--after", after);
   using stop = catchStopSignals(cli.clock);

@@ -12,7 +12,7 @@ import { field, textField } from "../../app/operations/fields.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { shareStore } from "../../env/default-store.ts";
 import type { WorkerOptions } from "../../index.ts";
-import { usualStore } from "../app-module.ts";
+import { storeUrlOrDefault } from "../app-module.ts";
 import { wholeNumber } from "../arguments.ts";
 import { type Cli, type GlobalOptions, openApp } from "../cli.ts";
 import { addFlags, type FlagFields, type FlagReader } from "../flags.ts";
@@ -103,12 +103,12 @@ async function runWorker(cli: Cli, options: Options, read: FlagReader): Promise<
     return;
   }
   // If a handler creates another app without naming a store, that app uses this store too.
-  shareStore(usualStore(options, cli.env));
+  shareStore(storeUrlOrDefault(options, cli.env));
   const workerOptions = { ...(await read({ ...options }, cli)), ...workerOptionsOf(options) };
   const address = options.http === undefined ? undefined : httpAddress(options.http);
-  // Under `--watch`, a terminal shows the "story" of each task: a line for each thing it does.
-  const story = isWatched(cli) ? { clock: cli.clock } : undefined;
-  using log = await startLog(cli.output, options.logLevel, story);
+  // Under `--watch`, a terminal shows a line for each thing that a task does.
+  const timeline = isWatched(cli) ? { clock: cli.clock } : undefined;
+  using log = await startLog(cli.output, options.logLevel, timeline);
   const flags = { ...(!options.beat && { beat: false }), [WATCHED]: isWatched(cli) };
   const warn = (text: string) => log.warn(text);
   using stop = catchStopSignals(cli.clock);
