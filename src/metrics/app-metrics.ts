@@ -9,6 +9,7 @@ import { DEFAULT_QUEUE } from "../task/keys/names.ts";
 import { type Measured, single } from "./measured.ts";
 import { ProcessMetrics } from "./process-metrics.ts";
 import { StoreGauges } from "./store-gauges.ts";
+import { metricText } from "./text.ts";
 
 /**
  * How long a scrape waits for the store. Prometheus gives up after 10 s, and a slow store must not
@@ -43,6 +44,11 @@ export class AppMetrics implements Disposable {
       single("etask_worker_busy", busy),
       ...store,
     ];
+  }
+
+  /** The same in Prometheus' text format. */
+  async text(): Promise<string> {
+    return (await this.read()).map(metricText).join("");
   }
 
   /** Stops counting. */

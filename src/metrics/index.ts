@@ -16,7 +16,7 @@ import { type Clock, systemClock } from "../base/time/clock.ts";
 import { requireKnownKeys } from "../base/values/options.ts";
 import { AppMetrics } from "./app-metrics.ts";
 import { METRICS, type MetricName, type MetricSpec } from "./names.ts";
-import { CONTENT_TYPE, metricText } from "./text.ts";
+import { CONTENT_TYPE } from "./text.ts";
 
 export { METRICS, type MetricName, type MetricSpec };
 
@@ -47,7 +47,7 @@ export function createMetrics(app: App, options: MetricsOptions = {}): Metrics {
   const metrics = new AppMetrics(app, clock);
   return {
     contentType: CONTENT_TYPE,
-    text: async () => (await metrics.read()).map(metricText).join(""),
+    text: () => metrics.text(),
     [Symbol.dispose]: () => metrics[Symbol.dispose](),
   };
 }

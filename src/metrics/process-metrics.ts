@@ -12,7 +12,6 @@ import {
   type TimeCounts,
 } from "../task/records/statistics.ts";
 import { type Measured, type Series, single } from "./measured.ts";
-import type { MetricName } from "./names.ts";
 
 /** Most series per counter; all others are counted together as `_other`. */
 const SERIES_MAX = 600;
@@ -23,8 +22,8 @@ class Counter {
 
   add(labels: readonly string[], count = 1): void {
     const key = labels.join("\n");
-    const known = this.#series.get(key);
-    if (known) known.value += count;
+    const existing = this.#series.get(key);
+    if (existing) existing.value += count;
     else if (this.#series.size < SERIES_MAX || labels[0] === OTHERS) {
       this.#series.set(key, { labels, value: count });
     } else {
@@ -38,15 +37,6 @@ class Counter {
   }
 }
 
-const COUNTERS = [
-  "etask_tasks_enqueued_total",
-  "etask_tasks_rescued_total",
-  "etask_stale_writes_total",
-  "etask_lease_lost_total",
-  "etask_loop_failures_total",
-  "etask_schedule_skipped_total",
-] as const satisfies readonly MetricName[];
-
 /** The metrics of a process. */
 export class ProcessMetrics implements Disposable {
   /** Outcomes, run times and wait times of attempts, by queue and task type (its `kinds`). */
@@ -57,7 +47,12 @@ export class ProcessMetrics implements Disposable {
     { readonly labels: string[]; readonly value: TimeCounter }
   >();
   readonly #lateness = new TimeCounter();
-  readonly #counters = new Map(COUNTERS.map((name) => [name, new Counter()]));
+  readonly #enqueued = new Counter();
+  readonly #rescued = new Counter();
+  readonly #staleWrites = new Counter();
+  readonly #lostLeases = new Counter();
+  readonly #loopFailures = new Counter();
+  readonly #skippedRuns = new Counter();
   readonly #stops: (() => void)[] = [];
   #zombies = 0;
 
@@ -66,12 +61,8 @@ export class ProcessMetrics implements Disposable {
     for (const { queue, name } of kinds) this.#attempts.expect(queue, name);
     // Start these series at 0. Prometheus sees no increase in a series that first appears with the
     // value 1, so no alert would fire for the first event.
-    for (const state of ["pending", "failed", "cancelled"]) {
-      this.#counters.get("etask_tasks_rescued_total")?.add([state], 0);
-    }
-    for (const who of ["worker", "agent"]) {
-      this.#counters.get("etask_lease_lost_total")?.add([who], 0);
-    }
+    for (const state of ["pending", "failed", "cancelled"]) this.#rescued.add([state], 0);
+    for (const who of ["worker", "agent"]) this.#lostLeases.add([who], 0);
     const on: typeof listen = (name, callback) => {
       const stop = listen(name, callback);
       this.#stops.push(stop);
@@ -81,20 +72,18 @@ export class ProcessMetrics implements Disposable {
       this.#attempts.note(attempt, attempt.timedOut ? "timeout" : (attempt.state as AttemptEnding));
     });
     on("etask:task:enqueued", ({ queue, name, how, count }) => {
-      this.#counters.get("etask_tasks_enqueued_total")?.add([queue, name, how], count);
+      this.#enqueued.add([queue, name, how], count);
     });
-    on("etask:task:rescued", ({ state }) => this.#count("etask_tasks_rescued_total", state));
-    on("etask:task:stale", ({ what }) => this.#count("etask_stale_writes_total", what));
-    on("etask:worker:lease-lost", () => this.#count("etask_lease_lost_total", "worker"));
-    on("etask:agent:lease-lost", () => this.#count("etask_lease_lost_total", "agent"));
+    on("etask:task:rescued", ({ state }) => this.#rescued.add([state]));
+    on("etask:task:stale", ({ what }) => this.#staleWrites.add([what]));
+    on("etask:worker:lease-lost", () => this.#lostLeases.add(["worker"]));
+    on("etask:agent:lease-lost", () => this.#lostLeases.add(["agent"]));
     on("etask:task:zombie", () => {
       this.#zombies += 1;
     });
     // Only the first word of a loop's name is used, because the rest may be a task id.
-    on("etask:loop:failed", ({ loop }) => {
-      this.#count("etask_loop_failures_total", loop.split(" ")[0] as string);
-    });
-    on("etask:schedule:skipped", ({ why }) => this.#count("etask_schedule_skipped_total", why));
+    on("etask:loop:failed", ({ loop }) => this.#loopFailures.add(loop.split(" ", 1)));
+    on("etask:schedule:skipped", ({ why }) => this.#skippedRuns.add([why]));
     on("etask:schedule:ticked", ({ lateMs }) => this.#lateness.note(Math.max(0, lateMs)));
     on("etask:store:called", ({ call, ok, ms }) => {
       const key = `${call} ${ok}`;
@@ -113,7 +102,12 @@ export class ProcessMetrics implements Disposable {
     const timesOf = (times: "ran" | "waited"): Series[] =>
       kinds.map((kind) => ({ labels: [kind.queue, kind.name], value: kind[times] as TimeCounts }));
     return [
-      ...COUNTERS.map((name) => ({ name, series: this.#counters.get(name)?.series ?? [] })),
+      { name: "etask_tasks_enqueued_total", series: this.#enqueued.series },
+      { name: "etask_tasks_rescued_total", series: this.#rescued.series },
+      { name: "etask_stale_writes_total", series: this.#staleWrites.series },
+      { name: "etask_lease_lost_total", series: this.#lostLeases.series },
+      { name: "etask_loop_failures_total", series: this.#loopFailures.series },
+      { name: "etask_schedule_skipped_total", series: this.#skippedRuns.series },
       { name: "etask_attempts_total", series: kinds.flatMap(outcomesOf) },
       { name: "etask_routine_failures_total", series: kinds.map(routineFailuresOf) },
       { name: "etask_attempt_duration_seconds", series: timesOf("ran") },
@@ -128,19 +122,13 @@ export class ProcessMetrics implements Disposable {
   [Symbol.dispose](): void {
     for (const stop of this.#stops.splice(0)) stop();
   }
-
-  #count(name: (typeof COUNTERS)[number], ...labels: readonly string[]): void {
-    this.#counters.get(name)?.add(labels);
-  }
 }
 
 function routineFailuresOf({ queue, name, routine }: Statistics["kinds"][number]): Series {
   return { labels: [queue, name], value: routine?.failed ?? 0 };
 }
 
-/**
- * One series for each outcome. `succeeded` and `failed` start at 0, so their first increase shows.
- */
+/** One series per outcome. `succeeded` and `failed` start at 0, so their first increase shows. */
 function outcomesOf({ queue, name, ended }: Statistics["kinds"][number]): Series[] {
   const counts = { succeeded: 0, failed: 0, ...ended };
   return Object.entries(counts).map(([outcome, value]) => ({

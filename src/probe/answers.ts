@@ -1,5 +1,5 @@
 /**
- * Computes the responses of the *probe*, the HTTP endpoints for monitoring a process: `/livez` and
+ * Computes the responses of the probe, the HTTP endpoints for monitoring a process: `/livez` and
  * `/readyz` for Kubernetes, `/metrics` for Prometheus, and `/scale` for autoscalers such as KEDA.
  * Responses contain numbers and names, never payloads.
  *
@@ -15,7 +15,7 @@ import { isEtaskError, messageOf } from "../base/errors.ts";
 import { listen } from "../base/events/events.ts";
 import type { Clock } from "../base/time/clock.ts";
 import { AppMetrics } from "../metrics/app-metrics.ts";
-import { CONTENT_TYPE, metricText } from "../metrics/text.ts";
+import { CONTENT_TYPE } from "../metrics/text.ts";
 import { ADMISSION_KEY } from "../task/keys/keyspace.ts";
 import { requireQueue } from "../task/keys/names.ts";
 import { answerText, REPLACED, type WebAnswer } from "./http.ts";
@@ -65,11 +65,7 @@ export class Answers implements Disposable {
       case "readyz":
         return this.#ready();
       case "metrics":
-        return {
-          status: 200,
-          type: CONTENT_TYPE,
-          body: (await this.#metrics.read()).map(metricText).join(""),
-        };
+        return { status: 200, type: CONTENT_TYPE, body: await this.#metrics.text() };
       case "scale":
         return this.#scale(new URLSearchParams(query));
       default:
@@ -127,9 +123,8 @@ export class Answers implements Disposable {
       }
       return answerText(503, "The store has not responded yet.");
     } catch (error) {
-      const message = messageOf(error);
       const isBadRequest = isEtaskError(error) && error.code === "INVALID_OPTIONS";
-      return answerText(isBadRequest ? 400 : 503, message);
+      return answerText(isBadRequest ? 400 : 503, messageOf(error));
     }
   }
 

@@ -1,5 +1,5 @@
 /**
- * Serves the *probe*, the monitoring endpoints `/livez`, `/readyz`, `/metrics` and `/scale`, from a
+ * Serves the probe, the monitoring endpoints `/livez`, `/readyz`, `/metrics` and `/scale`, from a
  * thread of its own, so that a process whose event loop is blocked by a handler does not seem dead.
  *
  * This file is the main thread's side. It starts `probe-thread.ts`, which runs the HTTP server and
@@ -12,7 +12,7 @@ import { createDeferred } from "../base/async/deferred.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { addressText } from "../base/text/address-text.ts";
 import { startThread } from "../base/thread.ts";
-import { type Clock, systemClock } from "../base/time/clock.ts";
+import { systemClock } from "../base/time/clock.ts";
 import { requireInteger, requireKnownKeys, requireText } from "../base/values/options.ts";
 import { Answers } from "./answers.ts";
 import type { WebAnswer } from "./http.ts";
@@ -28,13 +28,15 @@ export interface ProbeAddress {
   readonly port: number;
 }
 
+type ListenFailure = { readonly code: string; readonly message: string };
+
 /**
  * Messages from the server thread: the port on which it listens, why it cannot listen, a ping to
  * see whether the main thread is blocked, or a forwarded request.
  */
 export type ProbeQuestion =
   | { readonly listening: number }
-  | { readonly failed: { readonly code: string; readonly message: string } }
+  | { readonly failed: ListenFailure }
   | { readonly ping: true }
   | { readonly id: number; readonly url: string };
 
@@ -88,7 +90,7 @@ export async function serveProbe(app: App, address: ProbeAddress): Promise<Probe
   let stopped: Promise<void> | undefined;
   const stop = () => {
     answers[Symbol.dispose]();
-    stopped ??= stopThread(thread, ended.promise, systemClock);
+    stopped ??= stopThread(thread, ended.promise);
     return stopped;
   };
   try {
@@ -102,20 +104,16 @@ export async function serveProbe(app: App, address: ProbeAddress): Promise<Probe
   }
 }
 
-function notListening(
-  host: string,
-  port: number,
-  { code, message }: { readonly code: string; readonly message: string },
-): InvalidOptionsError {
+function notListening(host: string, port: number, { code, message }: ListenFailure): Error {
   const why = code === "EADDRINUSE" ? "the port is already in use; choose another one" : message;
   return new InvalidOptionsError(`The probe cannot listen on ${host}, port ${port}: ${why}.`);
 }
 
 /** Asks the thread to stop, and terminates it if it has not exited in time. */
-async function stopThread(thread: Thread, ended: Promise<void>, clock: Clock): Promise<void> {
+async function stopThread(thread: Thread, ended: Promise<void>): Promise<void> {
   thread.ref();
   thread.postMessage({ stop: true } satisfies ProbeReply);
-  const cancel = clock.after(STOP_MS_MAX, () => void thread.terminate());
+  const cancel = systemClock.after(STOP_MS_MAX, () => void thread.terminate());
   await ended;
   cancel();
 }

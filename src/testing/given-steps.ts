@@ -1,13 +1,18 @@
 /**
  * `runHandler` runs a workflow's handler without a worker, so no child task runs and no signal
  * arrives. Instead the test passes the results of such steps by name, as in `runHandler(order,
- * input, { steps: { charge: "receipt" } })`. This file feeds these *given* results into the real
+ * input, { steps: { charge: "receipt" } })`. This file feeds these given results into the real
  * workflow engine.
  *
  * For each step that the handler requests, the engine asks {@link GivenSteps.substitute} for the
- * object that carries the step out (its `StepWork`). Sleeps, functions without a given result, and
- * waits with a timeout whose signal is given as `undefined` get the real one. The other steps get a
- * `GivenWork`.
+ * object that carries the step out (its `StepWork`):
+ *
+ *     step            with a given result    without one
+ *     sleep           the real work          the real work
+ *     function        a `GivenWork`          the real work
+ *     all others      a `GivenWork`          blocked; an error if the handler waits for it
+ *
+ * A signal that is given as `undefined` never comes. A wait with a timeout then really times out.
  */
 import { InvalidOptionsError } from "../base/errors.ts";
 import { checkGetters } from "../base/events/lost-getters.ts";
@@ -20,6 +25,9 @@ import type { Position } from "../task/steps/step-record.ts";
 import type { Substitute } from "../worker/steps/engine/methods.ts";
 import type { Step, StepWork } from "../worker/steps/engine/step.ts";
 import type { Result } from "../worker/steps/engine/step-state.ts";
+
+/** The input of the step of a `ctx.map`. */
+type MapCall = MapOptions & { readonly inputs: AsyncIterable<unknown> };
 
 /** Describes each kind of step in the error about a missing result. */
 const KIND_TEXTS: Readonly<Record<string, string>> = {
@@ -45,19 +53,16 @@ class GivenWork implements StepWork {
   }
 
   /** Makes the step ready once `input` has resolved. It will end with what `compute` returns. */
-  give(input: unknown, compute: (input: never) => Promise<unknown>): void {
-    const ready = (take: () => Promise<unknown>) => {
-      this.#compute = take;
+  give<Input>(input: unknown, compute: (input: Input) => Promise<unknown>): void {
+    const makeReady = (computeResult: () => Promise<unknown>) => {
+      this.#compute = computeResult;
       this.step.state = { is: "ready" };
       this.step.engine.loop.wake();
     };
-    if (!(input instanceof Promise)) ready(() => compute(input as never));
-    else {
-      input.then(
-        (value) => ready(() => compute(value as never)),
-        (error) => ready(() => Promise.reject(error)),
-      );
-    }
+    const onInput = (value: unknown) => makeReady(() => compute(value as Input));
+    const onError = (error: unknown) => makeReady(() => Promise.reject(error));
+    if (input instanceof Promise) input.then(onInput, onError);
+    else onInput(input);
   }
 
   start(): void {
@@ -72,9 +77,7 @@ class GivenWork implements StepWork {
     });
   }
 
-  /**
-   * Called when the handler gets the result. Notes a signal, so that `ctx.answer` can answer it.
-   */
+  /** Called when the handler gets the result. Notes a signal, for `ctx.answer` to answer. */
   delivering(): undefined {
     const { engine, facts, key } = this.step;
     const hasSignal =
@@ -116,12 +119,11 @@ export class GivenSteps {
     if (kind === "time" || (kind === "function" && !isGiven)) return create();
     // Creating the real work validates the step's arguments, even if it is not used.
     const real = kind === "task" ? undefined : create();
-    // A signal given as `undefined` never comes. A wait with a timeout then really times out.
-    const neverComes = kind === "signal" && given === undefined;
-    if (isGiven && neverComes && real?.timer) return real;
+    const signalNeverComes = kind === "signal" && given === undefined;
+    if (isGiven && signalNeverComes && real?.timer) return real;
     const work = new GivenWork(step);
-    if (!isGiven || neverComes) this.#withoutResult.set(work, kind);
-    else if (kind === "tasks") work.give(input, (call) => resultsOf(step, given, call));
+    if (!isGiven || signalNeverComes) this.#withoutResult.set(work, kind);
+    else if (kind === "tasks") work.give(input, (call: MapCall) => resultsOf(step, given, call));
     else work.give(input, (value) => resultOf(step, given, value));
     return work;
   };
@@ -132,7 +134,7 @@ export class GivenSteps {
    *
    * @throws InvalidOptionsError naming the missing result.
    */
-  readonly stuck = (): void => {
+  readonly onStuck = (): void => {
     const awaited = [...this.#withoutResult].filter(
       ([{ step }]) => step.interest === "awaited" && step.state.is === "blocked",
     );
@@ -153,24 +155,21 @@ export class GivenSteps {
  * A result as it would be after a round trip through the store, that is, through JSON. What
  * `snooze` and `retryAt` return passes unchanged. `task` and `of` name the result in errors.
  */
-export function arrived(value: unknown, task: string, of: string = task): unknown {
+export function asStored(value: unknown, task: string, of: string = task): unknown {
   if (isDirective(value)) return value;
-  return outputOf(
-    value,
-    { what: "result", of, task, bytesMax: Number.POSITIVE_INFINITY },
-    checkGetters,
-  );
+  const subject = { what: "result", of, task, bytesMax: Number.POSITIVE_INFINITY } as const;
+  return outputOf(value, subject, checkGetters);
 }
 
-function arrivedFrom({ name, engine }: Step, value: unknown): unknown {
+function stepResultAsStored({ name, engine }: Step, value: unknown): unknown {
   const task = engine.host.spec.name;
-  return arrived(value, task, `step ${name} of ${task}`);
+  return asStored(value, task, `step ${name} of ${task}`);
 }
 
 /** The given result of one step. A function is called with the input, and may fail the step. */
 async function resultOf(step: Step, given: unknown, input: unknown): Promise<unknown> {
   try {
-    return arrivedFrom(step, typeof given === "function" ? await given(input) : given);
+    return stepResultAsStored(step, typeof given === "function" ? await given(input) : given);
   } catch (error) {
     throw new StepFailedError(step.name, failureWithFields(error));
   }
@@ -180,11 +179,12 @@ async function resultOf(step: Step, given: unknown, input: unknown): Promise<unk
 async function resultsOf(
   step: Step,
   given: unknown,
-  { inputs, failures }: MapOptions & { readonly inputs: AsyncIterable<unknown> },
+  { inputs, failures }: MapCall,
 ): Promise<GivenResults> {
   const all: unknown[] = [];
   for await (const input of inputs) all.push(input);
-  if (typeof given !== "function") return new GivenResults([arrivedFrom(step, given)].flat(), []);
+  if (typeof given !== "function")
+    return new GivenResults([stepResultAsStored(step, given)].flat(), []);
   const ended = await Promise.allSettled(all.map((input) => resultOf(step, given, input)));
   const results = ended.flatMap((end) => (end.status === "fulfilled" ? [end.value] : []));
   const failed = ended.flatMap((end) => (end.status === "rejected" ? [end.reason] : []));

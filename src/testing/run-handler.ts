@@ -20,7 +20,7 @@ import { stepMethods } from "../worker/steps/engine/methods.ts";
 import type { RunningTry } from "../worker/steps/engine/scope.ts";
 import { StandaloneStreams } from "../worker/streams/standalone-streams.ts";
 import { printGetterWarnings } from "./getter-warnings.ts";
-import { arrived, GivenResults, GivenSteps } from "./given-steps.ts";
+import { asStored, GivenResults, GivenSteps } from "./given-steps.ts";
 import { HandlerIo } from "./handler-io.ts";
 
 /** What {@link runHandler} gives a handler. */
@@ -74,9 +74,6 @@ export function runHandler<In, Out>(
   input: In,
   options?: HandlerOptions,
 ): Promise<Out>;
-// Within the function of a step, `workflow.call` is the current try, so `ctx.attempt` and
-// `ctx.signal` are those of that try. If the handler throws, the results that need an undo are
-// recorded, and then the undos run. `arrived` copies the result through JSON, as the store would.
 export async function runHandler(
   task: BaseTask,
   input?: unknown,
@@ -87,13 +84,13 @@ export async function runHandler(
   const parsedInput = await parseWith(task.input, `input of ${task.name}`, throughJson(input));
   const { name, queue = "default", priority = 5 } = task;
   const identity = { id: fields.id ?? "test", name, queue, priority };
-  const given = new GivenSteps(steps);
+  const givenSteps = new GivenSteps(steps);
   const standalone = {
     task,
     spec: { ...identity, input: throughJson(input), createdAt: systemClock.now() },
     io: new HandlerIo(),
     openStore: (clock: Clock) => createMemoryStorage({ clock }).open(),
-    stuck: given.stuck,
+    stuck: givenSteps.onStuck,
   };
   let percent = 0;
   const stopPrinting = printGetterWarnings();
@@ -106,12 +103,13 @@ export async function runHandler(
       tags: [],
       fence: 1,
       advance: () => {},
+      // Only validates the arguments.
       setCost: (cost, options) => void realCostOf(cost, options),
       log: () => {},
       store: createMemoryStorage().open(),
       ...fields,
-      progress: (first: unknown, ...rest: unknown[]) => {
-        const [reportedPercent, detail] = reportIn(first, rest[0]);
+      progress: (percentOrDetail: unknown, ...rest: unknown[]) => {
+        const [reportedPercent, detail] = reportIn(percentOrDetail, rest[0]);
         percent = reportedPercent ?? percent;
         fields.progress?.(percent, ...(reportedPercent === undefined ? [detail] : rest));
       },
@@ -120,7 +118,8 @@ export async function runHandler(
         if (fields.app) return fields.app;
         throw new InvalidOptionsError(`${name} uses ctx.app: pass the app option to runHandler.`);
       },
-      ...stepMethods(workflow, given.substitute),
+      ...stepMethods(workflow, givenSteps.substitute),
+      // Within the function of a step, `workflow.call` is its current try.
       get attempt() {
         return attempt + (workflow.call?.attempt ?? 1) - 1;
       },
@@ -128,22 +127,23 @@ export async function runHandler(
         return workflow.call ? signalOf(workflow.call, signal) : signal;
       },
     };
-    const handled = async (result: unknown) => {
+    const running = runTask(task, parsedInput, context).then(async (result) => {
       await workflow.host.streams?.requireHandled();
       return result;
-    };
-    const running = runTask(task, parsedInput, context).then(handled);
+    });
     const result = await running.catch(async (error) => {
+      // Record the results that need an undo, note the failure, and run the undos.
       await workflow.fails();
       workflow.hasReturned = false;
       workflow.failedBy(error);
       await workflow.undos.all().finally(() => streams.close("failed"));
       throw error;
     });
+    // Throws if the handler has misused a step, or has not awaited one.
     await workflow.returned();
     workflow.close(false);
     await streams.close("succeeded");
-    return arrived(result instanceof GivenResults ? await result.toArray() : result, name);
+    return asStored(result instanceof GivenResults ? await result.toArray() : result, name);
   }).finally(stopPrinting);
 }
 
@@ -154,15 +154,15 @@ function throughJson(input: unknown): unknown {
 const signalsByTry = new WeakMap<RunningTry, AbortSignal>();
 
 /**
- * The `ctx.signal` for one try of a step. It aborts when the try's own signal does, or `given`, the
+ * The `ctx.signal` for one try of a step. It aborts when the try's own signal does, or the
  * test's. Its listeners run in the async context of the try.
  */
-function signalOf(call: RunningTry, given: AbortSignal): AbortSignal {
-  const known = signalsByTry.get(call);
-  if (known) return known;
+function signalOf(call: RunningTry, testSignal: AbortSignal): AbortSignal {
+  const cached = signalsByTry.get(call);
+  if (cached) return cached;
   const both = new AbortController();
   signalsByTry.set(call, both.signal);
-  for (const each of [given, call.signal]) {
+  for (const each of [testSignal, call.signal]) {
     onAbort(each, (reason) => call.within(() => both.abort(reason)));
   }
   return both.signal;

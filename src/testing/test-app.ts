@@ -81,11 +81,8 @@ interface TestDeps {
 export class TestApp implements AsyncDisposable {
   /** Its clock. `clock.advance` also moves time while a handler runs. */
   readonly clock: VirtualClock;
-  readonly #store: Store;
-  readonly #apps: App[];
+  readonly #deps: TestDeps;
   readonly #time: TimeSkipper;
-  readonly #stuck: StuckTest;
-  readonly #enqueues: RepeatedEnqueues;
   /**
    * This test in `OPEN_TESTS`, through which other apps find its store. Those that open on that
    * store are its `guests`, and close with the test.
@@ -94,14 +91,12 @@ export class TestApp implements AsyncDisposable {
   #options: TestDeps["options"];
 
   /** @internal Use {@link testApp}. */
-  constructor({ options, clock, store, apps, time, stuck, enqueues }: TestDeps) {
+  constructor(deps: TestDeps) {
+    const { clock, store, time } = deps;
     this.clock = clock;
-    this.#options = options;
-    this.#store = store;
-    this.#apps = apps;
+    this.#deps = deps;
+    this.#options = deps.options;
     this.#time = time;
-    this.#stuck = stuck;
-    this.#enqueues = enqueues;
     this.#registration = {
       store,
       clock,
@@ -127,14 +122,14 @@ export class TestApp implements AsyncDisposable {
   async restart(changes: RestartOptions = {}): Promise<void> {
     refuseOptions(changes, ["store", "clock"], "restart reuses the test's store and clock");
     const { worker, ...options } = withAppDefaults({ ...this.#options, ...changes });
-    const { clock } = this;
-    const app = await createApp({ ...options, alerts: undefined, clock, store: this.#store });
-    this.#apps.push(app);
+    const { clock, store } = this.#deps;
+    const app = await createApp({ ...options, alerts: undefined, clock, store });
+    this.#deps.apps.push(app);
     await this.#time.stopWorkers();
     this.#time.failures.workerStopped();
     this.#options = { ...this.#options, ...changes };
     this.#time.app = app;
-    await startWorker(this.#time, this.#enqueues, worker, "app" in this.#options);
+    await startWorker(this.#time, this.#deps.enqueues, worker, "app" in this.#options);
   }
 
   /**
@@ -161,10 +156,10 @@ export class TestApp implements AsyncDisposable {
       const got = shown(promise);
       throw new InvalidOptionsError(`until takes a promise, such as task.result(); got ${got}.`);
     }
-    const hasSettled = await this.#stuck.during(this.#time.until(promise, ms));
+    const hasSettled = await this.#deps.stuck.during(this.#time.until(promise, ms));
     this.#time.failures.throwPending();
     if (hasSettled) return promise;
-    const why = (await whyAwaited(this.#apps)) || "The promise has not settled.";
+    const why = (await whyAwaited(this.#deps.apps)) || "The promise has not settled.";
     const now = new Date(this.clock.now()).toISOString();
     throw new WaitTimeoutError(`${why} The test clock advanced to ${now}.`);
   }
@@ -226,14 +221,14 @@ export class TestApp implements AsyncDisposable {
 
   /** Closes the app and all that belongs to it. Handlers have a second to end. Idempotent. */
   async close(): Promise<void> {
-    this.#stuck.close();
-    this.#enqueues.close();
+    this.#deps.stuck.close();
+    this.#deps.enqueues.close();
     const guests = await Promise.allSettled(this.#registration.guests.values());
     const apps = guests.flatMap((guest) => (guest.status === "fulfilled" ? [guest.value] : []));
     await this.#time
-      .close([...this.#apps, ...apps])
+      .close([...this.#deps.apps, ...apps])
       .finally(() => OPEN_TESTS.delete(this.#registration));
-    await this.#store.close();
+    await this.#deps.store.close();
     this.#time.failures.workerStopped();
     this.#time.failures.throwPending();
   }
@@ -310,18 +305,37 @@ function withAppDefaults(options: TestDeps["options"]): TestDeps["options"] {
 }
 
 /**
+ * Each replay passes through all earlier steps. So that a test's cost grows linearly, a handler
+ * with more steps than this is replayed only whenever their number has doubled.
+ */
+const REPLAYED_STEPS_MAX = 100;
+/** How long such a handler stays in memory while its child tasks run, to avoid a replay. */
+const AWAKE_MS = 1_000;
+
+/**
  * Starts the test's worker, unless there is nothing to run. It replays handlers between steps,
  * unless the test's worker options set `awake`.
  */
 async function startWorker(
   { app, failures }: TimeSkipper,
   enqueues: RepeatedEnqueues,
-  given: TestAppOptions["worker"],
+  workerOptions: TestAppOptions["worker"],
   loadsLazily: boolean,
 ): Promise<void> {
-  if (given === false || app.registry.runnable.names.length === 0) return;
-  const rehearsed = rehearsal(!given?.awake, enqueues, (error) => failures.add(error));
-  const options = { awake: 0, ...given, [REHEARSAL]: { ...rehearsed, loadsLazily } };
+  if (workerOptions === false || app.registry.runnable.names.length === 0) return;
+  const replays = !workerOptions?.awake;
+  // By these hooks the test controls its worker. With `replays`, the worker replays handlers after
+  // their steps, and compares each call with the one before (`traces`).
+  const hooks: Rehearsal = {
+    fail: (error) => failures.add(error),
+    // Each worker has its own traces, because the code may change with a restart.
+    ...(replays && { traces: new Map() }),
+    replays: (steps, before) => replays && (steps <= REPLAYED_STEPS_MAX || steps >= 2 * before),
+    awakeMs: (steps) => (steps > REPLAYED_STEPS_MAX ? AWAKE_MS : 0),
+    observe: (call) => enqueues.observe(call, new HandlerIo()),
+    loadsLazily,
+  };
+  const options = { awake: 0, ...workerOptions, [REHEARSAL]: hooks };
   await app.createWorker(options).start();
 }
 
@@ -360,31 +374,4 @@ class RetainingStore extends PassingStore {
     if (keys.some((key) => key.startsWith(TASKS_PREFIX) && !isHeartbeatKey(key))) this.#changed();
     return super.commit(parts);
   }
-}
-
-/**
- * Each replay passes through all earlier steps. So that a test's cost grows linearly, a handler
- * with more steps than this is replayed only whenever their number has doubled.
- */
-const REPLAYED_STEPS_MAX = 100;
-/** How long such a handler stays in memory while its child tasks run, to avoid a replay. */
-const AWAKE_MS = 1_000;
-
-/**
- * The hooks by which a test controls its worker. With `replays`, the worker replays handlers after
- * their steps, and compares each call with the one before (`traces`).
- */
-function rehearsal(
-  replays: boolean,
-  enqueues: RepeatedEnqueues,
-  fail: Rehearsal["fail"],
-): Rehearsal {
-  return {
-    fail,
-    // Each worker has its own traces, because the code may change with a restart.
-    ...(replays && { traces: new Map() }),
-    replays: (steps, before) => replays && (steps <= REPLAYED_STEPS_MAX || steps >= 2 * before),
-    awakeMs: (steps) => (steps > REPLAYED_STEPS_MAX ? AWAKE_MS : 0),
-    observe: (call) => enqueues.observe(call, new HandlerIo()),
-  };
 }

@@ -1,8 +1,8 @@
 /**
  * Lets code that passes `tx` run in a test app, which has no database.
  *
- * With PostgreSQL, an enqueue with `tx` inserts a row, a *deposit*, into a table in the user's
- * transaction. That table is the store's *inbox*, and the store copies the deposit's keys out of it
+ * With PostgreSQL, an enqueue with `tx` inserts a row, a deposit, into a table in the user's
+ * transaction. That table is the store's inbox, and the store copies the deposit's keys out of it
  * once the transaction has committed. A test cannot learn how a transaction ends, so this inbox
  * writes every deposit to the store at once, whatever `tx` is.
  */

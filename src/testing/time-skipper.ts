@@ -1,11 +1,11 @@
 /**
  * Moves the virtual clock of `testApp`, so that a test gets through days of retries and sleeps in a
- * moment. A *move* is one call of `skip`, `until` or `stopWorkers`. The first two repeat these
+ * moment. A move is one call of `skip`, `until` or `stopWorkers`. The first two repeat these
  * steps:
  *
  * - While a handler runs, virtual time stands still, because the handler may wait for real I/O.
  * - While the app is busy, time advances from one timer to the next, and every timer fires.
- * - Once the app is quiet, time *leaps* to the next thing that is due, such as a retry. Periodic
+ * - Once the app is quiet, time leaps to the next thing that is due, such as a retry. Periodic
  *   timers fire only once for a whole leap, so its length costs nothing.
  */
 
@@ -73,7 +73,7 @@ export class TimeSkipper {
       const end = this.#clock.now() + ms;
       while (await this.#settleBefore(end)) {
         if (await this.#isBusy()) await this.#advanceToNextTimer(end);
-        else await this.#leap(await this.#nextDue(end), end);
+        else await this.#leap(await nextDue(this.app, this.#clock.now(), end), end);
       }
     });
   }
@@ -92,7 +92,7 @@ export class TimeSkipper {
           await this.#advanceToNextTimer(end);
           continue;
         }
-        const due = await this.#nextDue(end);
+        const due = await nextDue(this.app, this.#clock.now(), end);
         await this.#leap(due, Math.min(end, this.#clock.now() + leapMs));
         leapMs = due === undefined ? 2 * leapMs : FIRST_LEAP_MS;
       }
@@ -174,10 +174,6 @@ export class TimeSkipper {
     if (quietMs < QUIET_MS || quietMs > LONG_QUIET_MS) return quietMs < QUIET_MS;
     const queues = await listQueues(this.app.checkedStore, this.#clock.now());
     return queues.some(({ waitingSince }) => waitingSince);
-  }
-
-  #nextDue(end: number): Promise<number | undefined> {
-    return nextDue(this.app, this.#clock.now(), end);
   }
 
   #advanceToNextTimer(end: number): Promise<void> {
