@@ -1,16 +1,16 @@
 /**
- * Carries out selected requests ahead of the others.
+ * Carries out selected requests ahead of the others, which are carried out in commit order. Two
+ * kinds go ahead: those for a task on which a caller is waiting ({@link carryOutAhead}), and those
+ * that are queued behind a large transaction ({@link passLargeTransaction}).
  *
- * A *request* is an enqueue, signal or cancel that a user made inside a database transaction. It
- * starts as a row in the inbox table, is *taken in* (moved into the store) after the commit, and is
- * then carried out. Requests have increasing numbers, and are normally carried out in commit order.
- * Two kinds go ahead: those for a task on which a caller is waiting ({@link carryOutAhead}), and
- * those that are queued behind a large transaction ({@link passLargeTransaction}).
+ * The order that users can observe must stay. So a request is preceded by all earlier requests with
+ * the same subjects, and by the earlier ones of its transaction, unless that is large. For example,
+ * a caller waits for task `b`, and these requests wait, in three transactions:
  *
- * The *subjects* of a request are the task id and the key (as for `unique`) that it concerns. To
- * keep the order that users can observe, a request takes along all earlier requests with the same
- * subjects, and the earlier requests of its transaction, unless that is large. Those may take
- * further ones along.
+ * [1: enqueue a] [2: enqueue c] [3: signal a, 4: enqueue b, 5: enqueue d]
+ *
+ * The first search finds 4. The next adds 3, which precedes it in its transaction, and the next
+ * adds 1, which concerns `a` too. So 1, 3 and 4 are carried out, while 2 and 5 stay.
  *
  * A search returns only the first of many requests. They depend on no later one, so a backlog is
  * carried out page by page.
@@ -23,14 +23,14 @@ import { carryOutEntries, type RequestDeps } from "./carry-out.ts";
 import { SubjectSet, type Subjects, subjectsOfRequest } from "./subjects.ts";
 
 /** Selects the requests that go early, and keeps the state of the search from page to page. */
-export interface Overtaking {
+export interface AheadSearch {
   /** The tasks whose requests go ahead. */
   readonly subjects: readonly Subjects[];
   /**
    * The numbers of requests for `subjects` that are known to be the first of their transactions, so
-   * that nothing else from those transactions has to be taken along.
+   * that nothing else from those transactions has to precede them.
    */
-  readonly leading?: ReadonlySet<string>;
+  readonly firstOfTransactions?: ReadonlySet<string>;
   /** Nothing is carried out if there is more than one page. */
   readonly isOnePage?: boolean;
   /** Set by the first search. Requests with higher numbers came later, and are not waited for. */
@@ -38,7 +38,7 @@ export interface Overtaking {
   /** The numbers of the requests on the most recent page. */
   page?: readonly string[];
   /** Called on progress: the search has grown, or more of a page was moved into the store. */
-  onStep?(): void;
+  onProgress?(): void;
 }
 
 /**
@@ -47,67 +47,57 @@ export interface Overtaking {
  */
 export async function carryOutAhead(
   deps: RequestDeps,
-  overtaking: Overtaking,
+  search: AheadSearch,
   signal: AbortSignal,
 ): Promise<boolean> {
   const requests = deps.store.inbox?.requests as StoreRequests;
-  const finder = new PageFinder(deps, overtaking, signal);
-  // Until the whole page is in the store, this takes in its rows and searches again.
+  const finder = new PageFinder(deps, search, signal);
+  // Until the whole page is in the store, this moves its rows there and searches again.
   for (let rowsBefore = Number.POSITIVE_INFINITY; ; ) {
     const { page, isLast } = await finder.find();
     if (page.length === 0) return true;
-    if (!isLast && overtaking.isOnePage) return false;
+    if (!isLast && search.isOnePage) return false;
     const numbers = new Set(page.map(({ number }) => number));
     // If a request has left the page, it was carried out, perhaps by another process.
-    if (overtaking.page?.some((number) => !numbers.has(number))) deps.onConsumed?.();
-    overtaking.page = [...numbers];
+    if (search.page?.some((number) => !numbers.has(number))) deps.onConsumed?.();
+    search.page = [...numbers];
     await deps.requireAble?.();
     const rows = page.filter(({ stored }) => !stored);
-    if (rows.length < rowsBefore) overtaking.onStep?.();
+    if (rows.length < rowsBefore) search.onProgress?.();
     rowsBefore = rows.length;
-    if (rows.length > 0) await requests.takeInAhead(rows);
-    else {
-      await carryOutStored(deps, page, signal);
-      return isLast;
+    if (rows.length > 0) {
+      await requests.takeInAhead(rows);
+      continue;
     }
+    const storedKeys = page.flatMap(({ stored }) => stored ?? []);
+    // The search bypasses the store's ordinary reads, so a plain `get` might return an older state.
+    const read = await mapConcurrent(storedKeys, ({ key, revision }) =>
+      getSince(deps.store, key, revision),
+    );
+    const entries = read.flatMap((entry) => entry ?? []);
+    await carryOutEntries(deps, entries, signal);
+    signal.throwIfAborted();
+    return isLast;
   }
 }
 
-async function carryOutStored(
-  deps: RequestDeps,
-  page: readonly WaitingRequest[],
-  signal: AbortSignal,
-): Promise<void> {
-  const storedKeys = page.flatMap(({ stored }) => stored ?? []);
-  // The search bypasses the store's ordinary reads, so a plain `get` might return an older state.
-  const read = await mapConcurrent(storedKeys, ({ key, revision }) =>
-    getSince(deps.store, key, revision),
-  );
-  const entries = read.flatMap((entry) => entry ?? []);
-  await carryOutEntries(deps, entries, signal);
-  signal.throwIfAborted();
-}
-
-/**
- * Finds the first page of requests that have to be carried out for some subjects. The *own*
- * requests are those for these subjects; the *others* only have to precede them.
- */
+/** Finds the first page of the requests for the wanted subjects, and of those that precede them. */
 class PageFinder {
   readonly #deps: RequestDeps;
-  readonly #overtaking: Overtaking;
+  readonly #search: AheadSearch;
   readonly #signal: AbortSignal;
   /** The given subjects, and all other ids and keys that refer to the same tasks. */
-  readonly #own = new SubjectSet();
-  /** The subjects of the requests that only have to precede the own ones. */
-  readonly #others = new SubjectSet();
-  /** For each transaction, its last request on the page. The earlier ones must be taken along. */
+  readonly #wanted = new SubjectSet();
+  /** The subjects of the requests that only have to precede the wanted ones. */
+  readonly #preceding = new SubjectSet();
+  /** For each transaction, its last request on the page. The earlier ones must precede it. */
   readonly #lastOfTransaction = new Map<string, WaitingRequest>();
 
-  constructor(deps: RequestDeps, overtaking: Overtaking, signal: AbortSignal) {
+  constructor(deps: RequestDeps, search: AheadSearch, signal: AbortSignal) {
     this.#deps = deps;
-    this.#overtaking = overtaking;
+    this.#search = search;
     this.#signal = signal;
-    for (const each of overtaking.subjects) this.#own.add(each);
+    for (const each of search.subjects) this.#wanted.add(each);
   }
 
   /**
@@ -115,73 +105,80 @@ class PageFinder {
    * search adds none. The page is empty if no request is left.
    */
   async find(): Promise<{ readonly page: readonly WaitingRequest[]; readonly isLast: boolean }> {
-    const { store, stored } = this.#deps;
+    const { store, stored: encodedStore } = this.#deps;
     const requests = store.inbox?.requests as StoreRequests;
-    const sets = [this.#own, this.#others];
-    const size = () => this.#own.size + this.#others.size;
+    const sets = [this.#wanted, this.#preceding];
+    const size = () => this.#wanted.size + this.#preceding.size;
     for (;;) {
       this.#signal.throwIfAborted();
-      const [sizeBefore, lastBefore] = [size(), new Set(this.#lastOfTransaction.values())];
+      const sizeBefore = size();
+      const lastBefore = new Set(this.#lastOfTransaction.values());
       const found = await requests.search({
         ...SubjectSet.filterOf(sets),
         before: [...lastBefore],
       });
-      this.#overtaking.newest ??= found.newest;
+      this.#search.newest ??= found.newest;
       // `isCut` means that more requests match than the search has returned.
       const { isCut = false } = found;
-      const page = this.#pageIn(this.#committedBefore(found), isCut);
+      const page = this.#selectPage(this.#committedBefore(found), isCut);
       // Aliases are read after the search: a request that the search missed because it was just
       // carried out may have created the task that now holds one of the keys.
-      for (const set of sets) await set.addAliases(stored);
+      for (const set of sets) await set.addAliases(encodedStore);
       const hasNewLast = [...this.#lastOfTransaction.values()].some(
         (last) => !lastBefore.has(last),
       );
       if (!hasNewLast && size() === sizeBefore) return { page, isLast: !isCut };
-      this.#overtaking.onStep?.();
+      this.#search.onProgress?.();
     }
   }
 
   /** Drops trailing requests that came after the first search, or the work might never end. */
   #committedBefore(found: readonly WaitingRequest[]): readonly WaitingRequest[] {
-    const { newest } = this.#overtaking;
+    const { newest } = this.#search;
     if (newest === undefined) return found;
-    return found.slice(
-      0,
-      found.findLastIndex(({ number }) => BigInt(number) <= BigInt(newest)) + 1,
-    );
+    const last = found.findLastIndex(({ number }) => BigInt(number) <= BigInt(newest));
+    return found.slice(0, last + 1);
   }
 
   /**
-   * Selects from `found` the own requests, and the earlier ones that must precede them. Adds their
-   * subjects and transactions to the state of the search.
+   * Selects from `found` the wanted requests, and the earlier ones that must precede them. Adds
+   * their subjects and transactions to the next search.
    */
-  #pageIn(found: readonly WaitingRequest[], isCut: boolean): WaitingRequest[] {
-    const { leading } = this.#overtaking;
-    const isOwn = (request: WaitingRequest) => {
-      if (leading?.has(request.number)) return true;
-      const subjects = subjectsOf(request);
-      if (!this.#own.overlaps(subjects)) return false;
-      this.#own.add(subjects);
-      return true;
-    };
-    const own = new Set(found.filter(isOwn));
-    const last = found.findLastIndex((request) => own.has(request));
-    // If others fill the whole result, all of them go first: the own requests may be behind them.
-    const isCrowded = isCut && last < 0;
-    return found.slice(0, isCrowded ? found.length : last + 1).filter((request) => {
-      if (leading?.has(request.number)) return true;
-      const knownLast = this.#lastOfTransaction.get(request.transaction);
-      const isAfterKnownLast = !knownLast || BigInt(request.number) > BigInt(knownLast.number);
-      if (!own.has(request)) {
+  #selectPage(found: readonly WaitingRequest[], isCut: boolean): WaitingRequest[] {
+    const { firstOfTransactions } = this.#search;
+    const wanted = this.#collectWanted(found);
+    const lastWanted = found.findLastIndex((request) => wanted.has(request));
+    // If others fill the whole result, all of them go first: wanted requests may be behind them.
+    const needsAll = isCut && lastWanted < 0;
+    const page: WaitingRequest[] = [];
+    for (const request of needsAll ? found : found.slice(0, lastWanted + 1)) {
+      const last = this.#lastOfTransaction.get(request.transaction);
+      const precedesLast = last !== undefined && BigInt(request.number) <= BigInt(last.number);
+      if (!wanted.has(request)) {
         const subjects = subjectsOf(request);
-        // Skips a request that neither precedes a needed one in its transaction nor shares a
-        // subject with one.
-        if (isAfterKnownLast && !isCrowded && !this.#others.overlaps(subjects)) return false;
-        this.#others.add(subjects);
+        const isNeeded = needsAll || precedesLast || this.#preceding.overlaps(subjects);
+        if (!isNeeded) continue;
+        this.#preceding.add(subjects);
       }
-      if (isAfterKnownLast) this.#lastOfTransaction.set(request.transaction, request);
-      return true;
-    });
+      page.push(request);
+      if (precedesLast || firstOfTransactions?.has(request.number)) continue;
+      this.#lastOfTransaction.set(request.transaction, request);
+    }
+    return page;
+  }
+
+  /** Returns the requests for the wanted subjects. Their other subjects become wanted too. */
+  #collectWanted(found: readonly WaitingRequest[]): Set<WaitingRequest> {
+    const wanted = new Set<WaitingRequest>();
+    for (const request of found) {
+      if (!this.#search.firstOfTransactions?.has(request.number)) {
+        const subjects = subjectsOf(request);
+        if (!this.#wanted.overlaps(subjects)) continue;
+        this.#wanted.add(subjects);
+      }
+      wanted.add(request);
+    }
+    return wanted;
   }
 }
 
@@ -199,10 +196,10 @@ export async function passLargeTransaction(
   const pass = async (transactions: readonly [string, WaitingRequest[]][]): Promise<void> => {
     const requests = transactions.flatMap(([, own]) => own);
     const subjects = requests.map(subjectsOf);
-    const leading = new Set(requests.map(({ number }) => number));
+    const firstOfTransactions = new Set(requests.map(({ number }) => number));
     const allHaveIds = subjects.every(({ ids }) => ids.length > 0);
-    const overtaking = { subjects, leading, isOnePage: true };
-    const isDone = allHaveIds && (await carryOutAhead(deps, overtaking, signal).catch(() => false));
+    const search = { subjects, firstOfTransactions, isOnePage: true };
+    const isDone = allHaveIds && (await carryOutAhead(deps, search, signal).catch(() => false));
     if (isDone || signal.aborted) return;
     const half = Math.floor(transactions.length / 2);
     if (half === 0) return void skipped.add(transactions[0]?.[0] ?? "");

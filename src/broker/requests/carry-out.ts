@@ -1,20 +1,15 @@
 /**
- * Carries out *requests*: the enqueues, signals and cancels that users have made inside their own
- * database transactions, and that are stored under `request/` once those have committed.
+ * Carries out the requests that are stored under `request/`: the enqueues, signals and cancels that
+ * users have made inside their own database transactions.
  *
  * Requests are read in pages, in commit order. Each is carried out by the ordinary operation, whose
- * commit also deletes the request (`consumption.ts`). There are three outcomes:
+ * commit also deletes the request (`consumption.ts`). A request that can never succeed becomes a
+ * failed task (`refuse-request.ts`). One that cannot succeed now, as when its tenant's codec key is
+ * unavailable, stays in the store. It blocks later requests with the same id or claim (its
+ * subjects), and for a minute the later ones of its transaction. All others go ahead.
  *
- * - Normally the operation succeeds, and the request is gone.
- * - If it can never succeed, the request is *refused*: it becomes a failed task.
- * - If it cannot succeed now, as when its tenant's codec key is unavailable, the request *stays*.
- *   So do later requests with the same subjects, and for a minute the later ones of its
- *   transaction. All others go ahead.
- *
- * The *subjects* of a request are its task id and its *claim*, the key of `unique`, `throttle` or
- * `debounce`. Consecutive requests of one operation that have different subjects run concurrently,
- * so that they share commits. Enqueues with the same subjects can share one too: they run in order
- * on a *draft*, an in-memory view of the store that is committed at the end (`shared-commit.ts`).
+ * Consecutive requests of one operation that have different subjects run concurrently, so that they
+ * share commits. Enqueues with the same subjects can share one too (`shared-commit.ts`).
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -43,11 +38,11 @@ import type { NoteProgress } from "./progress.ts";
 import { refuseRequest } from "./refuse-request.ts";
 import { type RequestRecord, readRequest } from "./request-record.ts";
 import { carryOutTogether, type DraftableRequest, gainsBySharing } from "./shared-commit.ts";
-import { subjectsOfRequest, subjectsOfValid } from "./subjects.ts";
+import { subjectsOfRecord, subjectsOfRequest } from "./subjects.ts";
 
 const PAGE = 96;
 /** For this long after its call, a request that stays blocks the rest of its transaction. */
-const HOLDS_TRANSACTION_MS = 60_000;
+const BLOCKS_TRANSACTION_MS = 60_000;
 
 /** What carrying out requests needs. */
 export interface RequestDeps extends Runtime {
@@ -73,14 +68,14 @@ export interface RequestDeps extends Runtime {
   enqueue(
     extras: ExtrasFor,
     task: EnqueueRequest,
-    facts: SpecFacts,
+    creation: SpecFacts,
     signal?: SentSignal,
     draft?: DraftStore,
   ): Promise<EnqueueReceipt>;
 }
 
 /** A request that is ready to run. A malformed one has no `op`, and its `run` refuses it. */
-interface Planned {
+interface PlannedRequest {
   readonly entry: Entry;
   readonly op?: string;
   /** The time of the user's call. */
@@ -90,9 +85,9 @@ interface Planned {
   run(): Promise<void>;
 }
 
-interface PlannedValid extends Planned, DraftableRequest {
+interface PlannedValid extends PlannedRequest, DraftableRequest {
   /** Reports progress; to be called when the request has been carried out. */
-  note(): Promise<void>;
+  report(): Promise<void>;
 }
 
 /**
@@ -100,7 +95,7 @@ interface PlannedValid extends Planned, DraftableRequest {
  * stays, throws its error after the others are done.
  */
 export async function carryOutRequests(deps: RequestDeps, signal: AbortSignal): Promise<Revision> {
-  const blocked: Blocked = { failures: [], held: new Set(), cancels: [] };
+  const blocked = new Blocked();
   let revision = 0;
   for await (const page of pagesOf(deps.store, REQUESTS_RANGE, { limit: PAGE })) {
     revision ||= page.revision;
@@ -117,7 +112,7 @@ export async function carryOutEntries(
   entries: readonly Entry[],
   signal: AbortSignal,
 ): Promise<void> {
-  const blocked: Blocked = { failures: [], held: new Set(), cancels: [] };
+  const blocked = new Blocked();
   for (let from = 0; from < entries.length; from += PAGE) {
     await carryOutPage(deps, entries.slice(from, from + PAGE), blocked, signal);
   }
@@ -125,13 +120,13 @@ export async function carryOutEntries(
 }
 
 /** What the requests that stay have blocked so far. */
-interface Blocked {
+class Blocked {
   /** The first error, which is thrown at the end. */
-  readonly failures: unknown[];
+  readonly failures: unknown[] = [];
   /** The blocked subjects, and the blocked transactions as `#{transaction}`. */
-  readonly held: Set<string>;
-  /** The task ids of cancels that stay, whose claims have yet to be added to `held`. */
-  readonly cancels: string[];
+  readonly names = new Set<string>();
+  /** The task ids of cancels that stay, whose claims have yet to be added to `names`. */
+  readonly cancelIds: string[] = [];
 }
 
 async function carryOutPage(
@@ -141,10 +136,10 @@ async function carryOutPage(
   signal: AbortSignal,
 ): Promise<void> {
   for (let from = 0; from < entries.length && !signal.aborted; ) {
-    const stretch = planStretch(deps, entries.slice(from));
-    from += stretch.length;
-    if (stretch.every(isEnqueue)) await carryOutEnqueues(deps, stretch, blocked, signal);
-    else await carryOutEach(deps, stretch, blocked, signal);
+    const batch = planBatch(deps, entries.slice(from));
+    from += batch.length;
+    if (batch.every(isEnqueue)) await carryOutEnqueues(deps, batch, blocked, signal);
+    else await carryOutEach(deps, batch, blocked, signal);
   }
 }
 
@@ -152,17 +147,17 @@ async function carryOutPage(
  * Plans the leading requests that have the same operation. Planning a request also generates the
  * sequence that gives its task a position in the queue.
  */
-function planStretch(deps: RequestDeps, entries: readonly Entry[]): Planned[] {
-  const stretch: Planned[] = [];
+function planBatch(deps: RequestDeps, entries: readonly Entry[]): PlannedRequest[] {
+  const batch: PlannedRequest[] = [];
   for (const entry of entries) {
     const next = planRequest(deps, entry);
-    if (stretch[0] && stretch[0].op !== next.op) break;
-    stretch.push(next);
+    if (batch[0] && batch[0].op !== next.op) break;
+    batch.push(next);
   }
-  return stretch;
+  return batch;
 }
 
-function isEnqueue(request: Planned): request is PlannedValid {
+function isEnqueue(request: PlannedRequest): request is PlannedValid {
   return request.op === "enqueue";
 }
 
@@ -174,14 +169,12 @@ async function carryOutEnqueues(
   signal: AbortSignal,
 ): Promise<void> {
   let rest = requests;
-  for (
-    let singles = 1;
-    blocked.failures.length === 0 && !signal.aborted && gainsBySharing(rest);
-  ) {
+  let singles = 1;
+  while (blocked.failures.length === 0 && !signal.aborted && gainsBySharing(rest)) {
     const done = await carryOutTogether(deps.store, rest).catch(() => undefined);
     // Fall back to single commits, so that only the affected requests get the error.
     if (!done) break;
-    await Promise.all(done.map(({ note }) => note().then(deps.onConsumed)));
+    await Promise.all(done.map(({ report }) => report().then(deps.onConsumed)));
     rest = rest.filter((request) => !done.includes(request));
     if (done.length > 0) continue;
     // The draft got nowhere, perhaps because the first request has to be refused. So some run
@@ -199,56 +192,59 @@ async function carryOutEnqueues(
  */
 async function carryOutEach(
   deps: RequestDeps,
-  requests: readonly Planned[],
-  { failures, held, cancels }: Blocked,
+  requests: readonly PlannedRequest[],
+  blocked: Blocked,
   signal: AbortSignal,
 ): Promise<void> {
   const running: Promise<void>[] = [];
   const busy = new Set<string>();
   const awaitRunning = () => Promise.all(running.splice(0)).then(() => busy.clear());
-  for (const { entry, op, at = 0, subjects: given, run } of requests) {
+  for (const { entry, op, at = 0, subjects: ownSubjects, run } of requests) {
     if (signal.aborted) break;
     // A cancel that stays also blocks its task's claim. An enqueue with the same key would
     // otherwise join that task, and be cancelled with it.
-    for (const id of op === "cancel" ? [] : cancels.splice(0)) {
-      const { task } = await readRecords(deps.stored, id);
-      held.add((task && claimOf(task.spec)) ?? id);
+    if (op !== "cancel") {
+      for (const id of blocked.cancelIds.splice(0)) {
+        const { task } = await readRecords(deps.stored, id);
+        blocked.names.add((task && claimOf(task.spec)) ?? id);
+      }
     }
     const isChange = op === "signal" || op === "cancel";
     // If the enqueue of this id has joined an existing task, a change applies to that task.
-    const subjects = isChange ? [await joinedId(deps.store, given[0] as string)] : given;
+    const subjects = isChange
+      ? [await joinedId(deps.store, ownSubjects[0] as string)]
+      : ownSubjects;
     if (subjects.some((each) => busy.has(each))) await awaitRunning();
     for (const each of subjects) busy.add(each);
-    const isRecent = deps.clock.now() < at + HOLDS_TRANSACTION_MS;
-    const blockers = isRecent
-      ? [...subjects, `#${parseRequestKey(entry.key).transaction}`]
-      : subjects;
-    const leaveWaiting = (error?: unknown) => {
-      for (const each of blockers) held.add(each);
-      if (op === "cancel") cancels.push(...subjects);
-      failures[0] ??= error;
+    const isRecent = deps.clock.now() < at + BLOCKS_TRANSACTION_MS;
+    const names = isRecent ? [...subjects, `#${parseRequestKey(entry.key).transaction}`] : subjects;
+    const block = (error?: unknown) => {
+      for (const name of names) blocked.names.add(name);
+      if (op === "cancel") blocked.cancelIds.push(...subjects);
+      blocked.failures[0] ??= error;
     };
-    if (blockers.some((each) => held.has(each))) leaveWaiting();
-    else running.push(run().then(deps.onConsumed, leaveWaiting));
+    if (names.some((name) => blocked.names.has(name))) block();
+    else running.push(run().then(deps.onConsumed, block));
   }
   await awaitRunning();
 }
 
 /** Parses a stored request, and prepares the functions that carry it out. */
-function planRequest(deps: RequestDeps, entry: Entry): Planned | PlannedValid {
-  const facts = { createdAt: deps.clock.now(), sequence: deps.nextSequence() };
-  const refuse = (reason: unknown) => refuseRequest(deps.store, entry, reason, facts, deps.hasHook);
+function planRequest(deps: RequestDeps, entry: Entry): PlannedRequest | PlannedValid {
+  const creation = { createdAt: deps.clock.now(), sequence: deps.nextSequence() };
+  const refuse = (reason: unknown) =>
+    refuseRequest(deps.store, entry, reason, creation, deps.hasHook);
   try {
     const request = readRequest(entry, deps.payloadBytesMax);
     const { op, id, at, task } = request;
     /**
-     * Carries out or refuses the request. On a draft, every error is thrown instead. Returns false
-     * if the operation failed but the request is gone, as when another process was faster.
+     * Carries out or refuses the request, and returns true. Returns false if the operation failed
+     * but the request is gone, as when another process was faster. A draft refuses nothing.
      */
     const runOn = async (draft?: DraftStore) => {
       const consumption = new Consumption(entry, task && { id, at: requestedAt(request) });
       try {
-        const target = await perform(deps, request, facts.sequence, consumption.extras, draft);
+        const target = await perform(deps, request, creation.sequence, consumption.extras, draft);
         await consumption.finish(draft ?? deps.store, target);
       } catch (error) {
         if (consumption.isDone) return false;
@@ -257,14 +253,15 @@ function planRequest(deps: RequestDeps, entry: Entry): Planned | PlannedValid {
       }
       return true;
     };
-    const note = async () => {
+    const report = async () => {
       await deps.noteProgress?.(entry.key, at);
-      if (task && request.given) await deps.noteSqlCall?.(task.name, request.given);
+      if (task && request.sqlOptions) await deps.noteSqlCall?.(task.name, request.sqlOptions);
     };
     const run = async () => {
-      if (await runOn()) await note();
+      if (await runOn()) await report();
     };
-    return { entry, op, at, run, runOn, note, subjects: [id, ...subjectsOfValid(request).claims] };
+    const subjects = [id, ...subjectsOfRecord(request).claims];
+    return { entry, op, at, run, runOn, report, subjects };
   } catch (error) {
     return { entry, subjects: subjectsOfRequest(entry).ids, run: () => refuse(error) };
   }
@@ -289,19 +286,20 @@ async function perform(
     // The periods of a debounce and a throttle begin now; other times count from the call.
     const hasPeriod = task.claim !== undefined && task.claim.kind !== "unique";
     const createdAt = hasPeriod ? clock.now() : Math.min(request.at, clock.now());
-    // If the task type is not published yet and this process lacks its definition, a call by name
-    // is presumed to have tags. So it is refused wherever the type's workers might refuse it.
+    // The type may be neither published nor defined in this process. A call by name is then checked
+    // as if the type had tags, so that it is refused wherever the type's workers might refuse it.
     const presumesTags = deps.hasTags?.(task.name) ?? task.options.settings.byName !== undefined;
     const settings = { ...task.options.settings, [PRESUMES_TAGS]: presumesTags };
     const named = { ...task, options: { ...task.options, settings, id: request.id } };
     if (sent) requireStartable(task);
     const startSignal = sent && { ...sent, starts: true as const };
-    const facts = { createdAt, sequence, requestedAt: requestedAt(request) };
-    return (await deps.enqueue(extras, named, facts, startSignal, draft)).id;
+    const creation = { createdAt, sequence, requestedAt: requestedAt(request) };
+    return (await deps.enqueue(extras, named, creation, startSignal, draft)).id;
   }
   const id = await joinedId(store, request.id);
+  const isFromUser = true;
   if (sent) await sendSignal(store, clock, deps.nextSequence, id, sent, extras(id));
-  else await cancelTask(store, { clock, extras: extras(id) }, id, options, undefined, true);
+  else await cancelTask(store, { clock, extras: extras(id) }, id, options, () => true, isFromUser);
   return id;
 }
 

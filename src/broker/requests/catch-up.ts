@@ -1,17 +1,15 @@
 /**
  * Makes a direct call, such as a cancel, wait until the earlier requests for its task are done.
  *
- * A *request* is a call that a user made inside a database transaction, and that is carried out
- * after the commit. A later call for the same *subjects* (task ids, and keys as for `unique`) must
- * not overtake it. So `request-order.ts` lets that call wait here, while this process carries out
- * those requests itself.
+ * `request-order.ts` lets the call wait here. Meanwhile this process searches for those requests
+ * and carries them out itself, so that the call need not wait for the requests of other tasks.
  */
 
 import { pause } from "../../base/async/loop.ts";
 import { shared } from "../../base/async/shared.ts";
 import { within } from "../../base/async/within.ts";
 import type { RequestDeps } from "./carry-out.ts";
-import { carryOutAhead, type Overtaking } from "./carry-out-ahead.ts";
+import { type AheadSearch, carryOutAhead } from "./carry-out-ahead.ts";
 import type { Subjects } from "./subjects.ts";
 
 /** A call gives up after this long without progress. */
@@ -23,8 +21,7 @@ const RETRY_PAUSE_MS = 100;
  * Carries out the committed requests for some subjects, on behalf of all calls that wait for them.
  *
  * A call waits for as long as there is progress: a request is done, in any process, or the search
- * for requests advances, which may be slow beside a large backlog. A search that only repeats a
- * fruitless try is no progress.
+ * for requests advances, which may be slow beside a large backlog.
  */
 export class CatchUp {
   /** Why the last try has failed, if there was no progress since. */
@@ -76,25 +73,28 @@ export class CatchUp {
    */
   readonly #run = shared(async () => {
     const { signal } = this.#noCallsLeft;
-    // `hasConsumed`: this try has completed a request. `isRepeat`: the last one failed or did not.
-    let [isRepeat, hasConsumed] = [false, false];
-    const onStep = () => {
-      if (!isRepeat) this.#progressAt = this.#deps.clock.monotonic();
+    // After a try that has failed or completed no request, the next one finds the same requests
+    // again. So its search counts as no progress until a request is completed.
+    let isStalled = false;
+    let hasConsumed = false;
+    const onProgress = () => {
+      if (!isStalled) this.#progressAt = this.#deps.clock.monotonic();
     };
     const onConsumed = () => {
-      [isRepeat, hasConsumed] = [false, true];
+      isStalled = false;
+      hasConsumed = true;
       this.failure = undefined;
-      onStep();
+      onProgress();
     };
-    const overtaking: Overtaking = { subjects: [this.#subjects], onStep };
+    const search: AheadSearch = { subjects: [this.#subjects], onProgress };
     while (!signal.aborted) {
       hasConsumed = false;
       try {
-        if (await carryOutAhead({ ...this.#deps, onConsumed }, overtaking, signal)) return true;
-        isRepeat = !hasConsumed;
+        if (await carryOutAhead({ ...this.#deps, onConsumed }, search, signal)) return true;
+        isStalled = !hasConsumed;
       } catch (error) {
         this.failure = error;
-        isRepeat = true;
+        isStalled = true;
         await pause(this.#deps, RETRY_PAUSE_MS, signal);
       }
     }

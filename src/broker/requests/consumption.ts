@@ -1,14 +1,12 @@
 /**
- * Makes sure that a request is carried out exactly once. A *request* is an enqueue, signal or
- * cancel that a user made inside a database transaction, and that is stored until a process carries
- * it out.
+ * Makes sure that a request is carried out exactly once.
  *
- * That process runs the ordinary operation, and adds `Extras` to its commit: a guard that the
- * request is still stored, and writes that delete it. So the effect and the deletion are atomic,
- * and of two processes only one succeeds.
+ * A process runs the ordinary operation, and adds `Extras` to its commit: a guard that the request
+ * is still stored, and writes that delete it. So the effect and the deletion are atomic, and of two
+ * processes only one succeeds.
  *
- * An enqueue may *join* an existing task, as with `unique`. Its caller has already been given
- * another id, so the commit also stores that id as an alias of the task (`joined/{id}`).
+ * An enqueue may join an existing task, as with `unique`. Its caller has already been given another
+ * id, so the commit also stores that id as an alias of the task (`joined/{id}`).
  */
 
 import { commitWith, type Extras } from "../../store/extras.ts";
@@ -18,12 +16,6 @@ import { cleanupWrite } from "../../task/indexes/cleanup.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { joinedKey, parseRequestKey } from "../../task/keys/request-keys.ts";
 import { encodeRecord } from "../../task/records/records.ts";
-
-/** The id that an enqueue has returned to its caller, and since when it refers to that call. */
-interface JoinableCall {
-  readonly id: string;
-  readonly at: number;
-}
 
 /**
  * The deletion of one request. Pass {@link extras} to the operation, and call {@link finish} after
@@ -37,17 +29,16 @@ export class Consumption {
   /** Whether the request is gone. If another process was faster, the operation throws. */
   isDone = false;
   readonly #request: Entry;
-  readonly #call: JoinableCall | undefined;
+  /** The id that an enqueue has returned to its caller, and since when it refers to that call. */
+  readonly #call: { readonly id: string; readonly at: number } | undefined;
 
   /** `call` is given for an enqueue, whose id may have to become an alias. */
-  constructor(request: Entry, call?: JoinableCall) {
+  constructor(request: Entry, call?: { readonly id: string; readonly at: number }) {
     this.#request = request;
     this.#call = call;
   }
 
-  /**
-   * The extras for the commit in which the operation takes effect on the task with the id `task`.
-   */
+  /** The extras for the commit in which the operation takes effect on the task with this id. */
   readonly extras = (task?: string): Extras => {
     const { key, modRevision } = this.#request;
     return {

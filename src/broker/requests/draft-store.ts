@@ -3,7 +3,7 @@
  *
  * A *draft* wraps a store (`below`), and ordinary operations run on it unchanged. It checks the
  * guards of their commits itself, keeps their writes in memory, and shows those to later reads. At
- * the end, `send` commits one `Part` (a conditional transaction) with the last write of each key.
+ * the end, `send` commits one part with the last write of each key.
  * Its guards require that every key which was checked or read by `get` is unchanged. So if it
  * applies, the commits would have had the same results one after another.
  *

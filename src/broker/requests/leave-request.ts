@@ -1,11 +1,10 @@
 /**
- * Stores a call that a user makes inside a database transaction (`tx`) as a *request*: a row in the
+ * Stores a call that a user makes inside a database transaction (`tx`) as a request: a row in the
  * store's inbox table, which a process carries out after the transaction has committed. This is for
  * calls whose effect depends on the store's state at that time: a signal, a cancel, or an enqueue
- * with a *claim* (the key of `unique`, `throttle` or `debounce`). Plain enqueues that must not
- * overtake a request come here too.
+ * with a claim. Plain enqueues that must not overtake a request come here too.
  *
- * All reads and writes use the transaction's own connection. A *deposit* is a row for the inbox.
+ * All reads and writes use the transaction's own connection.
  */
 
 import { fieldsIn } from "../../base/values/json.ts";
@@ -36,7 +35,7 @@ import type { SentSignal } from "../moves/signal.ts";
 import { type RequestRecord, requestDeposit } from "./request-record.ts";
 
 /** A checked call of `delay` or `signalOrStart`. */
-interface Call {
+interface CheckedEnqueue {
   readonly request: EnqueueRequest;
   readonly spec: SpecRecord;
   readonly signal: SentSignal | undefined;
@@ -53,14 +52,14 @@ export async function requestTasks(
   store: BoundedStore,
   inbox: StoreInbox,
   tx: unknown,
-  calls: readonly Call[],
+  enqueues: readonly CheckedEnqueue[],
 ): Promise<EnqueueReceipt[]> {
   const reader = readerIn(store, inbox, tx);
-  await requireIdsOfSameTenant(reader, calls);
-  for (const call of calls) await checkCaller(reader, call);
-  const deposits = calls.map(({ request, spec, signal }) => {
+  await requireIdsOfSameTenant(reader, enqueues);
+  for (const call of enqueues) await checkClaimOfCaller(reader, call);
+  const deposits = enqueues.map(({ request: enqueue, spec, signal }) => {
     const { id, name, tags, createdAt: at } = spec;
-    const { tx: _tx, signal: _signal, caller: _caller, ...task } = withCall(request, spec);
+    const { tx: _tx, signal: _signal, caller: _caller, ...task } = withCallId(enqueue, spec);
     const sent = signal && { signal: signal.name, value: signal.value, options: { id: signal.id } };
     const op = signal ? "signalOrStart" : "enqueue";
     return requestDeposit({ op, id, at, name, tags, task, ...sent }, limitsOf(store));
@@ -71,19 +70,20 @@ export async function requestTasks(
       // If the caller gave up meanwhile, it is unknown whether the rows were inserted.
       throw store.signal?.aborted ? givenUp(store.signal, "unknown") : error;
     });
-  return calls.map(({ spec }) => {
-    // The handle keeps this description of the call, to recognize its task later.
+  return enqueues.map(({ spec }) => {
+    // The handle keeps this description of the call, to recognize its task later. The caller of an
+    // enqueue by name does not know whether the type has tags, and so presumes that it has.
     const deposited = { ...depositedCall(spec), [PRESUMES_TAGS]: spec.byName !== undefined };
     return { id: spec.id, revision, created: false, requested: true, deposited };
   });
 }
 
 /**
- * For an enqueue by name, adds the unique name of this call to the task's settings. The task gets a
- * new `sequence` when the request is carried out, and its handle must still recognize it. The
- * settings are used because every release copies them into the spec.
+ * The handle of an enqueue by name recognizes its task by a unique id of the call. That is normally
+ * the spec's `sequence`, but the task gets a new one when the request is carried out. So the id is
+ * stored as the setting `call`; every release copies the settings into the spec.
  */
-function withCall(request: EnqueueRequest, spec: SpecRecord): EnqueueRequest {
+function withCallId(request: EnqueueRequest, spec: SpecRecord): EnqueueRequest {
   if (!spec.byName) return request;
   const settings = { ...request.options.settings, call: creatorOf(spec) };
   return { ...request, options: { ...request.options, settings } };
@@ -92,15 +92,15 @@ function withCall(request: EnqueueRequest, spec: SpecRecord): EnqueueRequest {
 /** Throws if an id that the caller has chosen belongs to a task with other tags. */
 async function requireIdsOfSameTenant(
   reader: TransactionReader,
-  calls: readonly Call[],
+  enqueues: readonly CheckedEnqueue[],
 ): Promise<void> {
   // A spec has its own `sequence` only if its id was not generated.
-  const named = calls.filter(({ spec }) => spec.sequence !== undefined);
-  if (named.length === 0) return;
-  const found = await reader.read(named.map(({ spec }) => taskKey(spec.id, "spec")));
-  const known = new Map(found.map((entry) => [entry.key, entry]));
-  for (const { spec } of named) {
-    const existing = known.get(taskKey(spec.id, "spec"));
+  const withChosenId = enqueues.filter(({ spec }) => spec.sequence !== undefined);
+  if (withChosenId.length === 0) return;
+  const found = await reader.read(withChosenId.map(({ spec }) => taskKey(spec.id, "spec")));
+  const specEntries = new Map(found.map((entry) => [entry.key, entry]));
+  for (const { spec } of withChosenId) {
+    const existing = specEntries.get(taskKey(spec.id, "spec"));
     const clash = existing && (await clashWith(reader, spec, existing));
     if (clash instanceof TagMismatchError) throw clash;
   }
@@ -110,7 +110,7 @@ async function requireIdsOfSameTenant(
  * Checks whether a handler (the task `caller`) enqueues with the claim that its own task holds.
  * This must happen now, because after the commit the handler can no longer be told.
  */
-async function checkCaller(reader: TransactionReader, call: Call): Promise<void> {
+async function checkClaimOfCaller(reader: TransactionReader, call: CheckedEnqueue): Promise<void> {
   const { caller } = call.request;
   if (caller === undefined || call.signal) return;
   const claim = await reader.get(claimOf(call.spec) as string);

@@ -1,8 +1,6 @@
 /**
  * Lets a bulk operation, such as cancelling all tasks with a tag, see the tasks that are still only
- * requested. A *request* is an enqueue, signal or cancel that a user made inside a database
- * transaction, and that is carried out some time after the commit. So the bulk operation first
- * calls {@link carryOutMatching} with its filter.
+ * requested. The operation first calls {@link carryOutMatching} with its filter.
  *
  * No index leads from a filter to requests, so all waiting requests are read. Only those that match
  * are carried out, so that the backlog or the lost codec key of another tenant does not hold up the
@@ -25,7 +23,7 @@ import { type Subjects, subjectsOfRequest } from "./subjects.ts";
 
 const PAGE = 500;
 const NO_VALUE = new Uint8Array();
-/** The conditions that can be tested before a task exists. */
+/** The conditions that are known before a task exists. Every requested task meets `roots`. */
 const TESTABLE_CONDITIONS = ["prefix", "name", "queue", "tag", "roots"] as const;
 
 type RequestConditions = Pick<TaskFilter, (typeof TESTABLE_CONDITIONS)[number]>;
@@ -59,9 +57,11 @@ export async function carryOutMatching(
   /** After a whole page is stuck, the others are not tried: each would take 5 s to give up. */
   let hasGivenUp = false;
   for await (const page of matchingPages(store, filter, signal)) {
-    const left: readonly Match[] = hasGivenUp ? page : await carryOut(store, order, page, signal);
-    hasGivenUp ||= left.length >= PAGE;
-    stuck.push(...left.filter(({ creates }) => creates));
+    const remaining: readonly Match[] = hasGivenUp
+      ? page
+      : await carryOut(store, order, page, signal);
+    hasGivenUp ||= remaining.length >= PAGE;
+    stuck.push(...remaining.filter(({ creates }) => creates));
   }
   return stuck;
 }
@@ -73,11 +73,10 @@ async function carryOut(
   page: readonly Match[],
   signal: AbortSignal | undefined,
 ): Promise<readonly Match[]> {
-  const all = page.map(({ subjects }) => subjects);
   const subjects = {
-    ids: all.flatMap(({ ids }) => ids),
-    claims: all.flatMap(({ claims }) => claims),
-    changed: all.flatMap(({ changed }) => changed),
+    ids: page.flatMap(({ subjects }) => subjects.ids),
+    claims: page.flatMap(({ subjects }) => subjects.claims),
+    changed: page.flatMap(({ subjects }) => subjects.changed),
   };
   let hasStalled = false;
   const beforeGoingAhead = () => {
@@ -88,8 +87,8 @@ async function carryOut(
   await order.run(store, { subjects, beforeGoingAhead, signal }, async () => {});
   signal?.throwIfAborted();
   if (!hasStalled) return [];
-  const waits = async ({ entry }: Match, store: Store) => Boolean(await store.get(entry.key));
-  const waiting = await readBounded(store, page, waits);
+  const isStored = async ({ entry }: Match, store: Store) => Boolean(await store.get(entry.key));
+  const waiting = await readBounded(store, page, isStored);
   return page.filter((_, index) => waiting[index]);
 }
 
@@ -148,6 +147,7 @@ function requestedTask(id: string, request: Partial<RequestRecord>): TestedTask 
 }
 
 async function existingTask(store: Store, id: string): Promise<TestedTask | undefined> {
+  // If the enqueue of `id` has joined another task, as with `unique`, that one is meant.
   const task = await readOutline(store, await joinedId(store, id));
   return task && { ...task.spec, queue: positionOf(task.spec, task.state).queue };
 }

@@ -1,9 +1,8 @@
 /**
  * Lets diagnosis distinguish a stuck request from one that waits in a backlog which advances.
  *
- * A *request* is a call that a user made inside a database transaction. After the commit, one
- * elected process carries out the requests in the order of their keys. While it works on old ones,
- * it stores its position every few seconds ({@link progressNotes}), and diagnosis reads that
+ * One elected process carries out the requests in the order of their keys. While it works on old
+ * ones, it stores its position every few seconds ({@link progressNotes}), and diagnosis reads that
  * position ({@link movingFrom}).
  */
 import type { Clock } from "../../base/time/clock.ts";

@@ -1,10 +1,9 @@
 /**
  * Handles a request that can never be carried out, for example because its options are invalid.
  *
- * A *request* is an enqueue, signal or cancel that a user made inside a database transaction, from
- * JavaScript or from SQL. That transaction has committed, so nobody is left to throw the error to.
- * Instead the request becomes a failed task, which shows the error and as much of the call as can
- * be stored. A refused enqueue keeps its task's name and input. Any other call becomes a task named
+ * The user's transaction has committed, so nobody is left to throw the error to. Instead the
+ * request becomes a failed task, which shows the error and as much of the call as can be stored. A
+ * refused enqueue keeps its task's name and input. Any other call becomes a task named
  * `REFUSED_CALL`, whose input describes the call.
  */
 
@@ -42,14 +41,16 @@ export async function refuseRequest(
   store: PlainStore,
   entry: Entry,
   reason: unknown,
-  facts: SpecFacts,
+  creation: SpecFacts,
   hasHook?: (name: string) => boolean,
 ): Promise<void> {
   const record = requestIn(entry.value);
-  const { op, id, name, signal, sql, task, hadProto } = record;
+  const { op, id, name, signal, sql, task, hadProtoField } = record;
   const isEnqueue = op === "enqueue" && isTaskName(name);
+  // A request from SQL has its payloads in `sql`; one from JavaScript in `task` and `value`.
   const { input } = sql ?? task ?? {};
-  const fullInput = isEnqueue ? input : { id, name, input, signal, value: (sql ?? record).value };
+  const { value } = sql ?? record;
+  const fullInput = isEnqueue ? input : { id, name, input, signal, value };
   const storedInput = ifValid(() => inputOf(fullInput, INPUT_BYTES_MAX));
   // A signal or cancel from SQL has no tags, so it gets those of the task that it addresses, unless
   // it was refused for clashing with that task.
@@ -59,7 +60,7 @@ export async function refuseRequest(
   const { settings, dropped } = task?.options
     ? settingsOfCheckedCall(task)
     : settingsOfUncheckedCall(record.options, tagsOfRequest(record) ?? target?.spec.tags);
-  if (hadProto) dropped.push("the field __proto__");
+  if (hadProtoField) dropped.push("the field __proto__");
   if (storedInput === undefined && fullInput !== undefined) dropped.push("the input");
   const spec = {
     name: isEnqueue ? name : REFUSED_CALL,
@@ -67,21 +68,17 @@ export async function refuseRequest(
     input: storedInput,
     ...(task?.byUndo && { byUndo: 1 }),
     ...(isEnqueue && hasHook?.(name) && { onFailed: 1 }),
-    ...facts,
+    ...creation,
   };
   // Adds the deletion of the request to the commit that creates the failed task.
   const consumption = new Consumption(entry);
   // Tries the id that the enqueue has returned to its caller, and a new id if that one is taken.
-  for (const candidateId of [
-    ...(isEnqueue && isId(id) ? [id] : []),
-    refusedDepositKey(facts.sequence),
-  ]) {
-    const failed = {
-      ...spec,
-      id: candidateId,
-      ...(isEnqueue && dropped[0] && { dropped }),
-    } as SpecRecord;
-    const part = await failedAtOncePart(store, failed, reason, facts.createdAt);
+  const newId = refusedDepositKey(creation.sequence);
+  const candidateIds = isEnqueue && isId(id) ? [id, newId] : [newId];
+  const listsDropped = isEnqueue && dropped[0];
+  for (const candidateId of candidateIds) {
+    const failed = { ...spec, id: candidateId, ...(listsDropped && { dropped }) } as SpecRecord;
+    const part = await failedAtOncePart(store, failed, reason, creation.createdAt);
     await commitWith(store, [part], consumption.extras()).catch((error: unknown) => {
       if (!consumption.isDone) throw error;
     });
@@ -105,7 +102,8 @@ function settingsOfUncheckedCall(
   options: object | undefined,
   tags: readonly unknown[] | undefined,
 ) {
-  const resolve = (given: object) => ifValid(() => resolveDelayOptions(undefined, given).settings);
+  const resolve = (candidate: object) =>
+    ifValid(() => resolveDelayOptions(undefined, candidate).settings);
   let valid = { tags: tags?.filter((tag) => ifValid(() => requireTag(tag))) };
   const dropped: string[] = [];
   for (const [option, value] of Object.entries({ ...options })) {

@@ -2,9 +2,8 @@
  * Deletes waiting requests without carrying them out, when a user removes or erases their tasks. No
  * payload is read, so this works without the codec.
  *
- * A *request* is a call that a user made inside a database transaction. After the commit it is
- * *taken in*: moved from the inbox table to the key `request/{position}#{id}`. A request that would
- * create a task also gets the index key `requested/{id}#{position}`, its *marker*.
+ * After its commit, a request is moved from the inbox table to the key `request/{position}#{id}`.
+ * One that would create a task also gets a marker, the index key `requested/{id}#{position}`.
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { REQUEST_PREFIX } from "../../store/inbox.ts";

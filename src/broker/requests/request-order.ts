@@ -1,11 +1,8 @@
 /**
  * Keeps a direct call, such as a cancel, from overtaking an earlier request for the same task.
  *
- * A *request* is a call that a user made inside a database transaction, and that is carried out
- * some time after the commit. If the user commits an enqueue and then cancels the task, the cancel
- * must find it. So a call first *catches up*: it carries out the waiting requests for its
- * *subjects*, which are its task ids and its *claims* (the keys of `unique`, `throttle` or
- * `debounce`).
+ * If a user commits a transaction with an enqueue and then cancels the task, the cancel must find
+ * it. So a call first catches up: it carries out the waiting requests for its ids and claims.
  *
  * Most stores never have a request, and should not pay for that lookup. So until the store has had
  * one (`requests.isUsed`), a call runs at once, and its commits get a guard that fails once there
@@ -49,7 +46,7 @@ export class RequestOrder {
   /** For each id and claim, a promise that settles when the latest call's wait for it has ended. */
   readonly #lastWaits = new Map<string, Promise<unknown>>();
   /** Calls with the same subjects share their work. */
-  readonly #catchUps = new Map<string, CatchUp>();
+  readonly #catchUpBySubjects = new Map<string, CatchUp>();
 
   /** Without `deps`, calls run at once. */
   constructor(deps?: () => RequestDeps) {
@@ -92,26 +89,27 @@ export class RequestOrder {
     const { ids, claims } = call.subjects;
     if (!requests || !this.#deps || ids.length + claims.length === 0) return act(store);
     let caughtUp: Promise<void> | undefined;
-    const wait = () => this.#inCallOrder(call.subjects, this.#catchUp(requests, call));
-    const catchUp = () => {
-      // Catches up at most once, and stops waiting when the caller gives up.
+    const wait = () => this.#inCallOrder(call.subjects, this.#awaitRequests(requests, call));
+    const catchUpOnce = () => {
+      // The wait ends early if the caller gives up.
       caughtUp ??= new BoundedStore(store, call.signal).until(wait);
       return caughtUp;
     };
     if (!requests.isUsed) {
-      const guarded = new RequestGuardedStore(store, requests, catchUp);
+      const guarded = new RequestGuardedStore(store, requests, catchUpOnce);
       const [outcome] = await Promise.allSettled([act(guarded)]);
       const isStoreFailure = outcome.status === "rejected" && outcome.reason instanceof StoreError;
-      // An outcome that rests on reads alone, such as "not found", was checked by no guard.
-      // `isWaiting` updates `isUsed`. If there has been a request after all, `act` runs again
-      // below.
-      if (!guarded.hasCommitted && !isStoreFailure) await requests.isWaiting();
-      if (guarded.hasCommitted || isStoreFailure || !requests.isUsed) {
+      // An outcome that comes from reads alone, such as "not found", was checked by no guard. So
+      // `isWaiting` is called to refresh `isUsed`. If there has been a request, `act` runs again.
+      const isUnchecked = !guarded.hasCommitted && !isStoreFailure;
+      if (isUnchecked) await requests.isWaiting();
+      const isFinal = guarded.hasCommitted || isStoreFailure || !requests.isUsed;
+      if (isFinal) {
         if (outcome.status === "rejected") throw outcome.reason;
         return outcome.value;
       }
     }
-    await catchUp();
+    await catchUpOnce();
     return act(store);
   }
 
@@ -131,14 +129,15 @@ export class RequestOrder {
     return inOrder;
   }
 
-  async #catchUp(requests: StoreRequests, call: OrderedCall): Promise<void> {
+  async #awaitRequests(requests: StoreRequests, call: OrderedCall): Promise<void> {
     const { subjects, beforeGoingAhead } = call;
     if (!(await requests.isWaiting())) return;
     const name = JSON.stringify(subjects);
     const deps = (this.#deps as () => RequestDeps)();
     const catchUp =
-      this.#catchUps.get(name) ?? new CatchUp(deps, subjects, () => this.#catchUps.delete(name));
-    this.#catchUps.set(name, catchUp);
+      this.#catchUpBySubjects.get(name) ??
+      new CatchUp(deps, subjects, () => this.#catchUpBySubjects.delete(name));
+    this.#catchUpBySubjects.set(name, catchUp);
     if (await catchUp.wait(call.signal)) return;
     if (beforeGoingAhead) return void (await beforeGoingAhead());
     const { failure } = catchUp;
@@ -163,7 +162,8 @@ export async function requireNoCodec(store: Store): Promise<void> {
     store.get(META_KEY),
     readNamed(store, DEFINITIONS_RANGE, decodePublished),
   ]);
-  // `unused` is set only while no app has needed more than layout 1, as one with a codec does.
+  // `schema` is the store's layout, and a codec needs a higher one than 1. `unused` is set only
+  // while no app has needed more than layout 1.
   const { schema = 1, unused } = meta ? readMeta(meta) : {};
   const allowsCodec = schema >= CODEC_LAYOUT.layout;
   const isPlain = definitions.size > 0 && ![...definitions.values()].some(({ codec }) => codec);
@@ -172,9 +172,8 @@ export async function requireNoCodec(store: Store): Promise<void> {
 }
 
 /**
- * The view of the store for a call that has not caught up. It adds a guard to each part (each
- * conditional transaction) of a commit, which fails if the store has ever had a request. In that
- * case it catches up, and sends the refused parts again without the guard.
+ * The view of the store for a call that has not caught up. Each part gets a guard that fails if the
+ * store has ever had a request. Then it catches up, and sends the refused parts again without it.
  */
 class RequestGuardedStore extends PassingStore {
   hasCommitted = false;

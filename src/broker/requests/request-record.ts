@@ -1,5 +1,5 @@
 /**
- * Encodes and decodes *requests*: the enqueues, signals and cancels that users make inside their
+ * Encodes and decodes requests: the enqueues, signals and cancels that users make inside their
  * own database transactions, and that a process carries out after the commit.
  *
  * A request is JSON, and has one of two origins. One from JavaScript was validated at the call, and
@@ -44,18 +44,18 @@ export interface RequestRecord {
   readonly value?: unknown;
   /** The options of a signal or cancel; from SQL, also those of the task. */
   readonly options?: object;
-  /** Not stored: the options of a task from SQL, once they have been checked. */
-  readonly given?: object;
+  /** Not stored: the options of a task from SQL, which `readRequest` moves here from `options`. */
+  readonly sqlOptions?: object;
   /** The SQL function has found that the caller's role may cancel tasks. */
   readonly mayCancel?: boolean;
-  /** A call from SQL had `unique.replace: "always"`, which its `options` have as `true`. */
+  /** compat(data): `options` stores `unique.replace: "always"` as `true`, with this beside it. */
   readonly replacesAlways?: boolean;
   /** The payloads of a call from SQL, which are neither checked nor encoded. */
   readonly sql?: { readonly input?: unknown; readonly value?: unknown };
 }
 
 /**
- * Encodes a request as a *deposit*, a row for the store's inbox table.
+ * Encodes a request as a row for the store's inbox table.
  *
  * @throws PayloadTooLargeError (`PAYLOAD_TOO_LARGE`) if the store could not hold the request.
  */
@@ -76,15 +76,15 @@ export function requestDeposit(record: RequestRecord, { valueBytesMax }: AllLimi
 /**
  * The unvalidated fields of a request; none if it is damaged. In a request from SQL, numbers that
  * JavaScript cannot hold become strings, and a field `__proto__` becomes `[__proto__]`, which
- * `hadProto` reports.
+ * `hadProtoField` reports.
  */
-export function requestIn(value: Uint8Array): Partial<RequestRecord> & { hadProto?: boolean } {
+export function requestIn(value: Uint8Array): Partial<RequestRecord> & { hadProtoField?: boolean } {
   const record: Partial<RequestRecord> = fieldsIn(value);
   if (record.op && !record.sql) return record;
   try {
     const text = new TextDecoder("utf-8", { fatal: true }).decode(value);
     const renamed = text.replace(PROTO, PROTO_KEPT_AS);
-    return { ...Object(decodeAnswer(Buffer.from(renamed))), hadProto: renamed !== text };
+    return { ...Object(decodeAnswer(Buffer.from(renamed))), hadProtoField: renamed !== text };
   } catch {
     return {};
   }
@@ -92,20 +92,20 @@ export function requestIn(value: Uint8Array): Partial<RequestRecord> & { hadProt
 
 /** The tags that came with a request. A signal or cancel from SQL has none. */
 export function tagsOfRequest({ tags, options }: Partial<RequestRecord>): unknown[] | undefined {
-  const given: unknown = tags ?? Object(options).tags;
-  return Array.isArray(given) ? given : undefined;
+  const found: unknown = tags ?? Object(options).tags;
+  return Array.isArray(found) ? found : undefined;
 }
 
 /** Decodes a request. One from SQL is validated like an enqueue by name, with the same errors. */
 export function readRequest(entry: NewValue, bytesMax: BytesMax): RequestRecord {
-  const { hadProto, ...fields } = requestIn(entry.value);
+  const { hadProtoField, ...fields } = requestIn(entry.value);
   const record = fields as RequestRecord;
   const { op, sql, signal } = record;
   if (!OPERATIONS.includes(op)) {
     throw new InvalidOptionsError("A row in the table of requests does not describe a call.");
   }
   requireId(record.id);
-  if (hadProto) refuseProto(entry, bytesMax);
+  if (hadProtoField) refuseProto(entry, bytesMax);
   if (!sql) return record;
   const value = inputOf(sql.value, bytesMax, `signal ${signal}`);
   if (op === "signal" || op === "cancel") return { ...record, value };
@@ -118,23 +118,18 @@ export function readRequest(entry: NewValue, bytesMax: BytesMax): RequestRecord 
     options.unique = { ...options.unique, replace: "always" };
   }
   const name = requireTaskName(record.name);
-  const task = requestOf(name, inputOf(sql.input, bytesMax, name), bytesMax, options);
+  const input = inputOf(sql.input, bytesMax, name);
+  const task = requestOf(name, input, bytesMax, options) as EnqueueRequest;
   // An enqueue that replaces the holder of its `unique` key cancels that task, so it needs the
-  // permission to cancel.
-  if (cancelsHolder((task as EnqueueRequest).claim) && !record.mayCancel) {
+  // permission to cancel. The present SQL functions check that, and set `mayCancel`.
+  if (cancelsHolder(task.claim) && !record.mayCancel) {
     throw new InvalidOptionsError(
       "This unique.replace needs newer SQL functions than the schema had at the call. Repeat " +
         "the call. If it fails again, let the schema's owner run the output of: " +
         "npx etask postgres sql",
     );
   }
-  return {
-    ...record,
-    value,
-    task: task as EnqueueRequest,
-    options: { id: signalId },
-    given: options,
-  };
+  return { ...record, value, task, options: { id: signalId }, sqlOptions: options };
 }
 
 /**

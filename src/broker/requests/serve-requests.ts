@@ -1,12 +1,12 @@
 /**
- * The background loop that carries out *requests*: the enqueues, signals and cancels that users
+ * The background loop that carries out requests: the enqueues, signals and cancels that users
  * have made inside their own database transactions.
  *
  * The loop is idle until the store has its first request. Then the apps that run it elect a leader.
  * The Beat cannot do this job, because it may know neither requests nor the codec. Two leaders do
  * no harm. The leader runs three loops side by side:
  *
- * - `poll` *takes in* committed requests: it moves them from the inbox table into the store. It has
+ * - `poll` takes in committed requests: it moves them from the inbox table into the store. It has
  *   to poll, because notifications would make the application's commits wait for each other. It
  *   polls often after a request, and less often when none has come for a while.
  * - `carryOut` carries out the stored requests in order, and then waits for new ones.

@@ -1,11 +1,9 @@
 /**
  * Carries out many enqueue requests for the same id or key with one commit.
  *
- * A *request* is a call that a user made inside a database transaction, and that is carried out
- * after the commit. Its *subjects* are its task id and its *claim*, the key of `unique`, `throttle`
- * or `debounce`. Requests with a common subject depend on each other, so each would need a commit
- * of its own. Here they run in order on a *draft*: a view of the store that keeps their writes in
- * memory, and sends them together at the end (`draft-store.ts`).
+ * Requests with a common subject (an id or a claim) depend on each other, so each would need a
+ * commit of its own. Here they run in order on a draft: a view of the store that keeps their writes
+ * in memory, and sends them together at the end (`draft-store.ts`).
  *
  * The requests are split into *waves*, runs of requests without a common subject. For example, the
  * keys a, b, a, c give the waves [a, b] and [a, c]. A wave runs concurrently.

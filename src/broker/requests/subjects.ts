@@ -1,13 +1,10 @@
 /**
- * Works out which tasks a call concerns, so that calls for the same task keep their order.
+ * Works out which tasks a call concerns, so that calls for the same task keep their order. A call
+ * must wait for an earlier request if they have a common subject: a task id or a claim.
  *
- * A call that a user makes inside a database transaction is stored as a *request*, and is carried
- * out after the commit. A later call must wait for it if they have a common *subject*: a task id,
- * or a *claim*, which is the key of `unique`, `throttle` or `debounce`.
- *
- * One task may go by several subjects: its id, the claim that it holds, and the ids of enqueues
- * that have *joined* it because they found the claim taken. {@link SubjectSet.addAliases} finds
- * these.
+ * One task may go by several subjects. Suppose that task `a` holds a `unique` key, and that a later
+ * enqueue with this key has returned the id `b` and then joined `a`. Now `a`, `b` and the claim all
+ * refer to one task. From a cancel of `b`, {@link SubjectSet.addAliases} gets to the other two.
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { fieldsIn } from "../../base/values/json.ts";
@@ -50,7 +47,7 @@ export function subjectsOfSpecs(specs: readonly SpecRecord[]): Subjects {
 }
 
 /** The subjects of a request that has passed its checks. */
-export function subjectsOfValid({ op, id, task }: RequestRecord): Subjects {
+export function subjectsOfRecord({ op, id, task }: RequestRecord): Subjects {
   const claims = task?.claim ? [claimKey(task.claim.kind, task.name, task.claim.key)] : [];
   return { ids: [id], claims, changed: op === "enqueue" ? [] : [id] };
 }
@@ -58,7 +55,7 @@ export function subjectsOfValid({ op, id, task }: RequestRecord): Subjects {
 /** The subjects of a stored request; only its id if the request is invalid. */
 export function subjectsOfRequest(entry: NewValue): Subjects {
   try {
-    return subjectsOfValid(readRequest(entry, PAYLOAD_BYTES_MAX));
+    return subjectsOfRecord(readRequest(entry, PAYLOAD_BYTES_MAX));
   } catch {
     const { id } = requestIn(entry.value);
     return { ids: isId(id) ? [id] : [], claims: [], changed: [] };
@@ -86,17 +83,15 @@ export class SubjectSet {
     return ids.some((id) => this.#ids.has(id)) || claims.some((key) => this.#claims.has(key));
   }
 
-  /**
-   * Adds the other subjects of the same tasks. First come the tasks that hold the claims, and those
-   * that the changed ids have joined. Then, for each changed task, its claim and the ids that have
-   * joined it.
-   */
+  /** Adds the other subjects of the same tasks. */
   async addAliases(store: Store): Promise<void> {
     const addTaskNamedAt = async (key: string) => {
       const { id } = fieldsIn((await store.get(key))?.value);
       if (isId(id)) this.add(subjectsOfChange(id));
     };
+    // From a claim or a joined id (`b` above) to its task (`a`).
     await mapConcurrent([...this.#claims, ...[...this.#changed].map(joinedKey)], addTaskNamedAt);
+    // From a task to its claim, and to all ids that have joined it.
     await mapConcurrent([...this.#changed], async (id) => {
       const [entry, joined] = await Promise.all([
         store.get(taskKey(id, "spec")),
