@@ -1,10 +1,8 @@
 /**
- * Implements `retry({ acceptCode: true })`, which resumes a workflow that was paused because its
- * code no longer matches its history.
- *
- * Such a mismatch is a *divergence*: in a replay, the handler `requested` a new step, or returned,
- * where the history has a `recorded` step that the code now skips. The worker pauses the workflow,
- * and describes the divergence in a special step record (`PASSED_STEPS`).
+ * Implements `retry({ acceptCode: true })`, which resumes a workflow that was paused by a
+ * divergence: in a replay, the handler `requested` a new step, or returned, where the history has a
+ * `recorded` step. The worker describes the divergence in a special step record (`PASSED_STEPS`),
+ * in which replays keep their notes about steps.
  *
  * This file checks that the divergence can be accepted, and builds the write that marks the skipped
  * steps in that record. Later replays read the marks and go on
@@ -87,13 +85,13 @@ export async function planAcceptance(
   const key = stepKey(id, PASSED_STEPS);
   const entry = await store.get(key);
   const record = entry && readOr(entry, decodeStep);
-  const { diverged, ...passed } = passedIn(record);
+  const { diverged, ...notes } = passedIn(record);
   if (entry && entry.modRevision > stateRevision) throw beingReplayed(id);
   // The stored divergence counts only if the last attempt wrote it, which `takenAt` shows.
-  const facts = diverged?.takenAt === state?.takenAt ? diverged : undefined;
+  const mismatch = diverged?.takenAt === state?.takenAt ? diverged : undefined;
   // Only a different path through the steps can be accepted, not a changed type or `ctx.since`.
-  if (facts?.is !== "path") throw new InvalidOptionsError(refusalOf(id, facts));
-  const divergence = divergenceIn(facts);
+  if (mismatch?.is !== "path") throw new InvalidOptionsError(refusalOf(id, mismatch));
+  const divergence = divergenceIn(mismatch);
   if (ifDivergence && !isDeepStrictEqual(ifDivergence, divergence)) {
     throw new ChangedSinceError(
       `Task ${id} is paused by another divergence than the given one; nothing was changed. To ` +
@@ -101,9 +99,9 @@ export async function planAcceptance(
       stateRevision,
     );
   }
-  const result = { ...passed, steps: withAccepted(passed.steps, facts) };
+  const result = { ...notes, steps: withAccepted(notes.steps, mismatch) };
   const write = put(key, WITH_STEPS.encode({ ...record, result }));
-  const cautions = await cautionsOf(store, task, facts);
+  const cautions = await cautionsOf(store, task, mismatch);
   const warnings = warningsOf(task, divergence);
   return { divergence, warnings, ...(cautions.length > 0 && { cautions }), write };
 }
@@ -131,23 +129,24 @@ function beingReplayed(id: string): TaskRunningError {
 }
 
 /** The message for a divergence that is missing, or of a kind that cannot be accepted. */
-function refusalOf(id: string, facts: Exclude<DivergenceFacts, PathDivergence> | undefined) {
-  if (!facts) {
+function refusalOf(id: string, mismatch: Exclude<DivergenceFacts, PathDivergence> | undefined) {
+  if (!mismatch) {
     return (
       `Task ${id} needs another replay first: its code was just accepted, or an older etask has ` +
       `paused it. Nothing was changed. Run: etask tasks retry ${id}`
     );
   }
-  return facts.is === "since"
-    ? `Task ${id} has taken the path of ctx.since(${shown(facts.name)}), so this code would run ` +
+  return mismatch.is === "since"
+    ? `Task ${id} has taken the path of ctx.since(${shown(mismatch.name)}), so this code would run ` +
         "the other path too. Start a worker whose code has that call; nothing was changed."
-    : `The step ${facts.name} of task ${id} has changed its type, so its record cannot be used. ` +
+    : `The step ${mismatch.name} of task ${id} has changed its type, so its record cannot be used. ` +
         "Give the new step another name, and accept that code; nothing was changed.";
 }
 
 /**
  * Marks every step that the code has left out as `skipped`. The first of them also lists the new
- * step (`key`) as `accepted` in its place.
+ * step (`key`) as `accepted` in its place. If the code requests `c` where the history has `a` and
+ * `b`, the marks are `{ a: { left: "skipped", accepted: ["c"] }, b: { left: "skipped" } }`.
  */
 function withAccepted(
   steps: PassedSteps["steps"],
@@ -156,12 +155,12 @@ function withAccepted(
   const marked = new Map(Object.entries(steps));
   for (const [index, step] of skipped.entries()) {
     const before = marked.get(step);
-    const replaced = index === 0 && { accepted: [...(before?.accepted ?? []), key] };
-    // A step is `resumed` if the code has requested it after an earlier acceptance. `added` then
-    // counts the steps accepted so far, which turned out to be additions rather than replacements.
-    const added = before?.left === "resumed" &&
-      before.accepted && { added: before.accepted.length };
-    marked.set(step, { ...before, left: "skipped", ...replaced, ...added });
+    const mark = { ...before, left: "skipped" as const };
+    if (index === 0) mark.accepted = [...(before?.accepted ?? []), key];
+    // A step is `resumed` if the code has requested it after an earlier acceptance. The steps that
+    // were accepted until then have turned out to be additions rather than replacements.
+    if (before?.left === "resumed" && before.accepted) mark.added = before.accepted.length;
+    marked.set(step, mark);
   }
   return Object.fromEntries(marked);
 }
@@ -173,16 +172,16 @@ function withAccepted(
 async function cautionsOf(
   store: Store,
   task: StoredTask,
-  facts: PathDivergence,
+  mismatch: PathDivergence,
 ): Promise<string[]> {
-  const { requested, recorded } = facts;
-  if (requested === undefined || !(await leavesOutWork(store, task.id, facts))) return [];
-  const [is, was] = [shown(requested), shown(recorded)];
+  const { requested, recorded } = mismatch;
+  if (requested === undefined || !(await leavesOutWork(store, task.id, mismatch))) return [];
+  const [newName, oldName] = [shown(requested), shown(recorded)];
   // The replay of a workflow that is being undone starts no step, so it repeats no work.
   const harm = isUndoing(task.state) ? "is not undone" : "would be done again";
   return [
-    `If ${is} is the step ${was} under a new name, its work ${harm}. Deploy it with ` +
-      `formerly: [${was}] instead.`,
+    `If ${newName} is the step ${oldName} under a new name, its work ${harm}. Deploy it with ` +
+      `formerly: [${oldName}] instead.`,
   ];
 }
 

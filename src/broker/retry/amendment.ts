@@ -1,5 +1,5 @@
 /**
- * Previews a *resolve*, by which a person replaces the failure of a workflow's step with a result.
+ * Previews a resolve, by which a person replaces the failure of a workflow's step with a result.
  *
  * The same commit also retries the workflow, and that retry has to be planned as if the step had
  * succeeded already. So these functions apply the resolve's uncommitted writes, the `Amendment`, to

@@ -1,13 +1,9 @@
 /**
  * Writes the warnings for a manual retry that may do work twice.
  *
- * etask never repeats a task with `atMostOnce` by itself, but a person may retry it. The *plan* of
- * such a retry, which a dry run shows, names each task whose work is done or may be, and says what
- * to check first. This file only describes the retry; `decision.ts` decides what runs again.
- *
- * An `EndedRun` is the history of the retried task, with its steps by their keys. To *forget* a
- * step is to discard its record, so that it runs again. To *resolve* a task or step is to give it a
- * result by hand. A *late result* is one that arrived after its task had ended.
+ * etask never repeats a task with `atMostOnce` by itself, but a person may retry it. The plan of
+ * such a retry names each task whose work is done or may be, and says what to check first. This
+ * file only describes the retry; `decision.ts` decides what runs again.
  */
 
 import { firstFew } from "../../base/text/first-few.ts";
@@ -20,7 +16,7 @@ import { stepOfTask } from "../../task/steps/forgotten-steps.ts";
 import { amendedTask } from "./amendment.ts";
 import { mayHaveDoneWork } from "./done-work.ts";
 import { type EndedRun, readEndedRun, undoneSteps } from "./ended-run.ts";
-import type { LateCalls } from "./late-calls.ts";
+import type { ReusableCalls } from "./late-calls.ts";
 import { asEnded, type TaskAtEnd } from "./open-tasks.ts";
 import { NAMES_SHOWN, namesInPlan } from "./warnings.ts";
 
@@ -29,7 +25,7 @@ import { NAMES_SHOWN, namesInPlan } from "./warnings.ts";
  * `atMostOnce`, an unknown outcome or a refused result. Searches these steps at all depths.
  * Omits what an undo has reversed, because that work may safely be done again.
  */
-export async function forgottenAtMostOnce(
+export async function riskyTasksOfSteps(
   store: Store,
   run: EndedRun,
   keys: Iterable<string>,
@@ -60,65 +56,58 @@ export async function forgottenAtMostOnce(
  * The warnings about those of the `retried` tasks whose work is done, or may be. `path` has the
  * names of the steps above `run`, if that is a child workflow.
  *
- * `prospects` lists the tasks whose earlier call to an agent has outlasted them (`late-calls.ts`).
- * With `"result"`, the retry takes that call's result and repeats nothing. With `"runs"`, the call
- * is still under way, and the task runs again only if the call ends without a result.
+ * A task in `reusableCalls` runs again only if its call is under way and ends without a result.
  */
 export function atMostOnceWarnings(
   run: EndedRun,
   retried: readonly TaskAtEnd[],
   path: readonly string[],
-  prospects: LateCalls["prospects"] = new Map(),
+  reusableCalls: ReusableCalls = new Map(),
 ): string[] {
-  const repeated = retried.filter(({ id }) => !prospects.has(id));
+  const repeated = retried.filter(({ id }) => !reusableCalls.has(id));
   const stillRunning = retried.filter(
-    (task) => prospects.get(task.id) === "runs" && hasAtMostOnce(task),
+    (task) => reusableCalls.get(task.id) === "runs" && hasAtMostOnce(task),
   );
   const keys = new Map([...run.tasks].map(([key, { id }]) => [id, key]));
   const nameOf = ({ id }: TaskAtEnd) => {
     const key = keys.get(id);
     return key === undefined ? id : shown(namesInPlan(run, [key], path)[0]);
   };
-  // Only a step can be resolved by its name.
-  const unknown = repeated.filter((task) => hasUnknownOutcome(task) && keys.has(task.id));
-  const interrupted = repeated.filter((task) => wasInterrupted(task) && !unknown.includes(task));
+  // A step with `OUTCOME_UNKNOWN` is called by its name, by which it can be resolved. Any other
+  // interrupted task is called by its id.
+  const isUnknownStep = (task: TaskAtEnd) => hasUnknownOutcome(task) && keys.has(task.id);
+  const unknownSteps = repeated.filter(isUnknownStep);
+  const interrupted = repeated.filter((task) => wasInterrupted(task) && !isUnknownStep(task));
   const withLateResult = repeated.filter((task) => hasLateResult(task) && !wasInterrupted(task));
-  const succeeded = repeated.filter(hasSucceededOnce);
+  const succeeded = repeated.filter(isSucceededAtMostOnce);
   const warn = (names: readonly string[], verb: string, rest: string) =>
     names.length > 0 ? [`The retry ${verb} ${firstFew(names, NAMES_SHOWN)}, ${rest}`] : [];
-  const resolveStep = `resolve the step if it was: etask tasks resolve ${run.task.id} --step STEP --result JSON`;
   // A result can be given to the retried task if that is no step, or to a step of a failed task.
   const adviceFor = (tasks: readonly TaskAtEnd[]) => {
     if (tasks.includes(run.task) && !run.task.spec.parent) {
-      return `resolve the task if it was: etask tasks resolve ${run.task.id} --result JSON`;
+      return workToCheck("task", run.task.id);
     }
     const areSteps = run.task.state.state === "failed" && tasks.every(({ id }) => keys.has(id));
-    return areSteps ? resolveStep : "reverse it first if it was.";
+    return workToCheck(areSteps ? "step" : "nothing", run.task.id);
   };
+  const idOf = ({ id }: TaskAtEnd) => id;
+  const warnOfRerun = (tasks: readonly TaskAtEnd[], label: typeof idOf, why: string) =>
+    warn(tasks.map(label), "reruns", `${why}. Check ${adviceFor(tasks)}`);
   return [
     ...warn(
-      stillRunning.map(({ id }) => id),
+      stillRunning.map(idOf),
       "may rerun",
       "which has atMostOnce and was interrupted, but still runs at its node. It runs again unless " +
         "it returns a result, which a stopped program does only with zeroMeansDone. Wait for its " +
-        `end, check whether the work was done, and ${adviceFor(stillRunning)}`,
+        `end, check ${adviceFor(stillRunning)}`,
     ),
-    ...warn(
-      interrupted.map(({ id }) => id),
-      "reruns",
-      "which has atMostOnce and was interrupted, so its outcome is unknown. Check whether the " +
-        `work was done, and ${adviceFor(interrupted)}`,
+    ...warnOfRerun(
+      interrupted,
+      idOf,
+      "which has atMostOnce and was interrupted, so its outcome is unknown",
     ),
-    ...warn(
-      unknown.map(nameOf),
-      "reruns",
-      `whose outcome is unknown. Check whether the work was done, and ${adviceFor(unknown)}`,
-    ),
-    ...warn(
-      withLateResult.map(({ id }) => id),
-      "reruns",
-      `which has a late result. Check whether the work was done, and ${adviceFor(withLateResult)}`,
-    ),
+    ...warnOfRerun(unknownSteps, nameOf, "whose outcome is unknown"),
+    ...warnOfRerun(withLateResult, idOf, "which has a late result"),
     ...warn(
       succeeded.map(nameOf),
       "repeats",
@@ -127,12 +116,20 @@ export function atMostOnceWarnings(
   ];
 }
 
-/** Whether {@link atMostOnceWarnings} names a task that runs again. */
-export function isWarnedOf(task: TaskAtEnd): boolean {
-  return wasInterrupted(task) || hasLateResult(task) || hasSucceededOnce(task);
+/** What a person should check, and then do. `resolvable` is what can be resolved in task `id`. */
+export function workToCheck(resolvable: "task" | "step" | "nothing", id: string): string {
+  const question = "whether the work was done";
+  if (resolvable === "nothing") return `${question}, and reverse it first if it was.`;
+  const command = `etask tasks resolve ${id}${resolvable === "step" ? " --step STEP" : ""}`;
+  return `${question}, and resolve the ${resolvable} if it was: ${command} --result JSON`;
 }
 
-function hasSucceededOnce(task: TaskAtEnd): boolean {
+/** Whether {@link atMostOnceWarnings} names a task that runs again. */
+export function getsRepeatWarning(task: TaskAtEnd): boolean {
+  return wasInterrupted(task) || hasLateResult(task) || isSucceededAtMostOnce(task);
+}
+
+function isSucceededAtMostOnce(task: TaskAtEnd): boolean {
   return hasAtMostOnce(task) && task.state.state === "succeeded";
 }
 

@@ -4,11 +4,11 @@
  *
  * For a `ctx.step` or an undo, the time of the next try is `until` in the step's record. For a
  * child task, it is `dueAt` in the task's state. Only these times change, so the workflow starts no
- * new run (no new *generation*), and the try counts as usual.
+ * new run, and the try counts as usual.
  *
- * Each task is changed by its own `Part`, a conditional transaction. {@link retryBackoffs} returns
- * the part for the first task, and the caller passes the others to {@link endBackoffs}. If the
- * caller dies in between, the remaining backoffs simply run out.
+ * Each task is changed by its own part. {@link retryBackoffs} returns the part for the first task,
+ * and the caller passes the others to {@link endBackoffs}. If the caller dies in between, the
+ * remaining backoffs simply run out.
  */
 
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
@@ -109,9 +109,8 @@ export async function withStepsDue(
   now: number,
 ): Promise<Part> {
   const steps = await stepsInBackoff(store, task, now);
-  // A chunk is a task that handles several inputs of a map. Their backoffs are inside the result of
-  // its progress record, which may be encrypted. So only `until` is set on that record, and the
-  // worker ends the backoffs when it finds that.
+  // The backoffs of a chunk's inputs are inside the result of its progress record, which may be
+  // encrypted. So only `until` is set on that record, and the worker ends them when it finds that.
   if (task.spec.chunk && isInBackoff(task, now)) {
     const all = await readNamedSteps(store, task);
     steps.push(...all.filter(({ key }) => key === chunkKey(task.spec)));

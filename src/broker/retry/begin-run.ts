@@ -1,15 +1,13 @@
 /**
- * Builds the transaction that begins a new run of an ended task. The `Way` says why: a manual
- * `retry`, or a `restart` for a signal from `signalOrStart`.
+ * Builds the part that begins a new run of an ended task, for a manual `retry`, or a `restart` for
+ * a signal from `signalOrStart`.
  *
  * `next-run.ts` computes the new spec and state. This file does the reads around that. Each of its
- * checks returns a `Part` (guards, and writes that apply only if the guards hold), and all of them
- * are merged into one. It is guarded by the spec and the state as they were read. So if several
- * callers try, one succeeds, and the others find that the task is no longer ended. A refused part
- * has changed nothing.
+ * checks returns guards and writes, which are merged into one part. That is also guarded by the
+ * spec and the state as they were read. So if several callers try, one succeeds, and the others
+ * find that the task is no longer ended.
  *
- * A *hook* is a task that runs `onFailed` for a failure. A *permit* is one unit of a limit; it is
- * *held* if it stays taken after its attempt, because a call at a node still needs it.
+ * Only `checkTasksBelow` commits anything here: it completes an earlier cancel of the task.
  */
 
 import type { Clock } from "../../base/time/clock.ts";
@@ -42,13 +40,13 @@ import { move } from "../moves/move.ts";
 import { terminateBelow } from "../moves/terminate.ts";
 import { attemptWrite } from "../moves/wait-again.ts";
 import { nextRunAfterHooks } from "./forgotten-hooks.ts";
-import { lateCallsPart } from "./late-calls.ts";
+import { EMPTY_PART, lateCallsPart } from "./late-calls.ts";
 import { type NextRun, nextRun, nextRunWrites, type Way } from "./next-run.ts";
-import { runAgain } from "./scheduled-run.ts";
-import { stillFailed, stopHooks } from "./stop-hooks.ts";
+import { scheduleUpdatePart } from "./scheduled-run.ts";
+import { hookRetryGuard, stopHooks } from "./stop-hooks.ts";
 
 /** What the caller supplies for a new run. */
-export interface BeginFacts {
+export interface BeginOptions {
   readonly clock: Clock;
   /** A fresh ULID, which gives the run its position in the queue. */
   readonly sequence: string;
@@ -69,55 +67,50 @@ export interface BeginFacts {
 export async function beginRun(
   store: Store,
   task: StoredTask,
-  given: Way,
-  { clock, sequence, dryRun, stopping = [], byHook }: BeginFacts,
+  requestedCause: Way,
+  { clock, sequence, dryRun, stopping = [], byHook }: BeginOptions,
 ): Promise<Part> {
-  const way = keepingTime(task, given, clock.now());
-  const { id, stateRevision: since } = task;
+  const cause = withOriginalDueAt(task, requestedCause, clock.now());
+  const { id, stateRevision } = task;
   const last = { ...task, state: currentState(task.spec, task.state) };
   const isWorkflow = hasSteps(last.state);
-  const hasNewInput = way.is === "retry" && isOtherInput(task.spec, way.edit.input);
+  const hasNewInput = cause.is === "retry" && isOtherInput(task.spec, cause.edit.input);
   const discardsAllSteps = hasNewInput && isWorkflow;
-  const removalCheck = isWorkflow ? await notRemoved(store, task, discardsAllSteps) : EMPTY_PART;
+  const removalCheck = isWorkflow
+    ? await checkNotRemoved(store, task, discardsAllSteps)
+    : EMPTY_PART;
   // The task's `unique` key must be free, because the new run takes it again.
-  const claimant = (way.is === "restart" && way.call) || task.spec;
-  const keyGuards = await requireFree(store, claimant, clock.now());
+  const uniqueSpec = (cause.is === "restart" && cause.call) || task.spec;
+  const keyGuards = await requireFree(store, uniqueSpec, clock.now());
   // A new input discards the signals that are still unread.
-  const discardsSignals = hasNewInput && (await discardedSignals(store, id, since)).length > 0;
-  const { hasOpenSteps, ...noUndoCheck } =
-    isWorkflow && !dryRun
-      ? await checkTasksBelow(store, clock, task)
-      : { ...EMPTY_PART, hasOpenSteps: false };
+  const unreadSignals = hasNewInput ? await discardedSignals(store, id, stateRevision) : [];
+  const readsTasksBelow = isWorkflow && !dryRun;
+  const { hasOpenSteps, ...noUndoCheck } = readsTasksBelow
+    ? await checkTasksBelow(store, clock, task)
+    : { ...EMPTY_PART, hasOpenSteps: false };
   // If this task is itself a hook, it may run again only while its task is still failed.
   const { hookOf } = task.spec;
-  const hookCheck = hookOf ? await stillFailed(store, task, hookOf.id) : EMPTY_PART;
+  const hookCheck = hookOf ? await hookRetryGuard(store, task, hookOf.id) : EMPTY_PART;
   const stopped = await stopHooks(store, task, clock.now(), byHook);
   const hooks = [...stopping, ...stopped.open];
-  const facts = { at: clock.now(), hooks, sequence, hasOpenSteps, byHook };
-  const run =
-    isWorkflow && !dryRun
-      ? await nextRunAfterHooks(store, last, way, facts)
-      : nextRun(last, way, facts);
-  const runSpec = discardsSignals ? { ...run.spec, signalsAfter: since } : run.spec;
-  const { spec, ...atNodes } =
-    way.is === "retry"
-      ? await inheritance(store, task, { ...run, spec: runSpec }, way.edit, !hasNewInput)
-      : { spec: runSpec, ...EMPTY_PART };
-  // `runAgain` updates the record of the schedule that created the task, if any.
-  const parts = [
-    removalCheck,
-    noUndoCheck,
-    atNodes,
-    hookCheck,
-    stopped,
-    await runAgain(store, spec),
-  ];
+  const context = { at: clock.now(), hooks, sequence, hasOpenSteps, byHook };
+  const run = readsTasksBelow
+    ? await nextRunAfterHooks(store, last, cause, context)
+    : nextRun(last, cause, context);
+  const newSpec =
+    unreadSignals.length > 0 ? { ...run.spec, signalsAfter: stateRevision } : run.spec;
+  const { spec, ...nodePart } =
+    cause.is === "retry"
+      ? await inheritFromNodes(store, task, { ...run, spec: newSpec }, cause.edit, !hasNewInput)
+      : { spec: newSpec, ...EMPTY_PART };
+  const schedulePart = await scheduleUpdatePart(store, spec);
+  const parts = [removalCheck, noUndoCheck, nodePart, hookCheck, stopped, schedulePart];
   return move(task, run.state, {
     spec,
     guards: [...taskAsRead(task), ...keyGuards, ...parts.flatMap(({ guards }) => guards)],
     also: [
       ...deadlineWrites(spec, formatOf(spec, run.state)),
-      ...nextRunWrites(last, way, run),
+      ...nextRunWrites(last, cause, run),
       ...lastAttempt(task, last.state),
       // A person has decided, so the new `unique` entry lists no earlier holders to wait for.
       ...(spec.replace ? claimAddition(spec, 0).writes : []),
@@ -129,13 +122,13 @@ export async function beginRun(
 /**
  * Finds out whether a workflow has unfinished tasks below it, for which the new run must wait.
  *
- * A cancel without undos leaves a marker key, which says that all tasks and hooks below are still
- * to be ended. If no task is unfinished, the new run invalidates that marker at once. So the hooks
- * are ended here first, and the returned guard requires the marker to be gone.
+ * A cancel without undos leaves a marker (`noUndoKey`) until all tasks and hooks below have been
+ * ended. A new run that need not wait would invalidate the marker before the hooks are ended. So
+ * they are ended here first, and the returned guard requires the marker to be gone.
  */
 async function checkTasksBelow(
   store: Store,
-  clock: BeginFacts["clock"],
+  clock: Clock,
   { id }: StoredTask,
 ): Promise<Part & { readonly hasOpenSteps: boolean }> {
   let hasHooks = false;
@@ -149,12 +142,11 @@ async function checkTasksBelow(
 }
 
 /** A task that has failed before it was due keeps its time, unless the retry gives another. */
-function keepingTime(task: StoredTask, way: Way, now: number): Way {
-  if (way.is !== "retry" || way.edit.dueAt !== undefined || !failedAhead(task, now)) return way;
-  return { ...way, edit: { ...way.edit, dueAt: task.spec.dueAt as number } };
+function withOriginalDueAt(task: StoredTask, cause: Way, now: number): Way {
+  if (cause.is !== "retry" || cause.edit.dueAt !== undefined || !failedAhead(task, now))
+    return cause;
+  return { ...cause, edit: { ...cause.edit, dueAt: task.spec.dueAt as number } };
 }
-
-const EMPTY_PART: Part = { guards: [], writes: [] };
 
 /**
  * Returns a guard that the removal of the workflow has not begun, and throws if it has, because
@@ -163,7 +155,7 @@ const EMPTY_PART: Part = { guards: [], writes: [] };
  * compat(data): before 0.5.0, a retry with another input removed the steps first, under the same
  * `removing/` key. If that was interrupted, such a retry may be repeated, because it needs no step.
  */
-async function notRemoved(
+async function checkNotRemoved(
   store: Store,
   task: StoredTask,
   discardsAllSteps: boolean,
@@ -182,7 +174,7 @@ async function notRemoved(
  * What a retry takes over from the last run's calls at nodes: the permits that are still held, and
  * late results. It takes a late result only if it has the same input and no `from`.
  */
-async function inheritance(
+async function inheritFromNodes(
   store: Store,
   task: StoredTask,
   next: NextRun,
@@ -190,7 +182,6 @@ async function inheritance(
   isSameInput: boolean,
 ) {
   const { spec, guards, writes } = await inheritPermits(store, task, next.spec, isSameInput);
-  // The *edition* identifies the new run, so that the call's record can name it.
   const retriedAs =
     isSameInput && edit.from === undefined ? editionOf(spec, next.state) : undefined;
   const calls = await lateCallsPart(store, task, retriedAs);
@@ -212,12 +203,12 @@ function outcomeOf({ state, reason }: StateRecord): AttemptOutcome {
 }
 
 /**
- * Lets the next run use the permits that are still held for this task, so that it does not wait for
- * itself. Returns its spec, whose `limits` lack the covered ones while `inherited` lists all, and
- * the writes that mark those permits.
+ * A permit stays held after its attempt if a call at a node still needs it. This lets the next run
+ * use such permits of its task, so that it does not wait for itself. Returns its spec, whose
+ * `limits` lack the covered ones while `inherited` lists all, and the writes that mark the permits.
  *
- * The run inherits no permit that was taken for another input, or by an earlier task of this id,
- * because it might use that permit to take down another node.
+ * The run inherits no permit that was taken for another input, or by an earlier task of this id.
+ * Under a limit of one reboot at a time, it might otherwise take down a second node.
  */
 async function inheritPermits(
   store: Store,

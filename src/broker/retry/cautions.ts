@@ -1,25 +1,22 @@
 /**
- * Writes the *cautions* in the plan of a manual retry: sentences that name what will run again
+ * Writes the cautions in the plan of a manual retry: sentences that name what will run again
  * although it may have done its work. That is the case if a task has `atMostOnce` and had begun, or
  * if a task or step ran to its end but its result was refused, for example as too large.
  *
- * `plan.ts` collects such `Repeat`s with the `repeated…` functions, and {@link cautionsOf} turns
- * them into text. Cautions are separate from the plan's warnings, because scripts rely on what
- * `skipWarnings` skips. A task that `at-most-once.ts` warns of gets no caution.
- *
- * `prospects` has the tasks whose earlier call at an agent has a result or is still running. A
- * retry takes over that call, so they get no caution either.
+ * `plan.ts` collects such `Repeat`s, and {@link cautionsOf} turns them into text. Cautions are
+ * separate from the plan's warnings, because scripts rely on what `skipWarnings` skips. A task gets
+ * no caution if `at-most-once.ts` warns of it, or if the retry takes over its call to an agent.
  */
 
 import { firstFew } from "../../base/text/first-few.ts";
 import { shown } from "../../base/values/options.ts";
 import { generationOf } from "../../task/records/current.ts";
 import { chunkKey } from "../../task/steps/step-record.ts";
-import { isWarnedOf } from "./at-most-once.ts";
+import { getsRepeatWarning, workToCheck } from "./at-most-once.ts";
 import type { StepsDecision } from "./decision.ts";
 import { isRefusedResult, mayHaveDoneWork } from "./done-work.ts";
 import type { EndedRun } from "./ended-run.ts";
-import type { LateCalls } from "./late-calls.ts";
+import type { ReusableCalls } from "./late-calls.ts";
 import type { TaskAtEnd } from "./open-tasks.ts";
 import { namesInPlan } from "./warnings.ts";
 
@@ -34,17 +31,16 @@ export interface Repeat {
 }
 
 /** The retried task itself as a repeat, if it needs a caution. */
-export function repeatedTask(task: TaskAtEnd, prospects: LateCalls["prospects"]): Repeat[] {
-  // Only a step gets a warning after its success, so a succeeded task needs the caution instead.
-  return task.state.state === "succeeded" ? repeatOf(task) : repeatedTasks([task], prospects);
+export function repeatOfRetriedTask(task: TaskAtEnd, reusableCalls: ReusableCalls): Repeat[] {
+  // The plan has no warning about a retried task that has succeeded, so it needs the caution.
+  return task.state.state === "succeeded" ? repeatOf(task) : repeatsAmong([task], reusableCalls);
 }
 
-/** The repeats among the `retried` tasks, except those that get a warning or are in `prospects`. */
-export function repeatedTasks(
-  retried: readonly TaskAtEnd[],
-  prospects: LateCalls["prospects"] = new Map(),
-): Repeat[] {
-  return retried.filter((task) => !prospects.has(task.id) && !isWarnedOf(task)).flatMap(repeatOf);
+/** The repeats among the `retried` tasks, except those with a warning or a reusable call. */
+export function repeatsAmong(retried: readonly TaskAtEnd[], calls?: ReusableCalls): Repeat[] {
+  return retried
+    .filter((task) => !calls?.has(task.id) && !getsRepeatWarning(task))
+    .flatMap(repeatOf);
 }
 
 function repeatOf(task: TaskAtEnd): Repeat[] {
@@ -68,7 +64,7 @@ export function repeatedFunctions(
   return namesInPlan(run, refused, path).map((name) => ({ name: shown(name), why: "result" }));
 }
 
-/** A chunk (a task that handles several inputs of a map), if the result of an input was refused. */
+/** The chunk of a map as a repeat, if the result of one of its inputs was refused. */
 export function repeatedChunk({ task, records }: EndedRun): Repeat[] {
   const progress = task.spec.chunk ? records.get(chunkKey(task.spec))?.record : undefined;
   // A chunk without failures does not update its progress record at the end, so that record may
@@ -84,17 +80,13 @@ export function repeatedChunk({ task, records }: EndedRun): Repeat[] {
 export function cautionsOf(task: TaskAtEnd, repeats: readonly Repeat[]): string[] {
   const own = repeats.find(({ name }) => name === task.id);
   const cautions = own ? [aboutTask(task, own)] : [];
-  const remedy =
-    task.state.state === "failed"
-      ? `resolve the step if it was: etask tasks resolve ${task.id} --step STEP --result JSON`
-      : "reverse it first if it was.";
+  const check = workToCheck(task.state.state === "failed" ? "step" : "nothing", task.id);
   for (const why of ["atMostOnce", "result"] as const) {
     const steps = repeats.filter((repeat) => repeat.why === why && repeat.name !== task.id);
     const names = [...new Set(steps.map(({ name }) => name))];
     if (names.length === 0) continue;
     cautions.push(
-      `The retry reruns ${firstFew(names, NAMES_MAX)}, ${BECAUSE[why]}. Check whether the work ` +
-        `was done, and ${remedy}`,
+      `The retry reruns ${firstFew(names, NAMES_MAX)}, ${BECAUSE[why]}. Check ${check}`,
     );
   }
   return cautions;
@@ -109,9 +101,9 @@ function aboutTask({ id, state: { state } }: TaskAtEnd, { why }: Repeat): string
   if (state === "succeeded") {
     return `The retry repeats ${id}, which has atMostOnce and has succeeded. Check that this is wanted.`;
   }
-  const remedy =
+  const check =
     state === "expired"
-      ? "do not retry it if it was."
-      : `resolve the task if it was: etask tasks resolve ${id} --result JSON`;
-  return `The retry reruns ${id}, ${BECAUSE[why]}. Check whether the work was done, and ${remedy}`;
+      ? "whether the work was done, and do not retry it if it was."
+      : workToCheck("task", id);
+  return `The retry reruns ${id}, ${BECAUSE[why]}. Check ${check}`;
 }

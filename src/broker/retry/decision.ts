@@ -1,25 +1,19 @@
 /**
- * Decides what a manual retry of a workflow does with each recorded step, without any I/O. The
- * entry point is {@link decideRetry}. It follows rules 10 and 12 of
- * `worker/steps/engine/README.md`:
+ * Decides what a manual retry of a workflow does with each recorded step, without any I/O (rules 10
+ * and 12 of `worker/steps/engine/README.md`). The entry point is {@link decideRetry}.
  *
- * - A step that has succeeded is normally *kept*: the replay gets its recorded result.
- * - A step that has failed or is unfinished normally *reruns*. But a failure is kept if it was
- *   *built upon*: the handler caught it, and then requested a step that succeeded.
- * - A step is *forgotten* if it was undone, or if the options `from` or `rerun` (the `RetryChoice`)
- *   select it. Its record is discarded, so it runs as a new step with a new key.
+ * - A step that has succeeded is normally kept: the replay gets its recorded result.
+ * - A step that has failed or is unfinished normally reruns. But a failure is kept if it was *built
+ *   upon*: the handler caught it, and then requested a step that succeeded.
+ * - A step is forgotten if it was undone, or if the options `from` or `rerun` select it. It then
+ *   runs as a new step with a new key.
  *
  * For example, `card` fails and is caught, `wallet` succeeds, and `ship` fails and ends the
  * workflow. The retry keeps `card` and `wallet`, and reruns `ship`.
  *
- * A task's *generation* is 1 plus its manual retries and restarts. A failure is *fatal* if it ended
- * the workflow. A *wait* is a step that waits for a signal or a callback. A *chunk* is a task that
- * handles several inputs of a map, each with its own history. A *position* orders the events of a
- * history.
- *
- * A dry run shows the decision as a plan, and the retry stores it in the task's spec, where the
- * engine reads it. It is not made again in a replay, because the steps that rerun change the
- * history.
+ * A dry run shows the decision as a plan, and the retry stores it in the task's spec. It is not
+ * made again in a replay, because the steps that rerun change the history. The engine applies it
+ * with a `ManualRetry`, and this file asks the same class what the engine would do.
  */
 
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -46,7 +40,7 @@ import {
 } from "./ended-run.ts";
 import { type FailureResponses, failureResponses } from "./failure-responses.ts";
 import { stepsFrom } from "./steps-from.ts";
-import { sendersOfOldToken, stepsOfWait, waitsOfRun, workAround } from "./waits.ts";
+import { sendersOfOldToken, stepsOfWait, waitsOfRun, workNearWait } from "./waits.ts";
 
 /** The decision about one history. All lists have the keys of steps. */
 export interface StepsDecision {
@@ -67,9 +61,9 @@ export interface StepsDecision {
   /** The *stale* steps: they are kept, although they ran after an undone step that runs again. */
   readonly stale: readonly string[];
   /** Set if a `catch` may have reversed kept steps, and `rerun` names none of these. */
-  readonly responded?: FailureResponses | undefined;
+  readonly catchResponses?: FailureResponses | undefined;
   /** The steps that `rerun` may name. */
-  readonly choices: readonly string[];
+  readonly nameable: readonly string[];
 }
 
 /** The decision about a task. */
@@ -100,7 +94,7 @@ export function decideRetry(run: EndedRun, choice: RetryChoice): RetryDecision {
   const generation = generationOf(state) + 1;
   const runs = spec.chunk ? inputsOfChunk(run) : [run];
   const histories = runs.map((each) => decideSteps(each, choice, generation));
-  const below = histories.flatMap((decision) => rerunBelow(decision, choice));
+  const childReruns = histories.flatMap((decision) => rerunsInChildren(decision, choice));
   // Only a top-level task validates `rerun`. All tasks of a map get the same names, and each uses
   // those that it has.
   if (!spec.parent) for (const decision of histories) requireRerun(decision, choice);
@@ -114,21 +108,22 @@ export function decideRetry(run: EndedRun, choice: RetryChoice): RetryDecision {
     // If the workflow had succeeded, that is final: the kept steps lose their pending undos, and
     // failed undos stay failed.
     for (const key of state.state === "succeeded" ? keeps : []) {
-      const undo = run.records.get(attachedKey(key, "undo"));
-      if (undo && !undo.record.done) forgot[attachedKey(key, "undo")] = generation;
-      if (undo?.record.error) failedUndos.push(attachedKey(key, "undo"));
+      const undoKey = attachedKey(key, "undo");
+      const undo = run.records.get(undoKey);
+      if (undo && !undo.record.done) forgot[undoKey] = generation;
+      if (undo?.record.error) failedUndos.push(undoKey);
     }
   }
-  const senders = histories.flatMap(oldSenders);
+  const senders = histories.flatMap(oldTokenSenders);
   const retried = {
     generation,
     keeps: [...histories.flatMap(({ keptFailures }) => keptFailures), ...failedUndos],
     stale: histories.flatMap(({ stale }) => stale),
     ...(senders.length > 0 && { senders }),
-    ...(below.length > 0 && { below }),
+    ...(childReruns.length > 0 && { below: childReruns }),
   };
-  const forgets = spec.forgot !== undefined || Object.keys(forgot).length > 0;
-  return { histories, spec: { retried, ...(forgets && { round: roundOf(spec), forgot }) } };
+  const hasForgotten = spec.forgot !== undefined || Object.keys(forgot).length > 0;
+  return { histories, spec: { retried, ...(hasForgotten && { round: roundOf(spec), forgot }) } };
 }
 
 /**
@@ -140,9 +135,7 @@ export function stepsOfRun({ records }: EndedRun): string[] {
   return [...new Set(keys.map(stepOfRecord))];
 }
 
-/**
- * The `rerun` option for the child tasks of step `key`, from the stored decision of their parent.
- */
+/** The `rerun` option for the child tasks of step `key`, from their parent's stored decision. */
 export function choiceBelow(retried: SpecRecord["retried"], key: string): RetryChoice {
   const rerun = (retried?.below ?? []).filter(([own]) => own === key).map(([, name]) => name);
   return rerun.length > 0 ? { rerun } : {};
@@ -155,12 +148,12 @@ export function nameInPlan(run: EndedRun, key: string): string {
 }
 
 /** The kept steps that may have sent out the old token of a callback which runs again. */
-function oldSenders(decision: StepsDecision): string[] {
+function oldTokenSenders(decision: StepsDecision): string[] {
   return decision.reruns.flatMap((key) => sendersOfOldToken(decision, key));
 }
 
 /** The names in `rerun` of the form `step/name`, as pairs of the step's key and the inner name. */
-function rerunBelow({ run, reruns }: StepsDecision, { rerun = [] }: RetryChoice) {
+function rerunsInChildren({ run, reruns }: StepsDecision, { rerun = [] }: RetryChoice) {
   return reruns.flatMap((key) => {
     const prefix = `${nameInPlan(run, key)}/`;
     const names = rerun.filter((name) => name.startsWith(prefix));
@@ -169,79 +162,82 @@ function rerunBelow({ run, reruns }: StepsDecision, { rerun = [] }: RetryChoice)
 }
 
 /**
- * Decides one history in two passes. The first pass, `plain`, shows which steps would be kept. If
- * `rerun` names some of these, a second pass forgets them too. `rerun` may name:
+ * Decides one history in two passes. The first shows which steps would be kept. If `rerun` names
+ * some of these, a second pass forgets them too. Of the kept steps, `rerun` may name:
  *
  * - a stale step;
- * - a wait, and the steps `around` it that asked for its answer or followed it;
+ * - a wait, and the steps that asked for its answer or followed it;
  * - a step that a `catch` may have reversed, as a refund reverses a charge. The refund (one of the
  *   `responses`) is then forgotten too, so that another failure refunds the new charge.
  */
 function decideSteps(run: EndedRun, choice: RetryChoice, generation: number): StepsDecision {
   const isNamed = (key: string) => choice.rerun?.includes(nameInPlan(run, key));
   const waits = waitsOfRun(run);
-  const asked = waits.filter(isNamed);
-  const decide = (named: readonly string[]) =>
-    decideForgetting(run, { ...choice, asked }, generation, named);
-  const plain = decide([]);
-  const responded = failureResponses(run, plain);
-  const { reversible = [], responses = [] } = responded ?? {};
-  const around = asked.flatMap((key) => Object.values(workAround(run, key, plain.keeps)).flat());
-  around.push(...oldSenders(plain));
-  const reversed = reversible.filter(isNamed);
-  const named = [...plain.stale, ...around, ...reversed].filter(isNamed);
-  if (reversed.length > 0) named.push(...responses);
-  const namedButKept = named.filter((key) => plain.keeps.includes(key));
+  const namedWaits = waits.filter(isNamed);
+  const options = { ...choice, namedWaits };
+  const firstPass = decidePass(run, options, generation, []);
+  const catchResponses = failureResponses(run, firstPass);
+  const { reversible = [], responses = [] } = catchResponses ?? {};
+  const nearWaits = namedWaits.flatMap((wait) => {
+    const { askers, followers } = workNearWait(run, wait, firstPass.keeps);
+    return [...askers, ...followers];
+  });
+  nearWaits.push(...oldTokenSenders(firstPass));
+  const named = [...firstPass.stale, ...nearWaits, ...reversible].filter(isNamed);
+  const namesReversedStep = reversible.some(isNamed);
+  if (namesReversedStep) named.push(...responses);
+  const alsoForgotten = named.filter((key) => firstPass.keeps.includes(key));
   return {
-    ...(namedButKept.length > 0 ? decide(namedButKept) : plain),
-    responded: reversed.length > 0 ? undefined : responded,
-    choices: [...new Set([...plain.choices, ...reversible, ...around, ...waits])],
+    ...(alsoForgotten.length > 0 ? decidePass(run, options, generation, alsoForgotten) : firstPass),
+    catchResponses: namesReversedStep ? undefined : catchResponses,
+    nameable: [...new Set([...firstPass.nameable, ...reversible, ...nearWaits, ...waits])],
   };
 }
 
-/** The retry's options, with the keys of the waits that its `rerun` names (`asked`). */
+/** The retry's options, with the keys of the waits that its `rerun` names. */
 interface ChoiceWithWaits extends RetryChoice {
-  readonly asked: readonly string[];
+  readonly namedWaits: readonly string[];
 }
 
-/** One pass of the decision. `named` are further steps to forget. */
-function decideForgetting(
+/** One pass of the decision. */
+function decidePass(
   run: EndedRun,
   choice: ChoiceWithWaits,
   generation: number,
-  named: readonly string[],
+  alsoForgotten: readonly string[],
 ): StepsDecision {
-  const allUndone = undoneSteps(run);
+  const undoneKeys = undoneSteps(run);
   const fromSteps = choice.from === undefined ? [] : stepsFrom(run, choice.from);
-  const chosenSteps = [
-    ...fromSteps,
-    ...named,
-    ...choice.asked.flatMap((key) => stepsOfWait(run, key)),
-  ];
+  const waitSteps = choice.namedWaits.flatMap((key) => stepsOfWait(run, key));
+  const selectedSteps = [...fromSteps, ...alsoForgotten, ...waitSteps];
   const failures = failuresOf(run);
   const failed = new Set(failures.map(({ key }) => key));
   // A failed step that was undone may be kept like any failure, so it is only forgotten further
   // down, if it runs again.
-  const forgets = new Set([...allUndone.filter((key) => !failed.has(key)), ...chosenSteps]);
+  const forgets = new Set([...undoneKeys.filter((key) => !failed.has(key)), ...selectedSteps]);
   const records = new Map([...run.records].filter(([key]) => !forgets.has(stepOfRecord(key))));
-  const chosen = chooseFailures({ ...run, records }, failures, choice, generation);
-  const kept = chosen.keptFailures;
+  const remainingRun = { ...run, records };
+  const { keptFailures, fallback } = chooseFailures(remainingRun, failures, choice, generation);
   const isForgotten = (key: string) => forgets.has(key);
-  const retry = new ManualRetry(generation, records, run.tasks, run.fatal, kept, isForgotten);
-  // With generation 0, `redoes` is true unless the step is a kept failure or has lost a race.
-  const runsAgain = (key: string) =>
-    retry.redoes(key, 0) && (forgets.has(key) || failed.has(key) || !endOfStep(run, key));
-  const nameableFailures = [...failed].filter((key) => runsAgain(key) || kept.includes(key));
+  const { tasks, fatal } = run;
+  const retry = new ManualRetry(generation, records, tasks, fatal, keptFailures, isForgotten);
+  // Generation 0 precedes every retry, so `redoes` tests nothing else.
+  const isKeptFailureOrRaceLoser = (key: string) => !retry.redoes(key, 0);
+  const lacksSuccess = (key: string) => forgets.has(key) || failed.has(key) || !endOfStep(run, key);
+  const runsAgain = (key: string) => !isKeptFailureOrRaceLoser(key) && lacksSuccess(key);
+  const nameableFailures = [...failed].filter(
+    (key) => runsAgain(key) || keptFailures.includes(key),
+  );
   const steps = stepsOfRun(run);
   const keeps = steps.filter((key) => !runsAgain(key) && !forgets.has(key));
   const positionOf = (key: string) => endOfStep(run, key)?.position ?? END;
-  const undone = allUndone.filter(runsAgain).sort((a, b) => compare(positionOf(a), positionOf(b)));
+  const undone = undoneKeys.filter(runsAgain).sort((a, b) => compare(positionOf(a), positionOf(b)));
   for (const key of undone) forgets.add(key);
   const reruns = steps.filter(runsAgain);
   const remaining = steps.filter((key) => !forgets.has(key));
   const stale = staleSteps(run, remaining, undone[0]);
-  const choices = [...new Set([...nameableFailures, ...stale])];
-  return { run, reruns, keeps, forgets, ...chosen, undone, stale, choices };
+  const nameable = [...new Set([...nameableFailures, ...stale])];
+  return { run, reruns, keeps, forgets, keptFailures, fallback, undone, stale, nameable };
 }
 
 function failuresOf({ records, tasks }: EndedRun): Failure[] {
@@ -254,37 +250,30 @@ function failuresOf({ records, tasks }: EndedRun): Failure[] {
   });
 }
 
-/**
- * Whether `retry` runs this failure again. `ManualRetry` has one method for each kind of failure.
- */
+/** Whether `retry` runs this failure again. */
 function isRerunBy(retry: ManualRetry, { key, generation, isCollected }: Failure): boolean {
   return isCollected ? retry.redoes(key, generation) : retry.forgets(key, generation);
 }
 
 /**
- * Chooses which failed steps keep their failure, and which run again (rule 10 of
- * `src/worker/steps/engine/README.md`). `run` lacks the steps that the retry forgets.
+ * Chooses which failed steps keep their failure. `run` lacks the steps that the retry forgets.
  *
- * A failure normally stays if the handler caught it and then completed other steps, because those
- * steps may depend on it. But a retry that changes nothing would only fail again. So if nothing
- * else lets the workflow get further, such failures run again after all: they are the `fallback`.
+ * A failure that was built upon normally stays, because the later steps may depend on it. But a
+ * retry that changes nothing would only fail again. Suppose that `card` fails and is caught, `log`
+ * succeeds, and the handler then throws an error of its own. Nothing else would run, so `card` runs
+ * again after all: it is the `fallback`.
  */
 function chooseFailures(
   run: EndedRun,
   failures: readonly Failure[],
-  { from, rerun, asked }: ChoiceWithWaits,
+  { from, rerun, namedWaits }: ChoiceWithWaits,
   generation: number,
 ): Pick<StepsDecision, "keptFailures" | "fallback"> {
   const { records, tasks, fatal, task } = run;
   // While a workflow is undone or its undos are retried, `ending` has the generation that failed.
   const endedGeneration = task.spec.ending?.generation ?? generation - 1;
-  const previousRetry = new ManualRetry(
-    endedGeneration,
-    records,
-    tasks,
-    fatal,
-    keptIn(task.spec, endedGeneration),
-  );
+  const keptBefore = keptIn(task.spec, endedGeneration);
+  const previousRetry = new ManualRetry(endedGeneration, records, tasks, fatal, keptBefore);
   // Omits failures that the previous retry chose to run again, but whose steps were not reached.
   const current = failures.filter((failure) => !isRerunBy(previousRetry, failure));
   const isFatal = (failure: Failure) => wasFatal(run, failure.key, failure.generation);
@@ -293,28 +282,27 @@ function chooseFailures(
   const kept = current.filter((each) => built.has(each.key) && !isFatal(each) && !isNamed(each));
   const keptFailures = kept.map(({ key }) => key);
   const getsFurther = run.wasStopped || current.some(isFatal) || hasNewResult(run, endedGeneration);
-  if (getsFurther || from !== undefined || asked.length > 0 || failures.some(isNamed))
-    return { keptFailures, fallback: undefined };
-  const next = new ManualRetry(generation, records, tasks, fatal, keptFailures);
-  // The failures that run again anyway. A child that the workflow's end cancelled did not cause it.
-  const again = current
-    .filter((each) => isRerunBy(next, each) && tasks.get(each.key)?.state?.state !== "cancelled")
+  const hasCallerChosen = from !== undefined || namedWaits.length > 0 || failures.some(isNamed);
+  if (getsFurther || hasCallerChosen) return { keptFailures, fallback: undefined };
+  const thisRetry = new ManualRetry(generation, records, tasks, fatal, keptFailures);
+  // A child that the workflow's end has cancelled did not cause that end, so it does not count.
+  const isCancelled = ({ key }: Failure) => tasks.get(key)?.state?.state === "cancelled";
+  const rerunAnyway = current
+    .filter((each) => isRerunBy(thisRetry, each) && !isCancelled(each))
     .map(({ key }) => key);
   // If some failures run again anyway, a caught failure joins them only if no completed step
   // depends on it. A map that collected failures counts as completed, but not if it is among those
   // that run again. If no failure runs again anyway, every caught failure may.
-  const stillBuiltUpon = again.length > 0 ? builtUpon(run, again) : new Set();
-  const keepingNone = new ManualRetry(generation, records, tasks, fatal);
+  const stillBuiltUpon = rerunAnyway.length > 0 ? builtUpon(run, rerunAnyway) : new Set();
+  const retryWithoutList = new ManualRetry(generation, records, tasks, fatal);
   const fallback = kept
-    .filter((each) => isRerunBy(keepingNone, each) && !stillBuiltUpon.has(each.key))
+    .filter((each) => isRerunBy(retryWithoutList, each) && !stillBuiltUpon.has(each.key))
     .map(({ key }) => key);
-  if (again.length > 0 && fallback.length === 0) return { keptFailures, fallback: undefined };
+  if (rerunAnyway.length > 0 && fallback.length === 0) return { keptFailures, fallback: undefined };
   return { keptFailures: keptFailures.filter((key) => !fallback.includes(key)), fallback };
 }
 
-/**
- * Whether a step has got a result since the workflow ended, as it does when a person resolves it.
- */
+/** Whether a step has got a result since the workflow ended, as when a person resolves it. */
 function hasNewResult(run: EndedRun, ended: number): boolean {
   return stepsOfRun(run).some((key) => {
     const end = endOfStep(run, key);
@@ -359,17 +347,17 @@ function staleSteps(run: EndedRun, steps: readonly string[], undone: string | un
 }
 
 /**
- * Throws if `rerun` names a step that is not among the decision's `choices`. Names within child
- * workflows are checked by the plan, which reads those children.
+ * Throws if `rerun` names a step that is not `nameable`. Names within child workflows are checked
+ * by the plan, which reads those children.
  */
 function requireRerun(decision: StepsDecision, { rerun = [] }: RetryChoice): void {
   const { run } = decision;
-  const names = decision.choices.map((key) => nameOfStep(run, key));
-  const isBelow = (name: string) => rerunBelow(decision, { rerun: [name] }).length > 0;
-  const wrong = rerun.find((name) => !names.includes(name) && !isBelow(name));
+  const names = decision.nameable.map((key) => nameOfStep(run, key));
+  const isInChild = (name: string) => rerunsInChildren(decision, { rerun: [name] }).length > 0;
+  const wrong = rerun.find((name) => !names.includes(name) && !isInChild(name));
   if (wrong === undefined) return;
-  const choices = names.map((name) => shown(name));
-  const fix = names.length > 0 ? `Choose among ${firstFew(choices, 50)}` : "Retry it without rerun";
+  const quoted = names.map((name) => shown(name));
+  const fix = names.length > 0 ? `Choose among ${firstFew(quoted, 50)}` : "Retry it without rerun";
   throw new InvalidOptionsError(
     `rerun: Task ${run.task.id} has no failed step ${shown(wrong)} that can run again. ${fix}, ` +
       "or use from to repeat a step that has succeeded; nothing was changed.",

@@ -1,21 +1,17 @@
 /**
- * Starts *deferred* runs. A new run of a task, as after a manual retry, must not overlap with what
- * is left of the old one (rule 12 in `worker/steps/engine/README.md`). So it stays scheduled,
- * without a slot or new permits, until these have ended:
+ * Starts deferred runs. A new run of a task, as after a manual retry, must not overlap with what is
+ * left of the old one. So it stays scheduled, without a slot or new permits, until these have
+ * ended:
  *
  * - the tasks of its earlier runs, at any depth;
- * - the *hooks* (tasks that run `onFailed`) of its own earlier failures (`stop-hooks.ts`), and
- *   those of its *forgotten* steps, whose records were discarded to run them anew
- *   (`forgotten-hooks.ts`);
- * - with `unique.replace`, the tasks that it replaces, and their handlers if these still run as
- *   *zombies* (`moves/wait-for-replaced.ts`).
+ * - the `onFailed` hooks of its own earlier failures, and those of its forgotten steps;
+ * - with `unique.replace`, the tasks that it replaces, and their handlers if these still run.
  *
  * The commit that begins the run marks it `deferred` and writes the key `over/{id}`. While that key
  * exists, no task below can start, and the remaining ones are cancelled; workflows among them undo
- * their steps. The leading Beat, or workers if there is none (`deferred-runs.ts`), call
- * {@link startDeferred} until nothing is left. Then one commit deletes the key and lets the run
- * start. Its worker checks hooks and replaced tasks once more, and defers it again if it was
- * started too early (`moves/defer.ts`).
+ * their steps. The leading Beat, or workers if there is none, call {@link startDeferred} until
+ * nothing is left. Then one commit deletes the key and lets the run start. Its worker checks hooks
+ * and replaced tasks once more, and defers it again if it was started too early.
  *
  * Every write is guarded by the deferred state, so any number of processes may do this at once. A
  * tree that was read as ended stays so, because a parent that does not run creates and retries no
@@ -89,6 +85,9 @@ export interface StillDeferred {
   readonly needsWorkers?: true;
 }
 
+/** There is no key to watch, so the caller must poll. */
+const CHECK_AGAIN_SOON: StillDeferred = { steps: [] };
+
 /**
  * Starts a deferred run if it waits for nothing, and otherwise says what to watch. While it waits
  * for hooks, this also cancels those whose failures are being retried, and gives up on those that
@@ -108,12 +107,13 @@ export async function startDeferred(
     }
     case "hooks": {
       const hooks = [...awaited.own, ...awaited.forgotten.flatMap((failure) => failure.hooks)];
-      await stopTakenBack(store, awaited.forgotten, clock.now());
+      await cancelOldHooks(store, awaited.forgotten, clock.now());
       await giveUpMissing(store, clock, hooks, missingSince);
-      const first = await keysOfOpenTree(store, hooks[0]?.id);
-      if (!first || missingSince.size > 0) return { steps: [] };
-      const all = [...hooks, ...awaited.forgotten.map((failure) => failure.task)];
-      const keys = [...first, ...all.map(({ id }) => awaitedKeyOf(id))];
+      const firstHookKeys = await keysOfOpenTree(store, hooks[0]?.id);
+      // The first hook has just ended, or a timeout runs for a hook that no worker can run.
+      if (!firstHookKeys || missingSince.size > 0) return CHECK_AGAIN_SOON;
+      const watched = [...hooks, ...awaited.forgotten.map((failure) => failure.task)];
+      const keys = [...firstHookKeys, ...watched.map(({ id }) => awaitedKeyOf(id))];
       return { steps: [], keys, needsWorkers: true };
     }
     case "replaced":
@@ -122,24 +122,22 @@ export async function startDeferred(
       return { steps: [], keys: awaited.keys };
     case "nothing": {
       const [result] = await store.commit([startPart(task, clock.now())]);
-      return result?.applied ? "started" : { steps: [] };
+      return result?.applied ? "started" : CHECK_AGAIN_SOON;
     }
   }
 }
 
-/** Cancels the hooks of the failures that a retry has taken back. */
-async function stopTakenBack(store: Store, failures: readonly ForgottenFailure[], at: number) {
-  const takenBack = failures.filter(({ isTakenBack }) => isTakenBack);
-  const parts = await readBounded(store, takenBack, ({ task }, store) =>
+/** Cancels the hooks of the failures that no longer count, because of a manual retry. */
+async function cancelOldHooks(store: Store, failures: readonly ForgottenFailure[], at: number) {
+  const retried = failures.filter(({ isTakenBack }) => isTakenBack);
+  const parts = await readBounded(store, retried, ({ task }, store) =>
     stopHooks(store, task, at, undefined),
   );
   const changes = parts.flatMap(({ guards, writes }) => (writes[0] ? [{ guards, writes }] : []));
   if (changes.length > 0) await commitEach(store, changes);
 }
 
-/**
- * The keys to watch for the end of a task and all tasks below it; `undefined` if they have ended.
- */
+/** The keys to watch for the end of a task and all tasks below it; `undefined` after that end. */
 export async function keysOfOpenTree(
   store: Store,
   id: string | undefined,

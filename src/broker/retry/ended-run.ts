@@ -2,14 +2,10 @@
  * Reads the history of an ended task into memory as an {@link EndedRun}, and answers questions
  * about its steps. The decision and the plan of a manual retry are computed from it.
  *
- * Each step has a record under a *key*, which is derived from its name. The record's `kind` is
+ * Each step has a record under a key, which is derived from its name. The record's `kind` is
  * `function` (`ctx.step`), `task` (`ctx.run`), `tasks` (`ctx.map`), `time` or `signal`. Races and
- * undos have records too. A step of the kind `task` normally has its outcome in its child task.
- *
- * A *position* orders the events of a history. A task's *generation* is 1 plus its manual retries
- * and restarts. A step is *forgotten* if a retry has discarded it. A *chunk* is a task that handles
- * several inputs of a map. A child that is still *open* (unfinished) will be cancelled, and is
- * shown as it will end.
+ * undos have records too. A step of the kind `task` normally has its outcome in its child task. A
+ * child that has not ended will be cancelled, and is shown as it will end (`open-tasks.ts`).
  */
 
 import { readBounded } from "../../store/bounded-reads.ts";
@@ -42,9 +38,7 @@ export interface EndedRun {
   readonly records: ReadonlyMap<string, StoredStep>;
   /** The tasks that are its steps, without those of maps. Open ones are shown as they will end. */
   readonly tasks: ReadonlyMap<string, TaskAtEnd & StepTask>;
-  /**
-   * The keys of the steps whose failures ended the workflow, each with the generation of that end.
-   */
+  /** The steps whose failures ended the workflow: for each key, the generation of that end. */
   readonly fatal: Readonly<Record<string, number>>;
   readonly error: TaskFailure | undefined;
   /** The handler was stopped before it returned or threw, so a retry continues it. */
@@ -103,6 +97,7 @@ function afterUndos(run: EndedRun): EndedRun {
     const { error, ...undo } = stored.record;
     // An undo that failed in an earlier generation is being retried, so it counts as pending.
     if (error && undo.generation === task.state.generation) {
+      // A task whose undo has failed ends with its undoing unfinished.
       task = { ...task, state: amendedEnd(task.state, { undo: UNDO.running }, "failed") };
     } else if (error || !undo.done) {
       const result = resultOfUndo(undo, records.get(key)?.record, run.tasks.get(key));
@@ -163,13 +158,14 @@ export function endOfStep({ records, tasks }: EndedRun, key: string): StepEnd | 
 
 /** Whether a step has had effects that stay. Sleeps, waits and callbacks have none. */
 export function hasDoneWork(run: EndedRun, key: string): boolean {
-  const { kind, chunk, begun = 0, inputs = begun, failed = 0 } = run.records.get(key)?.record ?? {};
-  if (kind === undefined || kind === "time" || kind === "signal") return false;
-  if (isCallbackSeed(run.records.get(key)?.record)) return false;
-  if (kind !== "tasks") return endOfStep(run, key)?.hasSucceeded === true;
+  const record = run.records.get(key)?.record;
+  if (!record || record.kind === "time" || record.kind === "signal") return false;
+  if (isCallbackSeed(record)) return false;
+  if (record.kind !== "tasks") return endOfStep(run, key)?.hasSucceeded === true;
   // A map has done work if any input succeeded. A chunk that counts as failed may still contain
   // successes, so with chunks any input counts.
-  return inputs > (chunk ? 0 : failed);
+  const { chunk, begun = 0, inputs = begun, failed = 0 } = record;
+  return chunk ? inputs > 0 : inputs > failed;
 }
 
 /** The position of the last event that the handler had received when it requested a step. */
@@ -182,15 +178,13 @@ export function requestedAfter({ records, tasks }: EndedRun, key: string): Posit
 /** Whether a recorded step started after the end of another one. */
 export function startedAfter(run: EndedRun, key: string, end: StepEnd): boolean {
   const { record, created } = run.records.get(key) as StoredStep;
-  // A task whose input is another step is requested early but created later, so its creation
-  // counts.
+  // A task whose input is another step is not `direct`: it is requested early but created later,
+  // so its creation counts.
   if (record.kind === "task" && !record.direct && created >= end.revision) return true;
   return compare(requestedAfter(run, key), end.position) >= 0;
 }
 
-/**
- * Whether a step's failure in the generation `failedIn` has ended the workflow, even as a cause.
- */
+/** Whether a step's failure in the generation `failedIn` ended the workflow, even as a cause. */
 export function wasFatal(run: EndedRun, key: string, failedIn: number): boolean {
   if (Object.hasOwn(run.fatal, key) && (run.fatal[key] ?? 0) >= failedIn) return true;
   // compat(data): releases before 0.4.0 have recorded that in the task's error alone.

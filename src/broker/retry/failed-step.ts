@@ -1,6 +1,6 @@
 /**
- * Finds the step whose failure ended a workflow. Only that step can be *resolved*, which means that
- * a person gives it a result by hand, and the workflow continues. `etask tasks why` names it too.
+ * Finds the step whose failure ended a workflow. Only that step can be resolved, and
+ * `etask tasks why` names it.
  *
  * The cause is normally a step whose error the handler did not catch (`wasFatal`). There are two
  * other cases. If undos have failed, they are the causes. If the handler threw an error of its own
@@ -51,7 +51,7 @@ export async function readFailedWorkflow(store: Store, task: StoredTask): Promis
     .map(([key, stored]) => {
       return { key, stored, name: stored.record.name ?? key, tasks: children.get(key) ?? [] };
     });
-  // The generation (1 + manual retries) in which the workflow failed.
+  // The generation in which the workflow failed.
   const generation = spec.ending?.generation ?? generationOf(state);
   const causes = steps
     .filter(({ stored: { record }, tasks }) => record.error || (record.kind === "task" && tasks[0]))
@@ -68,10 +68,15 @@ export async function readFailedWorkflow(store: Store, task: StoredTask): Promis
  */
 export function requireCause(workflow: FailedWorkflow, name: string): FailedStep {
   const { task, records, causes } = workflow;
-  if (wasUndone(workflow, name)) throw undoneError(task.id, name);
+  const step = `The step ${shown(name)} of task ${task.id}`;
+  if (wasUndone(workflow, name)) {
+    throw new InvalidOptionsError(
+      `step: ${step} was undone, so it cannot be resolved, and nothing was changed. To see how ` +
+        `to run it again: etask tasks why ${task.id}`,
+    );
+  }
   const found = causes.find((cause) => cause.name === name);
   if (found) return found;
-  const step = `The step ${shown(name)} of task ${task.id}`;
   const exists = [...records].some(([key, { record }]) => (record.name ?? key) === name);
   const why = exists ? "is not the failure that ended it" : "does not exist";
   const choices = causes.map((cause) => shown(cause.name));
@@ -83,13 +88,6 @@ export function requireCause(workflow: FailedWorkflow, name: string): FailedStep
 export function wasUndone({ records }: FailedWorkflow, name: string): boolean {
   const undos = [...undosIn(records).values()];
   return undos.some(({ record }) => record.name === name && record.result === "undone");
-}
-
-function undoneError(id: string, name: string): InvalidOptionsError {
-  return new InvalidOptionsError(
-    `step: The step ${shown(name)} of task ${id} was undone, so it cannot be resolved, and ` +
-      `nothing was changed. To see how to run it again: etask tasks why ${id}`,
-  );
 }
 
 /** Whether a wait timed out, and the handler requested and received nothing after that. */

@@ -1,12 +1,10 @@
 /**
  * Makes the next run of a workflow wait for the `onFailed` hooks of its old child tasks.
  *
- * When a workflow runs again, it may "forget" steps: it discards their records and runs them as new
- * steps. If the child task of such a step had failed, its `onFailed` hook, which is a task too, may
- * still be open. The hook must not run beside the new step, so the run is deferred: it stays
- * scheduled until the hook has ended (`deferral.ts`). After a manual retry the old failure no
- * longer counts, so the hook is cancelled. After `again()` or a restart for a signal the failure
- * stands, so the hook runs to its end.
+ * If the child task of a forgotten step had failed, its hook may still be open. The hook must not
+ * run beside the new step, so the run is deferred until the hook has ended (`deferral.ts`). After a
+ * manual retry the old failure no longer counts, so the hook is cancelled. After `again()` or a
+ * restart for a signal the failure stands, so the hook runs to its end.
  *
  * No record lists these hooks, because a map may have thousands. They are found by scanning the
  * workflow's descendants, whose states stay in the store until the new run removes them.
@@ -47,50 +45,53 @@ export interface ForgottenWork {
 export async function nextRunAfterHooks(
   store: Store,
   last: LastRun,
-  way: Way,
-  facts: NextRunFacts,
+  cause: Way,
+  context: NextRunFacts,
 ): Promise<NextRun> {
-  const run = nextRun(last, way, facts);
+  const run = nextRun(last, cause, context);
   if (isDeferred(run.state)) return run;
   const { failures, open } = await forgottenWork(store, run.spec, 1);
-  if (open) return nextRun(last, way, { ...facts, hasOpenSteps: true });
+  if (open) return nextRun(last, cause, { ...context, hasOpenSteps: true });
   const [failure] = failures;
-  return failure ? nextRun(last, way, { ...facts, hookedStep: failure.task.id }) : run;
+  return failure ? nextRun(last, cause, { ...context, childWithOpenHook: failure.task.id }) : run;
 }
 
 /**
- * Scans the descendants of the workflow whose new spec is `run`, for failed tasks of forgotten
+ * Scans the descendants of the workflow with this new `spec`, for failed tasks of forgotten
  * steps with open hooks. Stops after `maxFailures` of them, or at the first task of a forgotten
  * step that has not ended.
  */
 export async function forgottenWork(
   store: Store,
-  run: SpecRecord,
+  spec: SpecRecord,
   maxFailures: number,
 ): Promise<ForgottenWork> {
   const failures: ForgottenFailure[] = [];
   // A spec without a `round` has forgotten no steps.
-  if (run.round === undefined) return { failures };
-  for await (const below of tasksBelow(store, run.id)) {
-    const { task } = below;
-    const hasEnded = stepEnded(below);
+  if (spec.round === undefined) return { failures };
+  for await (const descendant of tasksBelow(store, spec.id)) {
+    const { task } = descendant;
+    const hasEnded = stepEnded(descendant);
     if (hasEnded && !task.state?.hooks) continue;
-    const key = await stepAbove(store, run.id, task);
-    if (!isForgotten(run, key)) continue;
+    const key = await stepOfDescendant(store, spec.id, task);
+    if (!isForgotten(spec, key)) continue;
     if (!hasEnded) return { failures, open: outlineOf(task) };
-    const hooks = await awaitedHooks(store, task, run.byHook);
-    const failure = { task: outlineOf(task), hooks, isTakenBack: isForgottenByRetry(run, key) };
-    if (hooks.length > 0 && failures.push(failure) >= maxFailures) break;
+    // A hook that has made the retry itself (`byHook`) is not waited for.
+    const hooks = await awaitedHooks(store, task, spec.byHook);
+    if (hooks.length === 0) continue;
+    failures.push({ task: outlineOf(task), hooks, isTakenBack: isForgottenByRetry(spec, key) });
+    if (failures.length >= maxFailures) break;
   }
   return { failures };
 }
 
 /** The key of the step of workflow `id` that has started `task` or one of its ancestors. */
-async function stepAbove(store: Store, id: string, task: StoredTask): Promise<string> {
+async function stepOfDescendant(store: Store, id: string, task: StoredTask): Promise<string> {
   // A child's id is `{workflow id}/{suffix}`. The suffix is the step's key if a step record has
   // that key. Otherwise the child is a task of a map, and `stepOfTask` finds the map's key.
   const [child = task.id] = tasksBetween(id, task.id);
   const idSuffix = child.slice(id.length + 1);
   const record = await store.get(recordKey(id, idSuffix));
-  return stepOfTask(idSuffix, new Set(record ? [idSuffix] : []));
+  const recordedKeys = new Set(record ? [idSuffix] : []);
+  return stepOfTask(idSuffix, recordedKeys);
 }

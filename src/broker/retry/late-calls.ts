@@ -6,12 +6,10 @@
  * (`docs/guides/agents.md`).
  *
  * Each accepted call has a record in the store, its `Acceptance`, which names the run that made the
- * call by its "edition", a string that identifies one run of a task. The retry writes the new run's
- * edition into that record, as `retriedAs`. If the Beat has already moved the result into the
- * task's progress record, the retry restores the call's record. So a worker reads only the call's
- * record, and deletes it with the outcome that has used it.
- *
- * A `Part` is one conditional transaction: guards and writes.
+ * call by its edition. The retry writes the new run's edition into that record, as `retriedAs`. If
+ * the Beat has already moved the result into the task's progress record, the retry restores the
+ * call's record. So a worker reads only the call's record, and deletes it with the outcome that has
+ * used it.
  */
 
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
@@ -36,7 +34,8 @@ import { editionOf, mayHaveCalls } from "../../task/records/current.ts";
 import { decodeProgress } from "../../task/records/decode.ts";
 import { encodeRecord } from "../../task/records/records.ts";
 
-const EMPTY_PART: Part = { guards: [], writes: [] };
+/** No guards and no writes. */
+export const EMPTY_PART: Part = { guards: [], writes: [] };
 
 /**
  * Returns `calls`, the calls whose results a retry would take, and `clear`, the transaction that
@@ -68,15 +67,17 @@ async function readLateCalls(
   return { calls: all.filter(({ record }) => isOfEdition(record, editionOf(spec, state))), clear };
 }
 
+/**
+ * The calls that a retry takes over, by task id. `result`: a result is stored, or will come once
+ * the node is back. `runs`: the method is still running, and may yet end without a result.
+ */
+export type ReusableCalls = ReadonlyMap<string, "result" | "runs">;
+
 /** What a retry would find at the nodes, for its plan. */
 export interface LateCalls {
   /** The tasks that would take a late result, or wait for one. */
   readonly lateResults: NonNullable<RetryPlan["lateResults"]>;
-  /**
-   * By task id. `result`: a result is stored, or will come once the node is back. `runs`: the
-   * method is still running, and may yet end without a result.
-   */
-  readonly prospects: ReadonlyMap<string, "result" | "runs">;
+  readonly reusableCalls: ReusableCalls;
 }
 
 /** Reads the late calls of these tasks. */
@@ -95,7 +96,7 @@ export async function lateCallsOf(store: Store, tasks: readonly StoredTask[]): P
   const found = read.flat();
   return {
     lateResults: found.map(({ task, pending }) => ({ task, pending })),
-    prospects: new Map(found.map(({ task, isOpen }) => [task, isOpen ? "runs" : "result"])),
+    reusableCalls: new Map(found.map(({ task, isOpen }) => [task, isOpen ? "runs" : "result"])),
   };
 }
 

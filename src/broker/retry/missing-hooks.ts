@@ -1,10 +1,9 @@
 /**
  * Stops a new run from waiting forever for an `onFailed` hook that a deploy has removed.
  *
- * The new run of a task waits until the hooks of its earlier failures have ended. A hook is a task
- * itself, so it never ends if no worker has its code. While a run waits, `deferral.ts` calls this
- * file repeatedly. Once a hook has been missing for 20 seconds, the finding `hook-missing` is
- * stored. That finding tells the operator, and is also the record that no run waits for the hook
+ * A hook is a task, so it never ends if no worker has its code. While a run waits, `deferral.ts`
+ * calls this file repeatedly. Once a hook has been missing for 20 seconds, the finding
+ * `hook-missing` is stored. It tells the operator, and also records that no run waits for the hook
  * any more. The hook itself stays in its queue.
  *
  * A hook is "missing" if live workers serve its queue, and none of them knows its task type. A

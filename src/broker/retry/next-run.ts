@@ -1,7 +1,7 @@
 /**
  * Makes the next run of a task, without any I/O. Every way of running a task again comes here.
  *
- * | way | steps | total timeout | keys of limits |
+ * | cause | steps | total timeout | keys of limits |
  * |---|---|---|---|
  * | `retry` by a person, a resolve or a parent | as decided | new | follow the input |
  * | `again` | none | keeps counting | stay, with their permits |
@@ -11,11 +11,6 @@
  * (`task/steps/forgotten-steps.ts`), and its next attempt removes them. Attempts and lost workers
  * count afresh, while attempt numbers and the records of earlier attempts go on. If tasks of
  * earlier runs have not ended, the run is deferred (`deferral.ts`).
- *
- * A task has two main records: its spec (what was enqueued) and its state (where it is now). To
- * "forget" a step is to discard its record, so that it runs as a new step. A "deferred" run stays
- * scheduled until other tasks have ended. A task's "generation" counts its manual retries, and its
- * "round" counts how often it has started over without its steps.
  */
 
 import { isDeepStrictEqual } from "node:util";
@@ -82,7 +77,7 @@ export interface NextRunFacts {
   /** The hooks of earlier failures that have not stopped. */
   readonly hooks?: readonly string[];
   /** A task of a forgotten step whose hook has not ended; see `forgotten-hooks.ts`. */
-  readonly hookedStep?: string;
+  readonly childWithOpenHook?: string;
   /** The id of the `onFailed` hook that makes the retry, if a hook does. */
   readonly byHook?: string | undefined;
 }
@@ -94,20 +89,20 @@ export interface NextRun {
 }
 
 /** The spec and the state of the next run. */
-export function nextRun(task: LastRun, way: Way, facts: NextRunFacts): NextRun {
-  const { at, sequence, hooks = [], byHook } = facts;
-  const edit = way.is === "retry" ? way.edit : {};
-  const call = way.is === "restart" ? way.call : undefined;
+export function nextRun(task: LastRun, cause: Way, context: NextRunFacts): NextRun {
+  const { at, sequence, hooks = [], byHook } = context;
+  const edit = cause.is === "retry" ? cause.edit : {};
+  const call = cause.is === "restart" ? cause.call : undefined;
   const wantedAt = edit.dueAt ?? call?.dueAt ?? at;
   const retriedBy = byHook !== undefined && hasSteps(task.state) && { byHook };
-  const spec = { ...nextSpec(task, way, Math.max(wantedAt, at)), ...retriedBy };
-  const counts = nextCounts(task, way, spec);
+  const spec = { ...nextSpec(task, cause, Math.max(wantedAt, at)), ...retriedBy };
+  const counts = nextCounts(task, cause, spec);
   const position = {
     ...(call ? positionOf(call, undefined) : { ...ownPosition(task.spec, task.state), sequence }),
     ...movedTo(edit),
   };
   const dueAt = wantedAt > at ? wantedAt : undefined;
-  const waitsFor = awaitedBy(facts);
+  const waitsFor = awaitedBy(context);
   if (waitsFor === undefined) {
     // `dated`: the due time was given as a date, not as a delay.
     const dated = edit.dated ?? call?.dated === 1;
@@ -117,16 +112,17 @@ export function nextRun(task: LastRun, way: Way, facts: NextRunFacts): NextRun {
     ...position,
     waitsFor,
     hooks: hooks.length > 0 ? hooks : undefined,
-    ...deferredUntil(dueAt, at + DEFERRED_CHECK_MS, way.is === "again"),
+    ...deferredUntil(dueAt, at + DEFERRED_CHECK_MS, cause.is === "again"),
   });
   return { spec, state };
 }
 
 /** What the run waits for, in words; `undefined` if it is not deferred. */
-function awaitedBy({ hasOpenSteps, hooks = [], hookedStep }: NextRunFacts): string | undefined {
+function awaitedBy(context: NextRunFacts): string | undefined {
+  const { hasOpenSteps, hooks = [], childWithOpenHook } = context;
   if (hasOpenSteps) return "its earlier steps to stop";
   if (hooks.length > 0) return "an onFailed hook to stop";
-  return hookedStep === undefined ? undefined : untilHookEnded(hookedStep);
+  return childWithOpenHook === undefined ? undefined : untilHookEnded(childWithOpenHook);
 }
 
 /**
@@ -135,44 +131,47 @@ function awaitedBy({ hasOpenSteps, hooks = [], hookedStep }: NextRunFacts): stri
  * keeps workers from taking the old child tasks: a deferred run writes that key, and an ended
  * workflow that can start at once deletes it.
  */
-export function nextRunWrites(task: LastRun, way: Way, { spec, state }: NextRun): Write[] {
+export function nextRunWrites(task: LastRun, cause: Way, { spec, state }: NextRun): Write[] {
   const { id } = spec;
   const hasEnded = isFinal(task.state.state);
   const staleKeys = [
     // A cancel that came too late for the last run does not affect this one.
     ...(hasEnded ? [taskKey(id, "cancel")] : []),
     ...(hasEnded && hasSteps(state) && !state.deferred ? [overKey(id)] : []),
-    ...(way.is === "restart" ? [taskKey(id, "progress"), unreadKey(id)] : []),
+    ...(cause.is === "restart" ? [taskKey(id, "progress"), unreadKey(id)] : []),
   ];
   return [...(state.deferred ? [overWrite(id, state.at)] : []), ...staleKeys.map(del)];
 }
 
 /** The spec of the new run, which becomes ready at `readyAt`. */
-function nextSpec(task: LastRun, way: Way, readyAt: number): SpecRecord {
-  if (way.is === "again") {
-    const { expiresAt: _start, signalsAfter: _discarded, ...last } = task.spec;
-    const { input: value, agent, limits } = way.input;
-    const input = { value, agent, limits: withCosts(last, limits) };
-    // A child that loops remembers a digest of the input that its parent first gave it.
-    const origin = last.parent && { origin: last.origin ?? digestOf([last.input]) };
-    return { ...changedSpec({ ...task, spec: last }, { input, startsOver: "again" }), ...origin };
-  }
-  if (way.is === "restart") {
-    const { input, signalsRead, call } = way;
+function nextSpec(task: LastRun, cause: Way, readyAt: number): SpecRecord {
+  if (cause.is === "again") return specAfterAgain(task, cause.input);
+  if (cause.is === "restart") {
+    const { input, signalsRead, call } = cause;
     const spec = call ? asCalled(task.spec, call) : withoutLastRun(task.spec);
     const change = { input, readyAt, startsOver: "restart" } as const;
     return { ...changedSpec({ ...task, spec }, change), signalsRead };
   }
-  const { input } = way.edit;
+  const { input } = cause.edit;
   const spec = {
     ...changedSpec({ ...task, spec: withoutLastRun(task.spec) }, { input, readyAt }),
-    ...way.spec,
+    ...cause.spec,
   };
   // After a failed undo, only the undos run again, and no deadline stops them.
-  const { ending = task.spec.ending } = way.spec;
+  const { ending = task.spec.ending } = cause.spec;
   if (isUndoing(task.state)) return withoutDeadlines({ ...spec, ...(ending && { ending }) });
-  const { signalsRead: _count, ...anew } = spec;
-  return beginsAnew(task, way.edit) ? anew : spec;
+  if (!beginsAnew(task, cause.edit)) return spec;
+  const { signalsRead: _signalsRead, ...withoutSignalCount } = spec;
+  return withoutSignalCount;
+}
+
+/** `again()` drops `expiresAt`, which limits only the first start, and `signalsAfter`. */
+function specAfterAgain(task: LastRun, { input: value, agent, limits }: TakenInput): SpecRecord {
+  const { expiresAt: _expiresAt, signalsAfter: _signalsAfter, ...last } = task.spec;
+  const input = { value, agent, limits: withCosts(last, limits) };
+  // A child that loops remembers a digest of the input that its parent first gave it.
+  const origin = last.parent && { origin: last.origin ?? digestOf([last.input]) };
+  return { ...changedSpec({ ...task, spec: last }, { input, startsOver: "again" }), ...origin };
 }
 
 /** Whether a retry gives a workflow another input, and therefore keeps none of its steps. */
@@ -220,16 +219,21 @@ function withCosts({ limits, limitsGiven }: SpecRecord, computed: TakenInput["li
  * The counters in the state of the new run. Attempt numbers go on, but `spent` excludes the earlier
  * attempts from the retry policy, so no old failure counts against the new run. `kept` lists the
  * permits that a task holds until it ends; they stay after `again()`, or if the limits are the
- * same.
+ * same. `counts.ts` describes each field.
  */
-function nextCounts({ spec, state: last }: LastRun, way: Way, next: SpecRecord): Counts {
+function nextCounts({ spec, state: last }: LastRun, cause: Way, next: SpecRecord): Counts {
   const { logged = 0, steps = 0, accepted = 0, awakeMs = 0, trace, kept } = last;
+  // `told` and `toldAt` say which log lines a replay must not write again.
   const { told = 0, toldAt = 0, undo = 0 } = last;
-  // An attempt that starts its task over is not used up.
+  // An attempt that starts its task over is not used up. It counts as a sleep (`snoozed`, `slept`).
   const hasEnded = isFinal(last.state);
   const attempt = hasEnded ? last.attempt : last.attempt - 1;
   const keepsSteps = roundOf(next) === roundOf(spec);
-  const isSameWork = way.is !== "restart";
+  const isSameWork = cause.is !== "restart";
+  // If undos have run, they are only declared again, unless the new run is to continue them.
+  const nextUndo = undo === 0 || isUndoing(last) ? undo : UNDO.declared;
+  const keepsPermits =
+    kept && (cause.is === "again" || isDeepStrictEqual(next.limits, spec.limits));
   return countsOf({
     attempt,
     spent: attempt,
@@ -240,9 +244,9 @@ function nextCounts({ spec, state: last }: LastRun, way: Way, next: SpecRecord):
     ...(hasEnded
       ? { generation: generationOf(last) + 1 }
       : { generation: last.generation ?? 0, snoozed: 1, slept: 1 }),
-    ...(keepsSteps && { told, toldAt, undo: isUndoing(last) ? undo : undo && UNDO.declared }),
+    ...(keepsSteps && { told, toldAt, undo: nextUndo }),
     ...(isSameWork && (last.attempt > 0 || last.firstAt) && firstStartOf(last)),
     ...(isSameWork && trace !== undefined && { trace }),
-    ...(kept && (way.is === "again" || isDeepStrictEqual(next.limits, spec.limits)) && { kept }),
+    ...(keepsPermits && { kept }),
   });
 }

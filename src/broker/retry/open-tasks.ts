@@ -28,28 +28,32 @@ export function asEnded(task: StoredTask): TaskAtEnd {
   if (isEnded(open)) return { ...task, state: open };
   const { error, reason } = task.spec.ending ?? {};
   const undone = open.undo ? { undo: UNDO.done } : undefined;
+  const keepMs = 0;
   const state =
     error && reason
-      ? toEnded(open, "failed", open.at, 0, { ...undone, error, reason })
-      : toEnded(open, "cancelled", open.at, 0, { ...undone, error: undefined });
+      ? toEnded(open, "failed", open.at, keepMs, { ...undone, error, reason })
+      : toEnded(open, "cancelled", open.at, keepMs, { ...undone, error: undefined });
+  // The end is still to come, so it gets the latest revision that is known.
   return { ...task, state, stateRevision: task.readRevision, open };
 }
 
 /**
  * Predicts the result of an open undo, from the record of its step and, if the step runs a child
- * task, the state of that task.
+ * task, the state of that task. The first of these that applies to the step decides:
  *
- * By rule 11 of `worker/steps/engine/README.md`, a successful step is `undone`, and a step without
- * a result only if it has `undoIfUnsure` (stored as `unsure`). The undo is `needless` if the step
- * has failed, never began, or has undone itself. It is `cut-off` if the step was stopped, so that
- * nobody knows what it has done.
+ * - It has succeeded: `undone`.
+ * - Its task never began: `needless`.
+ * - It has `undoIfUnsure` (stored as `unsure`): `undone`.
+ * - It was stopped, so that nobody knows what it has done: `cut-off`.
+ * - It has failed, or has undone itself: `needless`.
  */
 export function resultOfUndo(
   undo: StepRecord,
   step: StepRecord | undefined,
   { state }: Partial<TaskAtEnd> = {},
 ): UndoResult {
-  if (state ? state.state === "succeeded" : step?.done && !step.error) return "undone";
+  const hasSucceeded = state ? state.state === "succeeded" : step?.done && !step.error;
+  if (hasSucceeded) return "undone";
   if (step?.kind === "task" && !hasBegun(state ?? {})) return "needless";
   if (undo.unsure) return "undone";
   const wasStopped = state ? state.state === "cancelled" && state.undo !== UNDO.done : !step?.error;

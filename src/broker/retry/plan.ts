@@ -5,12 +5,6 @@
  * `planRetry` reads the task's history, lets `decision.ts` decide about each step, and turns that
  * decision into names and sentences. It then does the same for each child workflow that is retried
  * too, and merges all plans. A child's steps are named by their path, such as `order/charge`.
- *
- * A step that is "forgotten" loses its record and runs as a new step. A "caution" names work that
- * runs again although it may be done, such as a task with `atMostOnce` that had begun. A "late
- * result" comes from an agent's call that outlasted its task. An "amendment" holds the writes of a
- * resolve, which the plan treats as already applied. A "chunk" is a task that runs several inputs
- * of a map, each with its own history.
  */
 
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
@@ -36,14 +30,14 @@ import { undosIn } from "../../task/steps/undo.ts";
 import { isOtherInput } from "../moves/change-spec.ts";
 import type { Edit } from "../moves/edit.ts";
 import { type Amendment, amendedTask } from "./amendment.ts";
-import { atMostOnceWarnings, forgottenAtMostOnce } from "./at-most-once.ts";
+import { atMostOnceWarnings, riskyTasksOfSteps } from "./at-most-once.ts";
 import {
   cautionsOf,
   type Repeat,
   repeatedChunk,
   repeatedFunctions,
-  repeatedTask,
-  repeatedTasks,
+  repeatOfRetriedTask,
+  repeatsAmong,
 } from "./cautions.ts";
 import {
   choiceBelow,
@@ -56,7 +50,7 @@ import { type EndedRun, endOfStep, readEndedRun, startedAfter, undoneSteps } fro
 import { lateCallsOf } from "./late-calls.ts";
 import { beginsAnew } from "./next-run.ts";
 import { asEnded, type TaskAtEnd } from "./open-tasks.ts";
-import { isVisible } from "./waits.ts";
+import { hasVisibleOutcome } from "./waits.ts";
 import {
   aboutKeptAnswers,
   aboutRetryFrom,
@@ -83,19 +77,19 @@ export interface PlanAndAdvice extends RetryPlan {
 }
 
 /** Where a child workflow is in the plan of the topmost one. */
-interface Position {
+interface Nesting {
   /** The names of the steps above it. */
   readonly path: readonly string[];
   /** The names of the repeated steps after which it has started. */
-  readonly above: readonly string[];
+  readonly earlierReruns: readonly string[];
 }
 
 /** The plan of one task or history. */
 interface Subplan extends PlanAndAdvice {
   /** Whether the retry repeats a successful step of this workflow or of a descendant. */
-  readonly repeats?: boolean;
+  readonly repeatsWork?: boolean;
   /** The repeated work that may be done already. The cautions of the whole plan list it. */
-  readonly mayBeDone?: readonly Repeat[];
+  readonly cautioned?: readonly Repeat[];
 }
 
 /** Reads what a retry of an ended task would do. */
@@ -111,14 +105,14 @@ export async function planRetry(
     return { reruns: [], keeps: namesInPlan(run, stepsOfRun(run), []), warnings: [] };
   }
   const isSameCall = edit.from === undefined && !isOtherInput(task.spec, edit.input);
-  const { lateResults, prospects } = await lateCallsOf(store, isSameCall ? [task] : []);
+  const { lateResults, reusableCalls } = await lateCallsOf(store, isSameCall ? [task] : []);
   // Whoever retries a task that has succeeded wants its work done again.
-  const isOnce = run.task.state.state !== "succeeded" && !isUndoing(task.state);
-  const warnings = isOnce ? atMostOnceWarnings(run, [run.task], [], prospects) : [];
+  const warnsOfRepeat = run.task.state.state !== "succeeded" && !isUndoing(task.state);
+  const warnings = warnsOfRepeat ? atMostOnceWarnings(run, [run.task], [], reusableCalls) : [];
   // A task that records a refused call may lack options of that call.
   const lost = lostByRetry(task);
   if (lost) warnings.push(lost);
-  const steps = await planSteps(store, run, edit, { path: [], above: [] });
+  const steps = await planSteps(store, run, edit, { path: [], earlierReruns: [] });
   // A workflow that only continues after a resolved step repeats nothing.
   const isResolved = amendment !== undefined && steps.reruns.length === 0;
   const own: Subplan = {
@@ -126,11 +120,11 @@ export async function planRetry(
     keeps: [],
     warnings: [...warnings, ...(await aboutFailedUndos(store, task, amendment))],
     lateResults,
-    mayBeDone: isResolved ? [] : repeatedTask(run.task, prospects),
+    cautioned: isResolved ? [] : repeatOfRetriedTask(run.task, reusableCalls),
   };
-  const { repeats: _forParents, mayBeDone = [], ...plan } = mergedPlan([own, steps]);
+  const { repeatsWork: _forParents, cautioned = [], ...plan } = mergedPlan([own, steps]);
   requireListed(task.id, edit, plan.reruns);
-  const cautions = cautionsOf(run.task, mayBeDone);
+  const cautions = cautionsOf(run.task, cautioned);
   return { ...plan, ...(cautions.length > 0 && { cautions }) };
 }
 
@@ -173,20 +167,21 @@ async function planSteps(
   store: Store,
   run: EndedRun,
   edit: Edit,
-  position: Position,
+  nesting: Nesting,
 ): Promise<Subplan> {
   const { task } = run;
-  const { path } = position;
-  const all = namesInPlan(run, stepsOfRun(run), path);
+  const { path } = nesting;
+  const steps = stepsOfRun(run);
+  const all = namesInPlan(run, steps, path);
   if (beginsAnew(task, edit)) {
-    const repeated = await forgottenAtMostOnce(store, run, stepsOfRun(run));
+    const risky = await riskyTasksOfSteps(store, run, steps);
     const warnings = [
-      ...atMostOnceWarnings(run, repeated, path),
-      ...aboutSkippedUndos(run, stepsOfRun(run), path),
+      ...atMostOnceWarnings(run, risky, path),
+      ...aboutSkippedUndos(run, steps, path),
     ];
-    const steps = { run, reruns: stepsOfRun(run), undone: undoneSteps(run) };
-    const mayBeDone = [...repeatedTasks(repeated), ...repeatedFunctions(steps, path)];
-    return { reruns: all, keeps: [], warnings, mayBeDone };
+    const decision = { run, reruns: steps, undone: undoneSteps(run) };
+    const cautioned = [...repeatsAmong(risky), ...repeatedFunctions(decision, path)];
+    return { reruns: all, keeps: [], warnings, cautioned };
   }
   if (isUndoing(task.state)) {
     const open = [...undosIn(run.records)].filter(([, { record }]) => !record.done || record.error);
@@ -201,9 +196,9 @@ async function planSteps(
   const { histories, spec } = decideRetry(run, edit);
   const plans: Subplan[] = [];
   for (const decision of histories)
-    plans.push(await planHistory(store, decision, spec, edit, position));
+    plans.push(await planHistory(store, decision, spec, edit, nesting));
   const merged = mergedPlan(plans);
-  return { ...merged, mayBeDone: [...repeatedChunk(run), ...(merged.mayBeDone ?? [])] };
+  return { ...merged, cautioned: [...repeatedChunk(run), ...(merged.cautioned ?? [])] };
 }
 
 /** Turns the decision about one history into a plan, and adds the plans of its child workflows. */
@@ -212,38 +207,40 @@ async function planHistory(
   decision: StepsDecision,
   { retried }: RetryDecision["spec"],
   { from }: Edit,
-  position: Position,
+  nesting: Nesting,
 ): Promise<Subplan> {
   const { run, reruns, keeps, forgets } = decision;
-  const { path, above } = position;
+  const { path, earlierReruns } = nesting;
   const children = await childrenOf(store, decision);
   const tasks = children.map(({ task }) => task);
   const withoutSteps = tasks.filter(({ state }) => !hasSteps(state));
   // The call of a task that still runs is about to be stopped.
   const notRunning = withoutSteps.filter(({ open }) => open?.state !== "running");
-  const { lateResults, prospects } = await lateCallsOf(store, notRunning);
+  const { lateResults, reusableCalls } = await lateCallsOf(store, notRunning);
   const forgotten = reruns.filter((key) => forgets.has(key));
-  const repeated = [...tasks, ...(await forgottenAtMostOnce(store, run, forgotten))];
+  const repeated = [...tasks, ...(await riskyTasksOfSteps(store, run, forgotten))];
   const childWorkflows = children.filter(({ task }) => hasSteps(task.state));
   const plans = await readBounded(store, childWorkflows, (child, store) =>
-    planChild(store, decision, child, choiceBelow(retried, child.key), position),
+    planChild(store, decision, child, choiceBelow(retried, child.key), nesting),
   );
-  const within = childWorkflows.filter((_, index) => plans[index]?.repeats).map(({ key }) => key);
+  const repeatingChildren = new Set(
+    childWorkflows.filter((_, index) => plans[index]?.repeatsWork).map(({ key }) => key),
+  );
   const own: Subplan = {
     reruns: namesInPlan(run, reruns, path),
     keeps: namesInPlan(run, keeps, path),
     warnings: [
-      ...atMostOnceWarnings(run, repeated, path, prospects),
+      ...atMostOnceWarnings(run, repeated, path, reusableCalls),
       ...retryWarnings(decision, path),
-      ...aboutKeptAnswers(decision, path, { above, within: [...new Set(within)] }),
+      ...aboutKeptAnswers(decision, path, earlierReruns, repeatingChildren),
       ...(from === undefined ? [] : aboutRetryFrom(decision, path)),
       ...(await forgottenNodeWarnings(store, withoutSteps)),
     ],
     lateResults,
-    mayBeDone: [...repeatedTasks(repeated, prospects), ...repeatedFunctions(decision, path)],
+    cautioned: [...repeatsAmong(repeated, reusableCalls), ...repeatedFunctions(decision, path)],
     needsFrom: neededFrom(decision, path),
     expiresAt: earliestExpiry(tasks.map(({ spec }) => spec).filter(({ dated }) => dated)),
-    repeats: reruns.some((key) => forgets.has(key) && isVisible(run, key)),
+    repeatsWork: forgotten.some((key) => hasVisibleOutcome(run, key)),
   };
   return mergedPlan([own, ...plans]);
 }
@@ -260,8 +257,8 @@ function mergedPlan(plans: readonly Subplan[]): Subplan {
     ...(late.length > 0 && { lateResults: late.slice(0, LATE_RESULTS_MAX) }),
     needsFrom: plans.find(({ needsFrom }) => needsFrom !== undefined)?.needsFrom,
     expiresAt: earliestExpiry(plans),
-    mayBeDone: plans.flatMap(({ mayBeDone = [] }) => mayBeDone),
-    repeats: plans.some(({ repeats }) => repeats),
+    cautioned: plans.flatMap(({ cautioned = [] }) => cautioned),
+    repeatsWork: plans.some(({ repeatsWork }) => repeatsWork),
   };
 }
 
@@ -339,22 +336,22 @@ async function planChild(
   { run, reruns }: StepsDecision,
   { key, task }: Child,
   edit: Edit,
-  { path, above }: Position,
+  { path, earlierReruns }: Nesting,
 ): Promise<Subplan> {
-  const own = [...path, ...namesInPlan(run, [key], [])];
+  const childPath = [...path, ...namesInPlan(run, [key], [])];
   const earlier = reruns.filter((other) => {
     const end = endOfStep(run, other);
     return other !== key && end !== undefined && startedAfter(run, key, end);
   });
-  const visible = earlier.filter((other) => isVisible(run, other));
+  const visible = earlier.filter((other) => hasVisibleOutcome(run, other));
   const names = namesInPlan(run, visible, path);
   const child = await readEndedRun(store, task, run.amendment);
-  const plan = await planSteps(store, child, edit, { path: own, above: [...above, ...names] });
-  const hasLooped = loopRound(task.spec) > 1;
-  if ((plan.keeps.length === 0 && !hasLooped) || isUndoing(child.task.state)) return plan;
-  if (earlier.length === 0) return plan;
+  const nesting = { path: childPath, earlierReruns: [...earlierReruns, ...names] };
+  const plan = await planSteps(store, child, edit, nesting);
+  const hasFinishedWork = plan.keeps.length > 0 || loopRound(task.spec) > 1;
+  if (!hasFinishedWork || isUndoing(child.task.state) || earlier.length === 0) return plan;
   const warning =
-    `The child workflow ${shown(own.join("/"))} ran after ${quotedNames(namesInPlan(run, earlier, path))}` +
+    `The child workflow ${shown(childPath.join("/"))} ran after ${quotedNames(namesInPlan(run, earlier, path))}` +
     ", which the retry reruns. It repeats its finished steps if its input changes, and keeps " +
     "them otherwise. If that is not safe, finish its work manually and resolve the step.";
   return { ...plan, warnings: [...plan.warnings, warning] };

@@ -34,7 +34,7 @@ import { readRetention } from "../queues/queue-settings.ts";
 import { lastAttempt } from "./begin-run.ts";
 import { nameOfStep, undoneSteps } from "./ended-run.ts";
 import type { FailedStep, FailedWorkflow } from "./failed-step.ts";
-import { runAgain } from "./scheduled-run.ts";
+import { scheduleUpdatePart } from "./scheduled-run.ts";
 import { stopHooks } from "./stop-hooks.ts";
 
 /** The result that a person has given, with its author. */
@@ -81,7 +81,7 @@ export async function taskResolution(
   const changes = { ...noFailure, result, resolved: given.resolved, hooks: otherHooks };
   const state = toEnded(ended, "succeeded", at, succeededMs, changes);
   // If a schedule has started the task, the schedule's record of this run is updated.
-  const run = await runAgain(store, spec, { isResolve: true });
+  const run = await scheduleUpdatePart(store, spec, { isResolve: true });
   const hooks = await stopHooks(store, task, given.resolved.at, byHook);
   return {
     stopping: hooks.open,

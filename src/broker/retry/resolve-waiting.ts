@@ -4,11 +4,9 @@
  * supplies its result so that it does not run twice.
  *
  * There are three cases: a whole waiting task, one open step of a waiting workflow, and a failed
- * child task whose workflow has not yet seen the failure. Each builds a `Part`, one conditional
- * transaction, that writes what a worker would have written after a success, so nothing is retried.
- * The transaction applies only if the queue is still paused and the task is unchanged, so no worker
- * can have started the work meanwhile. Its `witness` is the key that shows, after a lost response,
- * whether it was applied.
+ * child task whose workflow has not yet seen the failure. Each builds a part that writes what a
+ * worker would have written after a success, so nothing is retried. It applies only if the queue is
+ * still paused and the task is unchanged, so no worker can have started the work meanwhile.
  */
 
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -139,13 +137,8 @@ async function resolveFunction(
     throw stepError(task, name, `waits for the end of ${child.id}`);
   }
   // Drop the fields that describe the step's failed tries and its backoff.
-  const {
-    until: _until,
-    failure: _failure,
-    unsettled: _unsettled,
-    ...withoutBackoff
-  } = step.record;
-  const { refusal: _refusal, tries: _tries, ...lasting } = withoutBackoff;
+  const { until: _until, failure: _failure, tries: _tries, ...withoutBackoff } = step.record;
+  const { unsettled: _unsettled, refusal: _refusal, ...lasting } = withoutBackoff;
   const done = { ...lasting, done: 1, ...(isUndoing(task.state) && { afterEnd: 1 }) };
   const record = resolvedRecord({ key, name, stored: { ...step, record: done } }, given);
   const { at } = given.resolved;
@@ -169,10 +162,8 @@ async function resolveFailedChild(store: Store, child: StoredTask, given: GivenR
   const paused = await requirePaused(store, workflow, subject);
   requireNoChunk(child);
   const steps = await readNamedSteps(store, workflow);
-  const stepKey = stepOfTask(
-    id.slice(workflow.id.length + 1),
-    new Set(steps.map(({ key }) => key)),
-  );
+  const recordedKeys = new Set(steps.map(({ key }) => key));
+  const stepKey = stepOfTask(id.slice(workflow.id.length + 1), recordedKeys);
   // A step record written after the failure shows that the workflow has run since, unless a resolve
   // wrote it.
   const hasMovedOn = steps.some(

@@ -2,11 +2,10 @@
  * Implements `app.tasks.resolve`, which gives a failed task or step the result that a person has
  * found out, for example by checking with the payment provider.
  *
- * `resolveTask` validates the options, reads the task, and commits one `Part`: a transaction that
- * applies only if none of the tasks that were read has changed. A top-level task simply becomes
- * succeeded. For a step or a child task, the same commit also retries the topmost workflow, which
- * in turn retries the failed workflows below it. That retry is planned as if the step had already
- * succeeded.
+ * `resolveTask` validates the options, reads the task, and commits one part, which applies only if
+ * none of the tasks that were read has changed. A top-level task simply becomes succeeded. For a
+ * step or a child task, the same commit also retries the topmost workflow, which in turn retries
+ * the failed workflows below it. That retry is planned as if the step had already succeeded.
  *
  * Work that still waits in a paused queue needs no retry; see `resolve-waiting.ts`.
  */
@@ -32,8 +31,8 @@ import { isFinal } from "../../task/records/state.ts";
 import { stepOfTask } from "../../task/steps/forgotten-steps.ts";
 import { whoAndWhy } from "../moves/cancel.ts";
 import type { Edit } from "../moves/edit.ts";
-import { isWarnedOf } from "./at-most-once.ts";
-import type { BeginFacts } from "./begin-run.ts";
+import { getsRepeatWarning } from "./at-most-once.ts";
+import type { BeginOptions } from "./begin-run.ts";
 import { mayHaveDoneWork } from "./done-work.ts";
 import { readFailedWorkflow, requireCause } from "./failed-step.ts";
 import { asEnded } from "./open-tasks.ts";
@@ -46,7 +45,7 @@ import {
 } from "./resolution.ts";
 import { resolveWaiting } from "./resolve-waiting.ts";
 import { planAndRetry, resolveManualRetry } from "./retry.ts";
-import { awaitHooks } from "./stop-hooks.ts";
+import { waitForHooksToStop } from "./stop-hooks.ts";
 
 /** The options of `app.tasks.resolve`. */
 export interface ResolveOptions extends IfRevision {
@@ -73,7 +72,7 @@ export interface ResolveReceipt extends RetryPlan {
 }
 
 /** The clock, queue position and options for the retry by which a workflow resumes. */
-interface ResumeFacts extends BeginFacts {
+interface ResumeOptions extends BeginOptions {
   readonly edit: Edit;
 }
 
@@ -85,43 +84,39 @@ interface Planned {
   readonly stopping?: readonly string[];
 }
 
+const OPTIONS = ["step", "result", "rerun", "by", "reason", "dryRun", "ifRevision"];
+
 /** See `app.tasks.resolve`. */
 export async function resolveTask(
   store: Store,
-  facts: BeginFacts & { readonly bytesMax: BytesMax },
+  context: BeginOptions & { readonly bytesMax: BytesMax },
   id: string,
   options: ResolveOptions,
 ): Promise<ResolveReceipt> {
-  requireKnownKeys("resolve", options, [
-    "step",
-    "result",
-    "rerun",
-    "by",
-    "reason",
-    "dryRun",
-    "ifRevision",
-  ]);
+  requireKnownKeys("resolve", options, OPTIONS);
   const { step, rerun = [], dryRun = false } = options;
   requireId(id);
   requireBoolean("dryRun", dryRun);
   if (step !== undefined) requireText("step", step, 1_000);
-  const given = {
+  const givenResult = {
     // The size limit depends on the task or step, so it is checked once that has been read.
     result: givenResultOf(id, options.result, Number.POSITIVE_INFINITY),
-    resolved: { at: facts.clock.now(), ...whoAndWhy(options) },
-    bytesMax: facts.bytesMax,
+    resolved: { at: context.clock.now(), ...whoAndWhy(options) },
+    bytesMax: context.bytesMax,
   };
-  const edit = resolveManualRetry({ rerun, dryRun }, facts.clock.now());
+  const edit = resolveManualRetry({ rerun, dryRun }, context.clock.now());
   if (step !== undefined && rerun.includes(step)) {
     throw new InvalidOptionsError(
       `rerun names the step that is resolved, ${shown(step)}, whose work would be done twice. ` +
         "Remove it from rerun; nothing was changed.",
     );
   }
+  const resumeOptions = { ...context, edit };
   const decide = async (task: StoredTask) => {
-    if (given.result !== undefined && given.result !== null)
-      requireKey(task.spec, "store a result");
-    const { part, ...planned } = await planResolve(store, { ...facts, edit }, task, step, given);
+    const hasPayload = givenResult.result !== undefined && givenResult.result !== null;
+    // Throws if the task is encoded and this process lacks the codec's key for it.
+    if (hasPayload) requireKey(task.spec, "store a result");
+    const { part, ...planned } = await planResolve(store, resumeOptions, task, step, givenResult);
     // A result that was omitted by mistake could not be added later. Only an undo needs none.
     if (!("result" in options) && !isUndoing(task.state)) {
       throw new InvalidOptionsError(
@@ -131,10 +126,10 @@ export async function resolveTask(
     }
     return { ...(!dryRun && part && { part }), answer: { ...planned, name: task.spec.name } };
   };
-  const action = { action: "resolve", ...given.resolved, detail: step } as const;
+  const action = { action: "resolve", ...givenResult.resolved, detail: step } as const;
   const { answer, revision } = await actOnTask(store, id, action, decide, options);
   const { plan, name, stopping = [] } = answer;
-  const running = dryRun ? stopping : await awaitHooks(store, facts.clock, stopping);
+  const running = dryRun ? stopping : await waitForHooksToStop(store, context.clock, stopping);
   const warnings = [...running.map(runningHookWarning), ...plan.warnings];
   for (const warning of dryRun ? [] : warnings) {
     publish("etask:task:retry-warning", { id, name, warning });
@@ -150,48 +145,58 @@ function runningHookWarning(hook: string): string {
 }
 
 /**
- * Picks the case, in this order: work that waits in a paused queue, a child task, a top-level task,
- * or the failed step `name` of a workflow.
+ * Picks the case, in this order: work that waits in a paused queue, the failed step `name` of a
+ * workflow, a child task, or a top-level task.
  */
 async function planResolve(
   store: Store,
-  facts: ResumeFacts,
+  context: ResumeOptions,
   task: StoredTask,
   name: string | undefined,
-  given: GivenResult,
+  givenResult: GivenResult,
 ): Promise<Planned> {
-  const waiting = await resolveWaiting(store, task, name, given);
+  const waiting = await resolveWaiting(store, task, name, givenResult);
   if (waiting) {
-    if (facts.edit.rerun) {
+    if (context.edit.rerun) {
       throw new InvalidOptionsError(
         "rerun applies only to a workflow that has failed. Omit it; nothing was changed.",
       );
     }
-    const { part, warnings, stopping = [] } = waiting;
-    return { part, stopping, plan: { reruns: [], keeps: [], warnings: [...warnings] } };
+    return withoutResume(waiting.part, waiting);
   }
-  if (name === undefined && task.spec.parent) {
+  if (name !== undefined) {
+    requireFailed(task);
+    const workflow = await readFailedWorkflow(store, task);
+    const step = requireCause(workflow, name);
+    return resume(store, context, task, await stepResolution(store, workflow, step, givenResult));
+  }
+  if (task.spec.parent) {
     const { workflow, step } = await readStepOf(store, task, task.spec.parent.id);
-    const resolution = await stepResolution(store, workflow, step, given, task);
-    return resume(store, facts, workflow.task, resolution);
+    const resolution = await stepResolution(store, workflow, step, givenResult, task);
+    return resume(store, context, workflow.task, resolution);
   }
-  // A cancelled task can be resolved too if the cancel may have come after the work was done,
-  // because a retry would repeat that work.
+  if (!mayBeDoneDespiteCancel(task)) requireFailed(task);
+  if (context.edit.rerun) {
+    throw new InvalidOptionsError("rerun needs step, because a resolved task does not resume.");
+  }
+  const resolution = await taskResolution(store, task, givenResult);
+  const { guards, writes } = resolution;
+  return withoutResume({ guards, writes, witness: taskKey(task.id, "state") }, resolution);
+}
+
+/** The plan of a resolve after which no workflow is retried. */
+function withoutResume(
+  part: Part,
+  { warnings, stopping = [] }: Omit<Resolution, keyof Part>,
+): Planned {
+  return { part, stopping, plan: { reruns: [], keeps: [], warnings: [...warnings] } };
+}
+
+/** Whether the cancel may have come after the work was done, so that a retry would repeat it. */
+function mayBeDoneDespiteCancel(task: StoredTask): boolean {
+  if (task.state?.state !== "cancelled") return false;
   const ended = asEnded(task);
-  const isCancelled = task.state?.state === "cancelled";
-  const mayBeDone = isCancelled && (isWarnedOf(ended) || mayHaveDoneWork(ended) !== undefined);
-  if (name !== undefined || !mayBeDone) requireFailed(task);
-  if (name === undefined) {
-    if (facts.edit.rerun) {
-      throw new InvalidOptionsError("rerun needs step, because a resolved task does not resume.");
-    }
-    const { guards, writes, warnings, stopping = [] } = await taskResolution(store, task, given);
-    const part = { guards, writes, witness: taskKey(task.id, "state") };
-    return { part, stopping, plan: { reruns: [], keeps: [], warnings: [...warnings] } };
-  }
-  const workflow = await readFailedWorkflow(store, task);
-  const resolution = await stepResolution(store, workflow, requireCause(workflow, name), given);
-  return resume(store, facts, task, resolution);
+  return getsRepeatWarning(ended) || mayHaveDoneWork(ended) !== undefined;
 }
 
 /**
@@ -201,13 +206,13 @@ async function planResolve(
  */
 async function resume(
   store: Store,
-  facts: ResumeFacts,
+  context: ResumeOptions,
   task: StoredTask,
   { guards, writes, warnings, stopping = [] }: Resolution,
 ): Promise<Planned> {
   if (task.spec.parent && !isUndoing(task.state)) {
     const { workflow, step } = await readStepOf(store, task, task.spec.parent.id);
-    return resume(store, facts, workflow.task, {
+    return resume(store, context, workflow.task, {
       guards: [...guards, stateAsRead(task)],
       writes,
       stopping,
@@ -216,8 +221,8 @@ async function resume(
   }
   // The retry is planned on the history with these writes applied, as its newest events.
   const amendment = { writes, revision: task.readRevision + 1 };
-  const retryFacts = { ...facts, amendment, stopping };
-  const { part, answer } = await planAndRetry(store, task, facts.edit, retryFacts);
+  const retryOptions = { ...context, amendment, stopping };
+  const { part, answer } = await planAndRetry(store, task, context.edit, retryOptions);
   const { needsFrom: _from, expiresAt: _date, ...plan } = answer;
   return {
     ...(part && {

@@ -2,7 +2,7 @@
  * Implements `app.tasks.retryMany`, which retries the ended tasks that match a filter. `actOnMany`
  * lists the tasks and calls back for each one; this file selects them, optionally skips those whose
  * retry plan has warnings, and builds the report. With `acceptCode`, it instead resumes workflows
- * that are paused by a "divergence": a replay in which the code did not match the recorded steps.
+ * that are paused by a divergence.
  *
  * Calls may overlap, and each task is retried once. A retried task that fails again meanwhile must
  * be left alone, so a task is retried only if it had ended at the store revision at which the first
@@ -30,7 +30,7 @@ import { actOnMany, type ManyProgress, type ManyWork } from "../../task/query/ac
 import { type Selection, selectionOf } from "../../task/query/filter.ts";
 import { positionIn } from "../../task/query/listing.ts";
 import { currentRevision } from "../../task/read/current-revision.ts";
-import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
+import { readTask } from "../../task/read/task-reader.ts";
 import { isUndoing } from "../../task/records/current.ts";
 import { FINAL_STATES, type FinalState } from "../../task/records/state.ts";
 import { resolveEdit } from "../moves/edit.ts";
@@ -144,7 +144,7 @@ export async function retryMany(
   requireKnownKeys("retryMany", options, OPTIONS);
   const { limit = 1_000, cursor: from, dryRun = false, change = {}, ...rest } = options;
   const { skipWarnings = false, skipCautions = false, ...others } = rest;
-  const { acceptCode: _, ifDivergence: _shown, ...filter } = others;
+  const { acceptCode: _acceptCode, ifDivergence: _ifDivergence, ...filter } = others;
   requireBoolean("skipWarnings", skipWarnings);
   requireBoolean("skipCautions", skipCautions);
   requireInteger("limit", limit, 1, 10_000);
@@ -161,45 +161,46 @@ export async function retryMany(
   }
   const state = statesOf(filter);
   const isOnlyFailed = state.every((each) => each === "failed");
-  // The cursor has the format of a position by time, but its `ms` holds the revision.
-  const position = isOnlyFailed ? positionIn(from) : undefined;
+  // `{revision}/{position}` has the format of a position by time, so that parser serves.
+  const parsed = isOnlyFailed ? positionIn(from) : undefined;
+  const continued = parsed && { startRevision: parsed.ms, cursor: parsed.id };
+  // The listing calls this test later, when `selection` and `startRevision` are set.
   // A child task is retried by its workflow and not here, unless the child's undo has failed.
   const hadEnded: Selection["fits"] = (task, { parent }) =>
     task.stateRevision <= startRevision &&
     (!parent || isUndoing(task.state)) &&
     (task.state?.at ?? 0) <= selection.untilMs;
   const selection = selectionOf({ ...filter, state }, clock.now(), hadEnded);
-  if (!position) await beforeListing?.(filter);
-  const startRevision = position?.ms ?? (await currentRevision(store));
+  if (!continued) await beforeListing?.(filter);
+  const startRevision = continued?.startRevision ?? (await currentRevision(store));
   const ids: string[] = [];
   const onProgress = (progress: ManyProgress) => ids.push(...progress.ids);
-  const start = position ? position.id : from;
+  const start = continued ? continued.cursor : from;
   const warned: Warned[] = [];
-  const skips = skipWarnings || skipCautions;
+  const readsPlans = skipWarnings || skipCautions;
   const edit = resolveEdit("retryMany change", change, clock.now());
-  // `seen` makes the retry conditional on the listed task; `view` bounds the size of its reads.
-  const act: ManyWork["act"] = async (id, seen, view) => {
-    const task = skips ? await readTask(store, id) : undefined;
+  // `asListed` makes the retry conditional on the listed task; `view` bounds the size of its reads.
+  const act: ManyWork["act"] = async (id, asListed, view) => {
+    const task = readsPlans ? await readTask(store, id) : undefined;
     const skip = task && reasonsToSkip(await planRetry(view(store), task, edit), options);
     if (skip) {
-      if (warned.length < WARNED_MAX) warned.push(warnedOf(task, skip));
+      const entry = { id: task.id, ...skip, ...(skip.cautions && { revision: task.revision }) };
+      if (warned.length < WARNED_MAX) warned.push(entry);
       return false;
     }
-    if (!dryRun) await retry(id, { ...change, ...seen }, view);
+    if (!dryRun) await retry(id, { ...change, ...asListed }, view);
     return true;
   };
+  // "letters" is the order of the index of failures, the dead letters.
+  const order = isOnlyFailed ? "letters" : "id";
   const { skipped, ...report } = await actOnMany(
-    { store, clock, order: isOnlyFailed ? "letters" : "id", ...selection, can: () => true, act },
+    { store, clock, order, ...selection, can: () => true, act },
     { limit, onProgress, ...(start && { cursor: start }) },
   );
   const cursor =
     report.cursor && isOnlyFailed ? `${startRevision}/${report.cursor}` : report.cursor;
   const more = cursor !== undefined;
-  return { retried: ids.length, skipped, ids, more, cursor, ...(skips && { warned }) };
-}
-
-function warnedOf({ id, revision }: StoredTask, reasons: Omit<Warned, "id">): Warned {
-  return { id, ...reasons, ...(reasons.cautions && { revision }) };
+  return { retried: ids.length, skipped, ids, more, cursor, ...(readsPlans && { warned }) };
 }
 
 /** Accepts the present code for the matching workflows that a divergence has paused. */
@@ -210,8 +211,8 @@ async function acceptMany(
   options: RetryManyOptions & { readonly limit: number },
 ): Promise<RetryManyReport> {
   const { limit, cursor: from, dryRun, skipWarnings, skipCautions, change } = options;
-  const given = { state: filter.state, reason: filter.reason, "change.input": change?.input };
-  const [wrong] = Object.entries(given).find(([, value]) => value !== undefined) ?? [];
+  const endedOnly = { state: filter.state, reason: filter.reason, "change.input": change?.input };
+  const [wrong] = Object.entries(endedOnly).find(([, value]) => value !== undefined) ?? [];
   if (wrong) {
     throw new InvalidOptionsError(
       `acceptCode selects paused workflows, and ${wrong} applies only to ended tasks. Omit it.`,

@@ -1,14 +1,11 @@
 /**
  * The entry point of a manual retry: validates its options, and builds its plan (what will run
- * again) and its `Part` (the conditional transaction that starts the new run). `TaskEditor` commits
- * that transaction. The other files of this folder do the work, in this order:
+ * again) and the part that starts the new run. `TaskEditor` commits that part. The other files of
+ * this folder do the work, in this order:
  *
  * 1. `ended-run.ts` reads the history, and `decision.ts` decides which steps run again.
- *
  * 2. `plan.ts`, `warnings.ts` and `cautions.ts` describe that decision to a person.
- *
  * 3. `begin-run.ts` builds the transaction, with the task's new records from `next-run.ts`.
- *
  * 4. `deferral.ts` lets the run start once the tasks of earlier runs have ended.
  *
  * A resolve (`resolve.ts`) adds its result to the same transaction, and a workflow retries its
@@ -37,23 +34,18 @@ import { EDIT_OPTIONS, type Edit, editPart, resolveEdit } from "../moves/edit.ts
 import { planAcceptance, resolveAccept } from "./accept-code.ts";
 import type { Amendment } from "./amendment.ts";
 import { type BackoffPlan, retryBackoffs } from "./backoffs.ts";
-import { type BeginFacts, beginRun } from "./begin-run.ts";
+import { type BeginOptions, beginRun } from "./begin-run.ts";
 import { decideRetry } from "./decision.ts";
 import { readEndedRun } from "./ended-run.ts";
 import { beginsAnew } from "./next-run.ts";
 import { type PlanAndAdvice, planRetry } from "./plan.ts";
 
+const OPTIONS = [...EDIT_OPTIONS, "from", "rerun", "dryRun", "acceptCode", "ifDivergence"];
+
 /** Validates the options of a manual retry, and returns them as an `Edit`. */
-export function resolveManualRetry(given: RetryPlanOptions, now: number): Edit {
-  requireKnownKeys("retry", given, [
-    ...EDIT_OPTIONS,
-    "from",
-    "rerun",
-    "dryRun",
-    "acceptCode",
-    "ifDivergence",
-  ]);
-  const { acceptCode: _, ifDivergence: _shown, ...rest } = given;
+export function resolveManualRetry(options: RetryPlanOptions, now: number): Edit {
+  requireKnownKeys("retry", options, OPTIONS);
+  const { acceptCode: _, ifDivergence: _shown, ...rest } = options;
   const { from, rerun = [], dryRun = false, ...changes } = rest;
   const edit = resolveEdit("retry", changes, now);
   requireBoolean("dryRun", dryRun);
@@ -68,15 +60,15 @@ export function resolveManualRetry(given: RetryPlanOptions, now: number): Edit {
   }
   return {
     ...edit,
-    ...resolveAccept(given),
+    ...resolveAccept(options),
     dryRun,
     ...(from !== undefined && { from: requireText("from", from, 1_000) }),
     ...(rerun.length > 0 && { rerun: rerun.map((name) => requireText("rerun", name, 1_000)) }),
   };
 }
 
-/** What a retry needs to know besides the clock and queue position of `BeginFacts`. */
-export interface RetryFacts extends BeginFacts {
+/** What a retry needs to know besides the clock and queue position of `BeginOptions`. */
+export interface RetryContext extends BeginOptions {
   /** Set if a workflow retries its child task: the spec fields that the workflow sets anew. */
   readonly asStep?: Pick<SpecRecord, "parent" | "expiresAt" | "askedAfter">;
   /** Set by a resolve: the writes by which the same commit changes the history. */
@@ -88,46 +80,44 @@ export async function planAndRetry(
   store: Store,
   task: StoredTask,
   edit: Edit,
-  facts: RetryFacts,
+  context: RetryContext,
 ): Promise<Decision<PlanAndAdvice & BackoffPlan>> {
   const { dryRun } = edit;
   if (edit.acceptCode) {
     const { write, ...accepted } = await planAcceptance(store, task, edit);
-    const replay = replayPausedPart(task, edit, facts.clock.now());
+    const replay = replayPausedPart(task, edit, context.clock.now());
     const part = { ...replay, writes: [...replay.writes, write] };
     const plan = await planRetry(store, task, edit);
     return { ...(!dryRun && { part }), answer: { ...plan, ...accepted } };
   }
   if (hasSteps(task.state) && !isFinal(task.state.state) && !isPaused(task.state)) {
-    const tries = await retryBackoffs(store, task, edit, facts.clock.now());
+    const tries = await retryBackoffs(store, task, edit, context.clock.now());
     if (tries) return tries;
   }
   const part = isPaused(task.state)
-    ? replayPausedPart(task, edit, facts.clock.now())
-    : await retryPart(store, task, edit, { ...facts, dryRun, byHook: hookHere() });
-  const plan = await planRetry(store, task, edit, facts.amendment);
+    ? replayPausedPart(task, edit, context.clock.now())
+    : await retryPart(store, task, edit, { ...context, dryRun, byHook: hookHere() });
+  const plan = await planRetry(store, task, edit, context.amendment);
   return { ...(!dryRun && { part }), answer: plan };
 }
 
 /**
- * Builds the transaction that runs an ended task again under the same id. The task's generation,
- * which counts its manual retries, grows by one.
+ * Builds the part that runs an ended task again under the same id, in its next generation.
  *
  * @throws TaskHasParentError (`TASK_HAS_PARENT`) when it is a step, unless its parent retries it or
  * its undo has failed.
- *
  * @throws TaskNotEndedError (`TASK_NOT_ENDED`) when it waits or runs, and what `beginRun` throws.
  */
 export async function retryPart(
   store: Store,
   task: StoredTask,
   edit: Edit,
-  facts: RetryFacts,
+  context: RetryContext,
 ): Promise<Part> {
   const { id, spec } = task;
   // A task that has ended while undoing has a failed undo. The retry then runs only its undos.
   const resumesUndo = isUndoing(task.state);
-  if (spec.parent && !facts.asStep && !resumesUndo)
+  if (spec.parent && !context.asStep && !resumesUndo)
     throw new TaskHasParentError(id, spec.parent.id);
   const { state } = currentState(spec, task.state);
   if (!isFinal(state)) {
@@ -144,11 +134,12 @@ export async function retryPart(
         "rerun and input; nothing was changed.",
     );
   }
-  const run = resumesUndo || isAnew ? undefined : await readEndedRun(store, task, facts.amendment);
+  const run =
+    resumesUndo || isAnew ? undefined : await readEndedRun(store, task, context.amendment);
   // A child whose undos are retried remembers its first end, which its parent's history keeps.
-  const asStep = facts.asStep ?? keptFirstEnd(task);
+  const asStep = context.asStep ?? keptFirstEnd(task);
   const decided = { ...(run && decideRetry(run, edit).spec), ...asStep };
-  return beginRun(store, task, { is: "retry", edit, spec: decided }, facts);
+  return beginRun(store, task, { is: "retry", edit, spec: decided }, context);
 }
 
 /**

@@ -33,7 +33,7 @@ const EMPTY_PART: Part = { guards: [], writes: [] };
  * hold back other runs. It cannot if the schedule allows overlap, or after a resolve, which starts
  * nothing.
  */
-export async function runAgain(
+export async function scheduleUpdatePart(
   store: Store,
   { id, schedule }: SpecRecord,
   { isResolve = false }: { readonly isResolve?: boolean } = {},

@@ -10,8 +10,6 @@
  * A hook that retries or resolves its own task is neither cancelled nor awaited; `byHook` is the id
  * of that hook. A workflow retries its failed children in later commits, so its spec stores
  * `byHook` for them.
- *
- * A `Part` is one conditional transaction: guards and writes.
  */
 
 import type { Clock } from "../../base/time/clock.ts";
@@ -44,39 +42,36 @@ const GRACE_MS = 60_000;
 const WAIT_MS = 10_000;
 const POLL_MS = 1_000;
 
-/** The transaction that stops hooks. `open` has the ids of those that may still run after it. */
-export interface StoppedHooks extends Part {
-  readonly open: readonly string[];
-}
-
 /**
  * Builds the transaction that cancels the unfinished hooks of an ended task. A hook that has failed
- * gets a cancel record too, and loses its finding. That record keeps `stillFailed` from allowing a
- * retry of the hook after the task has been removed.
+ * is no longer reported as a finding. It gets a cancel record too, which keeps `hookRetryGuard`
+ * from allowing a retry of the hook after the task has been removed. `open` has the ids of the
+ * hooks that may still run after the commit.
  */
 export async function stopHooks(
   store: Store,
   task: StoredTask,
   at: number,
   byHook: string | undefined,
-): Promise<StoppedHooks> {
+): Promise<Part & { readonly open: readonly string[] }> {
   const parts: Part[] = [];
   const open: string[] = [];
   const cancel = { reason: `Its task ${task.id} was retried or resolved`, at };
-  for (const hook of await otherHooks(store, task, byHook)) {
+  for (const hook of await readHooksToStop(store, task, byHook)) {
     const state = currentState(hook.spec, hook.state);
     const unchanged = { guards: [stateAsRead(hook)], writes: [] };
-    const runs = state.state === "running";
-    if (runs || (hasSteps(state) && (await isOpen(store, hook)))) open.push(hook.id);
+    const isRunning = state.state === "running";
+    if (isRunning || (hasSteps(state) && (await isOpen(store, hook)))) open.push(hook.id);
+    const hasEndedOrIsEnding = isFinal(state.state) || isUndoing(state) || hook.cancel;
     if (state.state === "failed") {
       const request = put(taskKey(hook.id, "cancel"), encodeRecord({ ...cancel, graceMs: 0 }));
       parts.push({ ...unchanged, writes: [request, del(findingKey(hook.id, state.at))] });
-    } else if (isFinal(state.state) || isUndoing(state) || hook.cancel) parts.push(unchanged);
-    else {
-      const { part = unchanged } = runs
-        ? cancelRunning(hook, state, { ...cancel, graceMs: GRACE_MS })
-        : await cancelWaiting(store, hook, state, cancel);
-      parts.push(part);
+    } else if (hasEndedOrIsEnding) {
+      parts.push(unchanged);
+    } else if (isRunning) {
+      parts.push(cancelRunning(hook, state, { ...cancel, graceMs: GRACE_MS }).part ?? unchanged);
+    } else {
+      parts.push((await cancelWaiting(store, hook, state, cancel)).part ?? unchanged);
     }
   }
   const guards = parts.flatMap((part) => part.guards);
@@ -90,7 +85,7 @@ export async function awaitedHooks(
   byHook: string | undefined,
 ): Promise<StoredTask[]> {
   const awaited: StoredTask[] = [];
-  for (const hook of await otherHooks(store, task, byHook)) {
+  for (const hook of await readHooksToStop(store, task, byHook)) {
     if (!(await isOpen(store, hook))) continue;
     // Nobody waits for a hook whose code no worker has any more; see `missing-hooks.ts`.
     const givenUp = await store.get(missingHookKey(hook.id));
@@ -100,7 +95,7 @@ export async function awaitedHooks(
 }
 
 /** The hooks among `ids` that have not ended. */
-async function openHooks(store: Store, ids: readonly string[]): Promise<string[]> {
+async function idsStillOpen(store: Store, ids: readonly string[]): Promise<string[]> {
   const open: string[] = [];
   for (const hook of await readHooks(store, ids)) {
     if (await isOpen(store, hook)) open.push(hook.id);
@@ -109,7 +104,7 @@ async function openHooks(store: Store, ids: readonly string[]): Promise<string[]
 }
 
 /** Waits up to `WAIT_MS` for cancelled hooks to end, and returns those that may still run. */
-export async function awaitHooks(
+export async function waitForHooksToStop(
   store: Store,
   clock: Clock,
   ids: readonly string[],
@@ -120,7 +115,7 @@ export async function awaitHooks(
   try {
     while (open[0] !== undefined) {
       const after = await currentRevision(store);
-      open = await openHooks(store, open);
+      open = await idsStillOpen(store, open);
       if (open[0] === undefined || clock.monotonic() >= end) break;
       const wait = { after, signal, limit: { clock, ms: POLL_MS } };
       await untilKeys(store, [keyRange(taskKey(open[0], "state"))], wait, firstChange);
@@ -138,7 +133,7 @@ export async function awaitHooks(
  *
  * @throws TaskEndedError (`TASK_ENDED`) when its task was retried or resolved since.
  */
-export async function stillFailed(store: Store, hook: StoredTask, id: string): Promise<Part> {
+export async function hookRetryGuard(store: Store, hook: StoredTask, id: string): Promise<Part> {
   const read = await readRecords(store, id);
   // If the task has been removed, a cancel record on the hook shows a retry or resolve.
   const isCurrent = read.task
@@ -152,7 +147,7 @@ export async function stillFailed(store: Store, hook: StoredTask, id: string): P
 }
 
 /** The hooks of a task, without `byHook` and the one that has retried the topmost workflow. */
-async function otherHooks(store: Store, task: StoredTask, byHook: string | undefined) {
+async function readHooksToStop(store: Store, task: StoredTask, byHook: string | undefined) {
   const { hooks = [] } = task.state ?? {};
   const { parent } = task.spec;
   const spared = [byHook];

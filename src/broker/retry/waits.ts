@@ -3,13 +3,11 @@
  *
  * Suppose that a workflow runs `draft`, sends it for review in `notify`, waits for an approval, and
  * then runs `publish`. If a retry repeats `draft`, the old approval may no longer apply. These
- * functions find such steps for the plan's warnings. They also find the steps to "forget" (discard
- * and run as new steps) when the option `rerun` names a wait; see rule 12 of
- * `worker/steps/engine/README.md`.
+ * functions find such steps for the plan's warnings. They also find the steps to forget when the
+ * option `rerun` names a wait.
  *
- * Steps are identified by their keys. A position orders the events of a workflow's history, and
- * `END` comes after all of them. A callback has two records: its "seed", which creates its token,
- * and its wait. `beginningOf` returns the seed of a callback, and any other step unchanged.
+ * A callback has two records: its seed, which creates its token, and its wait. `beginningOf`
+ * returns the seed of a callback, and any other step unchanged.
  */
 
 import { isRaceKey } from "../../task/keys/step-keys.ts";
@@ -48,7 +46,7 @@ export function isAnswered({ records }: EndedRun, key: string): boolean {
 }
 
 /** Whether a step has an outcome that a person may have seen. */
-export function isVisible(run: EndedRun, key: string): boolean {
+export function hasVisibleOutcome(run: EndedRun, key: string): boolean {
   const record = run.records.get(key)?.record;
   if (!record || record.kind === "time" || isCallbackSeed(record)) return false;
   return record.kind !== "signal" || isAnswered(run, key);
@@ -57,19 +55,22 @@ export function isVisible(run: EndedRun, key: string): boolean {
 /**
  * Whether `wait` ended after the step `key` had an outcome that a person could see.
  *
- * Normally that is the step's end. The time of the step's request is used instead in two cases: if
- * the step has inner work that ended earlier (`hasParts`), like a map or a child workflow, or if an
- * earlier retry has repeated the step, which discarded its first end.
+ * Normally that is the step's end. Its request counts instead if it is a map or a child workflow
+ * with inner work that ended earlier (`isNested`), or if an earlier retry has repeated it, which
+ * discarded its first end.
  */
-export function cameAfter(run: EndedRun, wait: string, key: string, hasParts: boolean): boolean {
-  const isEarly = hasParts || Object.hasOwn(run.task.spec.forgot ?? {}, ownKey(key));
-  const seen = isEarly ? requestedAfter(run, key) : (endOfStep(run, key)?.position ?? END);
-  return compare(seen, endOfStep(run, wait)?.position ?? END) < 0;
+export function cameAfter(run: EndedRun, wait: string, key: string, isNested: boolean): boolean {
+  const isEarly = isNested || Object.hasOwn(run.task.spec.forgot ?? {}, ownKey(key));
+  const visibleAt = isEarly ? requestedAfter(run, key) : (endOfStep(run, key)?.position ?? END);
+  return compare(visibleAt, endOfStep(run, wait)?.position ?? END) < 0;
 }
 
 /**
  * The keys that a retry forgets in order to wait again: the wait, its token, and the races that the
  * wait may have decided, with their losers. Another signal or a deadline can then still win.
+ *
+ * Suppose that an approval has won a race against a sleep. The sleep was requested before the wait
+ * ended, and the race's record was written after that end. This is how such a race is recognized.
  */
 export function stepsOfWait(run: EndedRun, wait: string): string[] {
   const own = [beginningOf(run, wait), wait];
@@ -78,7 +79,8 @@ export function stepsOfWait(run: EndedRun, wait: string): string[] {
   const wasRequestedBefore = (key: string) => run.records.has(key) && !startedAfter(run, key, end);
   const races = [...run.records].filter(([key, stored]) => {
     const { lost = [], spared = [] } = (isRaceKey(key) && raceIn(stored)) || {};
-    return [...lost, ...spared].some(wasRequestedBefore) && startedAfter(run, key, end);
+    const losers = [...lost, ...spared];
+    return losers.some(wasRequestedBefore) && startedAfter(run, key, end);
   });
   return [...own, ...races.map(([key]) => key), ...restartedLosers(run, new Map(races))];
 }
@@ -88,7 +90,7 @@ export function stepsOfWait(run: EndedRun, wait: string): string[] {
  * by sending the callback's token (`notify` above). `followers` started after the answer
  * (`publish`).
  */
-export function workAround(
+export function workNearWait(
   run: EndedRun,
   wait: string,
   steps: readonly string[],
@@ -108,7 +110,7 @@ export function workAround(
 /** For a callback that runs again: the kept steps that may have sent an earlier token of it. */
 export function sendersOfOldToken({ run, keeps, forgets }: Decided, wait: string): string[] {
   if (beginningOf(run, wait) === wait) return [];
-  const { askers } = workAround(run, wait, keeps);
+  const { askers } = workNearWait(run, wait, keeps);
   return askers.filter((key) => forgets.has(wait) || hasOldToken(run, key));
 }
 

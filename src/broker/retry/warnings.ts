@@ -1,13 +1,12 @@
 /**
  * Writes the warnings in the plan of a manual retry. etask knows the order of a workflow's steps,
  * but not what they mean, so a person must check the cases in which keeping or repeating a step may
- * be wrong. Each `about…` function detects one case, and returns its sentences or an empty list.
+ * be wrong. Each `about…` function detects one case in a `StepsDecision`, and returns its
+ * sentences.
  *
- * The input is a `StepsDecision`, whose lists hold the keys of steps. `reruns` run again, and
- * `keeps` keep their outcome. `forgets` lose their records and run as new steps. `undone` were
- * undone and run again, and `stale` are not repeated although they ran after an undone step.
- * `keptFailures` are failures that the handler caught, and that stay. `fallback` is set if the
- * retry would otherwise change nothing, and lists the caught failures that therefore run again.
+ * For example, `reserve` and `email` succeed, `ship` fails, and `reserve` is undone. The decision
+ * `reruns` `reserve` and `ship`, `forgets` the `undone` `reserve`, and `keeps` `email`. That step
+ * is `stale`, because it may refer to the old reservation, and so it gets a warning.
  *
  * `path` holds the names of the steps that lead to a child workflow. It is empty for the topmost.
  */
@@ -24,11 +23,11 @@ import { hasTimedOut } from "./failure-responses.ts";
 import { beginningOf } from "./steps-from.ts";
 import {
   cameAfter,
+  hasVisibleOutcome,
   isAnswered,
-  isVisible,
   sendersOfOldToken,
   waitsOfRun,
-  workAround,
+  workNearWait,
 } from "./waits.ts";
 
 /** The most names that one warning lists. */
@@ -49,19 +48,22 @@ export function quotedNames(names: readonly string[]): string {
   return firstFew(quoted, NAMES_SHOWN);
 }
 
+/** Turns the keys of steps into their quoted names, for a sentence. */
+type ListSteps = (keys: readonly string[]) => string;
+
 /** All warnings about the history of one workflow. */
 export function retryWarnings(decision: StepsDecision, path: readonly string[]): string[] {
-  const kinds = [
-    aboutStaleSteps,
-    aboutResponses,
-    aboutHandledFailures,
-    aboutRepeatedWork,
-    aboutNewAnswers,
-    aboutFixedHandler,
-    aboutInterruptedUndos,
+  const list: ListSteps = (keys) => quotedNames(namesInPlan(decision.run, keys, path));
+  return [
+    ...aboutStaleSteps(decision, list, path),
+    ...aboutResponses(decision, list),
+    ...aboutHandledFailures(decision, list, path),
+    ...aboutRepeatedWork(decision, list),
+    ...aboutNewAnswers(decision, list),
+    ...aboutFixedHandler(decision, list),
+    ...aboutInterruptedUndos(decision, list, path),
+    ...aboutSkippedUndos(decision.run, [...decision.forgets], path),
   ];
-  const skipped = aboutSkippedUndos(decision.run, [...decision.forgets], path);
-  return [...kinds.flatMap((warn) => warn(decision, path)), ...skipped];
 }
 
 /** The warning about `repeated` steps whose effects a cancel without undos has left in place. */
@@ -88,51 +90,49 @@ export function aboutSkippedUndos(
  * Warns if the retry keeps the answer to a signal or callback, but repeats a step that came before
  * the answer: an approval may then refer to an outdated result.
  *
- * `above` has the names of repeated steps in ancestor workflows that came before this workflow.
- * `within` has the keys of the child workflows in which steps are repeated.
+ * `earlierReruns` has the names of repeated steps in ancestor workflows that came before this one.
+ * `repeatingChildren` has the keys of the child workflows in which steps are repeated.
  */
 export function aboutKeptAnswers(
   { run, reruns, keeps, forgets }: StepsDecision,
   path: readonly string[],
-  { above, within }: Record<"above" | "within", readonly string[]>,
+  earlierReruns: readonly string[],
+  repeatingChildren: ReadonlySet<string>,
 ): string[] {
-  const list = (keys: readonly string[]) => quotedNames(namesInPlan(run, keys, path));
-  const hasParts = (key: string) =>
-    within.includes(key) || (forgets.has(key) && isMap(run, key) && hasDoneWork(run, key));
-  const repeated = reruns.filter((key) => isVisible(run, key));
+  const hasInnerWork = (key: string) =>
+    repeatingChildren.has(key) || (forgets.has(key) && isMap(run, key) && hasDoneWork(run, key));
+  const repeated = reruns.filter((key) => hasVisibleOutcome(run, key));
   // An unanswered callback counts too if it keeps its token: whoever holds that token has seen the
   // old results of the steps before it.
-  const hasSentToken = (wait: string) =>
+  const keepsOpenToken = (wait: string) =>
     !endOfStep(run, wait) &&
     keeps.includes(beginningOf(run, wait)) &&
     reruns.includes(wait) &&
     !run.task.spec.retried?.senders?.length;
-  return waitsOfRun(run)
-    .filter((key) => (keeps.includes(key) && isAnswered(run, key)) || hasSentToken(key))
-    .flatMap((wait) => {
-      const isOpen = hasSentToken(wait);
-      const seen = repeated
-        .filter((key) => !isOpen || (forgets.has(key) && hasDoneWork(run, key)))
-        .filter((key) => cameAfter(run, wait, key, hasParts(key)));
-      if (above.length + seen.length === 0) return [];
-      const [name = ""] = namesInPlan(run, [wait], path);
-      const { askers } = workAround(run, wait, keeps);
-      const does = beginningOf(run, wait) === wait ? "asks for it" : "sends its token";
-      const also = `, and --rerun STEP for the step that ${does}, among ${list(askers)}`;
-      return [
-        `The retry keeps the ${isOpen ? "token of" : "answer to"} ${shown(name)}, which came after ` +
-          `${quotedNames([...above, ...namesInPlan(run, seen, path)])}. That runs again, so the ` +
-          `answer may no longer apply. To wait for a new one, pass ` +
-          shellOption("--rerun", name) +
-          `${askers.length > 0 ? also : ""}.`,
-      ];
-    });
+  return waitsOfRun(run).flatMap((wait) => {
+    const isOpen = keepsOpenToken(wait);
+    const keepsAnswer = keeps.includes(wait) && isAnswered(run, wait);
+    if (!keepsAnswer && !isOpen) return [];
+    const repeatedBefore = repeated
+      .filter((key) => !isOpen || (forgets.has(key) && hasDoneWork(run, key)))
+      .filter((key) => cameAfter(run, wait, key, hasInnerWork(key)));
+    const outdated = [...earlierReruns, ...namesInPlan(run, repeatedBefore, path)];
+    if (outdated.length === 0) return [];
+    const [name = ""] = namesInPlan(run, [wait], path);
+    const askers = namesInPlan(run, workNearWait(run, wait, keeps).askers, path);
+    const does = beginningOf(run, wait) === wait ? "asks for it" : "sends its token";
+    const also = `, and --rerun STEP for the step that ${does}, among ${quotedNames(askers)}`;
+    return [
+      `The retry keeps the ${isOpen ? "token of" : "answer to"} ${shown(name)}, which came after ` +
+        `${quotedNames(outdated)}. That runs again, so the answer may no longer apply. To wait ` +
+        `for a new one, pass ${shellOption("--rerun", name)}${askers.length > 0 ? also : ""}.`,
+    ];
+  });
 }
 
 /** The warnings about work that stays although its wait starts over. */
-function aboutNewAnswers(decision: StepsDecision, path: readonly string[]): string[] {
+function aboutNewAnswers(decision: StepsDecision, list: ListSteps): string[] {
   const { run, reruns, keeps, stale } = decision;
-  const list = (keys: readonly string[]) => quotedNames(namesInPlan(run, keys, path));
   const warnings = [];
   for (const wait of reruns.filter((key) => run.records.get(key)?.record.kind === "signal")) {
     const senders = sendersOfOldToken(decision, wait);
@@ -142,10 +142,11 @@ function aboutNewAnswers(decision: StepsDecision, path: readonly string[]): stri
           "such a step has sent the old token, pass --rerun STEP for it, or nobody can answer.",
       );
     }
-    const built = workAround(run, wait, keeps).followers.filter((key) => !stale.includes(key));
-    if (built.length > 0 && isAnswered(run, wait)) {
+    const afterAnswer = workNearWait(run, wait, keeps).followers;
+    const followers = afterAnswer.filter((key) => !stale.includes(key));
+    if (followers.length > 0 && isAnswered(run, wait)) {
       warnings.push(
-        `The retry keeps the work of ${list(built)}, which ran after the old answer to ` +
+        `The retry keeps the work of ${list(followers)}, which ran after the old answer to ` +
           `${list([wait])}. Pass --rerun STEP for each step that must now be done a second time.`,
       );
     }
@@ -158,7 +159,7 @@ function aboutNewAnswers(decision: StepsDecision, path: readonly string[]): stri
  * neither which result led to the error, nor which steps were a response to it.
  */
 export function aboutRetryFrom(decision: StepsDecision, path: readonly string[]): string[] {
-  const { run, forgets, keeps, undone, responded } = decision;
+  const { run, forgets, keeps, undone, catchResponses } = decision;
   if (!hasOwnError(run) || run.wasStopped) return [];
   const list = (keys: readonly string[]) => quotedNames(namesInPlan(run, keys, path));
   const done = stepsOfRun(run).filter((key) => hasDoneWork(run, key) && !undone.includes(key));
@@ -168,7 +169,7 @@ export function aboutRetryFrom(decision: StepsDecision, path: readonly string[])
   const again =
     `The retry repeats ${list(repeated)}, which has succeeded and was not undone, with a new ` +
     "idempotency key. Check that this is wanted.";
-  if (kept.length === 0 || responded) return [again];
+  if (kept.length === 0 || catchResponses) return [again];
   return [
     `${again} It keeps ${list(kept)}: if such a step has led to the error, or was reversed later, ` +
       "as a refund reverses a charge, retry from that step instead.",
@@ -176,9 +177,8 @@ export function aboutRetryFrom(decision: StepsDecision, path: readonly string[])
 }
 
 /** Warns of work that is kept, or a map that continues, although it ran after an undone step. */
-function aboutStaleSteps(decision: StepsDecision, path: readonly string[]): string[] {
+function aboutStaleSteps(decision: StepsDecision, list: ListSteps, path: readonly string[]) {
   const { run, reruns, stale, undone } = decision;
-  const list = (keys: readonly string[]) => quotedNames(namesInPlan(run, keys, path));
   const resumed = stale.filter((key) => reruns.includes(key));
   const kept = stale.filter((key) => !resumed.includes(key));
   const warnings = [];
@@ -189,11 +189,12 @@ function aboutStaleSteps(decision: StepsDecision, path: readonly string[]): stri
     const from = nameOfStep(run, older ?? (undone[0] as string));
     // Do not suggest `from` if it would repeat a whole child workflow, all tasks of a map, or work
     // with `atMostOnce`.
-    const isOnce = (key: string) => {
+    const hasAtMostOnce = (key: string) => {
       const task = run.tasks.get(key);
       return task !== undefined && hadAtMostOnce(task.spec, task.state);
     };
-    const isTooBroad = path.length > 0 || stale.some((key) => isMap(run, key) || isOnce(key));
+    const isTooBroad =
+      path.length > 0 || stale.some((key) => isMap(run, key) || hasAtMostOnce(key));
     const all = isTooBroad ? "" : ` If all of them must, retry from ${shown(from)}.`;
     warnings.push(
       `The retry keeps the work of ${list(kept)}, which ran after the undone ${list(undone)}. ` +
@@ -211,10 +212,9 @@ function aboutStaleSteps(decision: StepsDecision, path: readonly string[]): stri
 }
 
 /** Warns of kept steps that the handler may have reversed when it responded to a failure. */
-function aboutResponses({ run, responded }: StepsDecision, path: readonly string[]): string[] {
-  if (!responded) return [];
-  const { reversible, responses, failures } = responded;
-  const list = (keys: readonly string[]) => quotedNames(namesInPlan(run, keys, path));
+function aboutResponses({ catchResponses }: StepsDecision, list: ListSteps): string[] {
+  if (!catchResponses) return [];
+  const { reversible, responses, failures } = catchResponses;
   return [
     `The retry keeps ${list(reversible)}, although ${list(responses)} ran after the failure of ` +
       `${list(failures)}. Add --rerun STEP for each step that was reversed then, as a refund ` +
@@ -223,17 +223,18 @@ function aboutResponses({ run, responded }: StepsDecision, path: readonly string
 }
 
 /** Warns of failures that the handler had caught, if no failed step has ended the workflow. */
-function aboutHandledFailures(decision: StepsDecision, path: readonly string[]): string[] {
+function aboutHandledFailures(decision: StepsDecision, list: ListSteps, path: readonly string[]) {
   const { run, fallback, keptFailures } = decision;
-  const list = (keys: readonly string[]) => quotedNames(namesInPlan(run, keys, path));
+  // Without a `fallback`, not even an empty one, the retry has something else to run.
+  if (!fallback) return [];
   const warnings = [];
-  if (fallback && fallback.length > 0) {
+  if (fallback.length > 0) {
     warnings.push(
       `The retry reruns the failures of ${list(fallback)} although later steps have succeeded, ` +
         "because no step's failure ended the workflow. Check that no later step did that work.",
     );
   }
-  if (fallback && keptFailures.length > 0 && mayNeedNewResults(run)) {
+  if (keptFailures.length > 0 && mayNeedNewResults(run)) {
     warnings.push(
       `The retry keeps the handled failures of ${list(keptFailures)}, so the handler may throw ` +
         `the same error. To rerun them, retry from ${shown(neededFrom(decision, path))}.`,
@@ -243,9 +244,7 @@ function aboutHandledFailures(decision: StepsDecision, path: readonly string[]):
 }
 
 /** Warns of interrupted steps that run again, and of partly finished maps that start over. */
-function aboutRepeatedWork(decision: StepsDecision, path: readonly string[]): string[] {
-  const { run, reruns, forgets } = decision;
-  const list = (keys: readonly string[]) => quotedNames(namesInPlan(run, keys, path));
+function aboutRepeatedWork({ run, reruns, forgets }: StepsDecision, list: ListSteps): string[] {
   const warnings = [];
   const undos = undosIn(run.records);
   const cutOff = reruns.filter((key) => undos.get(key)?.record.result === "cut-off");
@@ -271,25 +270,26 @@ function aboutRepeatedWork(decision: StepsDecision, path: readonly string[]): st
  * Warns after `STEP_MISUSED`. The fix for that error changes the handler's steps, and the plan
  * cannot see whether the new code still uses the recorded names.
  */
-function aboutFixedHandler({ run, keeps }: StepsDecision, path: readonly string[]): string[] {
+function aboutFixedHandler({ run, keeps }: StepsDecision, list: ListSteps): string[] {
   if (run.error?.code !== "STEP_MISUSED") return [];
   const done = keeps.filter((key) => hasDoneWork(run, key));
   if (done.length === 0) return [];
   return [
-    `The retry keeps ${quotedNames(namesInPlan(run, done, path))} only if the fixed handler ` +
+    `The retry keeps ${list(done)} only if the fixed handler ` +
       "still uses the same step names. Check that the fix renames no finished step, and does not " +
       "return again() before one: that step would run a second time.",
   ];
 }
 
 /** Warns of undos that a cancel with `undo: false` has interrupted: their effect is unknown. */
-function aboutInterruptedUndos({ run, forgets }: StepsDecision, path: readonly string[]): string[] {
+function aboutInterruptedUndos(decision: StepsDecision, list: ListSteps, path: readonly string[]) {
+  const { run, forgets } = decision;
   if (!hasSkippedUndos(run.task.state)) return [];
   const inDoubt = [...undosIn(run.records)].filter(
     ([, { record }]) => record.result === undefined && hasUndoBegun(record),
   );
   return inDoubt.map(([key]) => {
-    const name = quotedNames(namesInPlan(run, [key], path));
+    const name = list([key]);
     const from = shellOption("--from", path[0] ?? nameInPlan(run, key));
     const check = forgets.has(key)
       ? "The retry repeats that step, so check that it was undone."
