@@ -1,18 +1,15 @@
 /**
  * Decides when this worker may try to take a task, so that the workers of a queue rarely race for
- * the same one. Nothing here is needed for correctness: the store lets only one *take* (the commit
- * that starts a task on a worker) succeed, so a wrong answer costs a lost race or a later start.
+ * the same one. A wrong answer costs a lost race or a later start, and never runs a task twice.
  *
- * Each task has a list of *candidate* workers, which all workers compute alike. The first is the
- * task's *owner*. The first candidate with *capacity* (a free slot) takes the task at once. Each
- * later one becomes *eligible* after a wait of normally 150 ms for every candidate with capacity
- * before it. With the list A, B, C: if A is full, B takes the task at once; if A is frozen, B takes
- * it after 150 ms. README.md in this folder has the details.
+ * Each task has a list of candidate workers, its owner first (`candidates.ts`). With the list
+ * A, B, C:
  *
- * Workers learn who is full from *busy flags*, which each worker writes to the store. Workers that
- * know the same task types form a *team*, and each team has its own lists. A *peer* is any other
- * worker of the queue. *Idle* tasks (`when: "idle"`) also need a host with spare capacity, its
- * *headroom*.
+ * - If A has a free slot, it takes the task at once.
+ * - If A's busy flag says that it is full (`busy-flags.ts`), B takes the task at once.
+ * - If A is frozen, B becomes eligible after 150 ms, and C after 300 ms.
+ *
+ * README.md in this folder has the details.
  */
 import type { Runtime } from "../../../base/async/loop.ts";
 import type { CancelTimer } from "../../../base/time/clock.ts";
@@ -73,9 +70,7 @@ interface ArbiterDeps {
 /** Computes the eligibility of one worker. */
 export class Arbiter {
   readonly busyFlags: BusyFlags;
-  /** When this worker first saw each revision, and so each task. */
   readonly sightings: Sightings;
-  /** How long a take lasts on this store. */
   readonly storeTimes: StoreTimes;
   candidates: Candidates;
   readonly #deps: ArbiterDeps;
@@ -109,28 +104,26 @@ export class Arbiter {
     const { worker: self, hasFreeSlot } = this.#deps;
     const { queue, idle = false } = task.position;
     const peers = this.candidates.peersIn(queue);
-    const revision = Math.max(task.modRevision, since?.revision ?? 0);
-    const hasCapacity = (worker: string) => this.#hasCapacity(worker, queue, idle);
-    // The worker has capacity, and has not changed its busy flag since the task could start.
-    const hadCapacity = (worker: string) =>
-      hasCapacity(worker) && this.busyFlags.of(worker).revision < revision;
-
-    // Two cases add a short wait. If this worker was full when the task appeared, it yields to any
-    // peer that was not, because that one may be taking the task already. Otherwise it yields to
-    // teams that come before its own for this task.
-    const wasFull = !hadCapacity(self);
+    const startableRevision = Math.max(task.modRevision, since?.revision ?? 0);
+    const isFreeNow = (worker: string) => this.#hasCapacity(worker, queue, idle);
+    // Free now, and its busy flag has not changed since the task could start.
+    const wasFreeAllAlong = (worker: string) =>
+      isFreeNow(worker) && this.busyFlags.of(worker).revision < startableRevision;
     const mayBeTaking = (worker: string) =>
-      hadCapacity(worker) && this.candidates.canRun(worker, task);
+      wasFreeAllAlong(worker) && this.candidates.canRun(worker, task);
     const isOfEarlierTeam = (worker: string) =>
-      hadCapacity(worker) && this.candidates.isTeamBefore(worker, task);
-    const yields = wasFull ? peers.all.some(mayBeTaking) : peers.ofOtherTeams.some(isOfEarlierTeam);
+      wasFreeAllAlong(worker) && this.candidates.isTeamBefore(worker, task);
 
-    // Normally only earlier candidates with capacity are waited for. A worker without a free slot
-    // gets here to fill a batch or to stop an idle task. Full workers before it may do the same, so
-    // it waits for them too.
+    // this worker        | waits in full for earlier candidates | and briefly for
+    // was free all along | that were free all along             | an earlier team
+    // was full           | that are free now                    | any peer that may be taking
+    const wasFull = !wasFreeAllAlong(self);
+    const yields = wasFull ? peers.all.some(mayBeTaking) : peers.ofOtherTeams.some(isOfEarlierTeam);
     const earlierCandidates = candidates.slice(0, candidates.indexOf(self));
+    // A worker without a free slot gets here to fill a batch or to stop an idle task. Full workers
+    // before it may do the same, so it waits for them too.
     const candidatesToAwait = hasFreeSlot()
-      ? earlierCandidates.filter(wasFull ? hasCapacity : hadCapacity).length
+      ? earlierCandidates.filter(wasFull ? isFreeNow : wasFreeAllAlong).length
       : Math.min(earlierCandidates.length, FULL_AWAITED_MAX);
     const isFirst = wasFull ? earlierCandidates.length === 0 : candidatesToAwait === 0;
     if (isFirst && !yields) return AT_ONCE;
@@ -154,11 +147,11 @@ export class Arbiter {
   }
 
   /**
-   * Whether this worker should stand in for the owner of some share of a shard (a partition of the
-   * queue). It should if all candidates before it are full. It also should if it is next after a
-   * worker that leaves retries, or idle tasks, to others. `takesIdle`: its host has headroom now.
+   * Whether this worker should watch a shard in place of one of its owners. It should if all
+   * candidates before it are full, or if it is next after a worker that leaves retries or idle
+   * tasks to others. `takesIdle`: its host has spare capacity for idle tasks now.
    */
-  standsIn(queue: string, shard: number, takesIdle: boolean): boolean {
+  isStandInFor(queue: string, shard: number, takesIdle: boolean): boolean {
     const { worker: self } = this.#deps;
     // While this worker's stored record shows headroom, the others leave idle tasks to it. So it
     // must look for them even if it has no headroom now.
@@ -173,7 +166,8 @@ export class Arbiter {
       const first = firstWithCapacity(false) ?? self;
       if (first === self) return true;
       if (this.#leavingRetries.has(first) && firstWithCapacity(false, first) === self) return true;
-      return seeksIdle && this.busyFlags.of(first).idle === 1 && firstWithCapacity(true) === self;
+      const declinesIdle = this.busyFlags.of(first).idle === 1;
+      return seeksIdle && declinesIdle && firstWithCapacity(true) === self;
     });
   }
 
@@ -215,7 +209,7 @@ export class Arbiter {
   workersChanged(): void {
     const { worker, workers, queues } = this.#deps;
     this.candidates = new Candidates(worker, workers);
-    this.busyFlags.cover(this.candidates.busyFlagsRange(queues));
+    this.busyFlags.watchRange(this.candidates.busyFlagsRange(queues));
     this.#noteChange();
   }
 
@@ -253,11 +247,11 @@ export class Arbiter {
 
   /** Whether a worker has a free slot for a task, as far as its stored flag and record show. */
   #hasCapacity(worker: string, queue: string, isIdle: boolean): boolean {
-    const flag = this.busyFlags.of(worker);
-    // The flag lists the queues for which the worker is full.
-    if (takesFrom(flag.queues, queue)) return false;
-    // For an idle task, the flag must not decline those, and the host must have headroom (`room`).
-    return !isIdle || (!flag.idle && this.#deps.workers.get(worker)?.record.room?.idle === true);
+    const { queues: fullQueues, idle: declinesIdle } = this.busyFlags.of(worker);
+    if (takesFrom(fullQueues, queue)) return false;
+    if (!isIdle) return true;
+    // `room.idle` says that the worker's host has spare capacity.
+    return !declinesIdle && this.#deps.workers.get(worker)?.record.room?.idle === true;
   }
 
   #scaledToStore(ms: number): number {

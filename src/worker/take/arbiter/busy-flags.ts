@@ -3,9 +3,8 @@
  * which lists the queues for which it has no free slot. The others use the flags to decide who
  * takes a task.
  *
- * The view lists and watches only as much as needed. A worker without *peers* (other workers of its
- * queues) watches nothing. The flags are grouped by their worker's set of queues, so if all peers
- * serve the same queues, it watches only that group. Otherwise it watches all flags.
+ * The view lists and watches only as much as needed. A worker that shares no queue with another
+ * one watches nothing. `Candidates.busyFlagsRange` chooses the range.
  */
 import type { Runtime } from "../../../base/async/loop.ts";
 import { Wakeup } from "../../../base/async/wakeup.ts";
@@ -33,15 +32,15 @@ const NEVER_FULL: BusyFlag = { queues: [], revision: 0 };
 /** The busy flags of a worker and its peers. */
 export class BusyFlags implements FollowerSink {
   readonly #runtime: Runtime;
-  readonly #changed: () => void;
+  readonly #onChange: () => void;
   readonly #flags = new Map<string, BusyFlag>();
   readonly #rangeChanged = new Wakeup();
   #range: KeyRange | undefined;
   #rangeReplaced = new AbortController();
 
-  constructor(runtime: Runtime, changed: () => void) {
+  constructor(runtime: Runtime, onChange: () => void) {
     this.#runtime = runtime;
-    this.#changed = changed;
+    this.#onChange = onChange;
   }
 
   /** Whether there are peers, which read this worker's busy flag. */
@@ -60,7 +59,7 @@ export class BusyFlags implements FollowerSink {
   }
 
   /** Sets the range of flags to watch, and restarts the watch if it differs; `undefined`: none. */
-  cover(range: KeyRange | undefined): void {
+  watchRange(range: KeyRange | undefined): void {
     if (range?.start === this.#range?.start) return;
     this.#range = range;
     this.#rangeReplaced.abort();
@@ -82,7 +81,7 @@ export class BusyFlags implements FollowerSink {
   reset(entries: readonly Entry[]): void {
     this.#flags.clear();
     for (const entry of entries) this.#add(entry);
-    this.#changed();
+    this.#onChange();
   }
 
   /** Applies the changes that the watch reports, after {@link DELAY_MS}. */
@@ -95,7 +94,7 @@ export class BusyFlags implements FollowerSink {
       if (event.type === "put") this.#add(event.entry);
       else this.#flags.delete(workerOfFullKey(event.key));
     }
-    this.#changed();
+    this.#onChange();
   }
 
   #add(entry: Entry): void {

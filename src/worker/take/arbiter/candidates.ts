@@ -1,17 +1,16 @@
 /**
- * Computes the *candidates* of each task: the workers that may take it, in the order in which they
- * get their chance. Every worker computes the same lists from the records of the live workers, so
- * they agree without communication. compat(live, 0.8): workers of 0.8.0 must compute the same
- * lists.
+ * Computes the candidates of each task: the workers that may take it, in the order in which they
+ * get their chance. Every worker computes the same lists from the live workers' records, so they
+ * agree without communication. compat(live, 0.8): workers of 0.8.0 must compute the same lists.
  *
- * The workers of a queue that know the same task types form a *team*. Each team divides all tasks
+ * With workers A, B and C, A may own shards 0, 3 and 6. The tasks of shard 3 then have the list
+ * A, C, B: the owner, and then the rest in an order that a hash determines. With more workers than
+ * shards, a shard is split into shares, each with its own owner and list (`shares.ts`). Tasks with
+ * limits are not in shards, and are split into one share for each worker.
+ *
+ * A list has only workers that know the same task types, a *team*. Each team divides all tasks
  * among its members, so that every type has candidates that know it. This class computes the lists
- * of this worker's own team.
- *
- * Tasks without limits wait in *shards*, partitions of the queue. A shard has one or more *shares*,
- * each with one *owner*, who is the first candidate of its tasks. The rest of the team follows in
- * an order that a hash determines (`weigh`). Tasks with limits wait in *subqueues*, which all
- * workers watch; they are divided into one share for each member of the team.
+ * of this worker's team.
  */
 import { remember } from "../../../base/collections/remember.ts";
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
@@ -20,7 +19,7 @@ import { fullRange } from "../../../task/keys/full-keys.ts";
 import { ALL_QUEUES, takesFrom } from "../../../task/keys/names.ts";
 import { firstShardLike } from "../../../task/keys/ready-keys.ts";
 import type { WorkerRecord } from "../../../task/records/member-records.ts";
-import { ownersOf, partOf, type Share, weigh } from "./shares.ts";
+import { ownersOf, type Share, shareIndexOf, weigh } from "./shares.ts";
 
 /** Bounds the caches, because a worker with `queues: "*"` may see any number of queues. */
 const CACHED_MAX = 10_000;
@@ -65,14 +64,14 @@ export class Candidates {
    * of queues, so the range is one group if all those workers have the same queues as this one.
    */
   busyFlagsRange(queues: readonly string[]): KeyRange | undefined {
-    const own = fullRange(queues);
+    const ownRange = fullRange(queues);
     const isShared = (queue: string) => queue === ALL_QUEUES || takesFrom(queues, queue);
     const ranges = [...this.#workers]
       .filter(([worker]) => worker !== this.#self)
       .filter(([, { record }]) => record.queues.some(isShared))
       .map(([, { record }]) => fullRange(record.queues));
     if (ranges.length === 0) return undefined;
-    return ranges.every(({ start }) => start === own.start) ? own : fullRange();
+    return ranges.every(({ start }) => start === ownRange.start) ? ownRange : fullRange();
   }
 
   /** Whether this worker has all queues and task types that any other one has. */
@@ -99,9 +98,7 @@ export class Candidates {
 
   /** Whether a worker of the task's queue could run the task, if it had capacity. */
   canRun(worker: string, { record: task }: ReadyEntry): boolean {
-    const record = this.#workers.get(worker)?.record;
-    if (!record) return false;
-    return record.kinds.includes(task.name);
+    return this.#workers.get(worker)?.record.kinds.includes(task.name) ?? false;
   }
 
   /**
@@ -117,14 +114,14 @@ export class Candidates {
   /** One list for each share of a shard. */
   ofShard(queue: string, shard: number): readonly CandidateList[] {
     // Shards come in groups of eight, such as 0 to 7 and 80 to 87. All groups have the same owners.
-    const first = firstShardLike(shard);
-    const shards = cached(this.#shardLists, `${queue}/${first}`, () => {
+    const groupStart = firstShardLike(shard);
+    const listsByShard = cached(this.#shardLists, `${queue}/${groupStart}`, () => {
       const team = this.#teamIn(queue);
-      return ownersOf(team, queue).map((owners, at) =>
-        owners.map((owner) => this.#buildList(owner, team, `${owner}/${at}`)),
+      return ownersOf(team, queue).map((owners, shardInGroup) =>
+        owners.map((owner) => this.#buildList(owner, team, `${owner}/${shardInGroup}`)),
       );
     });
-    return shards[shard - first] ?? [];
+    return listsByShard[shard - groupStart] ?? [];
   }
 
   /** The share of a shard that this worker owns; `undefined`: none. */
@@ -178,12 +175,12 @@ export class Candidates {
 
 /** Given one list for each share, returns that of the share which the task's id falls into. */
 export function listFor({ record }: ReadyEntry, shares: readonly CandidateList[]): CandidateList {
-  return shares[partOf(record.id, shares.length)] ?? [];
+  return shares[shareIndexOf(record.id, shares.length)] ?? [];
 }
 
 function cached<Value>(cache: Map<string, Value>, key: string, compute: () => Value): Value {
-  const known = cache.get(key);
-  if (known) return known;
+  const hit = cache.get(key);
+  if (hit) return hit;
   const value = compute();
   remember(cache, key, value, CACHED_MAX);
   return value;

@@ -1,15 +1,12 @@
 /**
- * A shard (a partition of a queue) that another worker owns, and that this worker *helps* with
- * because the owner is full or slow. A `ShardFollower` keeps the shard's first tasks in memory.
- * This class wraps that *window*, and normally offers as its `head` only a task for which this
- * worker is *eligible*: the workers that are before it in line have had their time (`arbiter.ts`).
+ * A shard that another worker owns, and that this worker helps with because the owner is full or
+ * slow. This class wraps the window of the shard's follower, and normally offers as its `head` only
+ * a task for which the workers before this one have had their time (`arbiter.ts`).
  *
  * The owner takes from the front of the shard. So while other workers are taking too, this one
- * avoids a race by choosing at random among the later tasks of the same priority that are not much
- * younger.
+ * avoids a race by choosing at random among the later tasks that are not much younger.
  *
- * An *order* is text that sorts tasks by priority and then by age, and a *level* is its priority
- * part. Smaller means more urgent.
+ * An `order` is text that sorts tasks by priority (the `level`) and then age, smallest first.
  */
 import type { Runtime } from "../../../base/async/loop.ts";
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
@@ -19,18 +16,20 @@ import type { ShardFollower } from "../shard-follower.ts";
 import type { TakingSource, TakingWindow } from "../taking-source.ts";
 import type { Arbiter, Eligibility } from "./arbiter.ts";
 import { listFor } from "./candidates.ts";
-import { amongOwn } from "./own-first.ts";
+import { youngerByHeadStart } from "./own-first.ts";
 import type { ShardToRead } from "./shard-search.ts";
 
 /** The most tasks to which the window grows, to have enough to choose from. */
 const CAPACITY_MAX = 512;
+/** The window grows to this many tasks for each that others took, so choices rarely collide. */
+const CHOICES_PER_TAKE = 8;
 
 interface HelpedDeps {
   readonly runtime: Runtime;
   readonly arbiter: Arbiter;
 }
 
-interface Next {
+interface Choice {
   readonly entry: ReadyEntry;
   readonly order: string;
 }
@@ -40,6 +39,7 @@ export class HelpedShard implements TakingSource, TakingWindow {
   readonly shard: ShardToRead;
   readonly follower: ShardFollower;
   readonly queue: string;
+  /** The worker takes through this object, and never directly from `follower.window`. */
   readonly window: TakingWindow = this;
   readonly isHeadOfOthers = true;
   /**
@@ -54,7 +54,7 @@ export class HelpedShard implements TakingSource, TakingWindow {
   readonly #deps: HelpedDeps;
   readonly #watchedFrom: Revision;
   /** The cached choice; `undefined` if it must be made again. */
-  #next: Next | "none" | undefined;
+  #next: Choice | "none" | undefined;
   /** The first task for which this worker is eligible, and since when it has been the first. */
   #first: { readonly entry: ReadyEntry | undefined; readonly since: number } | undefined;
 
@@ -90,13 +90,11 @@ export class HelpedShard implements TakingSource, TakingWindow {
     return this.#nextTask()?.order;
   }
 
-  /**
-   * The order from which other tasks must wait for this shard's unread tasks. Those delay only
-   * tasks of lower priorities, so this is the end of their level: `~` sorts after every age.
-   */
+  /** The unread tasks of this shard delay only tasks of lower priorities. */
   get knownBefore(): string | undefined {
-    const { knownBefore } = this.follower.window;
-    return knownBefore === undefined ? undefined : `${readyLevel(knownBefore) || "0"}~`;
+    const firstUnread = this.follower.window.knownBefore;
+    // "3~" sorts after every task of level "3". If nothing was read, the level is the first, "0".
+    return firstUnread === undefined ? undefined : `${readyLevel(firstUnread) || "0"}~`;
   }
 
   refillSoon(): void {
@@ -142,22 +140,20 @@ export class HelpedShard implements TakingSource, TakingWindow {
     return true;
   }
 
-  #nextTask(): Next | undefined {
+  #nextTask(): Choice | undefined {
     if (this.follower.window.size === 0) return undefined;
     this.#next ??= this.#choose() ?? "none";
     return this.#next === "none" ? undefined : this.#next;
   }
 
-  /**
-   * Finds the first task for which this worker is eligible, and sets a wake-up for earlier ones.
-   */
-  #choose(): Next | undefined {
+  /** Finds the first task for which this worker is eligible. Sets a wake-up for earlier ones. */
+  #choose(): Choice | undefined {
     const now = this.#deps.runtime.clock.monotonic();
     for (const entry of this.follower.window.entries) {
       const { at, isFirst } = this.#eligibility(entry);
       if (at <= now) {
-        // The task counts as 2 s younger than it is, so that the worker prefers its own tasks.
-        const order = amongOwn(readyOrder(entry.key));
+        // This makes the worker prefer its own tasks.
+        const order = youngerByHeadStart(readyOrder(entry.key));
         return { entry: isFirst ? entry : this.#avoidRace(entry, now), order };
       }
       this.#deps.arbiter.wakeAt(at);
@@ -171,10 +167,9 @@ export class HelpedShard implements TakingSource, TakingWindow {
     const { window, takenByOthers } = this.follower;
     if (this.#first?.entry !== first) this.#first = { entry: first, since: now };
     if (now - takenByOthers.at >= arbiter.contestedMs) return first;
-    window.grow(Math.min(CAPACITY_MAX, 8 * takenByOthers.count));
-    // The choice is among the tasks that are at most 2 s younger than `first`.
-    const last = amongOwn(readyOrder(first.key));
-    const end = window.entries.findLastIndex(({ key }) => readyOrder(key) <= last) + 1;
+    window.grow(Math.min(CAPACITY_MAX, CHOICES_PER_TAKE * takenByOthers.count));
+    const youngestChoice = youngerByHeadStart(readyOrder(first.key));
+    const end = window.entries.findLastIndex(({ key }) => readyOrder(key) <= youngestChoice) + 1;
     // Normally the front half is left to the owner. But if the first task has stayed for long, the
     // owner is not taking, so the front is free too.
     const start = now - this.#first.since < arbiter.staggerMs ? Math.floor(end / 2) : 0;

@@ -1,26 +1,24 @@
 /**
  * Work stealing: decides which shards of other workers this one helps with.
  *
- * A queue's waiting tasks are partitioned into *shards*, and a worker normally *follows* (keeps in
- * memory and watches) only those that it owns. So that no task is stuck with a full or frozen
- * owner, the worker regularly makes a *search*: it reads the first tasks of the other shards. After
- * a search, it begins to follow a shard if
+ * A worker normally follows only the shards that it owns. So that no task is stuck with a full or
+ * frozen owner, it regularly *searches*: it reads the first tasks of the other shards. It then
+ * begins to follow a shard if
  *
- * - the owner is full, and this worker is next in line, as its *stand-in* (`arbiter.ts`), or
+ * - the owner is full, and this worker is next in line, as its stand-in (`arbiter.ts`), or
  * - a task has waited there that goes before this worker's own tasks (`own-first.ts`).
  *
- * It stops following when neither has been true for a few seconds. The exception is a shard with
- * tasks that this worker cannot run, which every search would have to read again.
+ * It stops when neither has been true for a few seconds, unless the shard has tasks that this
+ * worker cannot run, which every search would have to read again.
  *
- * A worker that takes tasks or has a free slot searches every {@link SEARCH_MS}. A full worker does
- * not, so it searches before its next take. A search is skipped if the queues are known not to have
- * changed since the last one. If a search finds a task in a shard that it does not follow, it
- * remembers the task's position as a *hint*. Once a hint goes before the worker's own tasks, it
- * triggers another search.
+ * For a shard that it does not follow, the worker keeps a *hint*: the order of the first task. Say
+ * a search finds a task while the worker has more urgent ones of its own. When those are gone, the
+ * hint goes first, and triggers another search.
  *
- * A position (`order`) is text that sorts tasks by priority and then by age, and a *level* is its
- * priority part. Smaller means more urgent. A worker prefers its own tasks by 2 s of age:
- * `amongOwn` makes a position that much younger, and `aheadOfOwn` that much older.
+ * A full worker does not search, so it does that before its next take. A search is skipped if the
+ * queues are known not to have changed since the last one.
+ *
+ * An `order` is text that sorts tasks by priority (the `level`) and then age, smallest first.
  */
 import { mapConcurrent } from "../../../base/async/map-concurrent.ts";
 import { publish } from "../../../base/events/events.ts";
@@ -32,14 +30,11 @@ import { freeSlotsIn, type Here } from "../may-start.ts";
 import { readReady } from "../read-ready.ts";
 import type { TaskBatches } from "../task-batches.ts";
 import { type Arbiter, STAGGER_MS } from "./arbiter.ts";
-import { aheadOfOwn, amongOwn } from "./own-first.ts";
+import { olderByHeadStart, youngerByHeadStart } from "./own-first.ts";
 import { type SearchedShard, ShardSearch, type ShardToRead } from "./shard-search.ts";
 import { isInShare } from "./shares.ts";
 
-/**
- * With this period, a task of a frozen owner waits less than 2 s, including `STAGGER_MS` and the
- * take.
- */
+/** With this period, a task of a frozen owner waits less than 2 s, including the take. */
 const SEARCH_MS = 1_600;
 /** Spreads the searches of workers that have started together. */
 const JITTER_MS = 40;
@@ -59,7 +54,7 @@ const LONG_LINGER_MS = 30_000;
 /** The position that stands for "no task". It sorts after all others. */
 const NO_TASK = "~";
 
-/** Dependencies of {@link Helping}. */
+/** What {@link Helping} needs of its worker. */
 export interface HelpingDeps extends Here {
   readonly store: Store;
   readonly arbiter: Arbiter;
@@ -78,12 +73,13 @@ export interface HelpingDeps extends Here {
 interface Hint {
   readonly queue: string;
   readonly order: string;
-  /** Until this monotonic time, the tasks are left to their owner, and the hint is ignored. */
-  readonly at: number;
+  /** Until this monotonic time, the tasks are left to their owner. */
+  readonly validFrom: number;
   /** Set if this is no task's position, but the point at which the search stopped reading. */
   readonly isHorizon?: true;
 }
 
+/** A time that has always passed. */
 const LONG_AGO = Number.NEGATIVE_INFINITY;
 
 /** The searches of one worker. */
@@ -95,9 +91,9 @@ export class Helping {
   readonly #search: ShardSearch;
   #hints: Hint[] = [];
   /** The shards of other workers as of the last search, and when the next one is due. */
-  #searched: { readonly others: readonly ShardToRead[]; readonly dueAt: number } | undefined;
-  /** The revision that the last search has read. Tasks up to it have waited since then. */
-  #revision: Revision = 0;
+  #schedule: { readonly others: readonly ShardToRead[]; readonly dueAt: number } | undefined;
+  /** Tasks up to this revision were there at the last search, so they count as having waited. */
+  #waitedUpTo: Revision = 0;
   /** When the search began that is under way, or that has just failed. */
   #searchingSince: number | undefined;
   /** The shards for which this worker is the stand-in, cached while `version` stays the same. */
@@ -114,7 +110,7 @@ export class Helping {
     if (this.#deps.following.others.length === 0) return true;
     const now = this.#now;
     const waits = (hint: Hint) =>
-      hint.at <= now && !isIdleOrder(hint.order) && this.#mayStartAt(hint);
+      hint.validFrom <= now && !isIdleOrder(hint.order) && this.#mayStartAt(hint);
     return now < this.#dueAt && !this.#hints.some(waits);
   }
 
@@ -129,9 +125,9 @@ export class Helping {
     if (following.others.length === 0) return false;
     const graceAgo = this.#now - GRACE_MS;
     // A search that has run for longer than the grace period no longer delays takes.
-    if ((this.#searchingSince ?? Number.POSITIVE_INFINITY) <= graceAgo) return false;
+    if (this.#searchingSince !== undefined && this.#searchingSince <= graceAgo) return false;
     const isBefore = (hint: Hint) =>
-      hint.at <= graceAgo &&
+      hint.validFrom <= graceAgo &&
       hint.queue === queue &&
       this.#mustGoBefore(hint, order) &&
       this.#mayStartAt(hint);
@@ -155,11 +151,11 @@ export class Helping {
     if (this.#dueAt <= this.#now && following.areOthersQuiet) this.#scheduleAfter(this.#now);
     // Search at once if a shard needs this worker as its stand-in and is not followed yet.
     let dueAt = needed.every(({ start }) => following.helped.has(start)) ? this.#dueAt : LONG_AGO;
-    const own = this.#hints.length > 0 ? this.#firstOwnPositions() : undefined;
+    const ownOrders = this.#hints.length > 0 ? this.#firstOwnOrders() : undefined;
     // Search earlier if a hint has a higher priority than all of the worker's own tasks.
     for (const hint of this.#hints) {
-      const isAbove = readyLevel(hint.order) < readyLevel(own?.get(hint.queue) ?? NO_TASK);
-      if (isAbove && this.#mayStartAt(hint)) dueAt = Math.min(dueAt, hint.at);
+      const isAbove = readyLevel(hint.order) < readyLevel(ownOrders?.get(hint.queue) ?? NO_TASK);
+      if (isAbove && this.#mayStartAt(hint)) dueAt = Math.min(dueAt, hint.validFrom);
     }
     if (dueAt <= this.#now) this.#beginSearch();
     else arbiter.wakeAt(dueAt);
@@ -171,11 +167,11 @@ export class Helping {
 
   /** When the next regular search is due. If the set of shards has changed, it is due now. */
   get #dueAt(): number {
-    return this.#searched?.others === this.#deps.following.others ? this.#searched.dueAt : LONG_AGO;
+    return this.#schedule?.others === this.#deps.following.others ? this.#schedule.dueAt : LONG_AGO;
   }
 
   /** Whether this worker may start tasks at that position when it has a slot. */
-  #mayStartAt({ queue, order }: Omit<Hint, "at">): boolean {
+  #mayStartAt({ queue, order }: Hint): boolean {
     return freeSlotsIn(queue, this.#deps) > 0 && (!isIdleOrder(order) || this.#deps.hasHeadroom());
   }
 
@@ -189,7 +185,7 @@ export class Helping {
     if (hint.order >= order) return false;
     if (readyLevel(hint.order) < readyLevel(order)) return true;
     if (hint.isHorizon && this.#hasUnreadTasks(hint.queue)) return false;
-    return amongOwn(hint.order) < aheadOfOwn(order);
+    return youngerByHeadStart(hint.order) < olderByHeadStart(order);
   }
 
   /** Whether this worker may have more tasks in a queue than it has read. */
@@ -199,7 +195,7 @@ export class Helping {
   }
 
   /** The position of the first task that this worker has, or may have, in each queue. */
-  #firstOwnPositions(): Map<string, string> {
+  #firstOwnOrders(): Map<string, string> {
     const first = new Map<string, string>();
     for (const { queue, window } of this.#deps.following.followers) {
       const order = window.headOrder ?? window.knownBefore ?? NO_TASK;
@@ -217,14 +213,14 @@ export class Helping {
     if (slots.free === 0 && batches.remaining === 0 && !canPreempt()) return [];
     const version = `${arbiter.version} ${hasHeadroom()}`;
     if (this.#standIns?.version !== version || this.#dueAt === LONG_AGO) {
-      const standsIn = ({ queue, shard }: ShardToRead) =>
-        arbiter.standsIn(queue, shard, hasHeadroom());
-      this.#standIns = { version, shards: new Set(following.others.filter(standsIn)) };
+      const isStandIn = ({ queue, shard }: ShardToRead) =>
+        arbiter.isStandInFor(queue, shard, hasHeadroom());
+      this.#standIns = { version, shards: new Set(following.others.filter(isStandIn)) };
     }
     if (this.#standIns.shards.size === 0) return [];
-    const own = this.#firstOwnPositions();
+    const ownOrders = this.#firstOwnOrders();
     return [...this.#standIns.shards].filter(({ queue }) => {
-      const first = own.get(queue);
+      const first = ownOrders.get(queue);
       return (first === undefined || isIdleOrder(first)) && freeSlotsIn(queue, this.#deps) > 0;
     });
   }
@@ -248,7 +244,7 @@ export class Helping {
       // The search under way omits this shard, and would erase its hint when it ends.
       if (this.#searchingSince !== undefined) return;
       const order = follower.window.headOrder ?? follower.window.knownBefore;
-      if (order !== undefined) this.#hints.push({ queue: shard.queue, order, at: LONG_AGO });
+      if (order !== undefined) this.#hints.push({ queue: shard.queue, order, validFrom: LONG_AGO });
       following.stopHelping(shard);
     }
   }
@@ -275,35 +271,43 @@ export class Helping {
     const found = await this.#read(others.filter(({ start }) => !following.helped.has(start)));
     // The shards were reassigned during the read, so the result is outdated.
     if (others !== following.others) return;
-    if (others !== this.#searched?.others) this.#standIns = undefined;
-    const own = this.#firstOwnPositions();
+    if (others !== this.#schedule?.others) this.#standIns = undefined;
+    this.#helpOrKeepHints(found);
+    if (found.length === 0) {
+      // The next search cannot tell which tasks are new, so it treats all as having waited.
+      this.#waitedUpTo = Number.POSITIVE_INFINITY;
+    } else {
+      const revisions = found.map(({ revision }) => revision);
+      this.#waitedUpTo = revisions.reduce((one, other) => Math.max(one, other));
+      arbiter.storeTimes.read(this.#search.readMs);
+      following.searchedAt(revisions.reduce((one, other) => Math.min(one, other)));
+    }
+    // A store that answers slowly gets a pause between two searches.
+    this.#scheduleAfter(Math.max(startedAt, this.#now - GRACE_MS));
+  }
+
+  /** Begins to follow the shards that need this worker. The hints of the rest replace the old. */
+  #helpOrKeepHints(found: readonly SearchedShard[]): void {
+    const { following, arbiter } = this.#deps;
+    const ownOrders = this.#firstOwnOrders();
     const needed = new Set(this.#neededAsStandIn());
     this.#hints = [];
     for (const head of found) {
       arbiter.sightings.note(head.revision);
       const hints = this.#hintsIn(head);
-      const first = own.get(head.shard.queue);
-      const goesFirst = ({ at, order }: Hint) =>
-        at <= this.#now && (first === undefined || order < aheadOfOwn(first));
+      const firstOwn = ownOrders.get(head.shard.queue);
+      const goesFirst = ({ validFrom, order }: Hint) =>
+        validFrom <= this.#now && (firstOwn === undefined || order < olderByHeadStart(firstOwn));
       const isWanted = hints.some((hint) => goesFirst(hint) && this.#mayStartAt(hint));
       if (isWanted || needed.has(head.shard)) following.help(head);
       else this.#hints.push(...hints);
     }
-    // If nothing was read, the next search cannot tell which tasks are new. With an infinite
-    // revision, it treats all of them as having waited.
-    this.#revision = found.length === 0 ? Number.POSITIVE_INFINITY : 0;
-    for (const { revision } of found) this.#revision = Math.max(this.#revision, revision);
-    if (found.length > 0) arbiter.storeTimes.read(this.#search.readMs);
-    const oldest = found.reduce((least, { revision }) => Math.min(least, revision), this.#revision);
-    if (found.length > 0) following.searchedAt(oldest);
-    // A store that answers slowly gets a rest between two searches.
-    this.#scheduleAfter(Math.max(startedAt, this.#now - GRACE_MS));
   }
 
   #scheduleAfter(searchedAt: number): void {
     const { following, runtime } = this.#deps;
     const periodMs = SEARCH_MS + JITTER_MS * (2 * runtime.random.next() - 1);
-    this.#searched = { others: following.others, dueAt: searchedAt + periodMs };
+    this.#schedule = { others: following.others, dueAt: searchedAt + periodMs };
   }
 
   /**
@@ -312,13 +316,14 @@ export class Helping {
    */
   async #read(shards: readonly ShardToRead[]): Promise<SearchedShard[]> {
     const bounds = new Map<string, string>();
-    for (const [queue, first] of this.#firstOwnPositions()) {
-      if (this.#hasUnreadTasks(queue) && first !== "") bounds.set(queue, aheadOfOwn(first));
+    for (const [queue, first] of this.#firstOwnOrders()) {
+      // "" is the order of a shard of which nothing has been read yet.
+      if (this.#hasUnreadTasks(queue) && first !== "") bounds.set(queue, olderByHeadStart(first));
     }
     const bounded = shards.filter(({ queue }) => bounds.has(queue));
     const found = await Promise.all([
       this.#search.heads(shards.filter(({ queue }) => !bounds.has(queue))),
-      mapConcurrent(bounded, (shard) => this.#search.before(shard, bounds.get(shard.queue) ?? "")),
+      mapConcurrent(bounded, (shard) => this.#search.upTo(shard, bounds.get(shard.queue) ?? "")),
     ]);
     return found.flat();
   }
@@ -337,13 +342,14 @@ export class Helping {
       if (!task || !knows(task) || isTooLate(task, runtime.clock.now())) continue;
       if (except && isInShare(except, task.record.id)) continue;
       const order = readyOrder(task.key);
-      if (task.modRevision <= this.#revision) return [...hints, { queue, order, at: LONG_AGO }];
+      if (task.modRevision <= this.#waitedUpTo)
+        return [...hints, { queue, order, validFrom: LONG_AGO }];
       // A new task may have arrived just after the last search. So it is left to its owner only
       // until shortly after this search was due.
-      if (hints.length === 0) hints.push({ queue, order, at: this.#dueAt + STAGGER_MS });
+      if (hints.length === 0) hints.push({ queue, order, validFrom: this.#dueAt + STAGGER_MS });
     }
     if (horizon < shard.end)
-      hints.push({ queue, order: readyOrder(horizon), at: LONG_AGO, isHorizon: true });
+      hints.push({ queue, order: readyOrder(horizon), validFrom: LONG_AGO, isHorizon: true });
     return hints;
   }
 }

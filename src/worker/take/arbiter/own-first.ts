@@ -16,12 +16,12 @@ import {
 const HEAD_START_MS = 2_000;
 
 /** The order by which another worker's task competes with this worker's own: 2 s later. */
-export function amongOwn(order: string): string {
+export function youngerByHeadStart(order: string): string {
   return shifted(order, HEAD_START_MS);
 }
 
 /** The order before which other workers' tasks beat this worker's own task: 2 s earlier. */
-export function aheadOfOwn(order: string): string {
+export function olderByHeadStart(order: string): string {
   return shifted(order, -HEAD_START_MS);
 }
 

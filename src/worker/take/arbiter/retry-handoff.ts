@@ -7,9 +7,8 @@
  * back for a bounded time. If no other worker can run the task, there is no wait. The wait depends
  * on where the retry is queued:
  *
- * - `shard`: in a partition of the queue that the others may not be watching. The worker skips the
- *   retry and takes other tasks. It announces the handoff in its stored record, so that the next
- *   worker in line begins to watch the shard.
+ * - `shard`: in a shard that the others may not be watching. The worker skips the retry. It
+ *   announces that in its stored record, so that the next worker in line watches the shard.
  * - `head`: at the front of a strict queue, or of the tasks with the same limits. The retry keeps
  *   its position, and this worker takes nothing behind it. All workers watch these, so the wait is
  *   short.
@@ -34,12 +33,9 @@ import type { Arbiter } from "./arbiter.ts";
 const WAIT_MS = { shard: 1_500, head: 500 };
 /** How long it is left to them if all are full, because one may have a free slot in a moment. */
 const FULL_PEERS_MS = 150;
-/** After that time, the worker checks this often whether all others have become full. */
-const ASK_AGAIN_MS = 50;
-/**
- * After an announcement, the others watch for further retries for longer than this. So only an
- * announcement after a longer silence is urgent.
- */
+/** After `FULL_PEERS_MS`, the worker checks this often whether all others have become full. */
+const RECHECK_MS = 50;
+/** An announcement within this time of the last is not urgent: the others are still watching. */
 const ANNOUNCED_MS = 3_500;
 /**
  * If no other worker took a retry at the `head`, later ones there are not left to the others for
@@ -60,7 +56,7 @@ interface RetryHandoffDeps {
 interface FailedAttempt {
   /** The count of attempts that the task's queue entry will show when it is retried. */
   readonly attempt: number;
-  /** When the next try of a workflow's step is due; 0 for the retry of a whole task. */
+  /** When the next try of a workflow's step is due, by the wall clock; 0 for a whole task. */
   readonly dueAt: number;
   /** The attempt has paused the task, or refused its input. */
   readonly isPause: boolean;
@@ -72,6 +68,7 @@ interface FailedAttempt {
 interface Wait {
   /** The revision of the entry. */
   readonly revision: Revision;
+  /** By the monotonic clock. */
   readonly since: number;
   /** Whether the task's next entry gets a new wait: the retry was not due yet, or it is paused. */
   readonly repeats: boolean;
@@ -92,49 +89,59 @@ export class RetryHandoff {
   /** Notes how an attempt ends. Call it before the commit, which may make the retry ready. */
   ending({ id, state: { attempt } }: Attempt, outcome: Outcome): void {
     const isPause = outcome.kind === "snoozed" && outcome.pausedBy !== undefined;
-    const note = (count: number, dueAt = 0) =>
+    const noteFailure = (count: number, dueAt = 0) =>
       remember(this.#failures, id, { attempt: count, dueAt, isPause }, FAILURES_MAX);
-    if (outcome.kind === "retry") note(attempt);
-    else if (outcome.kind === "asleep" && outcome.failing) {
-      // A workflow goes to sleep with a failing step. That uses no attempt, hence the - 1. Without
-      // `retryAt`, no step has failed in this attempt, and the earlier note still holds.
-      if (outcome.retryAt !== undefined) note(attempt - 1, outcome.retryAt);
-    } else if (isPause) note(attempt - 1);
-    else this.#failures.delete(id);
+    // A pause or a sleep uses no attempt, so the next queue entry shows the count before this one.
+    const uncounted = attempt - 1;
+    if (outcome.kind === "retry") noteFailure(attempt);
+    else if (isPause) noteFailure(uncounted);
+    else if (outcome.kind !== "asleep" || !outcome.failing) this.#failures.delete(id);
+    // Without `retryAt`, no step has failed in this attempt, and the earlier note still holds.
+    else if (outcome.retryAt !== undefined) noteFailure(uncounted, outcome.retryAt);
   }
 
   /**
-   * For how long to leave the task to the others before calling this again. 0: the worker may take
-   * it now.
+   * For how long to leave the task to the others before calling this again; 0 if the worker may
+   * take it now. The first call for a retry begins its wait, and the last one ends it.
    */
   waitMs(entry: ReadyEntry, where: "shard" | "head"): number {
-    const { id, attempt, pausedAt } = entry.record;
-    const failure = attempt === undefined ? undefined : this.#failures.get(id);
-    if (!failure || failure.attempt !== attempt || !this.#deps.arbiter.hasPeerFor(entry)) return 0;
-    // The pause has ended.
-    if (failure.isPause && pausedAt === undefined) return 0;
-    const { clock, awakeMs, arbiter } = this.#deps;
-    // The workflow would go to sleep again before the next try of its step.
-    if (clock.now() + awakeMs < failure.dueAt) return 0;
+    const failure = this.#failureToHandOff(entry);
+    if (!failure) return 0;
+    const { clock, arbiter } = this.#deps;
     const now = clock.monotonic();
     const { modRevision: revision } = entry;
+    // Begin the wait.
     if (!failure.wait || (failure.wait.repeats && revision !== failure.wait.revision)) {
       if (where === "head" && now < this.#peersFullUntil) return 0;
       const repeats = failure.isPause || clock.now() < failure.dueAt;
       failure.wait = { revision, since: now, repeats };
       if (where === "shard") this.#announce(now);
     }
-    const hasCapacity = arbiter.hasPeerWithCapacity(entry);
-    const leftMs = failure.wait.since + (hasCapacity ? WAIT_MS[where] : FULL_PEERS_MS) - now;
-    if (leftMs > 0) {
-      const askMs = Math.max(failure.wait.since + FULL_PEERS_MS - now, ASK_AGAIN_MS);
-      const ms = Math.ceil(Math.min(leftMs, askMs));
+    // Continue it.
+    const { since, repeats } = failure.wait;
+    const endsAt = since + (arbiter.hasPeerWithCapacity(entry) ? WAIT_MS[where] : FULL_PEERS_MS);
+    if (now < endsAt) {
+      const recheckMs = Math.max(since + FULL_PEERS_MS - now, RECHECK_MS);
+      const ms = Math.ceil(Math.min(endsAt - now, recheckMs));
       if (where === "head") arbiter.wakeAt(now + ms);
       return ms;
     }
-    if (!failure.wait.repeats) this.#failures.delete(id);
+    // End it: no other worker has taken the retry.
+    if (!repeats) this.#failures.delete(entry.record.id);
     if (where === "head") this.#peersFullUntil = now + ASSUME_FULL_MS;
     return 0;
+  }
+
+  /** The failure of which this entry is the retry, if another worker should run that. */
+  #failureToHandOff(entry: ReadyEntry): FailedAttempt | undefined {
+    const { clock, awakeMs, arbiter } = this.#deps;
+    const { id, attempt, pausedAt } = entry.record;
+    const failure = attempt === undefined ? undefined : this.#failures.get(id);
+    if (!failure || failure.attempt !== attempt || !arbiter.hasPeerFor(entry)) return undefined;
+    const hasPauseEnded = failure.isPause && pausedAt === undefined;
+    if (hasPauseEnded) return undefined;
+    const sleepsBeforeNextTry = clock.now() + awakeMs < failure.dueAt;
+    return sleepsBeforeNextTry ? undefined : failure;
   }
 
   #announce(now: number): void {

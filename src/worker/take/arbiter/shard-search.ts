@@ -1,10 +1,9 @@
 /**
- * Reads the first waiting tasks of shards that other workers own. A *shard* is a partition of a
- * queue, stored as one key range. `helping.ts` makes such a *search* regularly, to find tasks that
- * their owners leave waiting.
+ * Reads the first waiting tasks of shards that other workers own. `helping.ts` makes such a search
+ * regularly, to find tasks that their owners leave waiting.
  *
- * The result for each shard is its *head*: the first entries, and the *horizon*, the key up to
- * which the shard was read.
+ * A search begins with one read across all shards, and narrows down only where it must: from all
+ * queues to one queue, and from there to one shard.
  */
 import { mapConcurrent } from "../../../base/async/map-concurrent.ts";
 import { groupBy } from "../../../base/collections/group-by.ts";
@@ -15,10 +14,8 @@ import type { Entry, RangeOptions, Store } from "../../../store/store.ts";
 import { headIn, type ShardHead } from "../shard-follower.ts";
 import type { Share } from "./shares.ts";
 
-/**
- * The most entries in a read that spans `queues`, `several` shards of one queue, or `one` shard.
- */
-const READ_MAX = { queues: 8, several: 32, one: 8 };
+/** The most entries in a read, by what it spans. */
+const READ_MAX = { queues: 8, shards: 32, oneShard: 8 };
 /** Most pages that are remembered. */
 const PAGES_MAX = 256;
 /** A slower read may have visited many keys of other queues that lie between the wanted ones. */
@@ -40,8 +37,7 @@ export interface SearchedShard extends ShardHead {
 }
 
 /**
- * Searches many shards with few reads. One read spans adjacent shards, so in the usual case a
- * single read shows that all are empty. Shards that a full page does not reach get further reads.
+ * Searches many shards with few reads. Usually a single read shows that all are empty.
  *
  * Two kinds of reads fetch only keys. One is a read that spans queues, because it also returns
  * tasks of unwanted queues in between. The other is the read of a range that had the same tasks
@@ -56,13 +52,13 @@ export class ShardSearch {
   readonly #store: Store;
   readonly #clock: Clock;
   /**
-   * By the start of its range, the last page of each read that found tasks. `isSteady`: the page
+   * By the start of its range, the last page of each read that found tasks. `isUnchanged`: the page
    * before it had the same tasks.
    */
-  readonly #lastPages = new Map<string, { entries: readonly Entry[]; isSteady: boolean }>();
+  readonly #lastPages = new Map<string, { entries: readonly Entry[]; isUnchanged: boolean }>();
   /** The longest read of the current search. */
   #slowestMs = 0;
-  #wasSlow = false;
+  #wasSlowAcrossQueues = false;
   #perQueueUntil = Number.NEGATIVE_INFINITY;
 
   constructor(store: Store, clock: Clock) {
@@ -76,13 +72,13 @@ export class ShardSearch {
     const sorted = shards.toSorted((one, other) => (one.start < other.start ? -1 : 1));
     const isPerQueue = this.#clock.monotonic() < this.#perQueueUntil;
     this.#slowestMs = 0;
-    const found = await this.#readEach(isPerQueue ? byQueue(sorted) : [sorted]);
+    const found = await this.#readGroups(isPerQueue ? byQueue(sorted) : [sorted]);
     const now = this.#clock.monotonic();
     const isSlow = this.#slowestMs > SLOW_MS;
     // Reading queue by queue ends early if it turns out to be slow as well.
     if (isSlow && isPerQueue) this.#perQueueUntil = now;
-    else if (isSlow && this.#wasSlow) this.#perQueueUntil = now + PER_QUEUE_MS;
-    this.#wasSlow = isSlow && !isPerQueue;
+    else if (isSlow && this.#wasSlowAcrossQueues) this.#perQueueUntil = now + PER_QUEUE_MS;
+    this.#wasSlowAcrossQueues = isSlow && !isPerQueue;
     return found;
   }
 
@@ -90,64 +86,65 @@ export class ShardSearch {
    * Reads only the tasks whose keys sort before `order` (a priority and an age), which is cheap
    * even in a long backlog.
    */
-  async before(shard: ShardToRead, order: string): Promise<SearchedShard> {
+  async upTo(shard: ShardToRead, order: string): Promise<SearchedShard> {
     const range = { start: shard.start, end: `${shard.start}${order}` };
-    return { shard, ...(await this.#readTasks(range, READ_MAX.one)) };
+    return { shard, ...(await this.#readCachedPage(range, READ_MAX.oneShard)) };
   }
 
-  async #readEach(groups: readonly (readonly ShardToRead[])[]): Promise<SearchedShard[]> {
-    return (await mapConcurrent(groups, (group) => this.#readTogether(group))).flat();
-  }
-
-  #readTogether(shards: readonly ShardToRead[]): Promise<SearchedShard[]> {
-    const isOneQueue = shards[0]?.queue === shards.at(-1)?.queue;
-    return isOneQueue ? this.#readQueue(shards) : this.#readQueues(shards);
+  /** Reads each group of adjacent shards, beginning with one read for the whole group. */
+  async #readGroups(groups: readonly (readonly ShardToRead[])[]): Promise<SearchedShard[]> {
+    const heads = await mapConcurrent(groups, (shards) => {
+      const isOneQueue = shards[0]?.queue === shards.at(-1)?.queue;
+      return isOneQueue ? this.#readWithinQueue(shards) : this.#readAcrossQueues(shards);
+    });
+    return heads.flat();
   }
 
   /**
    * Reads the keys of several queues at once, to find the empty shards. The shards that have tasks,
    * and those that the page does not reach, are then read queue by queue.
    */
-  async #readQueues(shards: readonly ShardToRead[]): Promise<SearchedShard[]> {
-    const page = await this.#read(spanOf(shards), { limit: READ_MAX.queues, keysOnly: true });
+  async #readAcrossQueues(shards: readonly ShardToRead[]): Promise<SearchedShard[]> {
+    const page = await this.#readTimedPage(spanOf(shards), {
+      limit: READ_MAX.queues,
+      keysOnly: true,
+    });
     const reached = headsIn(page, shards);
     const empty = reached.filter(({ entries }) => entries.length === 0);
     const filled = reached.filter(({ entries }) => entries.length > 0).map(({ shard }) => shard);
-    const rest = shards.slice(reached.length);
-    // The page was filled by an unwanted queue in between, so the rest is still read as a whole.
-    const isCrowdedOut = filled.length === 0 && rest.length > 0;
-    const groups = isCrowdedOut ? [rest] : byQueue([...filled, ...rest]);
-    return [...empty, ...(await this.#readEach(groups))];
+    const unreached = shards.slice(reached.length);
+    const isFullOfOtherQueues = filled.length === 0 && unreached.length > 0;
+    const groups = isFullOfOtherQueues ? [unreached] : byQueue([...filled, ...unreached]);
+    return [...empty, ...(await this.#readGroups(groups))];
   }
 
   /** Reads shards of one queue at once. Those that the page does not reach are read one by one. */
-  async #readQueue(shards: readonly ShardToRead[]): Promise<SearchedShard[]> {
-    const limit = shards.length === 1 ? READ_MAX.one : READ_MAX.several;
-    const found = headsIn(await this.#readTasks(spanOf(shards), limit), shards);
-    const rest = shards.slice(found.length);
-    if (rest.length === 0) return found;
-    // The page was filled by an unwanted shard in between, so the rest is still read as a whole.
-    const isCrowdedOut = found.every(({ entries }) => entries.length === 0);
-    const groups = isCrowdedOut ? [rest] : rest.map((shard) => [shard]);
-    return [...found, ...(await this.#readEach(groups))];
+  async #readWithinQueue(shards: readonly ShardToRead[]): Promise<SearchedShard[]> {
+    const limit = shards.length === 1 ? READ_MAX.oneShard : READ_MAX.shards;
+    const found = headsIn(await this.#readCachedPage(spanOf(shards), limit), shards);
+    const unreached = shards.slice(found.length);
+    if (unreached.length === 0) return found;
+    const isFullOfOtherShards = found.every(({ entries }) => entries.length === 0);
+    const groups = isFullOfOtherShards ? [unreached] : unreached.map((shard) => [shard]);
+    return [...found, ...(await this.#readGroups(groups))];
   }
 
-  /** Reads a range with its values. If it is steady and its keys are unchanged, uses the cache. */
-  async #readTasks(range: KeyRange, limit: number): Promise<ShardHead> {
+  /** Reads a range with its values. If it rarely changes, checks its keys against the cache. */
+  async #readCachedPage(range: KeyRange, limit: number): Promise<ShardHead> {
     const last = this.#lastPages.get(range.start);
-    if (last?.isSteady) {
-      const keys = await this.#read(range, { limit, keysOnly: true });
+    if (last?.isUnchanged) {
+      const keys = await this.#readTimedPage(range, { limit, keysOnly: true });
       if (areSame(keys.entries, last.entries)) return { ...keys, entries: last.entries };
     }
-    const head = await this.#read(range, { limit });
+    const head = await this.#readTimedPage(range, { limit });
     const { entries } = head;
-    const isSteady = last !== undefined && areSame(entries, last.entries);
+    const isUnchanged = last !== undefined && areSame(entries, last.entries);
     if (entries.length === 0) this.#lastPages.delete(range.start);
-    else remember(this.#lastPages, range.start, { entries, isSteady }, PAGES_MAX);
+    else remember(this.#lastPages, range.start, { entries, isUnchanged }, PAGES_MAX);
     return head;
   }
 
-  async #read(range: KeyRange, options: RangeOptions): Promise<ShardHead> {
+  async #readTimedPage(range: KeyRange, options: RangeOptions): Promise<ShardHead> {
     const startedAt = this.#clock.monotonic();
     const page = await this.#store.range(range, options);
     this.readMs = this.#clock.monotonic() - startedAt;

@@ -1,8 +1,7 @@
 /**
- * Divides the eight *shards* of a queue (the partitions of its waiting tasks) among its workers. A
- * worker watches the shards that it owns, and gets the first chance to take their tasks. With 3
- * workers, two own three shards and one owns two. With 16 workers, each shard has two owners, and
- * each of them has a *share* of half its tasks.
+ * Divides the eight shards of a queue among its workers. A worker watches the shards that it owns,
+ * and gets the first chance to take their tasks. With 3 workers, two own three shards and one owns
+ * two. With 16 workers, each shard has two owners, and each has a *share* of half its tasks.
  *
  * This is rendezvous hashing with a bound: every pair of a worker and a shard has a weight, and the
  * heaviest pairs are linked first, as long as both have links left. With more shards than workers,
@@ -14,7 +13,7 @@
 import { hash } from "../../../base/values/hash.ts";
 import { QUEUE_SHARDS } from "../../../task/keys/ready-keys.ts";
 
-/** A part of a shard's tasks: one of `count` parts of about the same size. */
+/** One of `count` subsets of a shard's tasks, which have about the same size. */
 export interface Share {
   /** Zero-based. */
   readonly part: number;
@@ -26,11 +25,11 @@ export const WHOLE: Share = { part: 0, count: 1 };
 
 /** Whether a task of the shard belongs to the share. */
 export function isInShare({ part, count }: Share, id: string): boolean {
-  return partOf(id, count) === part;
+  return shareIndexOf(id, count) === part;
 }
 
-/** The part to which a task belongs, if its shard has `count` shares. */
-export function partOf(id: string, count: number): number {
+/** The index of a task's share, if its shard has `count` shares. */
+export function shareIndexOf(id: string, count: number): number {
   // Divide first: `hash % QUEUE_SHARDS` is the same for every task in a shard.
   return count === 1 ? 0 : Math.floor(hash(id) / QUEUE_SHARDS) % count;
 }
@@ -43,7 +42,7 @@ export function ownersOf(workers: readonly string[], queue: string): readonly st
   const shardQuotas = new Quotas<number>(links, QUEUE_SHARDS);
   const owners = Array.from({ length: QUEUE_SHARDS }, (): string[] => []);
   for (const pair of pairsByWeight(workers, queue)) {
-    if (!workerQuotas.free(pair.worker) || !shardQuotas.free(pair.shard)) continue;
+    if (!workerQuotas.hasLinkLeft(pair.worker) || !shardQuotas.hasLinkLeft(pair.shard)) continue;
     workerQuotas.use(pair.worker);
     shardQuotas.use(pair.shard);
     owners[pair.shard]?.push(pair.worker);
@@ -65,13 +64,7 @@ export function weigh(worker: string, subject: string): number {
   return (weight ^ (weight >>> 16)) >>> 0;
 }
 
-interface Pair {
-  readonly worker: string;
-  readonly shard: number;
-  readonly weight: number;
-}
-
-function pairsByWeight(workers: readonly string[], queue: string): readonly Pair[] {
+function pairsByWeight(workers: readonly string[], queue: string) {
   const pairs = workers.flatMap((worker) =>
     Array.from({ length: QUEUE_SHARDS }, (_, shard) => {
       return { worker, shard, weight: weigh(worker, `${queue}/${shard}`) };
@@ -95,8 +88,7 @@ class Quotas<Owner> {
     this.#extra = links % owners;
   }
 
-  /** Whether an owner may get another link. */
-  free(owner: Owner): boolean {
+  hasLinkLeft(owner: Owner): boolean {
     const used = this.#used.get(owner) ?? 0;
     return used < this.#each || (used === this.#each && this.#extra > 0);
   }

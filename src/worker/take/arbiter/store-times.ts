@@ -12,10 +12,9 @@ const TRUSTED_MS = 20;
 const RISE_MAX = 4;
 
 /**
- * Estimates how long another worker needs for a *take*, the commit that starts a task on it.
- * Workers wait for each other before they take a task, and on a slow store they must wait longer.
- * The estimate comes from this worker's own takes, and from its periodic reads of the other
- * workers' tasks.
+ * Estimates how long another worker needs for a take. Workers wait for each other before they take
+ * a task, and on a slow store they must wait longer. The estimate comes from this worker's own
+ * takes, and from its periodic reads of the other workers' tasks.
  */
 export class StoreTimes {
   readonly #clock: Clock;

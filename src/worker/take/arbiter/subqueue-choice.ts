@@ -1,25 +1,19 @@
 /**
- * Decides whether this worker or another one takes the next task from a subqueue. A *subqueue*
- * holds the waiting tasks of a queue that have the same limits and keys, and its first task is its
- * *head*. To start, a task needs a *permit* of each limit; a *semaphore* names the permits of one
- * limit and key.
+ * Decides whether this worker or another one takes the next task from a subqueue.
  *
  * All workers of a queue watch all its subqueues, so they would race for the same tasks. To avoid
- * that, each task has a list of *candidate* workers, and a later candidate becomes *eligible* only
- * after the earlier ones have had their time (`arbiter.ts`). While a limit has permits for all
- * known tasks of a subqueue, each task has its own list. Otherwise permits are *scarce*: only the
- * head may start, and the whole subqueue has one list. Subqueues that wait for the last permits of
- * a shared limit all have the same list.
+ * that, they take turns by a list of candidates (`arbiter.ts`). Which list depends on the permits:
  *
- * If this worker is eligible for no task of a subqueue, the subqueue is *left* to the others, until
- * the worker becomes eligible or some worker becomes full or free. The worker may also *claim* a
- * left subqueue, if it has nothing else to do or would otherwise take a lower priority.
+ * - With 10 free permits for 5 tasks, each task has its own list, so workers take side by side.
+ * - With 2 free permits for 5 tasks, permits are *scarce*. Only the first task may start, and the
+ *   whole subqueue has one list.
+ * - Subqueues that wait for the last permits of a shared limit all have the same list.
  *
- * In a backlog, all workers are full and any may take any task. While others are taking, this
- * worker then briefly *passes* subqueues for which it is not the first candidate. It never passes a
- * subqueue without keys that has enough permits, because such tasks must start by age.
+ * If this worker may take no task of a subqueue yet, it *leaves* the subqueue to the others, until
+ * its turn comes or some worker becomes full or free. It may *claim* the subqueue back earlier, if
+ * it has nothing else to do or would otherwise take a lower priority.
  *
- * A *level* is a priority as text; smaller means more urgent.
+ * A `level` is a priority as text, smallest first. A `semaphore` names one limit and key.
  */
 import type { Runtime } from "../../../base/async/loop.ts";
 import { givesBack, type ReadyEntry } from "../../../broker/moves/take.ts";
@@ -29,15 +23,9 @@ import { levelOf, readyOrder } from "../../../task/keys/ready-keys.ts";
 import type { LimitRecord } from "../../../task/records/limit-record.ts";
 import type { PermitView } from "../limits/permit-view.ts";
 import { type CachedSubqueue, limitsNeeded } from "../limits/subqueue.ts";
-import {
-  type Arbiter,
-  AT_ONCE,
-  type Eligibility,
-  type StartableSince,
-  YIELD_MS,
-} from "./arbiter.ts";
+import { type Arbiter, AT_ONCE, type Eligibility, YIELD_MS } from "./arbiter.ts";
 import { listFor } from "./candidates.ts";
-import { amongOwn } from "./own-first.ts";
+import { youngerByHeadStart } from "./own-first.ts";
 import type { RetryHandoff } from "./retry-handoff.ts";
 
 /**
@@ -46,7 +34,7 @@ import type { RetryHandoff } from "./retry-handoff.ts";
  */
 const LAST_PERMITS = 4;
 
-/** Dependencies of a {@link SubqueueChoice}. */
+/** What a {@link SubqueueChoice} needs of its worker. */
 export interface SubqueueChoiceDeps {
   readonly runtime: Runtime;
   readonly arbiter: Arbiter;
@@ -98,49 +86,55 @@ export class SubqueueChoice {
     // The subqueue has waited for a permit, so the candidates' waits count from now.
     if (subqueue.wasBlocked) {
       subqueue.wasBlocked = false;
-      subqueue.since = { at: now, revision: permits.revision };
+      subqueue.startableSince = { at: now, revision: permits.revision };
       subqueue.claimed = undefined;
     }
     const isShared = arbiter.candidates.peersIn(head.position.queue).all.length > 0 && !isStrict();
     let chosen = isShared
       ? this.#bestTask(subqueue, head, now)
       : { entry: head, eligible: AT_ONCE };
-    if (givesBack(head) && subqueue.since && chosen.eligible.at < subqueue.since.at + YIELD_MS) {
+    const since = subqueue.startableSince;
+    if (givesBack(head) && since && chosen.eligible.at < since.at + YIELD_MS) {
       // The head is an idle task that could be preempted. An ordinary task of another queue may
       // wait for the same freed permit, and would stop the idle one for it. So that task gets a
       // moment to go first.
-      const at = subqueue.since.at + YIELD_MS;
+      const at = since.at + YIELD_MS;
       chosen = { entry: chosen.entry, eligible: { ...chosen.eligible, at } };
     }
-    const { entry, eligible } = chosen;
-    const mayPass = subqueue.isKeyed || subqueue.isScarce;
-    let until = eligible.at;
-    if (this.#isRetryForOthers(entry)) until = now + YIELD_MS;
-    else if (until <= now && !eligible.isFirst && mayPass && this.#areOthersTaking(now)) {
-      if (subqueue.passed?.key !== head.key) subqueue.passed = { key: head.key, at: now };
-      until = subqueue.passed.at + arbiter.contestedMs;
-    }
-    if (until <= now) return chosen;
-    const level = levelOf(entry.position);
+    const takeAt = this.#timeToTake(subqueue, head, chosen, now);
+    if (takeAt <= now) return chosen;
+    const level = levelOf(chosen.entry.position);
     if (this.#left.size === 0) this.#leftVersion = arbiter.version;
-    if (level <= (this.#leftLevel ?? level)) this.#leftLevel = level;
+    if (this.#leftLevel === undefined || level < this.#leftLevel) this.#leftLevel = level;
     this.#left.set(subqueue, chosen);
-    this.#leftUntil = Math.min(this.#leftUntil, until);
-    arbiter.wakeAt(until);
+    this.#leftUntil = Math.min(this.#leftUntil, takeAt);
+    arbiter.wakeAt(takeAt);
     return undefined;
+  }
+
+  /** The time at which this worker is eligible for the task, unless it has a reason to yield. */
+  #timeToTake(subqueue: CachedSubqueue, head: ReadyEntry, task: ChosenTask, now: number): number {
+    if (this.#isRetryForOthers(task.entry)) return now + YIELD_MS;
+    const { at, isFirst } = task.eligible;
+    const mustStartByAge = !subqueue.isKeyed && !subqueue.isScarce;
+    if (at > now || isFirst || mustStartByAge || !this.#areOthersTaking(now)) return at;
+    // In a backlog, all workers are eligible for every task. So while others are taking, this one
+    // yields for a moment where it is not the first candidate.
+    if (subqueue.yieldedHead?.key !== head.key) subqueue.yieldedHead = { key: head.key, at: now };
+    return subqueue.yieldedHead.at + this.#deps.arbiter.contestedMs;
   }
 
   /** The semaphore whose last permits this subqueue and others wait for, if there is one. */
   contestedSemaphore(subqueue: CachedSubqueue, head: ReadyEntry): string | undefined {
     const limit = this.#contestedLimit(subqueue, head);
-    return limit && limit.kind !== "starts" ? subqueue.lacked : undefined;
+    return limit && limit.kind !== "starts" ? subqueue.lastBlockedOn : undefined;
   }
 
   /**
    * Returns the semaphore of one of these limits if the left subqueues will use up its free
    * permits. Only limits without a key are considered.
    */
-  usedUpByLeft(limits: readonly LimitRecord[]): string | undefined {
+  semaphoreUsedUpByOthers(limits: readonly LimitRecord[]): string | undefined {
     for (const limit of limits) {
       if (limit.key !== undefined || this.#left.size === 0) continue;
       let available = this.#deps.permits.available([limit]);
@@ -156,17 +150,16 @@ export class SubqueueChoice {
    * For a subqueue with several limits: the limit that it last had to wait for, if only a few of
    * its permits are free.
    */
-  #contestedLimit({ lacked }: CachedSubqueue, head: ReadyEntry): LimitRecord | undefined {
-    const limits = lacked === undefined ? [] : limitsNeeded(head);
+  #contestedLimit({ lastBlockedOn }: CachedSubqueue, head: ReadyEntry): LimitRecord | undefined {
+    const limits = lastBlockedOn === undefined ? [] : limitsNeeded(head);
     if (limits.length < 2) return undefined;
-    const limit = limits.find((each) => semaphoreOf(each) === lacked);
+    const limit = limits.find((each) => semaphoreOf(each) === lastBlockedOn);
     return limit && this.#deps.permits.available([limit]) <= LAST_PERMITS ? limit : undefined;
   }
 
-  /** Notes that another worker has taken a task of the subqueue at `revision`. */
-  takenByOther(subqueue: CachedSubqueue, revision: Revision): void {
+  noteTakeByOther(subqueue: CachedSubqueue, revision: Revision): void {
     this.#takenByOtherAt = this.#deps.runtime.clock.monotonic();
-    if (subqueue.isScarce) subqueue.since = { at: this.#takenByOtherAt, revision };
+    if (subqueue.isScarce) subqueue.startableSince = { at: this.#takenByOtherAt, revision };
   }
 
   /** Notes that a subqueue is no longer left, if it was. */
@@ -175,17 +168,15 @@ export class SubqueueChoice {
   }
 
   /** Returns the left subqueues if they need another look, and forgets them. */
-  due(): readonly CachedSubqueue[] {
+  drainDue(): readonly CachedSubqueue[] {
     const { arbiter, runtime } = this.#deps;
-    if (this.#left.size === 0) return this.#clear();
-    const isDue = runtime.clock.monotonic() >= this.#leftUntil;
-    if (isDue || arbiter.version !== this.#leftVersion) return this.#clear();
+    const isDue = this.#left.size === 0 || runtime.clock.monotonic() >= this.#leftUntil;
+    if (isDue || arbiter.version !== this.#leftVersion) return this.#drain();
     arbiter.wakeAt(this.#leftUntil);
     return [];
   }
 
-  /** Forgets all left subqueues, and returns them. */
-  #clear(): readonly CachedSubqueue[] {
+  #drain(): readonly CachedSubqueue[] {
     const subqueues = [...this.#left.keys()];
     this.#left.clear();
     this.#leftUntil = Number.POSITIVE_INFINITY;
@@ -201,7 +192,8 @@ export class SubqueueChoice {
    */
   claimAbove(level: string | undefined): CachedSubqueue | undefined {
     const { arbiter, runtime } = this.#deps;
-    if (this.#left.size === 0 || (level && level <= (this.#leftLevel ?? level))) return undefined;
+    const isNoneMoreUrgent = level && (this.#leftLevel === undefined || level <= this.#leftLevel);
+    if (this.#left.size === 0 || isNoneMoreUrgent) return undefined;
     const now = runtime.clock.monotonic();
     const mayClaim = ({ entry, eligible }: ChosenTask, { feed, claimed }: CachedSubqueue) => {
       // This task was claimed before and left again, so another claim would change nothing.
@@ -228,12 +220,12 @@ export class SubqueueChoice {
     const { arbiter, permits } = this.#deps;
     const { entries } = subqueue.feed.window;
     const limits = limitsNeeded(head);
-    const { since, claimed } = subqueue;
+    const { startableSince: since, claimed } = subqueue;
     const semaphore = this.contestedSemaphore(subqueue, head);
     subqueue.isScarce = semaphore !== undefined || permits.available(limits) < entries.length;
     if (claimed && entries.includes(claimed)) {
-      const mayPassHead = !subqueue.isScarce && this.#mayStartBeside(head, claimed);
-      return { entry: mayPassHead ? claimed : head, eligible: AT_ONCE };
+      const goesFirst = !subqueue.isScarce && this.#mayOvertakeHead(head, claimed);
+      return { entry: goesFirst ? claimed : head, eligible: AT_ONCE };
     }
     // This worker holds an unused permit, for which no other worker can compete.
     if (subqueue.isScarce && permits.hasSpare(limits)) return { entry: head, eligible: AT_ONCE };
@@ -241,7 +233,7 @@ export class SubqueueChoice {
       // Another worker has just taken a task, and the permit that it used still looks free here.
       return { entry: head, eligible: { at: since.at + YIELD_MS, isFirst: false } };
     }
-    if (!subqueue.isScarce) return this.#bestAmong(entries, since, now);
+    if (!subqueue.isScarce) return this.#bestOfAll(subqueue, now);
     // Subqueues that share the contested limit must agree on one list. They all use that of the
     // subqueue whose tasks have only this limit.
     const { queue } = head.position;
@@ -256,12 +248,9 @@ export class SubqueueChoice {
    * candidate, else any for which it is eligible, else the one for which it will be eligible
    * soonest.
    */
-  #bestAmong(
-    entries: readonly ReadyEntry[],
-    since: StartableSince | undefined,
-    now: number,
-  ): ChosenTask {
+  #bestOfAll({ feed, startableSince: since }: CachedSubqueue, now: number): ChosenTask {
     const { arbiter } = this.#deps;
+    const { entries } = feed.window;
     const head = entries[0] as ReadyEntry;
     const shares = arbiter.candidates.ofLimited(head.position.queue);
     const eligibleNow: ChosenTask[] = [];
@@ -269,7 +258,7 @@ export class SubqueueChoice {
     /** Only tasks up to this order may be preferred to the oldest eligible one: 2 s younger. */
     let latestOrder: string | undefined;
     for (const entry of entries) {
-      if (!this.#mayStartBeside(head, entry) || this.#isRetryForOthers(entry)) continue;
+      if (!this.#mayOvertakeHead(head, entry) || this.#isRetryForOthers(entry)) continue;
       const eligible = arbiter.eligibility(entry, listFor(entry, shares), since);
       if (eligible.at > now) {
         if (!soonest || eligible.at < soonest.eligible.at) soonest = { entry, eligible };
@@ -277,7 +266,7 @@ export class SubqueueChoice {
       }
       if (latestOrder !== undefined && latestOrder < readyOrder(entry.key)) break;
       if (eligible.isFirst) return { entry, eligible };
-      latestOrder ??= amongOwn(readyOrder(entry.key));
+      latestOrder ??= youngerByHeadStart(readyOrder(entry.key));
       eligibleNow.push({ entry, eligible });
     }
     if (eligibleNow.length > 1 && this.#areOthersTaking(now)) return this.#randomOf(eligibleNow);
@@ -288,7 +277,7 @@ export class SubqueueChoice {
    * Whether `entry` may start ahead of `head`. It must have the same priority, and if it has a
    * cost, that must fit its budgets.
    */
-  #mayStartBeside(head: ReadyEntry, entry: ReadyEntry): boolean {
+  #mayOvertakeHead(head: ReadyEntry, entry: ReadyEntry): boolean {
     if (entry === head) return true;
     const { position, record } = entry;
     if (position.priority !== head.position.priority || position.idle !== head.position.idle) {
