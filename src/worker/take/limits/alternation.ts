@@ -5,16 +5,16 @@
  * served round-robin (`round-robin.ts`). All other tasks are *plain*, and start by age. The two
  * orders cannot be merged, so this rule chooses between them: while any keyed task is older than
  * the first plain one, the two kinds alternate. Otherwise the plain one starts. So a flood of
- * either kind does not hold up the other.
+ * either kind does not hold up the other. Tasks that join a batch do not count.
  *
- * Only slots are counted, so a task that joins a batch does not count. A position (`order`) is text
- * that sorts by priority and then by age, and a *level* is its priority part.
+ * The *surplus* of a priority (`level`) is how many more slots keyed tasks have got. At 0 a keyed
+ * task starts, which makes it 1. Then a plain one starts, which makes it 0 again.
  */
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import { levelOf } from "../../../task/keys/ready-keys.ts";
-import { openLimits } from "../../../task/records/index-entries.ts";
 import type { KindAlternation, NextTask } from "../taking-source.ts";
 import { areKeyed } from "./round-robin.ts";
+import { limitsNeeded } from "./subqueue.ts";
 
 /**
  * The position that keyed tasks report: after all plain tasks of their priority, because `z` sorts
@@ -37,10 +37,9 @@ interface AlternationDeps {
 /** Alternates between the two kinds. */
 export class Alternation implements KindAlternation {
   readonly #deps: AlternationDeps;
-  /** How many more slots keyed tasks have got than plain ones, by priority level. */
   readonly #surpluses = new Map<string, number>();
-  /** Whether the last choice was between both kinds. */
-  #isContested = false;
+  /** Whether both kinds competed in the last `choose`. The `count` that follows it reads this. */
+  #didBothCompete = false;
 
   constructor(deps: AlternationDeps) {
     this.#deps = deps;
@@ -56,21 +55,21 @@ export class Alternation implements KindAlternation {
     order: string,
     joinsBatch: (entry: ReadyEntry) => boolean,
   ): NextTask | undefined {
-    this.#isContested = false;
+    this.#didBothCompete = false;
     const keyed = this.#deps.keyed();
     if (!keyed?.head) return first;
     const level = levelOf(keyed.head.position);
-    // The first task is the keyed one already.
-    if (order === behindPlain(level)) return first;
-    this.#isContested = (this.#deps.oldestIn(level) ?? order) < order;
-    if (!this.#isContested || (first?.head && joinsBatch(first.head))) return first;
+    const isFirstKeyed = order === behindPlain(level);
+    if (isFirstKeyed) return first;
+    this.#didBothCompete = (this.#deps.oldestIn(level) ?? order) < order;
+    if (!this.#didBothCompete || (first?.head && joinsBatch(first.head))) return first;
     return this.#surplusIn(level) <= 0 || joinsBatch(keyed.head) ? keyed : first;
   }
 
   /** Notes that the chosen task gets a slot. Returns a function that undoes this. */
-  count({ record, position }: ReadyEntry): () => void {
-    const level = levelOf(position);
-    const step = this.#surplusChange(level, areKeyed(openLimits(record, record)));
+  count(entry: ReadyEntry): () => void {
+    const level = levelOf(entry.position);
+    const step = this.#surplusChange(level, areKeyed(limitsNeeded(entry)));
     this.#surpluses.set(level, this.#surplusIn(level) + step);
     return () => {
       this.#surpluses.set(level, this.#surplusIn(level) - step);
@@ -81,12 +80,12 @@ export class Alternation implements KindAlternation {
     return this.#surpluses.get(level) ?? 0;
   }
 
-  /** How a start changes the surplus of keyed tasks. */
   #surplusChange(level: string, isKeyed: boolean): number {
-    if (this.#isContested) return isKeyed ? 1 : -1;
-    // Without competition, the start of a plain task only works off an existing surplus. While
-    // another plain task waits for a limit, the surplus stays, so that this task is next. Otherwise
-    // keyed tasks would get every start of a limit that both kinds share.
-    return isKeyed || this.#surplusIn(level) <= 0 || this.#deps.isPlainBlocked() ? 0 : -1;
+    if (this.#didBothCompete) return isKeyed ? 1 : -1;
+    // Without competition, the surplus can only be worked off, by a plain task.
+    if (isKeyed || this.#surplusIn(level) <= 0) return 0;
+    // It is kept for a plain task that waits for a limit. Otherwise keyed tasks would get every
+    // start of a limit that both kinds share.
+    return this.#deps.isPlainBlocked() ? 0 : -1;
   }
 }

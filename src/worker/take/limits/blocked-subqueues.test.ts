@@ -15,12 +15,12 @@ test("blocked: many semaphores are opened in several turns of the event loop", a
     blocked.put(`pool/${semaphore}`, position(semaphore), semaphore);
   expect(blocked.unblock(undefined)).toBe(true);
   expect(blocked.first).toEqual([position(0), 0]);
-  expect(blocked.freed).toBeLessThan(SEMAPHORES / 2);
+  expect(blocked.unblockedCount).toBeLessThan(SEMAPHORES / 2);
   // One that is asked for by name need not wait for the others.
   blocked.unblock(`pool/${SEMAPHORES - 1}`);
   expect(blocked.waitsFor(`pool/${SEMAPHORES - 1}`)).toBe(false);
   await clock.settle();
-  expect(blocked.freed).toBe(SEMAPHORES);
+  expect(blocked.unblockedCount).toBe(SEMAPHORES);
   expect(told).toBeGreaterThan(1);
 });
 
@@ -28,7 +28,7 @@ test("blocked: what waits for the same time is let go in several turns", async (
   const clock = createVirtualClock();
   const freed: number[] = [];
   const blocked: BlockedSubqueues<number> = new BlockedSubqueues(clock, () =>
-    freed.push(blocked.freed),
+    freed.push(blocked.unblockedCount),
   );
   for (let semaphore = 0; semaphore < SEMAPHORES; semaphore += 1) {
     blocked.put(`pool/${semaphore}`, String(semaphore).padStart(5, "0"), semaphore);
@@ -47,15 +47,15 @@ test("blocked: what waits for the same time is let go in several turns", async (
 
 test("blocked: it is short while something waits for a semaphore without a permit", () => {
   const blocked = new BlockedSubqueues<number>(createVirtualClock(), () => {});
-  expect(blocked.isShort).toBe(false);
+  expect(blocked.hasBlocked).toBe(false);
   blocked.put("pool/a", "2", 2);
-  expect(blocked.isShort).toBe(true);
+  expect(blocked.hasBlocked).toBe(true);
   blocked.delete("pool/a", "2");
-  expect(blocked.isShort).toBe(false);
+  expect(blocked.hasBlocked).toBe(false);
   blocked.put("pool/a", "3", 3);
-  expect(blocked.isShort).toBe(true);
+  expect(blocked.hasBlocked).toBe(true);
   blocked.unblock("pool/a");
-  expect(blocked.isShort).toBe(false);
+  expect(blocked.hasBlocked).toBe(false);
   expect(blocked.first).toEqual(["3", 3]);
 });
 

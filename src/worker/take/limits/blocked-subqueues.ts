@@ -5,201 +5,186 @@ import { idlePrefix } from "../../../task/keys/ready-keys.ts";
 
 /** The longest timer. A subqueue that is still blocked after it gets another one. */
 const WAKE_MS_MAX = 86_400_000;
-/** Most semaphores opened in one turn of the event loop, which takes about 10 ms. */
-const OPENED_MAX = 2_048;
+/** Most semaphores unblocked in one turn of the event loop, which takes about 10 ms. */
+const UNBLOCKED_MAX = 2_048;
 /** The positions of all tasks that are not idle (`when: "idle"`). */
-const ORDINARY = { start: "", end: idlePrefix("") };
+const NOT_IDLE = { start: "", end: idlePrefix("") };
 /** The range of all positions. */
 export const ALL_ORDERS: KeyRange = { start: "", end: "\x7f" };
 
-/** Semaphores to be opened at the same time. */
+/** Semaphores to be unblocked at the same time. */
 interface Alarm {
   readonly semaphores: Set<string>;
   readonly cancel: CancelTimer;
 }
 
-/** The items of an opened semaphore, and the position (`at`) of the first. */
-interface Opened<Waiting> {
-  readonly items: OrderedMap<Waiting>;
-  readonly at: string;
+/** The subqueues of an unblocked semaphore, and the position of the first. */
+interface Unblocked<Item> {
+  readonly subqueues: OrderedMap<Item>;
+  readonly firstPosition: string;
 }
 
 /**
- * Parks the subqueues that cannot start a task because a limit is exhausted, so that they cost
+ * Holds the subqueues that cannot start a task because a limit is exhausted, so that they cost
  * nothing while other tasks are taken, however many there are.
  *
- * A *subqueue* (an *item* here) holds the waiting tasks with the same limits and keys. Each blocked
- * item waits for one *semaphore*: the permits of one limit and key, such as one customer's three
- * running tasks. It has a position (`order`), text that sorts in the order of starts.
- *
- * A semaphore is either *lacking* or *opened*. `put` adds an item and marks its semaphore as
- * lacking. `unblock`, or a timer of `wakeAt`, opens it when a permit may be free again. Only the
- * items of opened semaphores are offered, by `first`. If the caller finds that there is no permit
- * after all, it calls `put` again, which parks all items of that semaphore at once.
+ * Each waits for one semaphore: the permits of one limit and key, such as one customer's three
+ * running tasks. A semaphore is either blocked or unblocked, together with all its subqueues. `put`
+ * blocks it. `unblock`, or a timer of `wakeAt`, unblocks it when a permit may be free again, and
+ * `first` then offers its subqueues by their `position`. If there is no permit after all, the
+ * caller calls `put` again.
  */
-export class BlockedSubqueues<Waiting> {
+export class BlockedSubqueues<Item> {
   readonly #clock: Clock;
-  readonly #changed: (due?: readonly string[]) => void;
-  /** The items of each lacking semaphore, by position. */
-  readonly #lacking = new Map<string, OrderedMap<Waiting>>();
-  /** The items of each opened semaphore. */
-  readonly #opened = new Map<string, Opened<Waiting>>();
-  /** The opened semaphores, by the position of their first item. */
-  readonly #openedByPosition = new OrderedMap<string>();
+  readonly #onUnblocked: (due?: readonly string[]) => void;
+  /** By semaphore, its subqueues by position. A semaphore is in at most one of these two maps. */
+  readonly #blocked = new Map<string, OrderedMap<Item>>();
+  readonly #unblocked = new Map<string, Unblocked<Item>>();
+  /** The unblocked semaphores, by the position of their first subqueue. */
+  readonly #unblockedByPosition = new OrderedMap<string>();
   /**
-   * The timers, by their time. Semaphores share a timer, because the end of a pause may open many
+   * The timers, by their time. Semaphores share a timer, because the end of a pause may unblock
    * thousands at once.
    */
   readonly #alarms = new Map<number, Alarm>();
   /** For each semaphore with a timer, the time of that timer. */
   readonly #wakesAt = new Map<string, number>();
-  /**
-   * Semaphores that are still to be opened in later turns of the event loop, the last one first.
-   */
-  #toOpen: string[] = [];
+  /** A stack of the semaphores to be unblocked in later turns of the event loop. */
+  #toUnblock: string[] = [];
 
   /**
-   * `changed` is called when semaphores were opened in the background. If a timer has opened them,
+   * `onUnblocked` is called when semaphores were unblocked in the background. If a timer did that,
    * `due` lists them.
    */
-  constructor(clock: Clock, changed: (due?: readonly string[]) => void) {
+  constructor(clock: Clock, onUnblocked: (due?: readonly string[]) => void) {
     this.#clock = clock;
-    this.#changed = changed;
+    this.#onUnblocked = onUnblocked;
   }
 
-  /** The number of opened semaphores. */
-  get freed(): number {
-    return this.#openedByPosition.size;
+  get unblockedCount(): number {
+    return this.#unblockedByPosition.size;
   }
 
-  /**
-   * The items of a semaphore that are not idle, in order. The items must not change during the
-   * iteration.
-   */
-  *ordinary(semaphore: string): Iterable<Waiting> {
-    for (const [, waiting] of this.#itemsOf(semaphore)?.within(ORDINARY) ?? []) yield waiting;
+  /** A semaphore's subqueues that are not idle. They must not change during the iteration. */
+  *notIdleFor(semaphore: string): Iterable<Item> {
+    for (const [, subqueue] of this.#subqueuesOf(semaphore)?.within(NOT_IDLE) ?? []) yield subqueue;
   }
 
-  /** Whether this semaphore is lacking and has items. */
+  /** Whether this semaphore is blocked and has subqueues. */
   waitsFor(semaphore: string): boolean {
-    return (this.#lacking.get(semaphore)?.size ?? 0) > 0;
+    return (this.#blocked.get(semaphore)?.size ?? 0) > 0;
   }
 
-  /** The item that waits for this semaphore, if it is the only one. */
-  only(semaphore: string): Waiting | undefined {
-    const items = this.#lacking.get(semaphore);
-    return items?.size === 1 ? items.first?.[1] : undefined;
+  /** The subqueue that waits for this semaphore, if it is the only one. */
+  onlyWaiterFor(semaphore: string): Item | undefined {
+    const subqueues = this.#blocked.get(semaphore);
+    return subqueues?.size === 1 ? subqueues.first?.[1] : undefined;
   }
 
-  /** Whether any lacking semaphore has items. */
-  get isShort(): boolean {
-    for (const [semaphore, { size }] of this.#lacking) {
+  /** Whether any blocked semaphore has subqueues. */
+  get hasBlocked(): boolean {
+    for (const [semaphore, { size }] of this.#blocked) {
       if (size > 0) return true;
       // Dropped, so that the next call need not pass it again.
-      this.#lacking.delete(semaphore);
+      this.#blocked.delete(semaphore);
     }
     return false;
   }
 
-  /** Adds an item. All items of its semaphore wait until that may have a permit again. */
-  put(semaphore: string, order: string, waiting: Waiting): void {
-    const items = this.#itemsOf(semaphore) ?? new OrderedMap<Waiting>();
-    this.#removeFromOpened(semaphore);
-    this.#lacking.set(semaphore, items);
-    items.set(order, waiting);
+  /** Adds a subqueue, and blocks its semaphore. */
+  put(semaphore: string, position: string, subqueue: Item): void {
+    const subqueues = this.#subqueuesOf(semaphore) ?? new OrderedMap<Item>();
+    this.#removeFromUnblocked(semaphore);
+    this.#blocked.set(semaphore, subqueues);
+    subqueues.set(position, subqueue);
   }
 
-  delete(semaphore: string, order: string): void {
-    this.#itemsOf(semaphore)?.delete(order);
-    // If this was the first item of an opened semaphore, file the semaphore under its next one.
-    if (this.#opened.get(semaphore)?.at === order) this.#open(semaphore);
+  delete(semaphore: string, position: string): void {
+    this.#subqueuesOf(semaphore)?.delete(position);
+    // An unblocked semaphore is filed under its first subqueue, so file it again.
+    if (this.#unblocked.get(semaphore)?.firstPosition === position) this.#markUnblocked(semaphore);
   }
 
   /**
-   * Opens a semaphore, because it may have a permit again; `undefined` opens all. Returns whether
-   * any items wait for it.
+   * Called when a semaphore may have a permit again; `undefined` stands for all. Returns whether
+   * any subqueues wait for it.
    */
   unblock(semaphore: string | undefined): boolean {
     if (semaphore !== undefined) {
-      const waits = this.#itemsOf(semaphore) !== undefined;
-      if (waits) this.#open(semaphore);
+      const waits = this.#subqueuesOf(semaphore) !== undefined;
+      if (waits) this.#markUnblocked(semaphore);
       return waits;
     }
-    // Semaphores are opened from the end, so the one that was blocked first comes first.
-    return this.#openAll([...this.#lacking.keys()].reverse());
+    const hasAny = this.#blocked.size > 0;
+    // The semaphore that was blocked first goes on top of the stack.
+    this.#unblockInTurns([...this.#blocked.keys()].reverse());
+    return hasAny;
   }
 
-  /**
-   * Opens these semaphores, the last one first, in as many turns of the event loop as that takes.
-   */
-  #openAll(semaphores: string[]): boolean {
-    const isUnderWay = this.#toOpen.length > 0;
-    this.#toOpen = semaphores;
-    const waits = semaphores.length > 0;
-    if (!isUnderWay) this.#openSome();
-    return waits;
+  /** Replaces the stack, and works it off in as many turns of the event loop as that takes. */
+  #unblockInTurns(stack: string[]): void {
+    const isUnderWay = this.#toUnblock.length > 0;
+    this.#toUnblock = stack;
+    if (!isUnderWay) this.#unblockSome();
   }
 
-  #openSome(): void {
-    for (let opened = 0; opened < OPENED_MAX; opened += 1) {
-      const semaphore = this.#toOpen.pop();
+  #unblockSome(): void {
+    for (let count = 0; count < UNBLOCKED_MAX; count += 1) {
+      const semaphore = this.#toUnblock.pop();
       if (semaphore === undefined) return;
-      this.#open(semaphore);
+      this.#markUnblocked(semaphore);
     }
-    if (this.#toOpen.length === 0) return;
+    if (this.#toUnblock.length === 0) return;
     this.#clock.nextTurn(() => {
-      this.#openSome();
-      this.#changed();
+      this.#unblockSome();
+      this.#onUnblocked();
     });
   }
 
-  /** The first item of all opened semaphores. */
-  get first(): readonly [order: string, waiting: Waiting] | undefined {
-    const [, semaphore] = this.#openedByPosition.first ?? [];
-    return semaphore === undefined ? undefined : this.#itemsOf(semaphore)?.first;
+  /** The first subqueue of all unblocked semaphores. */
+  get first(): readonly [position: string, subqueue: Item] | undefined {
+    const [, semaphore] = this.#unblockedByPosition.first ?? [];
+    return semaphore === undefined ? undefined : this.#subqueuesOf(semaphore)?.first;
   }
 
-  /**
-   * The items that may start again, semaphore by semaphore. Nothing must change during the
-   * iteration.
-   */
-  *upcoming(): Iterable<readonly [order: string, waiting: Waiting]> {
-    for (const [, semaphore] of this.#openedByPosition.within(ALL_ORDERS)) {
-      yield* this.#itemsOf(semaphore)?.within(ALL_ORDERS) ?? [];
+  /** The unblocked subqueues, by semaphore. Nothing must change during the iteration. */
+  *upcoming(): Iterable<readonly [position: string, subqueue: Item]> {
+    for (const [, semaphore] of this.#unblockedByPosition.within(ALL_ORDERS)) {
+      yield* this.#subqueuesOf(semaphore)?.within(ALL_ORDERS) ?? [];
     }
   }
 
-  #itemsOf(semaphore: string): OrderedMap<Waiting> | undefined {
-    return this.#lacking.get(semaphore) ?? this.#opened.get(semaphore)?.items;
+  #subqueuesOf(semaphore: string): OrderedMap<Item> | undefined {
+    return this.#blocked.get(semaphore) ?? this.#unblocked.get(semaphore)?.subqueues;
   }
 
-  /** Opens a semaphore, and files it under the position of its first item. Drops an empty one. */
-  #open(semaphore: string): void {
-    const items = this.#itemsOf(semaphore);
-    this.#removeFromOpened(semaphore);
-    this.#lacking.delete(semaphore);
-    const [at] = items?.first ?? [];
-    if (!items || at === undefined) return;
-    this.#openedByPosition.set(at, semaphore);
-    this.#opened.set(semaphore, { items, at });
+  /** Files a semaphore under the position of its first subqueue. Drops an empty one. */
+  #markUnblocked(semaphore: string): void {
+    const subqueues = this.#subqueuesOf(semaphore);
+    this.#removeFromUnblocked(semaphore);
+    this.#blocked.delete(semaphore);
+    const [firstPosition] = subqueues?.first ?? [];
+    if (!subqueues || firstPosition === undefined) return;
+    this.#unblockedByPosition.set(firstPosition, semaphore);
+    this.#unblocked.set(semaphore, { subqueues, firstPosition });
   }
 
-  #removeFromOpened(semaphore: string): void {
-    const known = this.#opened.get(semaphore);
-    if (!known) return;
-    this.#openedByPosition.delete(known.at);
-    this.#opened.delete(semaphore);
+  #removeFromUnblocked(semaphore: string): void {
+    const unblocked = this.#unblocked.get(semaphore);
+    if (!unblocked) return;
+    this.#unblockedByPosition.delete(unblocked.firstPosition);
+    this.#unblocked.delete(semaphore);
   }
 
   /**
-   * Opens a semaphore at the wall-clock time `until`. Does nothing if that is infinite, or if the
-   * semaphore has an earlier timer.
+   * Unblocks a semaphore at the wall-clock time `until`. Does nothing if that is infinite, or if
+   * the semaphore has an earlier timer.
    */
   wakeAt(semaphore: string, until: number): void {
     // An earlier time replaces a later one: a pause may have been ended, or a limit raised.
-    const known = this.#wakesAt.get(semaphore);
-    if ((known ?? Number.POSITIVE_INFINITY) <= until) return;
-    if (known !== undefined) this.#cancelWake(semaphore, known);
+    const previous = this.#wakesAt.get(semaphore);
+    if ((previous ?? Number.POSITIVE_INFINITY) <= until) return;
+    if (previous !== undefined) this.#cancelWake(semaphore, previous);
     this.#wakesAt.set(semaphore, until);
     const alarm = this.#alarms.get(until);
     if (alarm) {
@@ -215,10 +200,10 @@ export class BlockedSubqueues<Waiting> {
     const semaphores = [...(this.#alarms.get(until)?.semaphores ?? [])];
     this.#alarms.delete(until);
     for (const semaphore of semaphores) this.#wakesAt.delete(semaphore);
-    const waiting = semaphores.filter((semaphore) => this.#itemsOf(semaphore)).reverse();
-    if (waiting.length === 0) return;
-    this.#openAll([...this.#toOpen, ...waiting]);
-    this.#changed(waiting);
+    const stack = semaphores.filter((semaphore) => this.#subqueuesOf(semaphore)).reverse();
+    if (stack.length === 0) return;
+    this.#unblockInTurns([...this.#toUnblock, ...stack]);
+    this.#onUnblocked(stack);
   }
 
   #cancelWake(semaphore: string, until: number): void {
@@ -234,6 +219,6 @@ export class BlockedSubqueues<Waiting> {
     for (const { cancel } of this.#alarms.values()) cancel();
     this.#alarms.clear();
     this.#wakesAt.clear();
-    this.#toOpen = [];
+    this.#toUnblock = [];
   }
 }

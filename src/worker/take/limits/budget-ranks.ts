@@ -3,10 +3,8 @@
  * that start in a period. Without an order among waiting tasks, cheap ones would use all capacity
  * as soon as it appears, and an expensive one would wait forever.
  *
- * Tasks with the same limits and keys wait in one *subqueue*, and only its first task matters here.
- *
- * 1. When that task does not fit a budget, it gets a *rank*: its priority, then the current time.
- *    It keeps the rank until it leaves its subqueue. Ranks exist only in the worker's memory.
+ * 1. When a subqueue's first task does not fit a budget, it gets a *rank*: its priority, then the
+ *    current time. It keeps that until it leaves the subqueue. Ranks exist only in memory.
  * 2. The budget's record in the store reserves capacity for the task with the best rank, so that
  *    other subqueues, queues and workers leave its cost unused (`broker/limits/budget.ts`).
  * 3. So a task waits either for capacity, or behind the task that has the reservation. A
@@ -71,7 +69,7 @@ export class BudgetRanks {
   }
 
   /** What a task waits for in the first budget that it does not fit; `undefined`: it fits all. */
-  lack(limits: readonly BudgetLimit[], entry: ReadyEntry): PermitLack | undefined {
+  lackOf(limits: readonly BudgetLimit[], entry: ReadyEntry): PermitLack | undefined {
     for (const limit of limits) {
       const lack = this.#lackIn(limit, this.waiterOf(entry));
       if (lack) return lack;
@@ -81,7 +79,14 @@ export class BudgetRanks {
 
   /** Ranks a task that must wait, and reserves capacity for it in the budget that `lack` names. */
   wait(limits: readonly BudgetLimit[], entry: ReadyEntry, lack: PermitLack): void {
-    const waiter = this.#assignRank(entry);
+    // A task that has a rank keeps it, because `waiterOf` returns that.
+    const waiter = this.waiterOf(entry);
+    this.#rankCount += 1;
+    this.#ranks.set(entry.key, waiter.rank);
+    if (this.#ranks.size > RANKS_MAX) {
+      const [oldest] = this.#ranks.keys();
+      this.#ranks.delete(oldest as string);
+    }
     for (const limit of limits) {
       this.#change(limit, (budget) => {
         // The task may have left its subqueue while this change waited for an earlier write.
@@ -97,8 +102,8 @@ export class BudgetRanks {
     this.#ranks.delete(key);
   }
 
-  /** Cancels the reservations of a task that has left its subqueue. */
-  left(limits: readonly BudgetLimit[], { record }: ReadyEntry): void {
+  /** Called for a task that has left its subqueue. */
+  cancelReservations(limits: readonly BudgetLimit[], { record }: ReadyEntry): void {
     for (const limit of limits) this.#change(limit, (budget) => budget.forget(record.id));
   }
 
@@ -112,18 +117,6 @@ export class BudgetRanks {
     // A reservation expires. If the task ahead has not started by then, this one may be next.
     const until = Math.min(fitsAt, ahead.until);
     return { semaphore: waitForRank(semaphore), until, budget: limit };
-  }
-
-  /** Gives a task a rank, unless it has one. */
-  #assignRank(entry: ReadyEntry): Waiter {
-    const waiter = this.waiterOf(entry);
-    this.#rankCount += 1;
-    this.#ranks.set(entry.key, waiter.rank);
-    if (this.#ranks.size > RANKS_MAX) {
-      const [oldest] = this.#ranks.keys();
-      this.#ranks.delete(oldest as string);
-    }
-    return waiter;
   }
 
   /**

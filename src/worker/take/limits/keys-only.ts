@@ -1,7 +1,6 @@
 /**
- * Lets a worker list many subqueues without reading their tasks' values. A *subqueue* holds the
- * waiting tasks with the same limits and keys, and with a limit per customer there may be very
- * many.
+ * Lets a worker list many subqueues without reading their tasks' values. With a limit per
+ * customer, there may be very many.
  *
  * A *keys-only entry* stands for a waiting task of which only the store key was read. That key
  * contains the task's priority and age, and the names and keys of its limits. The rest of each
@@ -14,7 +13,6 @@ import { afterKey } from "../../../store/range.ts";
 import type { Entry, Store } from "../../../store/store.ts";
 import { limitKeysIn } from "../../../task/keys/limit-keys.ts";
 import { parseReadyKey } from "../../../task/keys/ready-keys.ts";
-import { openLimits } from "../../../task/records/index-entries.ts";
 import type { LimitRecord } from "../../../task/records/limit-record.ts";
 import { readReady } from "../read-ready.ts";
 import type { PermitView } from "./permit-view.ts";
@@ -39,7 +37,7 @@ export function isKeysOnly({ bytes }: ReadyEntry): boolean {
 export function templateOf(entries: readonly Entry[]): EntryTemplate | undefined {
   const tasks = entries
     .flatMap((entry) => readReady(entry) ?? [])
-    .map(({ record }) => ({ name: record.name, limits: openLimits(record, record) }));
+    .map((task) => ({ name: task.record.name, limits: limitsNeeded(task) }));
   const template = tasks.find(({ limits }) => limits.some(({ key }) => key !== undefined));
   const matches = ({ kind, cost }: LimitRecord, at: number) =>
     cost === undefined && kind === template?.limits[at]?.kind;

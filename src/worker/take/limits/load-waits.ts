@@ -1,13 +1,13 @@
 /**
  * Keeps the order of starts while the next task of a subqueue is being read from the store.
  *
- * A *subqueue* holds the waiting tasks with the same limits and keys, and the worker has only its
- * first few in memory. The next one may be missing for two reasons: all cached tasks were taken
- * (the subqueue is *emptied*), or only their keys were listed. If the worker simply went on, less
- * urgent tasks from elsewhere would pass the unread one. So they wait for the read.
+ * That task may be missing for two reasons: all cached tasks were taken (the subqueue is emptied),
+ * or only their store keys were listed (`keys-only.ts`). If the worker simply went on, less urgent
+ * tasks from elsewhere would overtake the unread one. So they wait for the read.
  *
- * The read may fail, so they wait at most {@link WAIT_MS}. That time counts from the start of the
- * read, which a full worker begins only when it has a free slot.
+ * A subqueue's `loadWait` goes from `undefined` to `"read-not-begun"`, because a full worker reads
+ * only when it has a free slot. When the read begins, it becomes a deadline, because the read may
+ * fail. `end` resets it.
  */
 import type { Clock } from "../../../base/time/clock.ts";
 import { readyLevel } from "../../../task/keys/ready-keys.ts";
@@ -24,8 +24,6 @@ const WAIT_MS = { refill: 100, values: 1_000 };
  * all of them.
  */
 const EMPTIED_MAX = 64;
-/** The `waitUntil` of a subqueue whose read has not begun, so that its time is not running yet. */
-const UNTIL_READ_BEGINS = Number.POSITIVE_INFINITY;
 
 /** The waits for the subqueues of one queue. */
 export class LoadWaits {
@@ -39,56 +37,56 @@ export class LoadWaits {
     this.#alarm = alarm;
   }
 
-  /** Notes that some worker has taken a cached task. Begins a wait if that emptied the subqueue. */
-  takenFrom(subqueue: CachedSubqueue): void {
+  /** Called when some worker has taken a cached task. */
+  beginIfEmptied(subqueue: CachedSubqueue): void {
     const { size, complete } = subqueue.feed.window;
     if (size > 0 || complete || (subqueue.isKeyed && this.#emptied.size >= EMPTIED_MAX)) return;
     this.#emptied.add(subqueue);
-    subqueue.waitUntil = UNTIL_READ_BEGINS;
+    subqueue.loadWait = "read-not-begun";
   }
 
   /** Begins a wait for a subqueue that is next, but of whose tasks only the keys were read. */
-  reached(subqueue: CachedSubqueue): void {
-    subqueue.waitUntil ??= UNTIL_READ_BEGINS;
-    if (subqueue.keysOnly?.isReading) this.readBegins(subqueue);
+  beginForValues(subqueue: CachedSubqueue): void {
+    subqueue.loadWait ??= "read-not-begun";
+    if (subqueue.keysOnly?.isReading) this.setDeadline(subqueue);
   }
 
-  /** Starts the time limit of a subqueue's wait, if it has one. */
-  readBegins(subqueue: CachedSubqueue): void {
-    if (subqueue.waitUntil !== UNTIL_READ_BEGINS) return;
-    subqueue.waitUntil =
-      this.#clock.monotonic() + (subqueue.keysOnly ? WAIT_MS.values : WAIT_MS.refill);
-    this.#alarm.wakeAt(subqueue.waitUntil);
+  /** Called when a subqueue's read begins, whether or not others wait for it. */
+  setDeadline(subqueue: CachedSubqueue): void {
+    if (subqueue.loadWait !== "read-not-begun") return;
+    const waitMs = subqueue.keysOnly ? WAIT_MS.values : WAIT_MS.refill;
+    subqueue.loadWait = this.#clock.monotonic() + waitMs;
+    this.#alarm.wakeAt(subqueue.loadWait);
   }
 
-  /** Ends the wait for a subqueue. */
   end(subqueue: CachedSubqueue): void {
     this.#emptied.delete(subqueue);
-    subqueue.waitUntil = undefined;
+    subqueue.loadWait = undefined;
   }
 
-  /** Whether others wait for this subqueue. If so, the worker is woken when that time runs out. */
-  isAwaited({ waitUntil }: CachedSubqueue): boolean {
-    if (waitUntil === undefined || waitUntil <= this.#clock.monotonic()) return false;
-    this.#alarm.wakeAt(waitUntil);
+  /** Returns whether others still wait for this subqueue. If so, sets the wake-up again. */
+  renewWait({ loadWait }: CachedSubqueue): boolean {
+    if (loadWait === "read-not-begun") return true;
+    if (loadWait === undefined || loadWait <= this.#clock.monotonic()) return false;
+    this.#alarm.wakeAt(loadWait);
     return true;
   }
 
   /**
-   * The earliest position, by priority and age, at which an emptied subqueue may have an unread
-   * task. Tasks from there on must wait. Also ends the waits that are over.
+   * Ends the waits for emptied subqueues that are over, and renews the rest. Returns the earliest
+   * position, by priority and age, at which one may have an unread task. Tasks from there on wait.
    */
-  get firstPosition(): string | undefined {
+  renewEmptiedWaits(): string | undefined {
     let first: string | undefined;
     for (const subqueue of this.#emptied) {
-      const { knownBefore, size } = subqueue.feed.window;
-      if (size > 0 || knownBefore === undefined || !this.isAwaited(subqueue)) {
+      const { knownBefore: firstUnread, size } = subqueue.feed.window;
+      if (size > 0 || firstUnread === undefined || !this.renewWait(subqueue)) {
         this.end(subqueue);
         continue;
       }
       // Subqueues with a limit key go round-robin, and this one has just been served. So it delays
       // only lower priorities: `~` sorts after every age in its own.
-      const position = subqueue.isKeyed ? `${readyLevel(knownBefore)}~` : knownBefore;
+      const position = subqueue.isKeyed ? `${readyLevel(firstUnread)}~` : firstUnread;
       if (first === undefined || position < first) first = position;
     }
     return first;

@@ -1,25 +1,20 @@
 /**
- * Asks idle tasks (`when: "idle"`) to stop when ordinary tasks wait for their permits. A *permit*
- * is one unit of a limit, which a task holds while it runs, and a *semaphore* names the permits of
- * one limit and key. Tasks wait in *windows*, the worker's in-memory copies of its queues.
+ * Requests the permits of idle tasks (`when: "idle"`) when ordinary tasks wait for them.
  *
- * The permits that a task waits for may be held by idle tasks, here or on other workers. A worker
- * with a slot for the task writes down which permits it wants, under `permit//…` on the lease of
- * its session. All workers that take tasks with limits read these requests together with the
- * permits. The worker of the idle task tells it to stop (`run/preempt.ts`). While a permit of a
- * limit and key is wanted, no worker starts an idle task that needs one: otherwise it would be back
- * before the other task has started.
+ * Say a limit of `running: 1` is held by an idle task on worker A, and an ordinary task waits. B
+ * has a slot for it, so B stores a request for that permit, on the lease of its session. A sees the
+ * request and stops the idle task (`run/preempt.ts`). While the request exists, no worker starts an
+ * idle task under that limit and key (`semaphore`), so the ordinary task gets the permit.
  *
  * A worker requests only as many permits as it has slots for, and only for tasks that could then
  * start under all their limits. Otherwise idle tasks would be stopped for nothing, again and again.
- * The need is computed afresh after every change. A request stays until the tasks that wait for its
- * semaphore are taken, or can no longer start here. So the permit remains free while a task waits
- * for other idle tasks, for this worker to become eligible, or for a slow store. The request is
- * withdrawn a moment later, because another worker's take may be under way.
  *
- * Correctness does not depend on requests: a permit moves from one task to the next in the commits
- * that end the one and take the other, as always. If two workers want the same permit, the guards
- * decide. Requests of a dead worker go with its lease.
+ * A request stays until the tasks that wait for its semaphore are taken, or can no longer start
+ * here. So the permit remains free while a task waits for other idle tasks, for this worker's turn,
+ * or for a slow store. The request is withdrawn a moment later, because another worker's take may
+ * be under way.
+ *
+ * Correctness does not depend on requests: the guards of a take decide who gets a permit.
  */
 import type { CancelTimer, Clock } from "../../../base/time/clock.ts";
 import type { GivenBack, Supply } from "../../../broker/limits/permit-cache.ts";
@@ -32,12 +27,12 @@ import type { LimitRecord } from "../../../task/records/limit-record.ts";
 import { encodeRecord } from "../../../task/records/records.ts";
 import type { TakingWindow } from "../taking-source.ts";
 import type { PermitView } from "./permit-view.ts";
-import { semaphoreIn } from "./permit-wants.ts";
+import { semaphoreOfPermit } from "./permit-wants.ts";
 
 /** Time until a request that is no longer needed is withdrawn. */
 const WITHDRAW_MS = 100;
 /** Time after a request until the need is checked again. */
-const AGAIN_MS = 100;
+const RECHECK_MS = 100;
 /** Most waiting tasks checked per semaphore. */
 const SCANNED_MAX = 64;
 
@@ -53,19 +48,16 @@ interface PermitAsksDeps {
   wake(): void;
 }
 
-/**
- * The supply of a semaphore: how many permits are `free`, and which ones idle tasks would give back
- * (`givenBack`). `tasks` is the number of waiting tasks that would get one.
- */
-interface Demand extends Supply {
+/** A semaphore's supply, and how many waiting tasks would get a permit from it. */
+interface Allocation extends Supply {
   tasks: number;
 }
 
 /** The requests of one worker. */
 export class PermitAsks {
   readonly #deps: PermitAsksDeps;
-  /** The semaphores for which the last {@link update} has found a need, so their requests stay. */
-  readonly #needed = new Set<string>();
+  /** The semaphores whose requests stay, as of the last {@link update}. */
+  readonly #inDemand = new Set<string>();
   /** Permits requested a moment ago, whose request the watch may not have reported yet. */
   readonly #justRequested = new Set<string>();
   /** Permits for which this worker may have a request in the store. */
@@ -89,62 +81,64 @@ export class PermitAsks {
    */
   update(slots: number, openWindows: () => readonly TakingWindow[]): void {
     const { preemptible, wants } = this.#deps.permits;
-    if (this.#needed.size > 0) this.#needed.clear();
+    if (this.#inDemand.size > 0) this.#inDemand.clear();
     if (this.#ownRequests.size === 0 && (preemptible.size === 0 || slots === 0)) return;
     const windows = slots === 0 ? [] : openWindows();
-    for (const [semaphore, demand] of this.#demands(slots, windows)) {
-      if (demand.tasks === 0) continue;
-      this.#needed.add(semaphore);
-      for (const given of this.#permitsToRequest(demand)) {
-        if (!wants.has(given.key) && !this.#justRequested.has(given.key)) this.#ask(given);
+    for (const [semaphore, allocation] of this.#allocate(slots, windows)) {
+      if (allocation.tasks === 0) continue;
+      this.#inDemand.add(semaphore);
+      for (const permit of this.#permitsToRequest(allocation)) {
+        if (!wants.has(permit.key) && !this.#justRequested.has(permit.key)) this.#request(permit);
       }
     }
     if (this.#ownRequests.size > 0)
-      for (const semaphore of this.#stillNeeded(windows)) this.#needed.add(semaphore);
+      for (const semaphore of this.#stillAwaited(windows)) this.#inDemand.add(semaphore);
     this.#withdrawLater();
   }
 
   /** Withdraws all requests. */
   end(): void {
-    this.#needed.clear();
+    this.#inDemand.clear();
     this.#withdraw();
   }
 
   /**
-   * Counts, by semaphore, the waiting tasks that could start once idle tasks have given their
+   * Counts, by semaphore, the waiting tasks that could start once idle tasks have permit their
    * permits back. It counts at most `slots` tasks, and only those for which all limits have a
    * supply.
    */
-  #demands(slots: number, windows: readonly TakingWindow[]): ReadonlyMap<string, Demand> {
+  #allocate(slots: number, windows: readonly TakingWindow[]): ReadonlyMap<string, Allocation> {
     const { permits } = this.#deps;
-    const supplies = new Map<string, Demand>();
-    const supplyOf = (limit: LimitRecord) => {
+    const allocations = new Map<string, Allocation>();
+    const allocationOf = (limit: LimitRecord) => {
       const semaphore = semaphoreOf(limit);
-      const supply = supplies.get(semaphore) ?? { ...permits.supply(limit), tasks: 0 };
-      supplies.set(semaphore, supply);
-      return supply;
+      const allocation = allocations.get(semaphore) ?? { ...permits.supply(limit), tasks: 0 };
+      allocations.set(semaphore, allocation);
+      return allocation;
     };
+    const isExhausted = ({ free, givenBack: preemptible, tasks }: Allocation) =>
+      tasks >= free + preemptible.length;
     let slotsLeft = slots;
     for (const semaphore of permits.preemptible) {
-      let looked = 0;
+      let scanned = 0;
       for (const limits of waitingFor(semaphore, windows)) {
-        if (slotsLeft === 0 || looked === SCANNED_MAX) break;
-        looked += 1;
-        const needed = limits.map(supplyOf);
-        if (needed.some(({ free, givenBack, tasks }) => tasks >= free + givenBack.length)) continue;
-        for (const supply of needed) supply.tasks += 1;
+        if (slotsLeft === 0 || scanned === SCANNED_MAX) break;
+        scanned += 1;
+        const ofTask = limits.map(allocationOf);
+        if (ofTask.some(isExhausted)) continue;
+        for (const allocation of ofTask) allocation.tasks += 1;
         slotsLeft -= 1;
       }
     }
-    return supplies;
+    return allocations;
   }
 
   /**
    * The semaphores whose requests must stay although no further idle task has to stop: a task still
    * waits for the requested permit, is being left to another worker, or is being taken.
    */
-  *#stillNeeded(windows: readonly TakingWindow[]): Iterable<string> {
-    for (const semaphore of [...this.#ownRequests].map(semaphoreIn)) {
+  *#stillAwaited(windows: readonly TakingWindow[]): Iterable<string> {
+    for (const semaphore of [...this.#ownRequests].map(semaphoreOfPermit)) {
       const [first] = waitingFor(semaphore, windows);
       if (first) yield semaphore;
     }
@@ -156,31 +150,31 @@ export class PermitAsks {
     }
   }
 
-  /** The permits that idle tasks must give back to meet a demand. */
-  #permitsToRequest({ free, givenBack, tasks }: Demand): readonly GivenBack[] {
+  /** The permits that idle tasks must give back for these tasks. */
+  #permitsToRequest({ free, givenBack: preemptible, tasks }: Allocation): readonly GivenBack[] {
     if (tasks <= free) return [];
-    const isWanted = ({ key }: GivenBack) => this.#deps.permits.wants.has(key);
-    const rest = givenBack.filter((given) => !isWanted(given));
+    const isRequested = ({ key }: GivenBack) => this.#deps.permits.wants.has(key);
+    const rest = preemptible.filter((permit) => !isRequested(permit));
     // Permits that are requested already come first, so that no further idle task is stopped: other
     // workers may have requested them for the same tasks.
-    return [...givenBack.filter(isWanted), ...rest].slice(0, tasks - free);
+    return [...preemptible.filter(isRequested), ...rest].slice(0, tasks - free);
   }
 
   /** Stores a request, provided that the same idle task still holds the permit. */
-  #ask({ key, revision }: GivenBack): void {
+  #request({ key, revision }: GivenBack): void {
     const { store, clock, worker, session, wake } = this.#deps;
-    const want = wantKey(key);
-    const guards = [session.alive(), keyUnchanged(key, revision), keyAbsent(want)];
-    const writes = [put(want, encodeRecord({ worker }), session.lease.id)];
+    const requestKey = wantKey(key);
+    const guards = [session.alive(), keyUnchanged(key, revision), keyAbsent(requestKey)];
+    const writes = [put(requestKey, encodeRecord({ worker }), session.lease.id)];
     this.#justRequested.add(key);
     this.#ownRequests.add(key);
-    const answered = ([result]: readonly PartResult[]) => {
+    const onAnswer = ([result]: readonly PartResult[]) => {
       if (!result?.applied) this.#ownRequests.delete(key);
     };
     // After an error the request may have been written, so it stays in `#ownRequests`.
-    const asked = store.commit([{ guards, writes, witness: want }]).then(answered, () => {});
-    asked.then(() => {
-      clock.after(AGAIN_MS, () => {
+    const sent = store.commit([{ guards, writes, witness: requestKey }]).then(onAnswer, () => {});
+    sent.then(() => {
+      clock.after(RECHECK_MS, () => {
         this.#justRequested.delete(key);
         wake();
       });
@@ -188,18 +182,20 @@ export class PermitAsks {
   }
 
   #withdrawLater(): void {
-    if (this.#unneeded().length === 0) return;
+    if (this.#obsoleteRequests().length === 0) return;
     this.#cancelTimer ??= this.#deps.clock.after(WITHDRAW_MS, () => this.#withdraw());
   }
 
-  #unneeded(): string[] {
-    return [...this.#ownRequests].filter((permit) => !this.#needed.has(semaphoreIn(permit)));
+  #obsoleteRequests(): string[] {
+    return [...this.#ownRequests].filter(
+      (permit) => !this.#inDemand.has(semaphoreOfPermit(permit)),
+    );
   }
 
   #withdraw(): void {
     this.#cancelTimer?.();
     this.#cancelTimer = undefined;
-    for (const permit of this.#unneeded()) {
+    for (const permit of this.#obsoleteRequests()) {
       // Removed before the answer, because the permit may be requested again meanwhile.
       this.#ownRequests.delete(permit);
       const part = { guards: [], writes: [del(wantKey(permit))] };

@@ -1,23 +1,22 @@
 /**
  * A worker's single access to limits: it knows which tasks may start, and reserves what they need.
  *
- * A limit has numbered *permits* for each key, and a task needs one of each of its limits. A
- * *semaphore* names the permits of one limit and key. A *budget* is a rate limit on costs, and has
- * no permits: its costs are charged to a stored record. This class keeps a live copy of the limits'
- * settings (`limit/`) and of all permits (`permit/`). That is affordable, because there are no more
- * permits than tasks that run or have started lately.
+ * A limit has numbered permits for each key, and a `semaphore` names that set. A task needs one
+ * of each of its limits, except of a budget, whose costs are charged to a stored record. This class
+ * keeps a live copy of the limits' settings (`limit/`) and of all permits (`permit/`). That is
+ * affordable, because there are no more permits than tasks that run or have started lately.
  *
- * For one task, the worker calls `obstacle` to check it, `reserve` to set its permits aside in
- * memory, and `charge` if it has a budget. Then it commits the *take*, which starts the task and
- * writes its permits, and calls `taken`, or `release` if the take was refused.
+ * For one task, the worker calls:
+ *
+ * 1. `obstacle`, to check it;
+ * 2. `reserve`, to set its permits aside in memory, and `charge` if it has a budget;
+ * 3. `confirmTake` once the take has written the permits, or else `release`.
  *
  * The take applies only if everything that this view relied on is unchanged. So an outdated view
- * costs a refused take, and never runs one task too many. The refusal returns the current values,
- * which are passed to `note`.
+ * costs a refused take, and never runs one task too many.
  *
- * Two special cases have their own files. A worker may hold permits itself and *lend* them to one
- * task after another (`lent-permits.ts`). And ordinary tasks may *want* permits that idle tasks
- * hold, which then have to stop (`permit-asks.ts`).
+ * `lent-permits.ts` reuses permits for successive tasks, and `permit-asks.ts` gets them from idle
+ * tasks.
  */
 
 import type { Clock } from "../../../base/time/clock.ts";
@@ -46,19 +45,19 @@ import {
   parsePermitKey,
   semaphoreOf,
 } from "../../../task/keys/limit-keys.ts";
-import { openLimits } from "../../../task/records/index-entries.ts";
 import type { LimitNumber, LimitRecord } from "../../../task/records/limit-record.ts";
 import { BudgetRanks, waitForCapacity, waitForRank } from "./budget-ranks.ts";
 import { LentPermits } from "./lent-permits.ts";
 import { PermitWants } from "./permit-wants.ts";
 import { StartMargins } from "./start-margins.ts";
+import { limitsNeeded } from "./subqueue.ts";
 
 /** Called when a semaphore may have a permit again; `undefined`: any semaphore. */
 export type PermitListener = (semaphore: string | undefined) => void;
 
 /** Knows the free permits, and reserves them for takes. */
 export class PermitView {
-  /** The permits that idle tasks should give back. */
+  /** The requests for permits that idle tasks hold. */
   readonly wants: PermitWants = new PermitWants();
   /** How long a rate-limited task may take from being chosen to reaching its handler. */
   readonly margins: StartMargins;
@@ -73,8 +72,8 @@ export class PermitView {
   /** Writes under way that free unused starts and costs. */
   readonly #refunds = new Set<Promise<unknown>>();
   /** The revisions up to which limits and permits are in the view. */
-  #limitsSeen: Revision | undefined;
-  #permitsSeen: Revision | undefined;
+  #limitsRevision: Revision | undefined;
+  #permitsRevision: Revision | undefined;
 
   /** `callsAgent` says whether tasks of a name are run by agents. */
   constructor(worker: string, deps: BudgetWriterDeps, callsAgent: (name: string) => boolean) {
@@ -90,13 +89,13 @@ export class PermitView {
   }
 
   /** Whether limits and permits were read at least once. */
-  get known(): boolean {
-    return this.#limitsSeen !== undefined && this.#permitsSeen !== undefined;
+  get isLoaded(): boolean {
+    return this.#limitsRevision !== undefined && this.#permitsRevision !== undefined;
   }
 
   /** The revision up to which permits are in the view. */
   get revision(): Revision {
-    return this.#permitsSeen ?? 0;
+    return this.#permitsRevision ?? 0;
   }
 
   /** Calls `listener` when a permit may be free. Returns a function that ends this. */
@@ -107,7 +106,7 @@ export class PermitView {
 
   /** Keeps the settings up to date until `signal` aborts; throws what the store throws. */
   followLimits(store: Store, signal: AbortSignal): Promise<void> {
-    let removedBy: Revision = 0;
+    let removalRevision: Revision = 0;
     const sink = {
       // The cache needs the revision at which missing settings were removed, which a listing does
       // not tell. Each removal also writes the heartbeat key of `permit/`, so that key's revision
@@ -115,15 +114,15 @@ export class PermitView {
       // of the listing.
       prepare: async (revision: Revision) => {
         const heartbeat = await store.get(heartbeatOf(PERMITS_RANGE));
-        removedBy = Math.min(revision, heartbeat?.modRevision ?? 0);
+        removalRevision = Math.min(revision, heartbeat?.modRevision ?? 0);
       },
       reset: (entries: readonly Entry[], revision: Revision) => {
-        this.#cache.resetLimits(entries, removedBy);
-        this.#limitsSeen = revision;
+        this.#cache.resetLimits(entries, removalRevision);
+        this.#limitsRevision = revision;
         this.#notify(undefined);
       },
       apply: ({ events, revision }: WatchBatch) => {
-        this.#limitsSeen = revision;
+        this.#limitsRevision = revision;
         for (const event of events) {
           const name = nameOfKey(event.key);
           if (event.type === "put") this.#cache.set(name, event.entry);
@@ -141,23 +140,23 @@ export class PermitView {
       reset: (entries: readonly Entry[], revision: Revision) => {
         this.#cache.resetPermits(entries);
         this.wants.reset(entries);
-        this.#permitsSeen = revision;
+        this.#permitsRevision = revision;
         this.#cache.seen(revision);
         this.#notify(undefined);
       },
       apply: ({ events, revision }: WatchBatch) => {
-        this.#permitsSeen = revision;
+        this.#permitsRevision = revision;
         for (const event of events) {
           // The range has three kinds of keys: budgets, requests for permits, and permits.
-          const wanted = this.wants.note(event);
+          const entry = event.type === "put" ? event.entry : undefined;
+          const requested = this.wants.apply(event.key, entry);
           const budget = budgetSemaphore(event.key);
           if (budget !== undefined) {
-            const entry = event.type === "put" ? event.entry : undefined;
             this.#cache.budgets.note(budget, entry, event.modRevision);
             this.#notifyBudgets([budget]);
-          } else if (wanted !== undefined) this.#notify(wanted);
-          else if (event.type === "put") this.#notePermit(event.entry);
-          else this.#notifyFreed(this.#cache.freed(event.key, event.modRevision));
+          } else if (requested !== undefined) this.#notify(requested);
+          else if (entry) this.#applyWrittenPermit(entry);
+          else this.#applyFreedPermit(event.key, event.modRevision);
         }
         // Changed settings take effect only once the permits are known up to their revision.
         if (this.#cache.seen(revision)) this.#notify(undefined);
@@ -181,7 +180,7 @@ export class PermitView {
     if (semaphore) return { semaphore, until: Number.POSITIVE_INFINITY };
     const lack = this.#cache.obstacle(limits, this.#clock.now(), this.#lenderTo(entry));
     // Budgets are checked again with the task's rank, because one may reserve capacity for it.
-    return lack && !lack.budget ? lack : this.#ranks.lack(this.#cache.budgetsOf(limits), entry);
+    return lack && !lack.budget ? lack : this.#ranks.lackOf(this.#cache.budgetsOf(limits), entry);
   }
 
   /** Whether a task costs more than the whole of this budget. */
@@ -190,7 +189,7 @@ export class PermitView {
   }
 
   /** Notes that a task waits for a budget, so that the budget reserves capacity for it in turn. */
-  waits(limits: readonly LimitRecord[], entry: ReadyEntry, lack: PermitLack): void {
+  noteBudgetWait(limits: readonly LimitRecord[], entry: ReadyEntry, lack: PermitLack): void {
     this.#ranks.wait(this.#cache.budgetsOf(limits), entry, lack);
   }
 
@@ -200,13 +199,13 @@ export class PermitView {
   }
 
   /**
-   * Notes that a task has left its queue, so it no longer waits for a budget. `entry` is given if
+   * Notes that a task has left its queue, so it no longer waits for a budget. `entry` is set if
    * the task was in memory, and this worker did not take it.
    */
-  deleted(key: string, entry: ReadyEntry | undefined): void {
+  noteDequeued(key: string, entry: ReadyEntry | undefined): void {
     this.#ranks.forget(key);
     if (!entry) return;
-    this.#ranks.left(this.#cache.budgetsOf(openLimits(entry.record, entry.record)), entry);
+    this.#ranks.cancelReservations(this.#cache.budgetsOf(limitsNeeded(entry)), entry);
   }
 
   /**
@@ -222,7 +221,7 @@ export class PermitView {
   }
 
   /**
-   * Charges one try (one call of the function) of a step to the task's budgets. The result is
+   * Charges one try of a step to the task's budgets. The result is
    * `undefined` if the try must wait. Throws what the store throws.
    */
   chargeTry(attempt: Attempt, cost: number): Promise<TryCosts | undefined> | undefined {
@@ -274,7 +273,7 @@ export class PermitView {
   }
 
   /**
-   * The stock from which a task may borrow permits; `undefined` if it needs permits in its own
+   * The pool from which a task may borrow permits; `undefined` if it needs permits in its own
    * name. A preemptible idle task does, so that other workers can see and request them. So does a
    * task that calls an agent, because the call may go on after this worker has ended.
    */
@@ -283,10 +282,10 @@ export class PermitView {
   }
 
   /**
-   * For a limit of one: the permit `key`, which its holder has had since `revision`, prepared for
-   * the task that takes it over without its being free in between.
+   * Prepares the only permit of a limit to go directly from the task that has held it since
+   * `revision` to the next one (`successor.ts`).
    */
-  passed(limit: LimitRecord, key: string, revision: Revision): Permits | undefined {
+  permitForSuccessor(limit: LimitRecord, key: string, revision: Revision): Permits | undefined {
     return this.#cache.passed(limit, key, revision, this.#clock.now());
   }
 
@@ -319,22 +318,19 @@ export class PermitView {
   taken(permits: Permits, revision: Revision): void {
     // If the watch is past this revision, it has reported these permits, and perhaps their deletion
     // too. They must not be added again.
-    const isNew = revision > (this.#permitsSeen ?? 0);
+    const isNew = revision > (this.#permitsRevision ?? 0);
     if (this.#cache.settle(permits, isNew ? revision : undefined))
       this.#notifySemaphoresOf(permits);
-    for (const { lentFor } of permits.wanted) if (lentFor) this.#lent.got();
+    for (const { lentFor } of permits.wanted) if (lentFor) this.#lent.countStored();
   }
 
   /** Takes back lent permits: their task has ended, and so has its handler. */
   back(lent: readonly LentPermit[]): void {
-    this.#lent.back(lent);
+    this.#lent.returnToPool(lent);
     for (const { limit } of lent) this.#notify(semaphoreOf(limit));
   }
 
-  /**
-   * Gives back the worker's own permits, unless it has `lost` its lease. Returns true if it has had
-   * some and none is left.
-   */
+  /** Deletes the permits that the worker has lent; see {@link LentPermits.close}. */
   close(lost: boolean): Promise<boolean> {
     return this.#lent.close(lost);
   }
@@ -343,20 +339,19 @@ export class PermitView {
   note(found: ReadonlyMap<string, Entry | undefined>, revision: Revision): void {
     for (const [key, entry] of found) {
       if (parsePermitKey(key)) {
-        if (revision <= (this.#permitsSeen ?? revision)) continue;
+        if (revision <= (this.#permitsRevision ?? revision)) continue;
         if (entry) this.#cache.taken(entry);
-        else this.#notifyFreed(this.#cache.freed(key, revision));
-      } else if (revision > (this.#limitsSeen ?? revision)) {
+        else this.#applyFreedPermit(key, revision);
+      } else if (revision > (this.#limitsRevision ?? revision)) {
         if (entry) this.#cache.set(nameOfKey(key), entry);
         else this.#cache.missing(nameOfKey(key), revision);
       }
     }
   }
 
-  /** Applies a permit that the watch reports as written. */
-  #notePermit(permit: Entry): void {
+  #applyWrittenPermit(permit: Entry): void {
     const semaphore = this.#cache.taken(permit) ?? "";
-    this.#lent.fills(semaphore);
+    this.#lent.shrinkIfCrowded(semaphore);
     // A task that waits for the semaphore may request this permit, or no longer count on it.
     if (this.preemptible.has(semaphore) || this.wants.any(semaphore)) this.#notify(semaphore);
   }
@@ -372,7 +367,8 @@ export class PermitView {
     }
   }
 
-  #notifyFreed(semaphore: string | undefined): void {
+  #applyFreedPermit(key: string, revision: Revision): void {
+    const semaphore = this.#cache.freed(key, revision);
     if (semaphore !== undefined) this.#notify(semaphore);
   }
 

@@ -1,5 +1,5 @@
 import { decodeJson } from "../../../base/values/json.ts";
-import type { Entry, WatchEvent } from "../../../store/store.ts";
+import type { Entry } from "../../../store/store.ts";
 import { parsePermitKey, semaphoreOf, wantedPermit } from "../../../task/keys/limit-keys.ts";
 import { readOr } from "../../../task/read/task-reader.ts";
 import type { LimitRecord } from "../../../task/records/limit-record.ts";
@@ -7,10 +7,9 @@ import type { LimitRecord } from "../../../task/records/limit-record.ts";
 /**
  * A worker's copy of the stored requests that ask idle tasks to give up their permits.
  *
- * A *permit* is one unit of a limit, identified by its key in the store, and a *semaphore* names
- * the permits of one limit and key. When an ordinary task waits for a permit that an idle task
- * holds, its worker stores a request (`permit-asks.ts`), and the permit is then *wanted*. The idle
- * task's worker stops that task, and meanwhile no idle task gets a permit of the semaphore.
+ * When an ordinary task waits for a permit that an idle task holds, its worker stores a request
+ * (`permit-asks.ts`). The idle task's worker stops that task. Meanwhile no idle task gets a permit
+ * of the same limit and key, which a `semaphore` names. A permit is identified by its store key.
  */
 export class PermitWants {
   /** By semaphore: the keys of the wanted permits, each with the worker that has requested it. */
@@ -22,7 +21,7 @@ export class PermitWants {
   }
 
   has(permit: string): boolean {
-    return this.#wanted.get(semaphoreIn(permit))?.has(permit) === true;
+    return this.#wanted.get(semaphoreOfPermit(permit))?.has(permit) === true;
   }
 
   /** The permits that one worker has requested. */
@@ -37,18 +36,11 @@ export class PermitWants {
     return limits.map(semaphoreOf).find((semaphore) => this.any(semaphore));
   }
 
-  /**
-   * Applies an event of the watch of `permit/`. Returns the semaphore of the request; `undefined`
-   * if the key is not a request.
-   */
-  note(event: WatchEvent): string | undefined {
-    return this.#note(event.key, event.type === "put" ? event.entry : undefined);
-  }
-
-  #note(key: string, entry: Entry | undefined): string | undefined {
+  /** Applies a change under `permit/`. If the key is that of a request, returns its semaphore. */
+  apply(key: string, entry: Entry | undefined): string | undefined {
     const permit = wantedPermit(key);
     if (permit === undefined) return undefined;
-    const semaphore = semaphoreIn(permit);
+    const semaphore = semaphoreOfPermit(permit);
     const wanted = this.#wanted.get(semaphore) ?? new Map();
     if (entry)
       this.#wanted.set(semaphore, wanted.set(permit, Object(readOr(entry, decodeJson)).worker));
@@ -59,11 +51,11 @@ export class PermitWants {
   /** Replaces all requests with those in a fresh listing of `permit/`. */
   reset(entries: readonly Entry[]): void {
     this.#wanted.clear();
-    for (const entry of entries) this.#note(entry.key, entry);
+    for (const entry of entries) this.apply(entry.key, entry);
   }
 }
 
-/** The semaphore of the permit with this key. */
-export function semaphoreIn(permit: string): string {
+/** The semaphore to which a permit belongs, given the permit's store key. */
+export function semaphoreOfPermit(permit: string): string {
   return parsePermitKey(permit)?.semaphore ?? "";
 }

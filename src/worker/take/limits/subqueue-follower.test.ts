@@ -48,7 +48,7 @@ test("subqueue follower: other work runs after a few subqueues of a page", async
       permits: {
         rankOf: () => undefined,
         listen: () => () => {},
-        known: false,
+        isLoaded: false,
       } as unknown as PermitView,
       knows: () => true,
       changed: () => {},

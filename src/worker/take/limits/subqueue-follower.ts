@@ -1,22 +1,19 @@
 /**
- * Keeps a worker's view of one queue's tasks with limits up to date. These tasks wait in
- * *subqueues*, one for each combination of limits and keys. The follower *lists* the first tasks
- * (the *head*) of every subqueue, page by page. Meanwhile it watches all subqueues, from the
- * revision of the first page. Both go into `window`, from which the worker takes tasks.
+ * Keeps a worker's view of one queue's subqueues up to date. It lists the first tasks of every
+ * subqueue, page by page. Meanwhile it watches all subqueues, from the revision of the first page.
+ * Both go into `window`, from which the worker takes tasks.
  *
- * It also listens to the worker's view of the limits. When a *semaphore* (the permits of one limit
- * and key) may have a free permit again, it unblocks the subqueues that wait for it.
+ * When a limit and key (a `semaphore`) may have a free permit again, it unblocks their subqueues.
  *
  * The subqueues are listed again only if the watch has failed, or if tasks that were skipped may
  * start now. The worker goes on taking during that listing, and the subqueues keep their order.
  */
 import { Breather } from "../../../base/async/breather.ts";
 import { createDeferred, type Deferred } from "../../../base/async/deferred.ts";
-import type { Runtime } from "../../../base/async/loop.ts";
 import { within } from "../../../base/async/within.ts";
 import { RangeFollower } from "../../../coordination/follower.ts";
 import type { KeyRange } from "../../../store/range.ts";
-import type { RangePage, Revision, Store } from "../../../store/store.ts";
+import type { RangePage, Revision } from "../../../store/store.ts";
 import { subqueuesRange } from "../../../task/keys/limit-keys.ts";
 import { retrySoon } from "../retry-soon.ts";
 import type { TakingSource } from "../taking-source.ts";
@@ -30,18 +27,13 @@ import { Subqueues } from "./subqueues.ts";
  */
 const BLOCKING_MS_MAX = 3;
 
-interface SubqueueFollowerDeps extends Omit<SubqueuesDeps, "clock"> {
-  readonly store: Store;
-  readonly runtime: Runtime;
-}
-
 /** Follows the subqueues of one queue. */
 export class SubqueueFollower implements TakingSource {
   readonly queue: string;
   readonly window: Subqueues;
   /** The revision that the watch has reached. */
   revision: Revision = 0;
-  readonly #deps: SubqueueFollowerDeps;
+  readonly #deps: SubqueuesDeps;
   readonly #range: KeyRange;
   readonly #firstHeads = createDeferred<void>();
   readonly #permitsKnown = createDeferred<void>();
@@ -50,11 +42,11 @@ export class SubqueueFollower implements TakingSource {
   /** Resolves after the next batch of the watch. */
   #nextBatch: Deferred<true> | undefined;
 
-  constructor(deps: SubqueueFollowerDeps, queue: string) {
+  constructor(deps: SubqueuesDeps, queue: string) {
     this.queue = queue;
     this.#deps = deps;
     this.#range = subqueuesRange(queue);
-    this.window = new Subqueues({ ...deps, clock: deps.runtime.clock });
+    this.window = new Subqueues(deps);
     this.#retrySoon = retrySoon(deps.runtime.clock, deps.changed);
   }
 
@@ -66,13 +58,13 @@ export class SubqueueFollower implements TakingSource {
   /** Follows until `signal` aborts; throws what the store throws. */
   async run(signal: AbortSignal): Promise<void> {
     const { permits, changed } = this.#deps;
-    if (permits.known) this.#permitsKnown.resolve();
+    if (permits.isLoaded) this.#permitsKnown.resolve();
     const unlisten = permits.listen((semaphore) => {
-      // `undefined` means that anything may have changed, including the settings of limits.
-      if (semaphore === undefined && permits.known) this.#permitsKnown.resolve();
-      // A task that was skipped for costing more than its whole budget may fit now.
-      if (semaphore === undefined && this.window.selector.missesTasks) this.rescan();
-      if (this.window.unblock(semaphore) || semaphore === undefined) changed();
+      // Without a semaphore, anything may have changed, including the settings of limits.
+      const isGeneral = semaphore === undefined;
+      if (isGeneral && permits.isLoaded) this.#permitsKnown.resolve();
+      if (isGeneral && this.window.selector.mayFitSkippedTasks) this.rescan();
+      if (this.window.unblock(semaphore) || isGeneral) changed();
     });
     // If this is a restart after an error, permits may have been freed while nobody listened.
     if (this.window.unblock(undefined)) changed();
@@ -110,22 +102,23 @@ export class SubqueueFollower implements TakingSource {
   async #readAndWatch(signal: AbortSignal): Promise<void> {
     const first = await this.#deps.store.range(this.#range, { limit: SUBQUEUES_PAGE });
     if (signal.aborted) return;
+    // The listing brings back the tasks that were skipped for costing more than a whole budget.
     this.window.selector.overBudget.clear();
     this.window.updates.beginListing(first.revision);
     // The listing runs beside the watch, so that events need not wait for its end.
-    const reading = this.#readAll(first, signal);
-    reading.catch(() => this.rescan());
+    const listing = this.#listAll(first, signal);
+    // If one of the two fails, `rescan` aborts `signal`, which stops the other.
+    listing.catch(() => this.rescan());
     try {
       await this.#watch(first.revision, signal);
     } finally {
-      // Aborts `signal`, which stops the listing if the watch has failed.
       this.rescan();
-      await reading;
+      await listing;
     }
   }
 
   /** Lists the heads of all subqueues, beginning with the page `first`. */
-  async #readAll(first: RangePage, signal: AbortSignal): Promise<void> {
+  async #listAll(first: RangePage, signal: AbortSignal): Promise<void> {
     const { store, runtime, changed } = this.#deps;
     const pages =
       first.entries.length > 0 ? readSubqueueHeads(store, runtime, this.queue, first) : [];
@@ -154,6 +147,7 @@ export class SubqueueFollower implements TakingSource {
       // The listing that follows the abort covers this batch.
       if (signal.aborted) return;
       this.revision = revision;
+      // The arbiter counts a task's wait from when its revision was first seen.
       arbiter.sightings.note(revision);
       for (const event of events) this.window.updates.apply(event);
       if (events.length > 0) changed();

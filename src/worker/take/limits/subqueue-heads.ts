@@ -1,23 +1,20 @@
 /**
  * Lists the first tasks (the *head*) of every subqueue of a queue, without reading whole backlogs.
- * A *subqueue* holds the waiting tasks with the same limits and limit keys. Its tasks are stored
- * under `{limit names}/{bucket}/{limit keys}/`, where the *bucket* is a hash of the limit keys,
- * modulo 64.
+ * A subqueue is stored under `{limit names}/{bucket}/{limit keys}/`, where the bucket is a hash of
+ * the limit keys, modulo 64. The listing has two phases:
  *
- * The listing has two phases. First it reads pages across all subqueues, which is enough if they
- * are few and short. If a page ends among the subqueues of some limit names, those names are
- * *large*, and the rest of their range is skipped. Then the large names are read bucket by bucket,
- * because on etcd a read costs all keys of its range. Each further read of a bucket skips the rest
- * of a long subqueue, and is shorter if most of the last page was not needed. Where store keys
- * suffice (`keys-only.ts`), buckets are read without values.
+ * 1. It reads pages across all subqueues, which is enough if they are few and short. If a page ends
+ *    within some `{limit names}/`, that range is *large*, and its rest is skipped.
+ * 2. It reads the large ranges bucket by bucket, as on etcd a read costs all keys of its range.
+ *    Each further read of a bucket skips the rest of a long subqueue. Where store keys suffice
+ *    (`keys-only.ts`), buckets are read without values.
  *
  * A starting worker fills its slots from the subqueues that it reads first. For fairness, it begins
- * at a random bucket, and gets the subqueues of several buckets together. A long subqueue without
- * limit keys is not held back until its bucket is read, if the first phase has shown its head:
- * newer tasks of other subqueues would pass it.
+ * at a random bucket, and gets the subqueues of several buckets together.
  */
 import type { Runtime } from "../../../base/async/loop.ts";
-import { nextTurn } from "../../../base/time/clock.ts";
+import { groupBy } from "../../../base/collections/group-by.ts";
+import { type Clock, nextTurn } from "../../../base/time/clock.ts";
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import type { RangeSource } from "../../../store/page-reader.ts";
 import { afterKey, type KeyRange } from "../../../store/range.ts";
@@ -47,9 +44,7 @@ const READS_AT_ONCE = 16;
 /** The first tasks of a subqueue. */
 export interface SubqueueHead {
   readonly entries: readonly Entry[];
-  /**
-   * Number of further tasks in the subqueue; `undefined` if the page ended before the subqueue did.
-   */
+  /** Number of further tasks in the subqueue; `undefined` if the page ended before it did. */
   readonly rest: number | undefined;
   /** If the entries were read without values: a stand-in task for each, made from its key. */
   readonly keysOnly?: readonly ReadyEntry[];
@@ -59,6 +54,8 @@ export interface SubqueueHead {
    */
   readonly neighbours?: readonly string[] | undefined;
 }
+
+type Listing = AsyncGenerator<readonly SubqueueHead[], void>;
 
 /** A planned read of a bucket, or of its rest. */
 interface BucketRead {
@@ -80,7 +77,7 @@ export async function* readSubqueueHeads(
   runtime: Runtime,
   queue: string,
   first: RangePage,
-): AsyncGenerator<readonly SubqueueHead[], void> {
+): Listing {
   const large: ({ names: string } & Omit<BucketRead, "range">)[] = [];
   const early = new EarlyHeads();
   // First phase: pages across all subqueues. `names` are the limit names at which a page ends.
@@ -101,7 +98,7 @@ export async function* readSubqueueHeads(
     page = await source.range({ start, end: subqueuesRange(queue).end }, { limit: SUBQUEUES_PAGE });
   }
   if (large.length === 0) return;
-  // Second phase: the buckets of the large names.
+  // Second phase: the buckets of the large ranges.
   const offset = Math.floor(runtime.random.next() * SUBQUEUE_BUCKETS);
   const bucketAt = (index: number) => (offset + index) % SUBQUEUE_BUCKETS;
   const buckets = Array.from({ length: SUBQUEUE_BUCKETS }, (_, index) => bucketAt(index));
@@ -109,13 +106,14 @@ export async function* readSubqueueHeads(
   const reads = buckets.flatMap((bucket) =>
     large.map(({ names, ...read }) => ({ ...read, range: subqueuesOf(queue, names, bucket) })),
   );
-  for await (const heads of readBuckets(source, runtime, reads)) yield early.addTo(heads);
+  for await (const heads of readBuckets(source, runtime.clock, reads)) yield early.addTo(heads);
 }
 
 /**
- * Holds the heads of subqueues without limit keys that the first phase has seen among large names.
- * They are yielded together with the next other heads. Alone, they would fill all slots before any
- * subqueue of a higher priority is known.
+ * Times the heads that the first phase has seen in a large range without limit keys, such as the
+ * backlog of one global rate limit. They are yielded together with the next other heads. Alone,
+ * they would fill all slots before any higher priority is known. If they waited for their bucket,
+ * newer tasks of other subqueues would overtake them.
  */
 class EarlyHeads {
   readonly #subqueues = new Set<string>();
@@ -143,20 +141,19 @@ function firstKeyOf({ entries }: SubqueueHead): string {
 }
 
 /** Makes the reads, several at a time. A bucket with more pages adds a read to the list. */
-async function* readBuckets(
-  source: RangeSource,
-  { clock }: Runtime,
-  reads: BucketRead[],
-): AsyncGenerator<readonly SubqueueHead[], void> {
+async function* readBuckets(source: RangeSource, clock: Clock, reads: BucketRead[]): Listing {
   let previous = Promise.resolve();
   const read = async ({ range, limit, template }: BucketRead) => {
     // Reads of the embedded store block this thread, so each gets its own turn of the event loop.
     previous = previous.then(() => nextTurn(clock));
     await previous;
-    const keys = template && (await readPage(source, range, { limit, keysOnly: true }));
-    const fromKeys = template && keys && keysOnlyHeadsIn(keys, template);
-    const page = keys && fromKeys ? keys : await readPage(source, range, { limit });
-    const heads = fromKeys ?? headsIn(page);
+    let page = await readPage(source, range, template ? { limit, keysOnly: true } : { limit });
+    let heads = template ? keysOnlyHeadsIn(page, template) : headsIn(page);
+    if (!heads) {
+      // The store keys do not fit the template, so the values are needed after all.
+      page = await readPage(source, range, { limit });
+      heads = headsIn(page);
+    }
     if (page.next !== undefined) {
       const rest = { start: page.next, end: range.end };
       reads.push({ range: rest, limit: limitAfter(heads), template });
@@ -190,13 +187,7 @@ async function readPage(
 
 /** Groups the entries of a page by subqueue, and keeps the first few of each. */
 function headsIn({ entries, more }: RangePage): SubqueueHead[] {
-  const subqueues = new Map<string, Entry[]>();
-  for (const entry of entries) {
-    const { start } = subqueueRange(entry.key);
-    const subqueue = subqueues.get(start);
-    if (subqueue) subqueue.push(entry);
-    else subqueues.set(start, [entry]);
-  }
+  const subqueues = groupBy(entries, ({ key }) => subqueueRange(key).start);
   return Array.from(subqueues.values(), (subqueue, at) => {
     const mayGoOn = more && at === subqueues.size - 1;
     const head = subqueue.slice(0, HEAD_SIZE);

@@ -1,12 +1,11 @@
 /**
- * Keeps subqueues sorted, so that a worker quickly finds the one to start a task from. A *subqueue*
- * holds the waiting tasks of a queue with the same limits and keys, and its *position* is text that
- * sorts in the order of starts. It is `ready` if its first task may be able to start, and `blocked`
- * while it waits for a *semaphore*, the permits of one limit and key.
+ * Keeps subqueues sorted by state and position (`subqueue.ts`), so that a worker quickly finds the
+ * one to start a task from.
  */
+import type { Clock } from "../../../base/time/clock.ts";
 import { OrderedMap } from "../../../store/memory/ordered-map.ts";
 import type { ChosenTask } from "../arbiter/subqueue-choice.ts";
-import type { BlockedSubqueues } from "./blocked-subqueues.ts";
+import { BlockedSubqueues } from "./blocked-subqueues.ts";
 import type { CachedSubqueue, Subqueue, SubqueueState } from "./subqueue.ts";
 
 /** The task to take next, with its subqueue and that subqueue's position. */
@@ -25,8 +24,13 @@ export class SubqueueIndex<Item extends Subqueue> {
   /** The cached result of the last search for a task; `undefined` after any change. */
   next: NextChoice | "none" | undefined;
 
-  constructor(blocked: BlockedSubqueues<Item>) {
-    this.blocked = blocked;
+  constructor(clock: Clock, onUnblocked: (due?: readonly string[]) => void) {
+    this.blocked = new BlockedSubqueues(clock, onUnblocked);
+  }
+
+  /** Roughly how many subqueues may be able to start a task. */
+  get startableCount(): number {
+    return this.ready.size + this.blocked.unblockedCount;
   }
 
   /** The first subqueue that is ready, or whose semaphore may have a permit again. */

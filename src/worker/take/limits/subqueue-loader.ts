@@ -1,19 +1,14 @@
 /**
- * Reads tasks into the in-memory caches of subqueues. A *subqueue* holds the waiting tasks with the
- * same limits and keys. Callers mark a subqueue with `want`, and `read` starts the reads. There are
- * two kinds:
+ * Reads tasks into the caches of subqueues. Callers mark a subqueue with `want`, and `read` starts
+ * the reads. There are two kinds:
  *
  * - a refill, when a subqueue's cache runs low;
- * - the values of a *keys-only* subqueue, of which the listing has read only the store keys
- *   (`keys-only.ts`). They are read shortly before the subqueue is next.
+ * - the values of a subqueue of which only the store keys were read when the worker listed all
+ *   subqueues (`keys-only.ts`). They are read shortly before the subqueue is next.
  *
  * Subqueues that are served one after the other are far apart in the store, so each costs a read.
  * That would slow down a worker that drains many short subqueues. Once the worker is so *fast* that
  * it will soon need all of them, it reads each together with its neighbours in the store.
- *
- * Its speed is normally measured by the number of subqueues whose values it needs. But while the
- * listing is under way, newly listed subqueues keep passing those that were read ahead, which
- * inflates that number. So during a listing, the tasks that it takes are counted instead.
  */
 import { type Clock, nextTurn } from "../../../base/time/clock.ts";
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
@@ -45,12 +40,12 @@ interface SubqueueLoaderDeps {
   readonly permits: PermitView;
   /** Makes other tasks wait for a subqueue whose read is under way. */
   readonly waits: LoadWaits;
-  /** The subqueues that have a cache, by the prefix of their store keys. */
+  /** By the prefix of their store keys. */
   readonly cached: ReadonlyMap<string, CachedSubqueue>;
   /** The subqueues that are served round-robin by their limit keys, in order. */
   readonly keyed: SubqueueIndex<CachedSubqueue>;
   /** Called after the values of a subqueue were read, with the tasks that were no longer stored. */
-  loaded(subqueue: CachedSubqueue, gone: readonly ReadyEntry[]): void;
+  onLoaded(subqueue: CachedSubqueue, gone: readonly ReadyEntry[]): void;
 }
 
 /** The reads of one queue's subqueues. */
@@ -77,8 +72,8 @@ export class SubqueueLoader {
     this.#keysOnlyCount += 1;
   }
 
-  /** Notes that a subqueue needs none of the reads that were planned for it. */
-  reset(subqueue: CachedSubqueue): void {
+  /** Cancels the planned reads of a subqueue, which is then no longer keys-only. */
+  cancelReads(subqueue: CachedSubqueue): void {
     if (subqueue.keysOnly) this.#keysOnlyCount -= 1;
     subqueue.keysOnly = undefined;
     this.#wanted.delete(subqueue);
@@ -103,15 +98,16 @@ export class SubqueueLoader {
   }
 
   #wantFirst(subqueues: Iterable<readonly [position: string, subqueue: CachedSubqueue]>): void {
-    let found = 0;
+    let stocked = 0;
     let checked = 0;
     for (const [, subqueue] of subqueues) {
       const { head } = subqueue.feed.window;
       const isNeeded = subqueue.keysOnly && head && mayHavePermits(head, this.#deps.permits);
       if (isNeeded) this.want(subqueue);
-      if (isNeeded || !subqueue.keysOnly) found += 1;
+      // The aim is a stock of subqueues with values, so those that have them count too.
+      if (isNeeded || !subqueue.keysOnly) stocked += 1;
       checked += 1;
-      if (found === SUBQUEUES_AHEAD || checked === CHECKED_MAX) return;
+      if (stocked === SUBQUEUES_AHEAD || checked === CHECKED_MAX) return;
     }
   }
 
@@ -122,7 +118,7 @@ export class SubqueueLoader {
     const reads: Promise<void>[] = [];
     let pause = Promise.resolve();
     for (const subqueue of wanted) {
-      this.#deps.waits.readBegins(subqueue);
+      this.#deps.waits.setDeadline(subqueue);
       if (!subqueue.keysOnly) reads.push(this.#refill(subqueue));
       else if (!subqueue.keysOnly.isReading) {
         const subqueues = this.#subqueuesToReadWith(subqueue);
@@ -141,7 +137,12 @@ export class SubqueueLoader {
     if (this.#takes % (SUBQUEUES_AHEAD / 4) === 0) this.readAhead();
   }
 
-  /** Counts needed subqueues, and returns their number in this period. */
+  /**
+   * Measures the worker's speed: adds to the subqueues that it has needed in this period, and
+   * returns their number. Normally each read of values counts as one. During a listing each take
+   * does instead, because newly listed subqueues overtake those that were read ahead, so there are
+   * more reads than the worker needs.
+   */
   #countNeeded(subqueues: number): number {
     const now = this.#deps.clock.monotonic();
     if (now >= this.#period.until) this.#period = { until: now + PERIOD_MS, subqueues: 0 };
@@ -192,8 +193,8 @@ export class SubqueueLoader {
           if (entry) subqueue.feed.insert(entry);
           else gone.push(task);
         }
-        this.reset(subqueue);
-        this.#deps.loaded(subqueue, gone);
+        this.cancelReads(subqueue);
+        this.#deps.onLoaded(subqueue, gone);
       }
     } finally {
       // Subqueues are still keys-only here only if the read has failed.

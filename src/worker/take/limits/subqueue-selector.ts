@@ -1,19 +1,16 @@
 /**
  * Finds the next task with limits that this worker can start in one queue.
  *
- * Such tasks wait in *subqueues*, one for each combination of limits and keys, which are sorted by
- * *position*. *Keyed* subqueues (with a limit key, or a `ready` limit) and *plain* ones are in
- * separate indexes. The search checks the first task (the *head*) of an index's first subqueue. If
- * that task cannot be taken, the subqueue is moved out of the way, and the search goes on:
+ * Subqueues that go round-robin (`keyed`) and those that go by age (`plain`) are in separate
+ * indexes. The search checks the first task of an index's first subqueue. If that task cannot be
+ * taken, it is moved out of the way, and the search goes on. So a search changes the table:
  *
- * - If a limit is exhausted, the subqueue is *blocked*. It costs nothing until its *semaphore* (the
- *   permits of that limit and key) may have a permit again.
- * - If another worker should take the task, the subqueue is *left* to the others.
+ * - If a limit is exhausted, the subqueue is blocked until that limit may have a permit again.
+ * - If another worker should take the task, the subqueue is left to the others.
  * - If the task has expired, or costs more than a whole budget, it is dropped from memory. When the
  *   budget is raised, the subqueues are listed again.
  *
- * The search stops without a result at a subqueue of which only the store keys were read
- * (`keysOnly`), until its values are loaded.
+ * At a subqueue of which only the store keys were read, the search waits for the values.
  */
 import { isTooLate, type ReadyEntry } from "../../../broker/moves/take.ts";
 import { semaphoreOf } from "../../../task/keys/limit-keys.ts";
@@ -30,12 +27,11 @@ const CHECKS_MAX = 256;
 /** Most semaphores whose skipped tasks are remembered. */
 const OVER_BUDGET_MAX = 20_000;
 
+type SearchStep = "continue" | "await-values";
+
 /** Searches the subqueues of one queue. */
 export class SubqueueSelector {
-  /**
-   * For each budget that a task has exceeded as a whole since the last listing: the limit, with its
-   * cost, of the cheapest such task. By semaphore.
-   */
+  /** By budget and key: the limit of the cheapest task that was dropped for exceeding it. */
   readonly overBudget: Map<string, LimitRecord> = new Map();
   readonly #deps: SubqueuesDeps;
   readonly #table: SubqueueTable;
@@ -45,9 +41,7 @@ export class SubqueueSelector {
     this.#table = table;
   }
 
-  /**
-   * The next task of both indexes: that of the higher priority, and at equal ones the plain one.
-   */
+  /** The next task of both indexes: the more urgent one, and at equal priority the plain one. */
   next(): NextChoice | undefined {
     const plain = this.nextIn(this.#table.plain);
     const keyed = this.nextIn(this.#table.keyed);
@@ -65,47 +59,46 @@ export class SubqueueSelector {
   }
 
   /** The keyed subqueue at which the search has stopped, because its values have yet to be read. */
-  get unloaded(): CachedSubqueue | undefined {
+  get awaitingValues(): CachedSubqueue | undefined {
     const { keyed } = this.#table;
-    const subqueue = typeof keyed.next === "object" ? undefined : keyed.first;
-    return subqueue?.keysOnly && subqueue.waitUntil !== undefined ? subqueue : undefined;
+    const hasResult = keyed.next !== undefined && keyed.next !== "none";
+    const subqueue = hasResult ? undefined : keyed.first;
+    return subqueue?.keysOnly && subqueue.loadWait !== undefined ? subqueue : undefined;
   }
 
   /** Whether a budget may have been raised to the cost of a skipped task. */
-  get missesTasks(): boolean {
+  get mayFitSkippedTasks(): boolean {
     if (this.overBudget.size >= OVER_BUDGET_MAX) return true;
     return [...this.overBudget.values()].some((limit) => !this.#deps.permits.isOverBudget(limit));
   }
 
   #search(index: SubqueueIndex<CachedSubqueue>): NextChoice | undefined {
-    if (!this.#deps.permits.known) return undefined;
+    if (!this.#deps.permits.isLoaded) return undefined;
     for (let checks = 0; checks < CHECKS_MAX; checks += 1) {
       const subqueue = index.first;
-      const result = subqueue && this.#check(subqueue);
-      if (result !== "continue") return result;
+      if (!subqueue) return undefined;
+      const result = this.#check(subqueue);
+      if (result !== "continue") return result === "await-values" ? undefined : result;
     }
-    this.#deps.clock.nextTurn(() => {
-      this.#table.reconsider();
+    this.#deps.runtime.clock.nextTurn(() => {
+      this.#table.discardChoices();
       this.#deps.changed();
     });
     return undefined;
   }
 
-  /**
-   * Checks the first subqueue. Returns its task to take, or `"continue"` to go on searching, or
-   * `undefined` if the search must wait until the subqueue's values are read.
-   */
-  #check(subqueue: CachedSubqueue): NextChoice | "continue" | undefined {
-    const { permits, clock } = this.#deps;
+  /** Returns the first subqueue's task to take, or how the search goes on without one. */
+  #check(subqueue: CachedSubqueue): NextChoice | SearchStep {
+    const { permits, runtime } = this.#deps;
     const table = this.#table;
     const { head } = subqueue.feed.window;
     const position = table.positionOf(subqueue);
     // The subqueue is empty, is filed under an outdated position, or must skip a turn.
-    if (!head || position !== subqueue.state.position || table.roundRobin.skips(subqueue)) {
+    if (!head || position !== subqueue.state.position || table.roundRobin.skipIfAhead(subqueue)) {
       table.update(subqueue);
       return "continue";
     }
-    if (isTooLate(head, clock.now()) || this.#noteIfOverBudget(head)) {
+    if (isTooLate(head, runtime.clock.now()) || this.#noteIfOverBudget(head)) {
       subqueue.feed.window.takeHead();
       table.update(subqueue);
       return "continue";
@@ -114,7 +107,7 @@ export class SubqueueSelector {
       return this.#awaitValues(subqueue, head);
     const obstacle = permits.obstacle(limitsNeeded(head), head);
     if (obstacle) {
-      if (obstacle.budget) permits.waits(limitsNeeded(head), head, obstacle);
+      if (obstacle.budget) permits.noteBudgetWait(limitsNeeded(head), head, obstacle);
       table.block(subqueue, obstacle);
       return "continue";
     }
@@ -128,20 +121,21 @@ export class SubqueueSelector {
   }
 
   /** Requests the values of a keys-only subqueue that is next, unless it can be blocked instead. */
-  #awaitValues(subqueue: CachedSubqueue, head: ReadyEntry): "continue" | undefined {
+  #awaitValues(subqueue: CachedSubqueue, head: ReadyEntry): SearchStep {
     const table = this.#table;
     // If the subqueues that are left to other workers will use up a shared limit, this worker would
     // read every subqueue, only to leave it too.
-    const semaphore = table.choice.usedUpByLeft(limitsNeeded(head));
+    const semaphore = table.choice.semaphoreUsedUpByOthers(limitsNeeded(head));
     if (semaphore !== undefined) {
-      table.block(subqueue, { semaphore, until: this.#deps.clock.now() + YIELD_MS });
+      table.block(subqueue, { semaphore, until: this.#deps.runtime.clock.now() + YIELD_MS });
       return "continue";
     }
-    table.waits.reached(subqueue);
-    if (!table.loader.want(subqueue)) return undefined;
-    table.loader.readAhead();
-    this.#deps.changed();
-    return undefined;
+    table.waits.beginForValues(subqueue);
+    if (table.loader.want(subqueue)) {
+      table.loader.readAhead();
+      this.#deps.changed();
+    }
+    return "await-values";
   }
 
   /**
@@ -155,7 +149,7 @@ export class SubqueueSelector {
     if (semaphore === undefined) index.move(subqueue, { name: "left" });
     else {
       index.move(subqueue, { name: "blocked", position, semaphore });
-      index.blocked.wakeAt(semaphore, this.#deps.clock.now() + YIELD_MS);
+      index.blocked.wakeAt(semaphore, this.#deps.runtime.clock.now() + YIELD_MS);
     }
   }
 

@@ -1,20 +1,17 @@
 /**
- * Holds all subqueues of one queue that a worker knows, and keeps each in the right index and
- * state. A *subqueue* is the waiting tasks with the same limits and keys. It is *keyed* if a limit
- * has a key or is a `ready` limit; keyed subqueues are served round-robin. The others are *plain*,
- * and go by age. A subqueue's *position* is text that sorts in the order of starts, and begins with
- * the priority, its *level*.
+ * Holds all subqueues of one queue that a worker knows, and keeps each in the right index and state
+ * (`SubqueueState`). Keyed subqueues are served round-robin, and plain ones by age.
  *
- * Normally a subqueue is *cached*: its first tasks are in memory, in `feed.window`. It is `ready`
- * while its first task may be able to start, `blocked` while it waits for a *semaphore* (the
- * permits of one limit and key), `loading` while no task is in memory, and `removed` once it is
- * empty.
+ * Normally a subqueue is *cached*: its first tasks are in memory, in `feed.window`. There may be
+ * any number of keyed subqueues. Beyond {@link CACHED_MAX}, those that are blocked or last in order
+ * are *evicted*: only their state is kept, and they are read again when they are next. Their tasks
+ * may be gone by then, so other subqueues do not wait for that read.
  *
- * There may be any number of keyed subqueues. Beyond {@link CACHED_MAX}, those that are blocked or
- * last in order are *evicted*: only their state is kept, and they are read again when they are
- * next. Their tasks may be gone by then, so other subqueues do not wait for that read.
+ * Subqueues are sorted by text that begins with the priority (`level`). A task's `order` goes on
+ * with its age. A subqueue's `position` is the order of its first task, moved back by the
+ * round-robin, and made unique by a `tieBreak`.
  */
-import type { Clock } from "../../../base/time/clock.ts";
+import type { PermitLack } from "../../../broker/limits/permit-cache.ts";
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import { OrderedMap } from "../../../store/memory/ordered-map.ts";
 import { prefixRange } from "../../../store/range.ts";
@@ -23,7 +20,6 @@ import { readyOrder } from "../../../task/keys/ready-keys.ts";
 import { SubqueueChoice, type SubqueueChoiceDeps } from "../arbiter/subqueue-choice.ts";
 import { PickedEntries } from "../picked-entries.ts";
 import { type FeedDeps, ReadyFeed } from "../ready-feed.ts";
-import { BlockedSubqueues } from "./blocked-subqueues.ts";
 import { LoadWaits } from "./load-waits.ts";
 import type { PermitView } from "./permit-view.ts";
 import { RoundRobin, sortKeyOf } from "./round-robin.ts";
@@ -51,7 +47,6 @@ const LOADING: SubqueueState = { name: "loading" };
 
 /** Dependencies of the subqueues of one queue. */
 export interface SubqueuesDeps extends FeedDeps, SubqueueChoiceDeps {
-  readonly clock: Clock;
   readonly permits: PermitView;
 }
 
@@ -78,35 +73,25 @@ export class SubqueueTable {
   readonly loader: SubqueueLoader;
   readonly #deps: SubqueuesDeps;
   /** For each keyed subqueue, the position of its first task by priority and age alone; sorted. */
-  readonly #ages = new OrderedMap<true>();
+  readonly #keyedByAge = new OrderedMap<true>();
 
   constructor(deps: SubqueuesDeps) {
     this.#deps = deps;
-    const createIndex = <Item extends Subqueue>(
-      otherIndex?: () => SubqueueIndex<CachedSubqueue>,
-    ) => {
-      const blocked = new BlockedSubqueues<Item>(deps.clock, (due = []) => {
-        // A timer of one index unblocks the same semaphores in the other. Otherwise the index whose
-        // timer fires first would get every start of a rate limit that both share.
-        if (otherIndex) for (const semaphore of due) otherIndex().blocked.unblock(semaphore);
-        this.reconsider();
-        deps.changed();
-      });
-      return new SubqueueIndex(blocked);
-    };
-    this.plain = createIndex(() => this.keyed);
-    this.keyed = createIndex(() => this.plain);
-    this.evictedIndex = createIndex();
+    const { clock } = deps.runtime;
+    this.plain = new SubqueueIndex(clock, (due) => this.#onUnblocked(due, this.keyed));
+    this.keyed = new SubqueueIndex(clock, (due) => this.#onUnblocked(due, this.plain));
+    this.evictedIndex = new SubqueueIndex(clock, () => this.#onUnblocked());
     this.indexes = [this.plain, this.keyed, this.evictedIndex];
     this.roundRobin = new RoundRobin(deps.runtime, (limit) => deps.permits.numberOf(limit));
     this.choice = new SubqueueChoice(deps);
-    this.waits = new LoadWaits(deps.clock, deps.arbiter);
+    this.waits = new LoadWaits(clock, deps.arbiter);
     const { waits, cached, keyed } = this;
-    this.loader = new SubqueueLoader({ ...deps, waits, cached, keyed, loaded: this.#onLoaded });
+    const onLoaded = this.#onLoaded;
+    this.loader = new SubqueueLoader({ ...deps, clock, waits, cached, keyed, onLoaded });
   }
 
-  /** Discards the cached choices of the next task. */
-  reconsider(): void {
+  /** Makes the next search for a task start afresh. */
+  discardChoices(): void {
     this.plain.next = undefined;
     this.keyed.next = undefined;
   }
@@ -125,26 +110,24 @@ export class SubqueueTable {
     return rank === undefined ? sortKeyOf(headOrder, subqueue) : `${rank}${subqueue.tieBreak}`;
   }
 
-  /**
-   * The position by age of the oldest keyed task of a priority, even if its subqueue is blocked.
-   */
+  /** The order of the oldest keyed task of a priority, even if its subqueue is blocked. */
   oldestIn(level: string): string | undefined {
-    const [first] = this.#ages.within(prefixRange(level));
+    const [first] = this.#keyedByAge.within(prefixRange(level));
     return first?.[0];
   }
 
   /** Adds the subqueue of a task, still without the task; `undefined` if the task is damaged. */
   add(task: ReadyEntry | undefined): CachedSubqueue | undefined {
-    const name = task && this.roundRobin.begin(subqueueRange(task.key).start, limitsNeeded(task));
-    if (!name) return undefined;
-    const subqueue = this.#addCached({ ...name, state: LOADING, age: undefined });
+    const member = task && this.roundRobin.add(subqueueRange(task.key).start, limitsNeeded(task));
+    if (!member) return undefined;
+    const subqueue = this.#addCached({ ...member, state: LOADING, age: undefined });
     // Outside of a listing, an unknown subqueue was empty, so its cache is complete without a read.
     if (!this.loader.isListing) subqueue.feed.window.extend(subqueue.feed.window.range.end);
     return subqueue;
   }
 
   /** Replaces a subqueue with a new object for it, whose cache is empty. */
-  clear(subqueue: CachedSubqueue): CachedSubqueue {
+  replaceWithEmpty(subqueue: CachedSubqueue): CachedSubqueue {
     this.#remove(subqueue);
     return this.#addCached(subqueue);
   }
@@ -155,11 +138,11 @@ export class SubqueueTable {
     if (subqueue.isKeyed) this.#setAge(subqueue, head && readyOrder(head.key));
     if (!head && complete) {
       this.#remove(subqueue);
-      this.roundRobin.end(subqueue);
+      this.roundRobin.remove(subqueue);
       return;
     }
     this.choice.forget(subqueue);
-    if (!head) this.loader.reset(subqueue);
+    if (!head) this.loader.cancelReads(subqueue);
     if (subqueue.feed.isLow && !subqueue.keysOnly) this.loader.want(subqueue);
     if (!head) {
       this.indexOf(subqueue).move(subqueue, LOADING);
@@ -179,12 +162,9 @@ export class SubqueueTable {
    * Blocks a subqueue until its semaphore may have a permit again, or at the latest until the time
    * `until`. Evicts a keyed one if the cache is full.
    */
-  block(
-    subqueue: CachedSubqueue,
-    { semaphore, until }: { semaphore: string; until: number },
-  ): void {
+  block(subqueue: CachedSubqueue, { semaphore, until }: PermitLack): void {
     subqueue.wasBlocked = true;
-    subqueue.lacked = semaphore;
+    subqueue.lastBlockedOn = semaphore;
     const position = this.positionOf(subqueue);
     const state: SubqueueState = { name: "blocked", position, semaphore };
     const evicts = subqueue.isKeyed && this.cached.size > CACHED_MAX;
@@ -197,7 +177,7 @@ export class SubqueueTable {
    * Called with the store key of a waiting task. Returns whether its subqueue is evicted. If so,
    * and the task goes before the subqueue's position, the subqueue moves forward.
    */
-  noteIfEvicted(key: string): boolean {
+  repositionIfEvicted(key: string): boolean {
     const subqueue = this.evicted.get(subqueueRange(key).start);
     if (!subqueue) return false;
     const order = readyOrder(key);
@@ -262,8 +242,18 @@ export class SubqueueTable {
     this.indexOf(subqueue).move(subqueue, { name: "removed" });
     this.cached.delete(subqueue.key);
     this.choice.forget(subqueue);
-    this.loader.reset(subqueue);
+    this.loader.cancelReads(subqueue);
     this.waits.end(subqueue);
+  }
+
+  /**
+   * If a timer of one index has unblocked the `due` semaphores, unblocks them in the other too.
+   * Otherwise the index whose timer fires first would get every start of a shared rate limit.
+   */
+  #onUnblocked(due: readonly string[] = [], otherIndex?: SubqueueIndex<CachedSubqueue>): void {
+    for (const semaphore of due) otherIndex?.blocked.unblock(semaphore);
+    this.discardChoices();
+    this.#deps.changed();
   }
 
   /**
@@ -272,7 +262,7 @@ export class SubqueueTable {
    * round-robin.
    */
   readonly #onLoaded = (subqueue: CachedSubqueue, gone: readonly ReadyEntry[]): void => {
-    for (const task of gone) this.roundRobin.had(subqueue, limitsNeeded(task));
+    for (const task of gone) this.roundRobin.countStart(subqueue, limitsNeeded(task));
     this.waits.end(subqueue);
     if (subqueue.state.name !== "removed") this.update(subqueue);
     this.#deps.changed();
@@ -281,8 +271,8 @@ export class SubqueueTable {
   #setAge(subqueue: Subqueue, order: string | undefined): void {
     const age = order === undefined ? undefined : `${order}${subqueue.tieBreak}`;
     if (age === subqueue.age) return;
-    if (subqueue.age !== undefined) this.#ages.delete(subqueue.age);
-    if (age !== undefined) this.#ages.set(age, true);
+    if (subqueue.age !== undefined) this.#keyedByAge.delete(subqueue.age);
+    if (age !== undefined) this.#keyedByAge.set(age, true);
     subqueue.age = age;
   }
 }

@@ -1,9 +1,7 @@
 /**
- * Feeds what a worker reads from the store into its table of subqueues. A *subqueue* holds the
- * waiting tasks of a queue with the same limits and keys. There are two inputs: a *listing*, which
- * delivers a page with the first tasks of each subqueue, and the events of a watch. A deletion
- * usually means that some worker has taken the task, so it also counts as the subqueue's turn in
- * the round-robin (`roundRobin.had`).
+ * Feeds what a worker reads from the store into its table of subqueues. There are two inputs: a
+ * listing, which delivers a page with the first tasks of each subqueue, and the events of a watch.
+ * A deletion usually means that some worker has taken the task, so it counts in the round-robin.
  *
  * The watch runs during the listing, so an event may be newer than a page that arrives after it.
  * There are two cases. A new subqueue that gets an event first ignores its page, and is read
@@ -57,23 +55,25 @@ export class SubqueueUpdates {
   listed(page: SubqueueHead): void {
     const table = this.#table;
     const [first] = page.entries;
-    if (!first || table.noteIfEvicted(first.key)) return;
-    const known = table.cached.get(subqueueRange(first.key).start);
-    if (known?.eventsToReplay) {
-      this.#replace(known, page);
+    if (!first || table.repositionIfEvicted(first.key)) return;
+    const cached = table.cached.get(subqueueRange(first.key).start);
+    // Only a subqueue from an earlier listing records events.
+    if (cached?.eventsToReplay) {
+      this.#replace(cached, page);
       return;
     }
     const head = page.keysOnly?.[0] ?? readReady(first);
-    const subqueue = known ?? table.add(head);
+    const subqueue = cached ?? table.add(head);
     if (!subqueue) {
       // A damaged entry must not hide the tasks behind it.
       this.listed({ entries: page.entries.slice(1), rest: page.rest });
       return;
     }
-    if (head) table.roundRobin.found(subqueue, head.position.sequence, page.entries.length);
+    if (head)
+      table.roundRobin.shuffleBacklog(subqueue, head.position.sequence, page.entries.length);
     if (this.#servedUnlisted.delete(subqueue.key))
-      table.roundRobin.had(subqueue, head && limitsNeeded(head));
-    if (!known) this.#fill(subqueue, page, head);
+      table.roundRobin.countStart(subqueue, head && limitsNeeded(head));
+    if (!cached) this.#fill(subqueue, page, head);
     table.update(subqueue);
   }
 
@@ -81,15 +81,15 @@ export class SubqueueUpdates {
   apply(event: WatchEvent): void {
     const table = this.#table;
     const { start } = subqueueRange(event.key);
-    const known = table.cached.get(start);
-    known?.eventsToReplay?.push(event);
+    const cached = table.cached.get(start);
+    cached?.eventsToReplay?.push(event);
     if (event.type === "delete") {
-      this.#applyDeletion(event, start, known);
+      this.#applyDeletion(event, start, cached);
       return;
     }
-    if (table.noteIfEvicted(event.key)) return;
-    const task = known ? undefined : readReady(event.entry);
-    const subqueue = known ?? table.add(task);
+    if (table.repositionIfEvicted(event.key)) return;
+    const task = cached ? undefined : readReady(event.entry);
+    const subqueue = cached ?? table.add(task);
     if (!subqueue) return;
     subqueue.feed.insert(event.entry, task);
     table.update(subqueue);
@@ -102,39 +102,38 @@ export class SubqueueUpdates {
   #applyDeletion({ key, modRevision }: WatchEvent, start: string, subqueue?: CachedSubqueue): void {
     const table = this.#table;
     // Undefined if the task was not cached, or if this worker has removed it to take it.
-    const gone = subqueue?.feed.window.remove(key, modRevision);
+    const removed = subqueue?.feed.window.remove(key, modRevision);
     table.picked.deleted(key, modRevision);
-    this.#deps.permits.deleted(key, gone);
+    this.#deps.permits.noteDequeued(key, removed);
     if (!subqueue) {
       const evicted = table.evicted.get(start);
-      if (evicted) table.roundRobin.had(evicted);
+      if (evicted) table.roundRobin.countStart(evicted);
       else if (table.loader.isListing && this.#servedUnlisted.size < SERVED_UNLISTED_MAX) {
         this.#servedUnlisted.add(start);
       }
       return;
     }
     const { head, horizon } = subqueue.feed.window;
-    // A deleted task beyond the cached ones is unknown, so the first task stands in for its limits.
-    const task = gone ?? (key >= horizon ? head : undefined);
+    const isBeyondCache = key >= horizon;
+    // A task beyond the cache was never read, so the first task stands in for its limits.
+    const task = removed ?? (isBeyondCache ? head : undefined);
     if (!task) return;
-    if (gone) {
-      table.choice.takenByOther(subqueue, modRevision);
-      table.waits.takenFrom(subqueue);
+    if (removed) {
+      table.choice.noteTakeByOther(subqueue, modRevision);
+      table.waits.beginIfEmptied(subqueue);
     }
     const hasPeer = this.#deps.arbiter.hasPeerFor(task);
     // Without another worker for it, this deletion cannot be a take by someone else.
-    if (!gone && !hasPeer) return;
-    const others = hasPeer ? table.keyed.ready.size - 1 : 0;
-    table.roundRobin.hadElsewhere(subqueue, limitsNeeded(task), others);
+    if (!removed && !hasPeer) return;
+    // Only with a peer can a subqueue be served twice in a round. The - 1 omits this subqueue.
+    const otherSubqueues = hasPeer ? table.keyed.ready.size - 1 : 0;
+    table.roundRobin.countPeerStart(subqueue, limitsNeeded(task), otherSubqueues);
     table.update(subqueue);
   }
 
   /** Fills an empty subqueue. `first` is the first entry, if that was decoded already. */
-  #fill(
-    subqueue: CachedSubqueue,
-    { entries, rest, keysOnly, neighbours }: SubqueueHead,
-    first?: ReadyEntry,
-  ): void {
+  #fill(subqueue: CachedSubqueue, page: SubqueueHead, first?: ReadyEntry): void {
+    const { entries, rest, keysOnly, neighbours } = page;
     const { feed } = subqueue;
     const last = entries.at(-1);
     // Marks how far the subqueue is known: to its end, or to the last entry of the page.
@@ -152,8 +151,9 @@ export class SubqueueUpdates {
     const { head } = old.feed.window;
     const [first] = page.entries;
     // The old first task is missing from the page, so another worker has taken it.
-    if (head && first && head.key < first.key) this.#table.roundRobin.had(old, limitsNeeded(head));
-    const subqueue = this.#table.clear(old);
+    if (head && first && head.key < first.key)
+      this.#table.roundRobin.countStart(old, limitsNeeded(head));
+    const subqueue = this.#table.replaceWithEmpty(old);
     this.#fill(subqueue, page);
     for (const event of old.eventsToReplay ?? []) subqueue.feed.apply(event);
     this.#table.update(subqueue);

@@ -1,11 +1,10 @@
 /**
- * The types of a *subqueue*: the waiting tasks of one queue that have the same limits and keys. If
- * a task type has a limit for each customer, every customer has a subqueue. So a customer whose
- * limit is exhausted can be skipped as a whole.
+ * The types of a subqueue: the waiting tasks of one queue that have the same limits and keys. If a
+ * task type has a limit for each customer, every customer has a subqueue. So a customer whose limit
+ * is exhausted can be skipped as a whole.
  *
- * The first task of a subqueue is its *head*. To start, a task needs a *permit* of each limit, and
- * a *semaphore* names the permits of one limit and key. A subqueue is *keyed* if it is served
- * round-robin with those of other keys. Its *position* is text that sorts in the order of starts.
+ * To start, a task needs a permit of each limit. A `semaphore` names the permits of one limit and
+ * key. A `position` is text that sorts in the order of starts (`round-robin.ts`).
  */
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import type { WatchEvent } from "../../../store/store.ts";
@@ -13,7 +12,7 @@ import { openLimits } from "../../../task/records/index-entries.ts";
 import type { LimitRecord } from "../../../task/records/limit-record.ts";
 import type { StartableSince } from "../arbiter/arbiter.ts";
 import type { ReadyFeed } from "../ready-feed.ts";
-import type { SubqueueName } from "./round-robin.ts";
+import type { RoundRobinMember } from "./round-robin.ts";
 
 /**
  * The state of a subqueue in one worker. Only `SubqueueIndex.move` changes it.
@@ -31,7 +30,7 @@ export type SubqueueState =
   | { readonly name: "left" | "loading" | "reloading" | "removed"; readonly position?: never };
 
 /** What a worker knows of every subqueue, even if its tasks were evicted from the cache. */
-export interface Subqueue extends SubqueueName {
+export interface Subqueue extends RoundRobinMember {
   state: SubqueueState;
   /** The position that a keyed subqueue would have by priority and age alone. */
   age: string | undefined;
@@ -43,8 +42,8 @@ export interface CachedSubqueue extends Subqueue {
   readonly feed: ReadyFeed;
   /** Set while only the keys of its tasks were read (`keys-only.ts`). */
   keysOnly?: { readonly neighbours: readonly string[] | undefined; isReading: boolean } | undefined;
-  /** The monotonic time until which other tasks wait for its read (`load-waits.ts`). */
-  waitUntil?: number | undefined;
+  /** Set while other tasks wait for its read (`load-waits.ts`). A number is the monotonic end. */
+  loadWait?: "read-not-begun" | number | undefined;
   /**
    * Set while all subqueues are being listed again, until the listing reaches this one: the watch
    * events since the listing began, which must be applied on top of its page.
@@ -54,15 +53,13 @@ export interface CachedSubqueue extends Subqueue {
   /** Its head lacked a permit when it was last checked. */
   wasBlocked?: boolean;
   /** The semaphore that it last had to wait for. */
-  lacked?: string;
-  /**
-   * Since when its head has been able to start. Workers count their waits for each other from it.
-   */
-  since?: StartableSince;
+  lastBlockedOn?: string;
+  /** Workers count their waits for each other from this. */
+  startableSince?: StartableSince;
   /** It had fewer permits than tasks when it was last checked. */
   isScarce?: boolean;
   /** The key of a head that this worker has skipped in favour of its own tasks, and since when. */
-  passed?: { readonly key: string; readonly at: number };
+  yieldedHead?: { readonly key: string; readonly at: number };
   /** A task that this worker takes without waiting any longer for other workers to take it. */
   claimed?: ReadyEntry | undefined;
 }

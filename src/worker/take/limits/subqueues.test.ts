@@ -49,8 +49,8 @@ function createSubqueues() {
   const lack = (limits: readonly LimitRecord[]) =>
     limits.map(semaphoreOf).find((it) => taken.has(it));
   const permits = {
-    known: true,
-    deleted: () => {},
+    isLoaded: true,
+    noteDequeued: () => {},
     release: () => {},
     rankOf: () => undefined,
     numberOf: (limit: LimitRecord) => limit,
@@ -65,7 +65,6 @@ function createSubqueues() {
   const subqueues = new Subqueues({
     runtime,
     store,
-    clock,
     permits: permits as unknown as PermitView,
     knows: () => true,
     changed: () => {},

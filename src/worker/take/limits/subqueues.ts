@@ -1,20 +1,16 @@
 /**
- * Presents all tasks with limits of one queue to the worker as one *window*: a source with a next
- * task (`head`) that can be taken or put back. `TakingWindow` documents the members.
+ * Presents all tasks with limits of one queue to the worker as one window. `TakingWindow` documents
+ * most members. The work is done by:
  *
- * The tasks wait in *subqueues*, one for each combination of limits and keys. To start, a task
- * needs a *permit* of each limit, and a *semaphore* names the permits of one limit and key. A
- * subqueue is `blocked` while it waits for a semaphore.
+ * - the table, which holds the subqueues, and evicts and reloads their tasks;
+ * - `updates`, which applies what is read from the store to the table;
+ * - `selector`, which searches the table for the next task, and blocks subqueues without a permit;
+ * - `alternation`, which chooses between the next *keyed* task and the next *plain* one. Keyed
+ *   subqueues go round-robin, so a customer with 100,000 tasks does not delay one with ten. Plain
+ *   ones go by age.
  *
- * A subqueue is *keyed* if a limit has a key or is a `ready` limit. Keyed subqueues of one priority
- * are served round-robin, so a customer with 100,000 tasks does not delay one with ten. The other
- * subqueues are *plain*, and start by priority and age. Each kind has its own next task, and
- * `alternation` chooses between them. A *position* or *order* is text that sorts in the order of
- * starts, and a *level* is its priority part; smaller means more urgent.
- *
- * This class is a facade. `updates` applies what is read from the store to the table of subqueues,
- * and `selector` searches that table. All workers of a queue see all subqueues, so the table's
- * `choice` *leaves* some of them to other workers.
+ * A `position` is text that sorts in the order of starts, and begins with the priority (`level`). A
+ * `semaphore` names the permits of one limit and key.
  */
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import { subqueueRange } from "../../../task/keys/limit-keys.ts";
@@ -50,14 +46,13 @@ export class Subqueues implements TakingWindow {
     this.alternation = new Alternation({
       keyed: () => this.#nextKeyed(),
       oldestIn: (level) => table.oldestIn(level),
-      isPlainBlocked: () => table.plain.blocked.isShort,
+      isPlainBlocked: () => table.plain.blocked.hasBlocked,
     });
   }
 
   /** A rough count: the subqueues that may be able to start a task, not the tasks themselves. */
   get size(): number {
-    const { plain, keyed } = this.#table;
-    return plain.ready.size + plain.blocked.freed + keyed.ready.size + keyed.blocked.freed;
+    return this.#table.plain.startableCount + this.#table.keyed.startableCount;
   }
 
   /** A rough count of the tasks that are not idle and could start; 0 if there is none. */
@@ -106,14 +101,14 @@ export class Subqueues implements TakingWindow {
    */
   get knownBefore(): string | undefined {
     const { waits } = this.#table;
-    const emptied = waits.firstPosition;
-    const subqueue = this.selector.unloaded;
-    if (subqueue?.state.position === undefined || !waits.isAwaited(subqueue)) return emptied;
-    // The unread subqueue is keyed. Only plain tasks that are older than all keyed ones of its
-    // priority are sure to go before it.
-    const oldest =
-      this.#table.oldestIn(readyLevel(subqueue.state.position)) ?? subqueue.state.position;
-    return emptied !== undefined && emptied < oldest ? emptied : oldest;
+    const ofEmptied = waits.renewEmptiedWaits();
+    const subqueue = this.selector.awaitingValues;
+    const position = subqueue?.state.position;
+    if (!subqueue || position === undefined || !waits.renewWait(subqueue)) return ofEmptied;
+    // This subqueue is keyed. Only plain tasks that are older than all keyed ones of its priority
+    // are sure to go before it.
+    const ofKeysOnly = this.#table.oldestIn(readyLevel(position)) ?? position;
+    return ofEmptied !== undefined && ofEmptied < ofKeysOnly ? ofEmptied : ofKeysOnly;
   }
 
   /** Removes and returns the next task, with the permits that it needs. */
@@ -124,7 +119,7 @@ export class Subqueues implements TakingWindow {
   #take(next: NextChoice | undefined): ReadyEntry | undefined {
     const table = this.#table;
     // Discard the cached choice first: if the permits are gone by now, another task is next.
-    table.reconsider();
+    table.discardChoices();
     if (next?.subqueue.isKeyed) table.loader.noteTake();
     const permits = next && this.#deps.permits.reserve(limitsNeeded(next.entry), next.entry);
     if (!permits) return undefined;
@@ -132,8 +127,8 @@ export class Subqueues implements TakingWindow {
     const { window } = subqueue.feed;
     window.takeAt(window.entries.indexOf(entry));
     table.picked.add(entry);
-    table.waits.takenFrom(subqueue);
-    this.#undo.set(permits, table.roundRobin.tries(subqueue, limitsNeeded(entry)));
+    table.waits.beginIfEmptied(subqueue);
+    this.#undo.set(permits, table.roundRobin.countTentativeStart(subqueue, limitsNeeded(entry)));
     table.update(subqueue);
     const { key, modRevision, record, bytes, position } = entry;
     return { key, modRevision, record, bytes, position, permits };
@@ -160,7 +155,7 @@ export class Subqueues implements TakingWindow {
     this.#deps.permits.release(permits);
     if (table.picked.wasDeleted(entry)) return;
     if (permits) this.#undo.get(permits)?.();
-    if (table.noteIfEvicted(entry.key)) return;
+    if (table.repositionIfEvicted(entry.key)) return;
     // The subqueue was removed if this was its last task.
     const subqueue = table.cached.get(subqueueRange(entry.key).start) ?? table.add(entry);
     if (!subqueue) return;
@@ -193,18 +188,18 @@ export class Subqueues implements TakingWindow {
 
   /** Whether an earlier task of this task's subqueue, or another subqueue, wants the semaphore. */
   hasRivalOf({ key }: ReadyEntry, semaphore: string): boolean {
-    // Called for its side effect: the search moves new subqueues without a permit to `blocked`.
+    // The search blocks new subqueues that have no permit, so that `waitsFor` sees them.
     this.selector.next();
-    const own = this.#table.cached.get(subqueueRange(key).start);
-    if ((own?.feed.window.head?.key ?? key) < key) return true;
-    return this.waitsFor(semaphore) && !(own && this.#onlySubqueueFor(semaphore) === own);
+    const subqueue = this.#table.cached.get(subqueueRange(key).start);
+    if ((subqueue?.feed.window.head?.key ?? key) < key) return true;
+    return this.waitsFor(semaphore) && !(subqueue && this.#onlySubqueueFor(semaphore) === subqueue);
   }
 
   /** The cached subqueue that waits for this semaphore, if it is the only one. */
   #onlySubqueueFor(semaphore: string): CachedSubqueue | undefined {
     const { plain, keyed } = this.#table;
     const [index, other] = [plain, keyed].filter(({ blocked }) => blocked.waitsFor(semaphore));
-    return other ? undefined : index?.blocked.only(semaphore);
+    return other ? undefined : index?.blocked.onlyWaiterFor(semaphore);
   }
 
   /** Whether all subqueues have been listed and checked, and this worker can start none of them. */
@@ -214,7 +209,7 @@ export class Subqueues implements TakingWindow {
 
   /** Whether any cached subqueue waits for a permit. */
   get lacksPermit(): boolean {
-    return this.#table.plain.blocked.isShort || this.#table.keyed.blocked.isShort;
+    return this.#table.plain.blocked.hasBlocked || this.#table.keyed.blocked.hasBlocked;
   }
 
   /**
@@ -223,7 +218,7 @@ export class Subqueues implements TakingWindow {
    */
   *neededOf(semaphore: string): Iterable<readonly LimitRecord[]> {
     for (const { blocked } of [this.#table.plain, this.#table.keyed]) {
-      for (const subqueue of blocked.ordinary(semaphore)) {
+      for (const subqueue of blocked.notIdleFor(semaphore)) {
         if (subqueue.keysOnly) {
           // Read the task first. It may have expired or be of an unknown type, and then no idle
           // task should be stopped for it.
@@ -236,24 +231,20 @@ export class Subqueues implements TakingWindow {
     }
   }
 
-  /**
-   * The limits of ordinary tasks that had waited for a permit, and are now left to other workers.
-   */
+  /** The limits of ordinary tasks that had waited for a permit, and are now left to others. */
   *leftToOthers(): Iterable<readonly LimitRecord[]> {
-    for (const [{ lacked }, { entry }] of this.#table.choice.left) {
-      if (lacked !== undefined && !entry.position.idle) yield limitsNeeded(entry);
+    for (const [{ lastBlockedOn }, { entry }] of this.#table.choice.left) {
+      if (lastBlockedOn !== undefined && !entry.position.idle) yield limitsNeeded(entry);
     }
   }
 
-  /**
-   * Reconsiders the subqueues that were left to other workers, and starts all reads that are due.
-   */
+  /** Reconsiders the subqueues that were left to other workers, and starts all due reads. */
   refill(): readonly Promise<void>[] {
     const table = this.#table;
-    for (const subqueue of table.choice.due()) table.update(subqueue);
+    for (const subqueue of table.choice.drainDue()) table.update(subqueue);
     if (table.evictedIndex.first) {
       const next = this.selector.nextIn(table.keyed);
-      table.reloadBefore(next?.position ?? this.selector.unloaded?.state.position);
+      table.reloadBefore(next?.position ?? this.selector.awaitingValues?.state.position);
     }
     return table.loader.read();
   }
@@ -265,7 +256,7 @@ export class Subqueues implements TakingWindow {
   unblock(semaphore: string | undefined): boolean {
     const { indexes } = this.#table;
     const waited = indexes.map(({ blocked }) => blocked.unblock(semaphore)).includes(true);
-    if (waited || semaphore === undefined) this.#table.reconsider();
+    if (waited || semaphore === undefined) this.#table.discardChoices();
     return waited;
   }
 

@@ -1,12 +1,11 @@
 /**
- * Under a limit of `running: 1`, lets a task that succeeds pass its *permit* (the right to run
- * under the limit) directly to the next waiting task, its *successor*. One commit then ends the one
- * and takes the other. This file finds the successor; `next-taker.ts` commits.
+ * Under a limit of `running: 1`, lets a task that succeeds pass its permit directly to the next
+ * waiting task, its *successor*. One commit then ends the one and takes the other. This file finds
+ * the successor; `next-taker.ts` commits.
  *
  * The permit is never free in between, so no other task can compete for it. That is fair only if
- * none would. So exactly one *subqueue* (the waiting tasks with the same limits and keys) must wait
- * for the permit, and no other worker may serve queues or task types that this one does not see. In
- * every other case, the permit is freed and taken as usual.
+ * none would. So exactly one subqueue must wait for the permit, and no other worker may serve
+ * queues or task types that this one does not see. Otherwise the permit is freed as usual.
  *
  * A more urgent task may have been enqueued that this worker has not heard of yet, and the commit
  * cannot check for that. But the worker's watch reports such a task before it reaches the revision
@@ -63,10 +62,10 @@ export function successorOf(
   const head = rival ? undefined : first?.window.onlyHeadFor?.(semaphore);
   // The successor must have this one limit only. `fence` is when the attempt got the permit.
   const [needed, further] = head?.record.limits ?? [];
-  const passed = needed && !further && permits.passed(needed, key, fence);
-  if (!head || !passed) return undefined;
+  const permit = needed && !further && permits.permitForSuccessor(needed, key, fence);
+  if (!head || !permit) return undefined;
   return {
-    entry: { ...head, permits: passed },
+    entry: { ...head, permits: permit },
     wasFirst: async (revision) =>
       (await first?.reaches?.(revision, WATCH_LAG_MS_MAX)) === true &&
       !followers().some(({ window }) => window.hasRivalOf?.(head, semaphore)),
