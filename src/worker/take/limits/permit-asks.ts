@@ -103,7 +103,7 @@ export class PermitAsks {
   }
 
   /**
-   * Counts, by semaphore, the waiting tasks that could start once idle tasks have permit their
+   * Counts, by semaphore, the waiting tasks that could start once idle tasks have given their
    * permits back. It counts at most `slots` tasks, and only those for which all limits have a
    * supply.
    */
