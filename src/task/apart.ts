@@ -8,6 +8,9 @@
  * After its end, all versions can read its state, so that they see the end if they wait for it. All
  * other tasks are written as they always were.
  *
+ * For example, a plain task waits at `ready/mail/3/…` or `due/…/{id}`. With `atMostOnce`, the same
+ * task waits at `ready/mail/73/…` or `due/…/,{id}`, and its records have version 3.
+ *
  * Only `src/task/` imports this file. Other folders get keys and encoders from `task-format.ts`.
  */
 
@@ -18,21 +21,18 @@ import type { Counts, ReadyRecord } from "./records/records.ts";
 /** The fields of a task that determine its level. */
 export type TaskNeeds = Pick<ReadyRecord, "parent" | "limits" | "atMostOnce" | "round">;
 
-/**
- * Features that some versions of etask know and older ones do not.
- *
- * In order, the levels above the first add: steps and limits; `atMostOnce`; undos, and starting
- * over without the earlier steps (`round`). A *shard* is a partition of a queue's waiting tasks.
- * `counts` has fields of the task's state. `hasFamily` means that a task has steps or is a step.
- */
+/** Features that some versions of etask know and older ones do not. */
 export interface Level {
   /** Version of the records of a task at this level. */
   readonly version: (typeof RECORD_VERSIONS)[number];
   /** Prefix of such a task's id in entries that are ordered by time; no id contains it. */
   readonly marker: string;
-  /** The first of the shards for such tasks: a multiple of 10. As text, it sorts after shard 7. */
+  /**
+   * The first of the level's eight shards, a multiple of 10. In a key it must sort after the plain
+   * shards `0/` to `7/`, and before the subqueues under `9/`. Hence the odd numbers.
+   */
   readonly shard: number;
-  /** Whether a task needs this level; `ended`: for the entries that it has after its end. */
+  /** `counts` is from the task's state. `ended` asks about its entries after its end. */
   needs(task: TaskNeeds, counts: Partial<Counts>, ended: boolean): boolean;
 }
 
@@ -40,7 +40,7 @@ export interface Level {
  * A version that knows a level knows all before it, and a task is stored at the last level that it
  * needs. The subqueues of limits are common to all levels: an older worker that finds a newer task
  * there reports its record and skips it. compat(data): the next level must have version 5, shard
- * 890 and the marker `.`, because key ranges go from the first marker to the last.
+ * 890 and the marker `.`, because key ranges go from the lowest shard and marker to the highest.
  */
 export const LEVELS: readonly Level[] = [
   { version: 1, marker: "", shard: 0, needs: () => true },
@@ -54,18 +54,23 @@ function hasStepsOrLimits(task: TaskNeeds, counts: Partial<Counts>, ended: boole
 }
 
 function beginsOnce(task: TaskNeeds, counts: Partial<Counts>, ended: boolean): boolean {
-  const needs = task.atMostOnce ?? task.parent?.atMostOnce;
-  return needs === 1 && (!ended || hasFamily(task, counts));
+  const atMostOnce = task.atMostOnce ?? task.parent?.atMostOnce;
+  return atMostOnce === 1 && mustStayHidden(task, counts, ended);
 }
 
 function hasUndoOrStartedOver(task: TaskNeeds, counts: Partial<Counts>, ended: boolean): boolean {
-  return Boolean(task.round ?? counts.undo) && (!ended || hasFamily(task, counts));
+  return Boolean(task.round ?? counts.undo) && mustStayHidden(task, counts, ended);
+}
+
+/** Any version may remove an ended task, unless it is a workflow or step, which go together. */
+function mustStayHidden(task: TaskNeeds, counts: Partial<Counts>, ended: boolean): boolean {
+  return !ended || hasFamily(task, counts);
 }
 
 /** The index in {@link LEVELS} of the level that a task needs. */
 export function neededLevel(
   task: TaskNeeds,
-  counts: Partial<Counts> = NOTHING,
+  counts: Partial<Counts> = NO_COUNTS,
   ended = false,
 ): number {
   let level = LEVELS.length - 1;
@@ -73,7 +78,7 @@ export function neededLevel(
   return level;
 }
 
-const NOTHING: Partial<Counts> = {};
+const NO_COUNTS: Partial<Counts> = {};
 
 /** The markers of all levels. */
 export const MARKERS: string = LEVELS.map(({ marker }) => marker).join("");

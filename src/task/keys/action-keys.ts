@@ -1,6 +1,5 @@
 /**
- * Builds the keys of a task's audit trail. An *action* is something that a person or program has
- * done to the task, such as an edit or a signal (`task/changes/actions.ts`). Its key is
+ * The keys of a task's audit trail (`task/changes/actions.ts`):
  * `action/{id}#{created}/{list}/{inverted revision}.{nonce}`. `created` is the revision that
  * created the task, which separates tasks that reuse an id.
  */

@@ -49,9 +49,7 @@ export function callOrder(at: ReadyPosition): string {
   return `${levelOf(at)}${at.sequence}`;
 }
 
-/**
- * The waitlist of a callee. Idle tasks, whose order begins with `x`, are included only if `idle`.
- */
+/** The waitlist of a callee. Idle tasks, which begin with `x`, are included only if `idle`. */
 export function callRange(callee: string, idle: boolean): KeyRange {
   const { start, end } = prefixRange(`${PREFIX.call}${callee}/`);
   return { start, end: idle ? end : `${start}x` };
@@ -118,7 +116,5 @@ export interface WaitingCall {
   readonly id: string;
 }
 
-/**
- * Captures the callee, the order and the id. The optional character after the order is the marker.
- */
+/** Captures the callee, the order and the id. A marker may follow the order. */
 const CALL_KEY = /^(?:call|expected)\/([^/]+)\/(x?\d[0-9A-Z]{26})[^/]?\/(.+)$/;

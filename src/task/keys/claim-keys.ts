@@ -1,10 +1,10 @@
 /**
  * Builds and parses the store keys behind the options `unique`, `throttle` and `debounce`.
  *
- * A task with one of these options holds a *claim*: an entry at `{kind}/{name}/{key}`, with the
- * task's name and the key that the user gave, as in `unique/mail.send/user-7`. Neither a kind nor a
- * name contains a `/`, so the store key can be parsed even if the user's key does. The parameter
- * `claim` below is always such a whole store key.
+ * A task with one of these options holds a claim at `{kind}/{name}/{key}`, with the task's name and
+ * the key that the user gave, as in `unique/mail.send/user-7`. Neither a kind nor a name contains a
+ * `/`, so the store key can be parsed even if the user's key does. The parameter `claim` below is
+ * always such a whole store key.
  */
 
 import { PREFIX } from "./families.ts";
@@ -65,9 +65,8 @@ export function parseClaimDeadlineKey(key: string): { at: number; claim: string 
 }
 
 /**
- * The prefix of all zombie markers. A *zombie* is a handler that still runs after its attempt has
- * ended; its marker makes a task with `unique.replace` wait for it. The markers are stored among
- * the permits of limits, where they cannot collide, because no limit is named `!`.
+ * The prefix of all zombie markers. They make a task with `unique.replace` wait for a handler that
+ * has outlived its attempt. They are stored among the permits; no limit is named `!`.
  */
 export const ZOMBIE_MARKERS: string = `${PREFIX.permit}!/`;
 

@@ -1,7 +1,4 @@
-/**
- * Builds and parses the keys of cleanup entries. Such an entry lists other keys of a task, which
- * are to be deleted after the task has been removed (`task/indexes/cleanup.ts`).
- */
+/** Builds and parses the keys of cleanup entries; see `task/indexes/cleanup.ts`. */
 import { type KeyRange, prefixRange } from "../../store/range.ts";
 import { PREFIX } from "./families.ts";
 

@@ -1,13 +1,8 @@
-/**
- * Builds the keys under which workers and Beats publish what their code defines, so that processes
- * without that code can read it.
- */
+/** The keys under which workers and Beats publish what their code defines, for other processes. */
 import { type KeyRange, prefixRange } from "../../store/range.ts";
 import { PREFIX } from "./families.ts";
 
-/**
- * `definition/{name}`: the options of a task type that a producer must pass if it calls by name.
- */
+/** `definition/{name}`: the options of a task type that a call by name must pass. */
 export function definitionKey(name: string): string {
   return `${PREFIX.definition}${name}`;
 }

@@ -1,7 +1,4 @@
-/**
- * Builds the keys behind `etask doctor`, findings and alerts. No queue or task depends on them. A
- * key that is "on a lease" is deleted by the store when its writer stops renewing that lease.
- */
+/** The keys behind `etask doctor`, findings and alerts. No queue or task depends on them. */
 import { type KeyRange, prefixRange } from "../../store/range.ts";
 import { PREFIX } from "./families.ts";
 
@@ -26,9 +23,7 @@ export function alertsKey(digest: string, role: "poster" | "deputy"): string {
   return `${PREFIX.beat}alerts/${digest}/${role}`;
 }
 
-/**
- * Exists while the leading Beat may not compact the store's history, that is, drop old revisions.
- */
+/** Exists while the leading Beat may not drop old revisions from the store's history. */
 export const COMPACTION_KEY: string = `${PREFIX.beat}compaction`;
 
 /**

@@ -1,5 +1,5 @@
 /**
- * Builds and parses the names and ids of *hooks*. A hook is the separate task that runs the
+ * Builds and parses the names and ids of hooks. A hook is the separate task that runs the
  * `onFailed` function of a failed task (`broker/moves/hook.ts`). For the task type `mail.send`, its
  * name is `etask.onFailed.mail.send`.
  */
@@ -15,7 +15,7 @@ export function hookNameOf(task: string): string {
 }
 
 /** The reverse of {@link hookNameOf}; `undefined` if the name is not that of a hook. */
-export function hookedType(name: string): string | undefined {
+export function taskNameOfHook(name: string): string | undefined {
   return name.startsWith(HOOK_NAME_PREFIX) ? name.slice(HOOK_NAME_PREFIX.length) : undefined;
 }
 

@@ -3,8 +3,8 @@
  * workers, agents, queues and schedules. The `*-keys.ts` files beside this one have the others.
  * `contributing/keyspace.md` describes all keys, and `families.ts` declares their prefixes.
  *
- * The store is an ordered key-value store, so an index is a range of keys. Indexes by time have
- * keys such as `due/{minute}/{milliseconds}/{id}`, with numbers of fixed width that sort as text.
+ * Indexes by time have keys such as `due/{minute}/{milliseconds}/{id}`, with numbers of fixed width
+ * that sort as text.
  *
  * compat(data): in these indexes, the id of a task that uses newer features, such as steps or
  * limits, is preceded by one character, a *marker*, which hides it from older versions
@@ -15,8 +15,7 @@ import { MARKERS } from "../apart.ts";
 import { type FamilyName, PREFIX } from "./families.ts";
 
 /**
- * The records of a task, each under its own key `task/{id}#{suffix}`: what was enqueued (`spec`),
- * where the task is now (`state`), its progress, and a pending cancel. Earlier attempts are under
+ * The records of a task, each at `task/{id}#{suffix}`. Earlier attempts are under
  * `#attempt-{slot}`. No id contains `#`, so the keys of one task are adjacent, even if other ids
  * begin with its id.
  */
@@ -31,7 +30,7 @@ export const OPEN_RUNS_MAX = 100;
 /** More keys than a task can have, as the limit for reads of a whole task. */
 export const TASK_KEYS_MAX: number = ATTEMPTS_KEPT + 10;
 
-/** Holds the version of the store's data format, its *layout*. */
+/** Holds the version of the store's data format, its layout. */
 export const META_KEY: string = PREFIX.meta;
 
 /** Records the last time that the store lost writes in a failover or restore. */
@@ -96,15 +95,8 @@ export function parseTaskKey(
 }
 
 function partNamed(text: string): TaskKeySuffix | "attempt" | undefined {
-  switch (text) {
-    case "spec":
-    case "state":
-    case "progress":
-    case "cancel":
-      return text;
-    default:
-      return /^attempt-\d\d$/.test(text) ? "attempt" : undefined;
-  }
+  if (text === "spec" || text === "state" || text === "progress" || text === "cancel") return text;
+  return /^attempt-\d\d$/.test(text) ? "attempt" : undefined;
 }
 
 /** `due/{minute}/{milliseconds}/{id}`: a task that waits for a time. */
@@ -163,15 +155,15 @@ export function deadlineKeyAt(at: number, key: string): string {
  * compat(data): older versions, and the removal of tasks after their retention, leave entries
  * behind. The Beat deletes those after an hour.
  */
-export type TroubleIndex = "retry" | "paused" | "expired";
+export type ProblemIndex = "retry" | "paused" | "expired";
 
 /** `{index}/{minute}/{milliseconds}/{id}` */
-export function troubleKey(index: TroubleIndex, at: number, id: string): string {
+export function problemKey(index: ProblemIndex, at: number, id: string): string {
   return timedKey(index, at, id);
 }
 
 /** The entries after `from`, up to `until`. */
-export function troubleRange(index: TroubleIndex, from: number, until: number): KeyRange {
+export function troubleRange(index: ProblemIndex, from: number, until: number): KeyRange {
   return { start: timedRange(index, from).end, end: timedRange(index, until).end };
 }
 
@@ -184,7 +176,7 @@ export const RETRY_RANGE: KeyRange = prefixRange(PREFIX.retry);
 /** All paused workflows. */
 export const PAUSED_RANGE: KeyRange = prefixRange(PREFIX.paused);
 
-/** The time and the id in a key of a {@link TroubleIndex}; `undefined` for other keys. */
+/** The time and the id in a key of a {@link ProblemIndex}; `undefined` for other keys. */
 export function parseTroubleKey(key: string): { at: number; id: string } | undefined {
   return (
     parseTimedKey("retry", key) ?? parseTimedKey("expired", key) ?? parseTimedKey("paused", key)
@@ -219,7 +211,7 @@ function parseTimedKey(family: FamilyName, key: string): { at: number; id: strin
 const TIME_AND_ID = new RegExp(`^\\d{12}/(\\d{13})/${MARKER}?(.+)$`);
 
 /**
- * `hand/{worker}/{batch}`: an *in-flight list*, which names the tasks that a worker took in one
+ * `hand/{worker}/{batch}`: an in-flight list, which names the tasks that a worker took in one
  * commit, so that they can be requeued if it dies. `batch` numbers the worker's commits.
  */
 export function inFlightKey(worker: string, batch: number): string {
@@ -316,12 +308,9 @@ export function expireOf(minuteMs: number, withSteps: boolean): KeyRange[] {
     start: `${start}${MARKERS[0]}`,
     end: prefixRange(`${start}${MARKERS.at(-1)}`).end,
   };
-  return withSteps
-    ? [marked]
-    : [
-        { start, end: marked.start },
-        { start: marked.end, end },
-      ];
+  const before = { start, end: marked.start };
+  const after = { start: marked.end, end };
+  return withSteps ? [marked] : [before, after];
 }
 
 /** The start of the minute in an expire key; `undefined` for other keys. */

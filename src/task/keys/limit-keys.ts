@@ -1,18 +1,23 @@
 /**
- * Builds and parses the keys of limits: their settings, their permits, and the tasks that wait.
+ * Builds and parses the store keys of limits: their settings, their permits, and the waiting tasks.
  *
  * A limit has a name, and may count separately for each *limit key*, such as a customer. Each pair
- * `{name}/{key}` is one *semaphore*. A limit of three has the *permits* 0, 1 and 2 in each
- * semaphore, and a task takes a permit by creating its key in the store. A *budget* is a limit that
- * adds up costs instead, and has one record for each semaphore.
+ * `{name}/{key}` is one *semaphore*. A limit of three has the permits 0, 1 and 2 in each semaphore,
+ * and a task takes a permit by creating its store key. A budget adds up costs instead, and has one
+ * record for each semaphore.
  *
- * Pending tasks with the same limits and limit keys wait in one *subqueue*, under
- * `ready/{queue}/9/{names}/{bucket}/{keys}/{order}`. If the first task of a subqueue cannot start,
- * none of its tasks can, and other subqueues are not blocked. In that key:
+ * Pending tasks with the same limits and limit keys wait in one subqueue. If its first task cannot
+ * start, none can, and other subqueues are not blocked. With the limits `api` and `db`, and the
+ * limit keys `acme` and `eu/1`, a task waits at:
  *
- * - `9` is a constant where tasks without limits have the number of their shard.
- * - `{names}` and `{keys}` are those of the task's limits, joined by `+`. A `/` in a limit key is
- *   written as `~`. No name or limit key contains `+` or `~`.
+ * ```
+ * ready/{queue}/9/{names}/{bucket}/{keys}/{order}
+ * ready/default/9/api+db/17/acme+eu~1/401J1RX…
+ * ```
+ *
+ * - `9` is a constant, where tasks without limits have the number of their shard.
+ * - In `{keys}`, `~` stands for `/`. A `#` after a limit key marks a budget that is already paid.
+ *   No name or limit key contains `+` or `~`.
  * - `{bucket}` is a hash of `{keys}`, and `{order}` sorts by priority, then by age.
  */
 import { hash } from "../../base/values/hash.ts";
@@ -26,7 +31,6 @@ export const SUBQUEUE_BUCKETS = 64;
 /** The settings of all limits. */
 export const LIMITS_RANGE: KeyRange = prefixRange(PREFIX.limit);
 
-const PERMITS_PREFIX = PREFIX.permit;
 const WANTS_PREFIX = `${PREFIX.permit}/`;
 const BUDGETS_PREFIX = `${PREFIX.permit}$/`;
 
@@ -62,14 +66,13 @@ export function permitKey(semaphore: string, number: number): string {
  * key of a permit.
  */
 export function wantKey(permit: string): string {
-  return `${WANTS_PREFIX}${permit.slice(PERMITS_PREFIX.length)}`;
+  return `${WANTS_PREFIX}${permit.slice(PREFIX.permit.length)}`;
 }
 
 /** The permit in a key of {@link wantKey}; `undefined` for other keys. */
-export function wantedPermit(key: string): string | undefined {
-  return key.startsWith(WANTS_PREFIX)
-    ? `${PERMITS_PREFIX}${key.slice(WANTS_PREFIX.length)}`
-    : undefined;
+export function wantedPermit(storeKey: string): string | undefined {
+  if (!storeKey.startsWith(WANTS_PREFIX)) return undefined;
+  return `${PREFIX.permit}${storeKey.slice(WANTS_PREFIX.length)}`;
 }
 
 /** `permit/$/{name}/{key}`: the recent costs that count against a budget. No limit is named `$`. */
@@ -78,8 +81,8 @@ export function budgetKey(semaphore: string): string {
 }
 
 /** The budget's `{name}/{key}` in a key of {@link budgetKey}; `undefined` for other keys. */
-export function budgetSemaphore(key: string): string | undefined {
-  return key.startsWith(BUDGETS_PREFIX) ? key.slice(BUDGETS_PREFIX.length) : undefined;
+export function budgetSemaphore(storeKey: string): string | undefined {
+  return storeKey.startsWith(BUDGETS_PREFIX) ? storeKey.slice(BUDGETS_PREFIX.length) : undefined;
 }
 
 /** The records of a budget, for all its limit keys. */
@@ -102,40 +105,38 @@ export function heldRange(prefix: string): KeyRange {
 
 /** The permits of one semaphore, or of all semaphores of a limit. */
 export function permitRange({ name, key }: { name: string; key?: string | undefined }): KeyRange {
-  return prefixRange(
-    key === undefined ? `${PREFIX.permit}${name}/` : `${PREFIX.permit}${name}/${key}#`,
-  );
+  const ofLimit = `${PREFIX.permit}${name}/`;
+  return prefixRange(key === undefined ? ofLimit : `${ofLimit}${key}#`);
 }
 
-/** Parses a permit's key; `undefined` for other keys. */
+/** Parses `permit/{name}/{key}#{number}`; `undefined` for other store keys. */
 export function parsePermitKey(
-  key: string,
+  storeKey: string,
 ): { semaphore: string; name: string; key: string; number: number } | undefined {
-  const hashAt = key.indexOf("#");
-  const slash = key.indexOf("/", PERMITS_PREFIX.length);
-  const isPermit =
-    key.startsWith(PERMITS_PREFIX) && slash > PERMITS_PREFIX.length && hashAt > slash;
-  const number = isPermit && hashAt + 1 < key.length ? Number(key.slice(hashAt + 1)) : -1;
+  const nameAt = PREFIX.permit.length;
+  const slashAt = storeKey.indexOf("/", nameAt);
+  const hashAt = storeKey.indexOf("#");
+  const hasAllParts = slashAt > nameAt && hashAt > slashAt && hashAt + 1 < storeKey.length;
+  if (!storeKey.startsWith(PREFIX.permit) || !hasAllParts) return undefined;
+  const number = Number(storeKey.slice(hashAt + 1));
   if (!Number.isInteger(number) || number < 0) return undefined;
-  const semaphore = key.slice(PERMITS_PREFIX.length, hashAt);
-  const name = key.slice(PERMITS_PREFIX.length, slash);
-  return { semaphore, name, key: key.slice(slash + 1, hashAt), number };
+  const semaphore = storeKey.slice(nameAt, hashAt);
+  const name = storeKey.slice(nameAt, slashAt);
+  return { semaphore, name, key: storeKey.slice(slashAt + 1, hashAt), number };
 }
 
 /** The subqueue in which a task with these limits waits: `{names}/{bucket}/{keys}`. */
 export function subqueueOf(limits: readonly KeyedLimit[]): string {
   const names = limits.map(({ name }) => name).join("+");
-  const keys = limits.map(subqueuePart).join("+");
+  const keys = limits.map(encodeLimitKey).join("+");
   return `${names}/${bucketText(hash(keys) % SUBQUEUE_BUCKETS)}/${keys}`;
 }
 
-/**
- * One limit's share of `{keys}`. Once a workflow has been charged to a budget, that limit is
- * rewritten to the kind `ready` with a cost of 0. Its key then gets a `#`, which puts the workflow
- * into a separate subqueue, so that it does not wait behind tasks that still have to be charged.
- */
-function subqueuePart({ key = "", kind, cost }: KeyedLimit): string {
-  return `${key.replaceAll("/", "~")}${kind === "ready" && cost === 0 ? "#" : ""}`;
+/** A workflow that has paid a budget must not wait behind tasks that have yet to pay. */
+function encodeLimitKey({ key = "", kind, cost }: KeyedLimit): string {
+  // `openLimits` rewrites a paid budget like this.
+  const isPaidBudget = kind === "ready" && cost === 0;
+  return `${key.replaceAll("/", "~")}${isPaidBudget ? "#" : ""}`;
 }
 
 function bucketText(bucket: number): string {
@@ -144,7 +145,7 @@ function bucketText(bucket: number): string {
 
 /** The prefix of the keys of all tasks in a subqueue. */
 export function subqueuePrefix(queue: string, subqueue: string): string {
-  return `${subqueuesPrefix(queue)}${subqueue}/`;
+  return `${allSubqueuesPrefix(queue)}${subqueue}/`;
 }
 
 /** The key of a task that waits in a subqueue. */
@@ -153,54 +154,58 @@ export function subqueueKey(subqueue: string, at: ReadyPosition): string {
 }
 
 /** The range of the subqueue in which the task with this key waits. */
-export function subqueueRange(key: string): KeyRange {
-  return prefixRange(key.slice(0, key.length - readyOrder(key).length));
+export function subqueueRange(readyKey: string): KeyRange {
+  return prefixRange(readyKey.slice(0, readyKey.length - readyOrder(readyKey).length));
 }
 
 /** All subqueues of a queue. */
 export function subqueuesRange(queue: string): KeyRange {
-  return prefixRange(subqueuesPrefix(queue));
+  return prefixRange(allSubqueuesPrefix(queue));
 }
 
 /** The subqueues of a queue whose tasks have limits of these names; of one bucket, or of all. */
 export function subqueuesOf(queue: string, names: string, bucket?: number): KeyRange {
-  const prefix = `${subqueuesPrefix(queue)}${names}/`;
+  const prefix = `${allSubqueuesPrefix(queue)}${names}/`;
   return prefixRange(bucket === undefined ? prefix : `${prefix}${bucketText(bucket)}/`);
 }
 
 /** Whether a pending task's key is in a subqueue: `9/` follows the name of the queue. */
-export function isSubqueueKey(key: string): boolean {
-  return key.startsWith("9/", key.indexOf("/", PREFIX.ready.length) + 1);
+export function isSubqueueKey(readyKey: string): boolean {
+  return readyKey.startsWith("9/", readyKey.indexOf("/", PREFIX.ready.length) + 1);
 }
+
+/** Matches `/{bucket}/{keys}/{order}` if `{keys}` has only separators. */
+const WITHOUT_KEYS = /\/\d\d\/[+#]*\/[^/]+$/;
+const NAMES_SEGMENT = /^ready\/[^/]+\/9\/([^/]+)\//;
+const KEYS_SEGMENT = /^ready\/[^/]+\/9\/[^/]+\/\d\d\/([^/#]*)\//;
 
 /** Whether a pending task's key is in a subqueue whose limits all have no limit key. */
-export function isInKeylessSubqueue(key: string): boolean {
-  return /\/\d\d\/[+#]*\/[^/]+$/.test(key);
+export function isInKeylessSubqueue(readyKey: string): boolean {
+  return WITHOUT_KEYS.test(readyKey);
 }
 
-/** The joined names of the limits in a subqueue's key or prefix; `undefined` for other keys. */
-export function limitNamesIn(key: string): string | undefined {
-  return /^ready\/[^/]+\/9\/([^/]+)\//.exec(key)?.[1];
+/** `{names}` in a subqueue's key or prefix; `undefined` for other keys. */
+export function limitNamesIn(readyKey: string): string | undefined {
+  return NAMES_SEGMENT.exec(readyKey)?.[1];
 }
 
 /**
- * Given the store key of a pending task, the limit key of each of its limits, or "" for a limit
- * without one. `undefined` outside of subqueues, and if `{keys}` has the `#` of a charged workflow.
+ * The limit keys of a pending task, with "" for a limit without one. `undefined` outside of
+ * subqueues, and if a budget is already paid.
  */
-export function limitKeysIn(key: string): string[] | undefined {
-  const keys = /^ready\/[^/]+\/9\/[^/]+\/\d\d\/([^/#]*)\//.exec(key)?.[1];
-  return keys?.replaceAll("~", "/").split("+");
+export function limitKeysIn(readyKey: string): string[] | undefined {
+  return KEYS_SEGMENT.exec(readyKey)?.[1]?.replaceAll("~", "/").split("+");
 }
 
 /**
  * The limit key of the limit `name` in a subqueue's prefix: "" if that limit has no key, and
  * `undefined` if the subqueue does not have that limit.
  */
-export function limitKeyIn(subqueue: string, name: string): string | undefined {
-  const at = limitNamesIn(subqueue)?.split("+").indexOf(name) ?? -1;
-  return limitKeysIn(subqueue.replaceAll("#", ""))?.[at];
+export function limitKeyIn(prefix: string, name: string): string | undefined {
+  const index = limitNamesIn(prefix)?.split("+").indexOf(name) ?? -1;
+  return limitKeysIn(prefix.replaceAll("#", ""))?.[index];
 }
 
-function subqueuesPrefix(queue: string): string {
+function allSubqueuesPrefix(queue: string): string {
   return `${PREFIX.ready}${queue}/9/`;
 }

@@ -5,9 +5,7 @@ import { PREFIX } from "./families.ts";
 /** Number of entries in the log of a task; they form a ring, so the newest lines are kept. */
 export const LOG_SLOTS = 4;
 
-/**
- * `log/{id}#{slot}`: holds the `chunk`th block of lines, which overwrites an old one in the ring.
- */
+/** `log/{id}#{slot}`: holds the `chunk`th block of lines, in place of an old one. */
 export function logKey(id: string, chunk: number): string {
   return `${PREFIX.log}${id}#${chunk % LOG_SLOTS}`;
 }

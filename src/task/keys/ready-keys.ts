@@ -1,16 +1,16 @@
 /**
- * Builds and parses the keys of the *ready index*, which lists the pending tasks of each queue:
- * `ready/{queue}/{shard}/{9 - priority}{sequence}`. Workers take tasks in the order of these keys.
+ * Builds and parses the keys of ready entries: `ready/{queue}/{shard}/{9 - priority}{sequence}`.
+ * Workers take tasks in the order of these keys.
  *
- * - The *shard* is a hash of the task's id. It splits a queue, so that workers can divide it.
+ * - The shard is a hash of the task's id.
  * - The priority is inverted, so that 9 sorts first. Idle tasks (`when: "idle"`) have an `x` before
  *   it, and so come after all others.
  * - The *sequence* is a ULID, so tasks of equal priority sort by age.
  *
  * Ordinary tasks use the shards 0 to 7. compat(data): tasks with features that older versions must
  * not touch, such as steps, use further groups of eight shards, such as 80 to 87. Each group
- * belongs to one *compatibility level* (`apart.ts`). Tasks with limits wait in *subqueues* instead
- * of shards; see `limit-keys.ts`.
+ * belongs to one *compatibility level* (`apart.ts`). Tasks with limits wait in subqueues instead of
+ * shards; see `limit-keys.ts`.
  */
 import { decodeTime, encodeTime } from "ulid";
 import { hash } from "../../base/values/hash.ts";
@@ -22,12 +22,10 @@ import { PRIORITY_MAX } from "./names.ts";
 /** The number of shards of a queue in each compatibility level. */
 export const QUEUE_SHARDS = 8;
 
-/** The shards of all compatibility levels; see `apart.ts`. */
 const ALL_SHARDS: readonly number[] = LEVELS.flatMap((level) =>
   Array.from({ length: QUEUE_SHARDS }, (_, shard) => level.shard + shard),
 );
 
-/** The shards above the first compatibility level, which few queues use. */
 const RARE_SHARDS = ALL_SHARDS.filter(isRareShard);
 
 /** The position of a waiting task in its queue. */

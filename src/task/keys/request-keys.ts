@@ -1,5 +1,5 @@
 /**
- * Builds and parses the keys of *requests*. A request is a call, such as a cancel, that a user has
+ * Builds and parses the keys of requests. A request is a call, such as a cancel, that a user has
  * made inside a PostgreSQL transaction. After the commit it waits at `request/{position}#{id}`
  * until a process carries it out. The position is `{revision}.{number}.{transaction}`, which keeps
  * requests in order. See `StoreRequests` in `store/inbox.ts`.

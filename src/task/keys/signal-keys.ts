@@ -8,7 +8,7 @@ import { type KeyRange, prefixRange } from "../../store/range.ts";
 import { PREFIX } from "./families.ts";
 import { deadlineKey, parseDeadlineKey } from "./keyspace.ts";
 import { isId } from "./names.ts";
-import { inputsRange } from "./step-keys.ts";
+import { folderPrefix } from "./step-keys.ts";
 
 /** Precedes the task's id in a deadline key, to mark the entry as a check of signals. */
 const CHECK_MARKER = "#signals/";
@@ -18,7 +18,7 @@ const CHECK_MARKER = "#signals/";
  * once, so the key's version counts the calls.
  */
 export function startKey(id: string): string {
-  return `${inputsRange(id, "~start").start}input`;
+  return `${folderPrefix(id, "~start")}input`;
 }
 
 /** `unread/{id}`: for diagnosis, a task that has ended with unread signals from `signalOrStart`. */

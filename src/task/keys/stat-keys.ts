@@ -40,11 +40,8 @@ function timeOfMinute(minute: string): number {
 /** The statistics of all workers in the minutes that begin in [`fromMs`, `toMs`). */
 export function minuteStatRange(fromMs: number, toMs: number): KeyRange {
   // A minute that began before `fromMs` is left out, because it is not whole.
-  const [start, end] = [fromMs, toMs].map((ms) => Math.ceil(ms / MINUTE_MS) * MINUTE_MS);
-  return {
-    start: `${PREFIX.stat}${utcDigits(start as number, 12)}/`,
-    end: `${PREFIX.stat}${utcDigits(end as number, 12)}/`,
-  };
+  const boundAt = (ms: number) => minuteStatKey(Math.ceil(ms / MINUTE_MS) * MINUTE_MS, "");
+  return { start: boundAt(fromMs), end: boundAt(toMs) };
 }
 
 /** `stat/hour/{hour}`: the statistics of all workers in that hour of UTC. */
@@ -52,9 +49,9 @@ export function hourStatKey(at: number): string {
   return `${HOURS_PREFIX}${utcDigits(at, 10)}`;
 }
 
-/** All hours that began before `ms`. */
+/** All hours before the one that contains `ms`. */
 export function hourStatsBefore(ms: number): KeyRange {
-  return { start: prefixRange(HOURS_PREFIX).start, end: hourStatKey(ms) };
+  return { start: HOURS_PREFIX, end: hourStatKey(ms) };
 }
 
 /** The hours that overlap [`fromMs`, `toMs`). */

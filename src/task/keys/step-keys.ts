@@ -1,14 +1,12 @@
 /**
- * Builds and parses the keys in which a workflow keeps its state. There are three groups:
+ * Builds and parses the store keys in which a workflow keeps its state:
  *
  * - `step/{id}#{name}` has the record of each step.
- * - `mail/{id}#…`, the workflow's *mail*, has its unread signals at `{signal}/{sequence}`. It also
- *   has other records, such as those of races, whose suffix begins with `/`. No signal has an empty
- *   name, so the two never collide.
+ * - `mail/{id}#{signal}/{sequence}` has each unread signal.
+ * - `mail/{id}#/{folder}/…` has its other records, such as races and the inputs of maps. No signal
+ *   has an empty name, so the two never collide. compat(data): they are stored there because older
+ *   versions delete all of `mail/{id}#` with a task, and otherwise ignore these keys.
  * - `removing/{id}`, `over/{id}` and `bell/{id}` are flags, each explained below.
- *
- * compat(data): those other records are stored as mail because older versions delete all mail when
- * they remove a task, and otherwise ignore these keys.
  *
  * The tasks *below* a workflow are its child tasks at any depth. Their ids begin with `{id}/`.
  */
@@ -43,19 +41,19 @@ export function signalInKey(key: string): string {
   return key.slice(key.indexOf("#") + 1, key.lastIndexOf("/"));
 }
 
-/** The mail of a task: the signals of one name, or everything. */
+/** A task's unread signals of one name; without a name, all of its keys under `mail/`. */
 export function mailRange(id: string, signal?: string): KeyRange {
   return prefixRange(
     signal === undefined ? `${PREFIX.mail}${id}#` : `${PREFIX.mail}${id}#${signal}/`,
   );
 }
 
-/** Only the signals of a task. The other mail begins with `/`, which sorts just before `0`. */
+/** Only the signals of a task. Its folders begin with `/`, which sorts just before `0`. */
 export function signalsRange(id: string): KeyRange {
   return { start: `${PREFIX.mail}${id}#0`, end: mailRange(id).end };
 }
 
-/** The mail of a task and all tasks below it, as {@link stepsBelowRange}. */
+/** Like {@link stepsBelowRange}, for the keys under `mail/`. */
 export function mailBelowRange(id: string): KeyRange {
   return { start: `${PREFIX.mail}${id}#`, end: prefixRange(`${PREFIX.mail}${id}/`).end };
 }
@@ -67,18 +65,20 @@ export function ownerInKey(key: string): string {
 
 /**
  * `mail/{id}#/{step}/{first}`: a block of the inputs of a `ctx.map` that have no child task yet,
- * beginning at the index `first`. compat(data): stored as mail, so that older versions remove it.
+ * beginning at the index `first`.
  */
 export function inputsKey(id: string, step: string, first: number): string {
-  return `${inputsRange(id, step).start}${String(first).padStart(5, "0")}`;
+  return `${folderPrefix(id, step)}${String(first).padStart(5, "0")}`;
 }
 
-/**
- * The range `mail/{id}#/{step}/`: all stored inputs of a `ctx.map`. The functions below reuse it
- * for other records, with names that no step can have, such as `~race`.
- */
+/** All stored inputs of a `ctx.map`. */
 export function inputsRange(id: string, step: string): KeyRange {
-  return prefixRange(`${PREFIX.mail}${id}#/${step}/`);
+  return prefixRange(folderPrefix(id, step));
+}
+
+/** `mail/{id}#/{folder}/`. A folder is the key of a map, or a name that no step can have. */
+export function folderPrefix(id: string, folder: string): string {
+  return `${PREFIX.mail}${id}#/${folder}/`;
 }
 
 /**
@@ -91,15 +91,15 @@ export function itemKey(id: string, index: number): string {
 
 /** All keys of {@link itemKey} of a chunk. */
 export function itemsRange(id: string): KeyRange {
-  return inputsRange(id, "");
+  return prefixRange(folderPrefix(id, ""));
 }
 
 /**
- * `mail/{id}#/~race/{key}`: the record of a `ctx.race`. compat(data): older versions would mistake
- * it for a step if it were under `step/`.
+ * `mail/{id}#/~race/{historyKey}`: the record of a race, an undo, an answer or a `ctx.since`.
+ * compat(data): older versions would mistake it for a step if it were under `step/`.
  */
-export function raceKey(id: string, key: string): string {
-  return `${racesRange(id).start}${key}`;
+export function raceKey(id: string, historyKey: string): string {
+  return `${racesRange(id).start}${historyKey}`;
 }
 
 /**
@@ -107,29 +107,28 @@ export function raceKey(id: string, key: string): string {
  * below it; see `steps/no-undo-marker.ts`.
  */
 export function noUndoKey(id: string): string {
-  return `${inputsRange(id, "~no-undo").start}mark`;
+  return `${folderPrefix(id, "~no-undo")}mark`;
 }
 
-/** The records of all races of a task. */
+/** All keys of {@link raceKey} of a task. */
 export function racesRange(id: string): KeyRange {
-  return inputsRange(id, "~race");
+  return prefixRange(folderPrefix(id, "~race"));
 }
 
 /**
- * Within a workflow's history, each record has a short key, such as the name of its step. The short
- * key of a race contains this character, and that of a step never does. The records of undos, of
- * answers to signals and of `ctx.since` contain it too, and so are stored among the races.
+ * Within a workflow's history, each record has a short *history key*. That of a step, such as
+ * `pay`, never contains this character. That of any other record, such as `pay!undo`, does.
  */
 export const RACE_MARKER = "!";
 
-/** Whether the short key of a record contains {@link RACE_MARKER}. */
-export function isRaceKey(key: string): boolean {
-  return key.includes(RACE_MARKER);
+/** Whether a record is that of a race, an undo, an answer or a `ctx.since`, and not of a step. */
+export function isRaceKey(historyKey: string): boolean {
+  return historyKey.includes(RACE_MARKER);
 }
 
-/** The key in the store for the record with this short key. */
-export function recordKey(id: string, key: string): string {
-  return isRaceKey(key) ? raceKey(id, key) : stepKey(id, key);
+/** The store key of the record with this history key. */
+export function recordKey(id: string, historyKey: string): string {
+  return isRaceKey(historyKey) ? raceKey(id, historyKey) : stepKey(id, historyKey);
 }
 
 /**
@@ -142,7 +141,7 @@ export function sentKey(id: string, digest: string): string {
 
 /** All keys of {@link sentKey} of a task. */
 export function sentRange(id: string): KeyRange {
-  return inputsRange(id, "~sent");
+  return prefixRange(folderPrefix(id, "~sent"));
 }
 
 /**
@@ -155,7 +154,7 @@ export function receiptKey(id: string, sequence: string): string {
 
 /** All keys of {@link receiptKey} of a task. */
 export function receiptsRange(id: string): KeyRange {
-  return inputsRange(id, "~once");
+  return prefixRange(folderPrefix(id, "~once"));
 }
 
 /** A key of a task that is never written. A commit that only tests conditions can delete it. */
@@ -194,8 +193,8 @@ export function idOfOverKey(key: string): string {
 }
 
 /**
- * `bell/{id}`: tells a running workflow of a signal, or of the urgent end of a child task, which it
- * must read before it goes to sleep.
+ * `bell/{id}`: notifies a running workflow of a signal, or of the urgent end of a child task, which
+ * it must read before it goes to sleep.
  */
 export function bellKey(id: string): string {
   return `${PREFIX.bell}${id}`;

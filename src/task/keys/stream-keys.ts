@@ -1,16 +1,12 @@
 /**
- * Builds and parses the keys of streams, the live output of tasks (`task/steps/stream-records.ts`).
+ * Builds and parses the keys of streams, whose records `task/steps/stream-records.ts` explains. All
+ * keys of a task's streams begin with `stream/{id}#{created}/`, called `prefix` below. Then comes:
  *
- * All keys of a task's streams begin with `stream/{id}#{created}/`, called `prefix` below. After it
- * comes one of:
+ * - `!` for the head;
+ * - `!{part}` for the record of a part;
+ * - `{name}/{offset}.{part}` for an entry of a stream, which is a batch of chunks or a reset.
  *
- * - `!`: the *head*, one record about all streams of the task.
- * - `!{part}`: the record of a *part*, the chunks that one piece of work, such as a try of a step,
- *   has written. If the work is repeated, its part is *reset*, and readers drop these chunks.
- * - `{name}/{offset}.{part}`: an *entry* of a stream, which is a batch of chunks or a reset.
- *
- * An *offset* orders the events (chunks and resets) of a stream. It consists of a revision and a
- * counter, both in base 36 with a fixed width, so that offsets sort as text.
+ * An offset is a revision and a counter, in base 36 with a fixed width, so that it sorts as text.
  */
 import { digestOf } from "../../base/values/digest.ts";
 import { type KeyRange, prefixEnd, prefixRange } from "../../store/range.ts";
@@ -18,9 +14,8 @@ import type { Revision } from "../../store/store.ts";
 import { PREFIX } from "./families.ts";
 
 /**
- * The name of an internal stream that lists the child tasks which were started with
- * `streams: true`, so that readers can follow their streams too. No user's stream can have this
- * name.
+ * The internal stream that lists the child tasks which were started with `streams: true`, so that
+ * readers can follow their streams too. No user's stream can have this name.
  */
 export const LINKS = "~shown";
 
@@ -99,9 +94,7 @@ export function hasOwnStart(offset: string): boolean {
   return countOf(offset) >= ATTEMPT_EVENTS_MAX;
 }
 
-/**
- * Whether two offsets come from one attempt: their revisions are equal, and their counters close.
- */
+/** Whether two offsets come from one attempt: they have one revision, and close counters. */
 export function isOfSameAttempt(one: string, other: string): boolean {
   const isNear = Math.abs(countOf(one) - countOf(other)) < ATTEMPT_EVENTS_MAX;
   return isNear && revisionOfOffset(one) === revisionOfOffset(other);

@@ -20,61 +20,6 @@ export interface UserShape {
   readonly [name: string]: FieldKind | UserShape;
 }
 
-/** A task's spec, the record of what was enqueued; or the copy of a spec in an index. */
-const SPEC: UserShape = {
-  input: "input",
-  origin: "value",
-  parentInputs: "value",
-  ending: { error: "failure", first: { error: "failure" } },
-  hookOf: { error: "failure" },
-};
-/** A call that was made in a user's database transaction, and waits to be carried out. */
-const REQUEST: UserShape = { task: { input: "input" }, value: "value" };
-/** A schedule. */
-const SCHEDULE: UserShape = { definition: { input: "input" } };
-/** A task's state, progress or earlier attempt, or its entry in the index of failed tasks. */
-const TASK: UserShape = {
-  result: "value",
-  error: "failure",
-  asleep: { failing: { error: "failure" }, next: { spec: { parentInputs: "value" } } },
-  detail: "value",
-  late: { result: "value" },
-  lateExit: { error: "failure" },
-};
-/** A block of lines of a task's log. */
-const LOG: UserShape = { lines: "lines" };
-/** A batch of a stream's chunks. */
-const STREAM: UserShape = { values: "value" };
-/**
- * The record of a race or an undo. Its `result` is etask's own bookkeeping and stays unencoded,
- * because a manual retry must be able to read it without the encryption key.
- */
-const ENGINE_STEP: UserShape = {
-  error: "failure",
-  failure: "failure",
-  refusal: "failure",
-  failedTries: { error: "failure" },
-};
-/** The record of a step. */
-const STEP: UserShape = { ...ENGINE_STEP, result: "value" };
-/**
- * A workflow's records under `mail/`: a signal, the inputs of a `ctx.map`, the result for one of
- * these inputs, or the answer to a signal.
- */
-const MAIL: UserShape = {
-  value: "value",
-  inputs: "value",
-  item: "value",
-  answer: { value: "value", error: "failure" },
-};
-/** The input of the last `signalOrStart`. */
-const START: UserShape = { value: "input" };
-/** The record of a call to an agent: how its method ended, or the result to use after a reboot. */
-const CALL: UserShape = {
-  end: { result: "value", failure: "failure", log: "value" },
-  result: "value",
-};
-
 /** The name of a shape. */
 export type ShapeName =
   | "SPEC"
@@ -89,17 +34,53 @@ export type ShapeName =
   | "START"
   | "CALL";
 
+const STEP_FAILURES: UserShape = {
+  error: "failure",
+  failure: "failure",
+  refusal: "failure",
+  failedTries: { error: "failure" },
+};
+
 /** All shapes. */
 export const SHAPES: Readonly<Record<ShapeName, UserShape>> = {
-  SPEC,
-  REQUEST,
-  SCHEDULE,
-  TASK,
-  LOG,
-  STREAM,
-  ENGINE_STEP,
-  STEP,
-  MAIL,
-  START,
-  CALL,
+  /** A task's spec, or its copy in an index. */
+  SPEC: {
+    input: "input",
+    origin: "value",
+    parentInputs: "value",
+    ending: { error: "failure", first: { error: "failure" } },
+    hookOf: { error: "failure" },
+  },
+  /** A call that was made in a user's database transaction, and waits to be carried out. */
+  REQUEST: { task: { input: "input" }, value: "value" },
+  SCHEDULE: { definition: { input: "input" } },
+  /** A task's state, progress or earlier attempt, or its entry in the index of failed tasks. */
+  TASK: {
+    result: "value",
+    error: "failure",
+    asleep: { failing: { error: "failure" }, next: { spec: { parentInputs: "value" } } },
+    detail: "value",
+    late: { result: "value" },
+    lateExit: { error: "failure" },
+  },
+  LOG: { lines: "lines" },
+  /** A batch of a stream's chunks. */
+  STREAM: { values: "value" },
+  /**
+   * The record of a race or an undo. Its `result` is etask's own bookkeeping and stays unencoded,
+   * because a manual retry must be able to read it without the encryption key.
+   */
+  ENGINE_STEP: STEP_FAILURES,
+  STEP: { ...STEP_FAILURES, result: "value" },
+  /** Under `mail/`: a signal, its answer, the inputs of a `ctx.map`, or the result for one. */
+  MAIL: {
+    value: "value",
+    inputs: "value",
+    item: "value",
+    answer: { value: "value", error: "failure" },
+  },
+  /** The input of the last `signalOrStart`. */
+  START: { value: "input" },
+  /** A call to an agent: how its method ended, or the result to use after a reboot. */
+  CALL: { end: { result: "value", failure: "failure", log: "value" }, result: "value" },
 };

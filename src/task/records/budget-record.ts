@@ -3,9 +3,6 @@
  * cost, such as a number of tokens. The budget's record lists the recent costs, and each task's
  * state notes what the task has paid, so that it can free that cost again. The rules are in
  * `broker/limits/budget.ts`.
- *
- * Tables such as `BUDGET` list the fields that are checked when a record is read; `RecordOf`
- * derives the type from them, and `?` marks an optional field.
  */
 import {
   COMMON,
@@ -42,7 +39,7 @@ export type Paid = Readonly<Record<string, Payment>>;
 
 const NEXT = {
   id: "id",
-  /** The key prefix of its subqueue: the waiting tasks with the same limits and keys. */
+  /** The key prefix of the task's subqueue. */
   line: "text",
   /** Its priority, and since when it has waited for a budget; the lowest goes first. */
   rank: "text",
@@ -54,7 +51,7 @@ const NEXT = {
 /** The waiting task for which a budget keeps capacity. */
 export interface NextRecord extends RecordOf<typeof NEXT> {}
 
-interface BudgetKinds extends Kinds {
+interface BudgetFieldTypes extends Kinds {
   readonly slices: readonly Slice[];
   readonly next: NextRecord;
 }
@@ -62,16 +59,16 @@ interface BudgetKinds extends Kinds {
 const BUDGET = { perMs: "number", slices: "slices", next: "next?" } as const;
 
 /** `permit/$/{name}/{key}`: the costs of recent starts. */
-export interface BudgetRecord extends RecordOf<typeof BUDGET, BudgetKinds> {}
+export interface BudgetRecord extends RecordOf<typeof BUDGET, BudgetFieldTypes> {}
 
-const GUARDS: Guards<BudgetKinds> = {
+const VALIDATORS: Guards<BudgetFieldTypes> = {
   ...COMMON,
   slices: (value) => isListOf(value, isThreeNumbers),
   next: fitting(COMMON, NEXT),
 };
 
 /** Reads the record of a budget. */
-export const decodeBudget: Decoder<BudgetRecord> = decoder(GUARDS, BUDGET);
+export const decodeBudget: Decoder<BudgetRecord> = decoder(VALIDATORS, BUDGET);
 
 /** Whether `given` is a valid {@link Paid}. */
 export function isPaid(given: unknown): boolean {

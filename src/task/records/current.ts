@@ -1,34 +1,10 @@
 /**
  * Answers questions about a task's stored state: what it waits for, whether it has begun, and which
- * run this is. Other code asks here instead of interpreting the fields. Only this file and
- * `next-counts.ts` read the counters `lost`, `spent`, `unbegun`, `snoozed` and `slept`, and know
- * what an absent `steps`, `generation` or `round` means.
+ * run this is. Other code asks here instead of interpreting the counters (`counts.ts`).
  *
- * The *spec* is the record of what was enqueued. The *generation* is 1 plus the manual retries, and
- * the *round* is 1 plus the times that the task has started over, as with `again()`. The counters
- * are:
- *
- * - `attempt`: the attempts begun;
- * - `lost`: those among them whose worker died, if the task is blamed for that;
- * - `spent`: those that no longer count at all, such as the ones before a manual retry;
- * - `unbegun`: those that were lost before an agent accepted the call;
- * - `snoozed`: the snoozes, sleeps and new rounds, which use no attempt. `slept` counts the last
- *   two.
- *
- * "Has it begun?" has several answers, because callers risk different things by a wrong one:
- *
- * | function | question | decides |
- * |---|---|---|
- * | `isUnstarted` | Does this run wait for its first start? | what a failing map cancels |
- * | `hasBegun` | May its handler have run? | expiry, debounce, undo, new keys |
- * | `hasBegunThisRun` | Is an attempt counted for this run? | whether an end interrupted it |
- * | `hasShownWork` | Would a person say that it is under way? | only the status that is shown |
- * | `mayHaveCalls` | May an agent have a record of a call? | whether to search for one |
- * | `mayHaveWorked` | May an ended task have had its effect? | whether its replacement starts |
- *
- * For example, a task that a worker took and gave back is neither unstarted nor begun. A task that
- * was retried by hand is both. A task whose handler failed or obeyed a cancel has begun, but has
- * not worked.
+ * For example, take a task that has failed twice and was retried by hand. Since then it has killed
+ * one worker and snoozed once, and it now runs. Its counters are `{ attempt: 4, spent: 2, lost: 1,
+ * snoozed: 1 }`. So `countedAttempts` is 4 - 2 - 1 = 1, and `outcomesOf` adds the snooze and is 2.
  */
 import { isOutcomeUnknown } from "../failure.ts";
 import { NEVER_TAKEN, toPending, toScheduled } from "./next-state.ts";
@@ -109,7 +85,8 @@ export function ownDueAt(state: StateRecord): number | undefined {
   const { asleep, deferred, dueAt } = state;
   // A reschedule can hold a sleeping workflow back, but does not shorten its step's wait.
   if (asleep) return asleep.until === undefined ? undefined : Math.max(asleep.until, dueAt ?? 0);
-  return deferred && deferred.checkAt === dueAt ? deferred.dueAt : dueAt;
+  const isOnlyCheck = deferred && deferred.checkAt === dueAt;
+  return isOnlyCheck ? deferred.dueAt : dueAt;
 }
 
 /**
@@ -130,9 +107,12 @@ export function snoozesOf({ snoozed = 0, slept = 0 }: Partial<Counts>): number {
   return snoozed - slept;
 }
 
-// Has it begun?
+// Has it begun? Each caller risks something else by a wrong answer, so there are several tests.
 
-/** Whether a task waits, and no worker has taken it yet, or no agent has accepted it. */
+/**
+ * Whether this run still waits for its first start, as after an enqueue or a manual retry. A
+ * failing map cancels such tasks. A task that a worker took and gave back does not count.
+ */
 export function isUnstarted(state: StateRecord | undefined): boolean {
   if (!state) return true;
   // An undo begins with a new record, which has no `takenAt`.
@@ -142,18 +122,21 @@ export function isUnstarted(state: StateRecord | undefined): boolean {
   return Boolean(state.refused) && outcomesOf(state) === 0 && !hasSteps(state);
 }
 
-/** Whether any work on the task has been done, even if that used up no attempt. */
+/** Whether the handler may have run, in any run of the task. Expiry, debounce and undo ask this. */
 export function hasBegun(counts: Partial<Counts>): boolean {
   const { attempt = 0, unbegun = 0, snoozed = 0, steps = 0 } = counts;
-  return attempt - unbegun + snoozed + steps > 0;
+  const attemptsWithWork = attempt - unbegun;
+  // A snooze or a step shows work that has used no attempt.
+  return attemptsWithWork + snoozed + steps > 0;
 }
 
-/** Whether an attempt has begun that still counts. Those before a retry by hand do not. */
+/** Whether an attempt has begun since the last manual retry, which an end may have interrupted. */
 export function hasBegunThisRun({ attempt, spent = 0, unbegun = 0 }: Counts): boolean {
-  return attempt > Math.max(spent, unbegun);
+  // One attempt may be both written off (`spent`) and without work, so the two are not added up.
+  return attempt > spent && attempt > unbegun;
 }
 
-/** Whether a waiting task is under way. An attempt that was lost has left nothing to show. */
+/** Whether people are shown a waiting task as under way. A lost attempt leaves nothing to show. */
 export function hasShownWork(spec: SpecRecord, counts: Counts): boolean {
   return hasSteps(counts) || snoozesOf(counts) > 0 || loopRound(spec) > 1;
 }
@@ -164,8 +147,8 @@ export function hasShownWork(spec: SpecRecord, counts: Counts): boolean {
  * the total timeout does, that note may be missing, so the answer is yes.
  */
 export function mayHaveCalls(state: StateRecord): boolean {
-  const { accepted, agent, by, lost, spent, cancel, reason } = state;
-  const wasTakenAway = by || lost || spent || cancel?.forced || reason === "total-timeout";
+  const { accepted, agent, by: rescuer, lost, spent, cancel, reason } = state;
+  const wasTakenAway = rescuer || lost || spent || cancel?.forced || reason === "total-timeout";
   return Boolean(accepted || agent || wasTakenAway);
 }
 
@@ -178,14 +161,14 @@ export function hadAtMostOnce({ atMostOnce }: SpecRecord, end: StateRecord): boo
 }
 
 /**
- * Whether a task that ended in the state `end` may have done its work. `began` says that its
- * handler had begun under `atMostOnce`.
+ * Whether a task that ended in the state `end` may have had its effect, which decides whether its
+ * replacement starts. `began` says that its handler had begun under `atMostOnce`.
  */
 export function mayHaveWorked(end: StateRecord, began: boolean): boolean {
   if (end.state === "succeeded" || isInDoubt(end)) return true;
-  // A handler that ignored its cancel (`forced`) may still be running. And if one with `atMostOnce`
-  // was lost with its worker (`by`), nobody knows how far it got.
-  return Boolean(end.cancel?.forced || (began && end.by));
+  const hasIgnoredCancel = Boolean(end.cancel?.forced);
+  const wasLostWithWorker = Boolean(end.by);
+  return hasIgnoredCancel || (began && wasLostWithWorker);
 }
 
 /** Whether a task has failed with unknown effects: its undo is incomplete, or its error says so. */
@@ -269,9 +252,7 @@ export function lossesOf({ lost = 0 }: Partial<Counts> = {}): number {
   return lost;
 }
 
-/**
- * The id of the task that runs `onFailed` for this task, as long as this one is failed or expired.
- */
+/** The id of the task that runs `onFailed` for this one, while this one is failed or expired. */
 export function hookOfEnd(end: StateRecord | undefined): string | undefined {
   return end?.state === "failed" || end?.state === "expired" ? end.hooks?.at(-1) : undefined;
 }

@@ -1,19 +1,16 @@
 /**
- * Decodes and validates the main records of a task, because other programs may write to the store:
- * its *spec* (what was enqueued), its state, and the entries that list it in a queue (`ready/`) or
- * by its due time (`due/`).
- *
- * `records.ts` lists the fields of each record in a table such as `SPEC`, with the name of each
- * field's type. `GUARDS` below has a validator for each type name. From both, `fitting` makes a
- * type guard, and `checked` a function that returns the record or throws.
+ * Decodes the main records of a task: its spec, its state, and its entries under `ready/` and
+ * `due/`. They are validated, because other programs may write to the store. `record-members.ts`
+ * explains the tables, such as `SPEC`, from which the checks are built.
  */
 
 import { decodeJson } from "../../base/values/json.ts";
 import { parsePermitKey } from "../keys/limit-keys.ts";
 import { isSequence, SEQUENCE_LENGTH } from "../keys/ready-keys.ts";
 import { isPaid } from "./budget-record.ts";
-import { isLimitRecords } from "./decode-limit.ts";
+import { COUNTED } from "./counts.ts";
 import { CANCEL_FACTS } from "./entry-records.ts";
+import { isLimitRecords } from "./limit-record.ts";
 import {
   COMMON,
   checked,
@@ -25,42 +22,30 @@ import {
   malformed,
 } from "./record-members.ts";
 import {
-  ASLEEP,
-  COUNTED,
-  DEFERRED,
   type DueRecord,
+  type MetaRecord,
+  READY,
+  type ReadyRecord,
+  type TaskFieldTypes,
+} from "./records.ts";
+import {
   ENDING,
   HOOK,
-  type MetaRecord,
-  NEXT_STEP,
   PARENT,
-  READY,
   RETENTION,
   RETRY,
-  type ReadyRecord,
   SETTINGS,
   SPEC,
   type SpecRecord,
-  type TaskKinds,
   TIMEOUT,
-} from "./records.ts";
+} from "./spec-record.ts";
 import { TASK_STATES } from "./state.ts";
-
-export {
-  decodeAttempt,
-  decodeCall,
-  decodeCancel,
-  decodeClaim,
-  decodeExpire,
-  decodeFailed,
-  decodeInFlight,
-  decodeLog,
-  decodeProgress,
-} from "./entry-records.ts";
-
 import { STATE, type StateRecord } from "./state-record.ts";
+import { ASLEEP, DEFERRED, NEXT_STEP } from "./wait-records.ts";
 
-const GUARDS: Guards<TaskKinds> = {
+export * from "./entry-records.ts";
+
+const VALIDATORS: Guards<TaskFieldTypes> = {
   ...COMMON,
   state: (value) => TASK_STATES.some((state) => state === value),
   idle: (value) => value === "idle",
@@ -87,16 +72,16 @@ const GUARDS: Guards<TaskKinds> = {
 };
 
 /** A ready entry has the counters of the task's state, but only if the task has a state. */
-const READY_COUNTS = { ...COUNTED, attempt: "number?" } as const;
-const READY_FIELDS: ReadonlySet<string> = new Set(Object.keys({ ...READY, ...READY_COUNTS }));
+const OPTIONAL_COUNTS = { ...COUNTED, attempt: "number?" } as const;
+const READY_FIELDS: ReadonlySet<string> = new Set(Object.keys({ ...READY, ...OPTIONAL_COUNTS }));
 
-const isAsleep = fitting(GUARDS, ASLEEP);
-const isNextStep = fitting(GUARDS, NEXT_STEP);
-const asSpecFields: (record: unknown) => SpecRecord = checked(GUARDS, { ...SPEC, ...SETTINGS });
-const asState = checked(GUARDS, { ...COUNTED, ...STATE });
-const asReady = checked(GUARDS, { ...READY, ...READY_COUNTS });
-const asReadySpec = checked(GUARDS, { ...SPEC, ...SETTINGS, ...READY_COUNTS });
-const asDue = checked(GUARDS, { id: "id", name: "text" });
+const isAsleep = fitting(VALIDATORS, ASLEEP);
+const isNextStep = fitting(VALIDATORS, NEXT_STEP);
+const asSpecFields: (record: unknown) => SpecRecord = checked(VALIDATORS, { ...SPEC, ...SETTINGS });
+const asState = checked(VALIDATORS, { ...COUNTED, ...STATE });
+const asShortReady = checked(VALIDATORS, { ...READY, ...OPTIONAL_COUNTS });
+const asReadyWithSpec = checked(VALIDATORS, { ...SPEC, ...SETTINGS, ...OPTIONAL_COUNTS });
+const asDue = checked(VALIDATORS, { id: "id", name: "text" });
 const asMeta: (record: unknown) => MetaRecord = checked(COMMON, { schema: "number" });
 
 /** @throws RecordMalformedError (`RECORD_MALFORMED`) when the bytes are not a spec. */
@@ -105,30 +90,38 @@ export function decodeSpec(bytes: Uint8Array): SpecRecord {
 }
 
 /**
- * Reads a ready entry. Its JSON is flat: either a few fields of the task or, if it has `createdAt`,
- * the whole spec; and the counters, if the task has a state. The result has the spec in `spec`.
+ * Reads a ready entry. It is stored flat, in one of two forms, which `createdAt` tells apart:
+ *
+ * - short: `{ id, name, limits }`, only the fields that a take needs;
+ * - with the whole spec, if that is small: `{ id, name, createdAt, queue, input, … }`.
+ *
+ * If the task has a state, either form also has its counters, beginning with `attempt`.
  *
  * @throws RecordMalformedError (`RECORD_MALFORMED`) when the bytes are not a ready entry.
  */
 export function decodeReady(bytes: Uint8Array): ReadyRecord {
   const record = decodeObject(bytes);
-  const spec = "createdAt" in record ? requireSequence(asReadySpec(record)) : undefined;
-  if (spec === undefined) asReady(record);
+  if (!("createdAt" in record)) return pickReadyFields(asShortReady(record));
+  const spec = requireSequence(asReadyWithSpec(record));
+  const ready = pickReadyFields(record);
+  const hasState = "attempt" in record;
+  ready.spec = hasState ? withoutStateFields(spec) : spec;
+  return ready;
+}
+
+function pickReadyFields(record: Record<string, unknown>): ReadyRecord & { spec?: SpecRecord } {
   const ready: Record<string, unknown> = {};
-  for (const member in record) if (READY_FIELDS.has(member)) ready[member] = record[member];
+  for (const field in record) if (READY_FIELDS.has(field)) ready[field] = record[field];
+  // No table has this field, so it has not been validated.
   if (record.preempt === true) ready.preempt = true;
-  if (spec !== undefined) ready.spec = "attempt" in record ? withoutCounts(spec) : spec;
   return ready as unknown as ReadyRecord;
 }
 
-/**
- * Removes the fields of the state from a spec that was copied into a ready entry. They would be
- * stale if that spec were stored again.
- */
-function withoutCounts(spec: SpecRecord): SpecRecord {
+/** The state's fields would be stale if the spec from a ready entry were stored again. */
+function withoutStateFields(spec: SpecRecord): SpecRecord {
   const isOfState = (name: string) => name in COUNTED || name === "since" || name === "reserved";
-  const own = Object.entries(spec).filter(([member]) => !isOfState(member));
-  return Object.fromEntries(own) as unknown as SpecRecord;
+  const fields = Object.entries(spec).filter(([name]) => !isOfState(name));
+  return Object.fromEntries(fields) as unknown as SpecRecord;
 }
 
 /**

@@ -1,14 +1,6 @@
 /**
- * The types and decoders of a task's smaller records. Its two main ones, the spec (what was
- * enqueued) and the state, are in `records.ts` and `state-record.ts`. Here are:
- *
- * - its history: a pending cancel, earlier attempts, progress and log;
- * - the index entries that name it, such as those for retention and for lists of failures.
- *
- * Each record is declared in three pieces. A table such as `ATTEMPT` lists the fields that are
- * checked when the record is read, each with the name of its type; `?` marks an optional field. An
- * interface derives these fields with `RecordOf`, and adds unchecked ones. `decoder` makes the
- * function that parses and checks the bytes.
+ * The types and decoders of a task's smaller records: a pending cancel, earlier attempts, progress
+ * and log, and the index entries that name the task. `record-members.ts` explains the tables.
  */
 
 import { COMMIT_PARTS_MAX } from "../../store/limits.ts";
@@ -26,19 +18,18 @@ import {
   type RecordOf,
 } from "./record-members.ts";
 
-/** The field types that only this file's tables use, by name. `GUARDS` has their validators. */
-interface EntryKinds extends Kinds {
+interface EntryFieldTypes extends Kinds {
   readonly idsByQueue: Readonly<Record<string, readonly string[]>>;
-  readonly sharing: readonly string[];
+  readonly sharedIds: readonly string[];
   readonly lines: readonly (readonly [at: number, attempt: number, text: string])[];
 }
 
-const GUARDS: Guards<EntryKinds> = {
+const VALIDATORS: Guards<EntryFieldTypes> = {
   ...COMMON,
   idsByQueue: (value) => isObject(value) && Object.values(value).every(isTexts),
   // The ids of tasks that share one `expire/` entry. They are removed in one commit, which needs
-  // one conditional transaction (part) for each task and one for the entry.
-  sharing: (value) =>
+  // one part for each task and one for the entry.
+  sharedIds: (value) =>
     Array.isArray(value) &&
     value.length < COMMIT_PARTS_MAX &&
     COMMON.ids(value) &&
@@ -79,7 +70,10 @@ const CANCEL = {
 export interface CancelRecord extends CancelFacts, RecordOf<typeof CANCEL> {}
 
 /** Reads a cancellation. */
-export const decodeCancel: Decoder<CancelRecord> = decoder(GUARDS, { ...CANCEL_FACTS, ...CANCEL });
+export const decodeCancel: Decoder<CancelRecord> = decoder(VALIDATORS, {
+  ...CANCEL_FACTS,
+  ...CANCEL,
+});
 
 const ATTEMPT = {
   attempt: "number",
@@ -113,7 +107,7 @@ export type AttemptOutcome =
   | "succeeded";
 
 /** Reads an attempt's record. */
-export const decodeAttempt: Decoder<AttemptRecord> = decoder(GUARDS, ATTEMPT);
+export const decodeAttempt: Decoder<AttemptRecord> = decoder(VALIDATORS, ATTEMPT);
 
 const PROGRESS = {
   /** 0 to 100, rounded to 4 decimals. */
@@ -122,14 +116,17 @@ const PROGRESS = {
   at: "number",
 } as const;
 
-/** `task/{id}#progress`: the last reported progress, and some notes that are stored with it. */
+/**
+ * `task/{id}#progress`: the last reported progress. The record also carries notes that every reader
+ * of the task must get, because writing it leaves the state, and so all guards on that, unchanged.
+ */
 export interface ProgressRecord extends RecordOf<typeof PROGRESS> {
   readonly detail?: unknown;
   /** Computed from the task's steps, because its handler has reported nothing. */
   readonly bySteps?: 1;
   /** The agent that has the task. */
   readonly agent?: string;
-  /** There is no progress yet; the record only names the agent. */
+  /** No progress was reported, so `percent` means nothing. The record exists only for a note. */
   readonly silent?: 1;
   /** What a handler or method returned after its task had ended. */
   readonly late?: LateResult;
@@ -166,7 +163,7 @@ export function isAwakeRecord(value: unknown): value is AwakeRecord {
 }
 
 /** Reads a progress report. */
-export const decodeProgress: Decoder<ProgressRecord> = decoder(GUARDS, PROGRESS);
+export const decodeProgress: Decoder<ProgressRecord> = decoder(VALIDATORS, PROGRESS);
 
 const LOG = {
   /** The number of this chunk of the log, from 0. It determines the slot in a ring of keys. */
@@ -178,15 +175,12 @@ const LOG = {
 } as const;
 
 /** `log/{id}#{slot}`: consecutive lines of a task's log. */
-export interface LogRecord extends RecordOf<typeof LOG, EntryKinds> {
+export interface LogRecord extends RecordOf<typeof LOG, EntryFieldTypes> {
   /** With a codec: the encoded texts of the lines, which are then empty. */
   readonly texts?: unknown;
   /** For each recent call to an agent: how many of its lines have been copied into this log. */
   readonly relayed?: Readonly<Record<string, number>>;
-  /**
-   * For a workflow: how many lines and progress reports its handler had written (`told`), and the
-   * last result that it had received by then (`toldAt`). A replay does not write these again.
-   */
+  /** For a workflow: what a replay must not write again, as `told` and `toldAt` in `counts.ts`. */
   readonly told?: {
     readonly told: number;
     readonly toldAt: number;
@@ -196,7 +190,7 @@ export interface LogRecord extends RecordOf<typeof LOG, EntryKinds> {
 }
 
 /** Reads a part of a log. */
-export const decodeLog: Decoder<LogRecord> = decoder(GUARDS, LOG);
+export const decodeLog: Decoder<LogRecord> = decoder(VALIDATORS, LOG);
 
 const CALL = { labels: "textsByName?" } as const;
 
@@ -204,7 +198,7 @@ const CALL = { labels: "textsByName?" } as const;
 export interface CallRecord extends RecordOf<typeof CALL> {}
 
 /** Reads the entry of a task that waits for an agent. */
-export const decodeCall: Decoder<CallRecord> = decoder(GUARDS, CALL);
+export const decodeCall: Decoder<CallRecord> = decoder(VALIDATORS, CALL);
 
 const EXPIRE = {
   queue: "queue",
@@ -215,20 +209,20 @@ const EXPIRE = {
   /** When it failed; set if it has an entry under `failed/`. */
   failedAt: "number?",
   /** The tasks of a shared entry: `bytes` is their sum, the other fields apply to each. */
-  ids: "sharing?",
+  ids: "sharedIds?",
 } as const;
 
 /**
  * `expire/…`: what the Beat needs to remove an ended task after its retention, without reading the
  * task. Several tasks may share an entry.
  */
-export interface ExpireRecord extends RecordOf<typeof EXPIRE, EntryKinds> {
+export interface ExpireRecord extends RecordOf<typeof EXPIRE, EntryFieldTypes> {
   /** There may be entries under `log/`. */
   readonly logged?: true;
 }
 
 /** Reads an entry under `expire/`. */
-export const decodeExpire: Decoder<ExpireRecord> = decoder(GUARDS, EXPIRE);
+export const decodeExpire: Decoder<ExpireRecord> = decoder(VALIDATORS, EXPIRE);
 
 const CLAIM = {
   id: "id",
@@ -243,15 +237,19 @@ const CLAIM = {
   earlier: "texts?",
   /** With `replace`: an earlier holder that had ended by then, and may have done the work. */
   inDoubt: "id?",
-  /** With `replace`: when the first task that was refused for `inDoubt` would have been due. */
+  /**
+   * With `replace`: the due time of the first task that was refused for `inDoubt`. Until then,
+   * further tasks are refused too. So if a reminder for 9:00 was refused, so is one that replaces
+   * it at 8:00.
+   */
   doubtUntil: "number?",
 } as const;
 
-/** A *claim*: says which task holds a key under `unique/`, `throttle/` or `debounce/`. */
+/** Says which task holds a key under `unique/`, `throttle/` or `debounce/`. */
 export interface ClaimRecord extends RecordOf<typeof CLAIM> {}
 
 /** Reads a claim. */
-export const decodeClaim: Decoder<ClaimRecord> = decoder(GUARDS, CLAIM);
+export const decodeClaim: Decoder<ClaimRecord> = decoder(VALIDATORS, CLAIM);
 
 const FAILED = {
   name: "text",
@@ -263,13 +261,13 @@ const FAILED = {
   began: "number?",
 } as const;
 
-/** `failed/…`: a *dead letter*, the summary of a failed task that lists show. */
+/** `failed/…`: a dead letter, the summary of a failed task that lists show. */
 export interface FailedRecord extends RecordOf<typeof FAILED> {
   readonly reason: FailReason;
 }
 
 /** Reads a dead letter. */
-export const decodeFailed: Decoder<FailedRecord> = decoder(GUARDS, FAILED);
+export const decodeFailed: Decoder<FailedRecord> = decoder(VALIDATORS, FAILED);
 
 const IN_FLIGHT = {
   /** The ids taken, by the queue that they waited in. */
@@ -280,10 +278,10 @@ const IN_FLIGHT = {
  * `hand/{worker}/{batch}`: the tasks that a worker took in one commit. If the worker dies, others
  * find its tasks by these lists.
  */
-export interface InFlightRecord extends RecordOf<typeof IN_FLIGHT, EntryKinds> {}
+export interface InFlightRecord extends RecordOf<typeof IN_FLIGHT, EntryFieldTypes> {}
 
 /** Reads which tasks a worker took in one batch. */
-export const decodeInFlight: Decoder<InFlightRecord> = decoder(GUARDS, IN_FLIGHT);
+export const decodeInFlight: Decoder<InFlightRecord> = decoder(VALIDATORS, IN_FLIGHT);
 
 /** A result that arrived after its task had ended. */
 export interface LateResult {

@@ -1,6 +1,6 @@
 /**
- * Computes the *index entries* of a task: the keys outside of `task/` by which workers, the Beat
- * and lists find it. They follow from the task's spec and state alone. So whoever changes the state
+ * Computes the index entries of a task: the keys outside of `task/` by which workers, the Beat and
+ * lists find it. They follow from the task's spec and state alone. So whoever changes the state
  * (`broker/moves/move.ts`) deletes the entries of the old state and writes those of the new one, in
  * the same commit.
  *
@@ -11,11 +11,11 @@
  * | running | a `permit/` for each limit that needs one; `expected/` until its agent has it |
  * | succeeded, cancelled | `expire/`, by which the Beat removes it after its retention |
  * | expired | `expire/`, and `expired/` for the diagnosis |
- * | failed | `expire/`, and `failed/`: its *dead letter*, for lists of failures |
+ * | failed | `expire/`, and `failed/`: its dead letter, for lists of failures |
  *
- * A *permit* is a key by which a task counts against a limit. A `unique` task also holds its key
- * under `unique/` from its creation to its end. Throttle and debounce keys do not follow from the
- * state, and `deadline/` only says when to check a task, so neither is here.
+ * A `unique` task also holds its key under `unique/` from its creation to its end. Throttle and
+ * debounce keys do not follow from the state, and `deadline/` only says when to check a task, so
+ * neither is here.
  *
  * A step that has ended has no `expire/` or `failed/` entry, because it is found through its
  * parent. The exception is a step whose undo has failed, which is always a dead letter.
@@ -24,25 +24,16 @@
 import { failureSummary, type TaskFailure } from "../failure.ts";
 import { callOrder, expectedKey } from "../keys/call-keys.ts";
 import { claimKey } from "../keys/claim-keys.ts";
-import { failedKey, type TroubleIndex, troubleKey } from "../keys/keyspace.ts";
+import { failedKey, type ProblemIndex, problemKey } from "../keys/keyspace.ts";
 import { semaphoreOf, subqueueKey, subqueueOf } from "../keys/limit-keys.ts";
+import { type Counts, countsOf } from "./counts.ts";
 import { hasSteps, hasYielded, isUndoing, pauseCauseOf, waitsForFix } from "./current.ts";
+import type { CallRecord, ExpireRecord, FailedRecord } from "./entry-records.ts";
 import type { LimitRecord } from "./limit-record.ts";
 import { positionOf } from "./position.ts";
-import {
-  type CallRecord,
-  type Counts,
-  countsOf,
-  type DueRecord,
-  type ExpireRecord,
-  encodeRecord,
-  type FailedRecord,
-  type ReadyRecord,
-  type SpecRecord,
-  type SpecSummary,
-} from "./records.ts";
-import { isFinal } from "./state.ts";
-import type { StateRecord } from "./state-record.ts";
+import { type DueRecord, encodeRecord, type ReadyRecord } from "./records.ts";
+import type { SpecRecord, SpecSummary } from "./spec-record.ts";
+import { isEnded, type StateRecord } from "./state-record.ts";
 import { formatOf, type TaskFormat } from "./task-format.ts";
 
 /** An entry of an index. Its value is created on demand, because often only the key is needed. */
@@ -68,36 +59,34 @@ export function entriesOf(
   state: StateRecord,
   attempts: number = state.attempt,
 ): IndexEntry[] {
-  const ended = isFinal(state.state);
-  const entries = ended ? [] : [...uniqueEntry(task), ...permitEntries(task, state)];
-  const { id, parent } = task;
-  // The format chooses the keys and record version that go with the task's features.
-  const format = formatOf(task, state, ended);
-  switch (state.state) {
-    case "running":
-      return [...entries, ...expectedEntry(task, state)];
-    case "pending": {
-      const key = waitingKey(task, state);
-      const ready = { key, value: () => readyValue(task, state, format) };
-      return [...entries, ready, ...expectedEntry(task, state)];
-    }
-    case "scheduled": {
-      const value = () => dueValue(task, positionOf(task, state), format);
-      const due = { key: format.dueKey(state.dueAt ?? 0, id), value };
-      if (isRetry(state)) entries.push(troubleEntry("retry", state.dueAt ?? 0, task));
-      if (waitsForFix(state)) entries.push(troubleEntry("paused", state.dueAt ?? 0, task));
-      return [...entries, due, ...callEntry(task, state)];
-    }
-    case "expired":
-      entries.push(troubleEntry("expired", state.at, task));
-      break;
-    case "failed":
-      if (!parent || isUndoing(state)) entries.push(failedEntry(task, state));
-  }
+  if (isEnded(state)) return endedEntries(task, state, attempts);
+  const entries = [...uniqueEntry(task), ...permitEntries(task, state)];
+  if (state.state === "running") return [...entries, ...expectedEntry(task, state)];
+  if (state.state === "scheduled") return [...entries, ...scheduledEntries(task, state)];
+  const ready = { key: waitingKey(task, state), value: () => readyValue(task, state) };
+  return [...entries, ready, ...expectedEntry(task, state)];
+}
+
+function scheduledEntries(task: IndexedTask, state: StateRecord): IndexEntry[] {
+  const dueAt = state.dueAt ?? 0;
+  const format = formatOf(task, state);
+  const entries: IndexEntry[] = [];
+  if (isRetry(state)) entries.push(problemEntry("retry", dueAt, task));
+  if (waitsForFix(state)) entries.push(problemEntry("paused", dueAt, task));
+  const value = () => dueValue(task, positionOf(task, state), format);
+  return [...entries, { key: format.dueKey(dueAt, task.id), value }, ...callEntry(task, state)];
+}
+
+function endedEntries(task: IndexedTask, state: StateRecord, attempts: number): IndexEntry[] {
+  const entries: IndexEntry[] = [];
+  const isDeadLetter = state.state === "failed" && (!task.parent || isUndoing(state));
+  if (isDeadLetter) entries.push(failedEntry(task, state));
+  if (state.state === "expired") entries.push(problemEntry("expired", state.at, task));
   // A task that is removed right after a retry may have no `expireAt`.
-  if (state.expireAt === undefined || parent) return entries;
+  if (state.expireAt === undefined || task.parent) return entries;
+  const format = formatOf(task, state, true);
   const value = () => format.encode(expireRecord(task, state, attempts));
-  return [...entries, { key: format.expireKey(state.expireAt, id), value }];
+  return [...entries, { key: format.expireKey(state.expireAt, task.id), value }];
 }
 
 /**
@@ -113,8 +102,8 @@ export function isRetry(state: StateRecord): boolean {
 }
 
 /** An entry in one of the indexes that only exist to report problems. */
-function troubleEntry(index: TroubleIndex, at: number, { id, name }: IndexedTask): IndexEntry {
-  return { key: troubleKey(index, at, id), value: () => encodeRecord({ id, name }) };
+function problemEntry(index: ProblemIndex, at: number, { id, name }: IndexedTask): IndexEntry {
+  return { key: problemKey(index, at, id), value: () => encodeRecord({ id, name }) };
 }
 
 function uniqueEntry({ id, name, unique }: IndexedTask): IndexEntry[] {
@@ -123,7 +112,10 @@ function uniqueEntry({ id, name, unique }: IndexedTask): IndexEntry[] {
   return [{ key, stays: true, value: () => encodeRecord({ id }) }];
 }
 
-/** The entry that tells an agent to keep a slot for a task that is pending, or was just taken. */
+/**
+ * The entry that tells an agent to keep a slot for a task that is pending, or was just taken. A
+ * task that chooses by labels has one only after it was woken for a certain agent (`reserved`).
+ */
 export function expectedEntry(task: IndexedTask, state: StateRecord | undefined): IndexEntry[] {
   const callee = task.agent ?? state?.reserved;
   if (callee === undefined) return [];
@@ -131,13 +123,13 @@ export function expectedEntry(task: IndexedTask, state: StateRecord | undefined)
   return [{ key, stays: true, value: () => new Uint8Array() }];
 }
 
-/** The entry in an agent's waitlist, if the task waits for an agent (`state.calls`). */
+/** The entry in a waitlist, if the task waits for an agent by name or by labels. */
 function callEntry(task: IndexedTask, state: StateRecord): IndexEntry[] {
-  const { calls } = state;
-  if (calls === undefined) return [];
-  const labels = typeof calls === "string" ? undefined : calls;
+  const { calls: agent } = state;
+  if (agent === undefined) return [];
+  const labels = typeof agent === "string" ? undefined : agent;
   const value = () => encodeRecord({ ...labels } satisfies CallRecord);
-  return [{ key: formatOf(task, state).callKey(calls, positionOf(task, state), task.id), value }];
+  return [{ key: formatOf(task, state).callKey(agent, positionOf(task, state), task.id), value }];
 }
 
 /**
@@ -153,13 +145,12 @@ function permitEntries(task: IndexedTask, state: StateRecord): IndexEntry[] {
 
 /**
  * The key under which a pending task waits. If it still needs a permit of some limit, that key is
- * in a *subqueue*, with the other tasks that have the same limits. Otherwise it is in the queue
- * itself.
+ * in a subqueue, and otherwise in a shard.
  */
 export function waitingKey(task: IndexedTask, state: StateRecord | undefined): string {
   const at = positionOf(task, state);
-  const open = openLimits(task, state);
-  if (open.length > 0) return subqueueKey(subqueueOf(open), at);
+  const limits = openLimits(task, state);
+  if (limits.length > 0) return subqueueKey(subqueueOf(limits), at);
   return formatOf(task, state).readyKey(task.id, at);
 }
 
@@ -167,22 +158,24 @@ export function waitingKey(task: IndexedTask, state: StateRecord | undefined): s
  * The limits that a task must pass for its next start. Normally these are all of its limits.
  *
  * - An `unfinished` limit is left out once the task has its permit, which it keeps until its end.
- * - A workflow pays a *budget* (a rate limit with costs) once per run, and pays nothing while it
- *   undoes its steps. Such a budget is returned as a limit of the kind `ready`, which has no
- *   permits. It then holds the workflow back only while the limit is paused.
+ * - A workflow pays a budget (a rate limit with costs) once per run, and pays nothing while it
+ *   undoes its steps. So when it continues, `{ kind: "starts", count: 90000, cost: 500 }` becomes
+ *   `{ kind: "ready", count: 1, cost: 0 }`. That kind has no permits, but can still be paused.
  */
 export function openLimits(
   { limits = NO_LIMITS }: Pick<ReadyRecord, "limits">,
   counts: Partial<Counts> = {},
 ): readonly LimitRecord[] {
-  const { kept, paid } = counts;
-  const open = kept === undefined ? limits : limits.filter(({ kind }) => kind !== "unfinished");
-  if (!hasSteps(counts) || !(paid || isUndoing(counts))) return open;
-  return open.map((limit) => {
-    const isFree = paid?.[semaphoreOf(limit)] || (limit.cost !== undefined && isUndoing(counts));
-    return isFree && limit.kind === "starts"
-      ? { ...limit, kind: "ready", count: 1, cost: 0 }
-      : limit;
+  const { kept, paid: payments } = counts;
+  const holdsPermits = kept !== undefined;
+  const needed = holdsPermits ? limits.filter(({ kind }) => kind !== "unfinished") : limits;
+  const mayOweNothing = hasSteps(counts) && (payments || isUndoing(counts));
+  if (!mayOweNothing) return needed;
+  return needed.map((limit) => {
+    if (limit.kind !== "starts") return limit;
+    const isBudget = limit.cost !== undefined;
+    const owesNothing = payments?.[semaphoreOf(limit)] || (isBudget && isUndoing(counts));
+    return owesNothing ? { ...limit, kind: "ready", count: 1, cost: 0 } : limit;
   });
 }
 
@@ -191,10 +184,10 @@ const NO_LIMITS: readonly LimitRecord[] = [];
 /** The dead letter of a task that failed. */
 export function failedEntry(task: IndexedTask, state: StateRecord): IndexEntry {
   const { at, attempt, reason = "error", error = NO_ERROR } = state;
-  const facts = { name: task.name, reason, attempt, error: failureSummary(error) };
-  const letter: FailedRecord = state.began ? { ...facts, began: 1 } : facts;
+  const failure = { name: task.name, reason, attempt, error: failureSummary(error) };
+  const record: FailedRecord = state.began ? { ...failure, began: 1 } : failure;
   const { queue } = positionOf(task, state);
-  return { key: failedKey(queue, at, task.id), value: () => encodeRecord(letter) };
+  return { key: failedKey(queue, at, task.id), value: () => encodeRecord(record) };
 }
 
 const NO_ERROR: TaskFailure = { name: "Error", message: "" };
@@ -227,10 +220,7 @@ export function isWhole(task: IndexedTask): task is SpecRecord {
   return "createdAt" in task;
 }
 
-/**
- * The first entry of a task that has no state yet and waits as its spec says; `encoded` is the spec
- * in bytes.
- */
+/** The entry of a task that has no state yet. `encoded` is its spec in bytes. */
 export function firstEntry(spec: SpecRecord, encoded: Uint8Array): IndexEntry {
   const { id, dueAt } = spec;
   const small = encoded.byteLength <= SPEC_COPY_BYTES_MAX;
@@ -256,18 +246,18 @@ function dueValue(
  * The value of a ready entry: the spec or its summary, and the counters of the state. Entry and
  * state are written together, so a worker can take the task without reading its state.
  */
-function readyValue(task: IndexedTask, state: StateRecord, format: TaskFormat): Uint8Array {
+function readyValue(task: IndexedTask, state: StateRecord): Uint8Array {
+  const format = formatOf(task, state);
   // Workflows, steps and snoozed tasks keep an older position in the queue. So the key does not
   // show since when they have been ready, and `since` does.
-  const since = (task.parent || hasSteps(state) || hasYielded(state)) && {
-    since: state.at,
-  };
-  const counted = { ...countsOf(state), ...since, reserved: state.reserved };
+  const hasOlderPosition = task.parent || hasSteps(state) || hasYielded(state);
+  const since = hasOlderPosition ? { since: state.at } : undefined;
+  const stateFields = { ...countsOf(state), ...since, reserved: state.reserved };
   if (isWhole(task)) {
-    const full = format.encode({ ...task, ...counted });
+    const full = format.encode({ ...task, ...stateFields });
     if (full.byteLength <= SPEC_COPY_BYTES_MAX) return full;
   }
-  return format.encode({ ...readySummary(task), ...counted });
+  return format.encode({ ...readySummary(task), ...stateFields });
 }
 
 /** The fields that a worker needs to take a task without reading its spec. */

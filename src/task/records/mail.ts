@@ -1,7 +1,4 @@
-/**
- * The records of signals that were sent to a workflow. They are stored under `mail/{id}#`, the
- * workflow's mailbox. A signal's record exists until the workflow receives the signal.
- */
+/** The records of signals. One exists from the sending until the workflow receives the signal. */
 
 import { decodeJson } from "../../base/values/json.ts";
 import type { Entry } from "../../store/store.ts";

@@ -1,27 +1,30 @@
 /**
- * The records that workers, agents and the Beat (the *members* of a deployment) store about
- * themselves, about nodes, and about calls to agents. `decode-members.ts` decodes them.
- *
- * Most records are declared in two pieces. A table such as `WORKER` lists the fields that are
- * checked when the record is read, each with the name of its type; `?` marks an optional field. An
- * interface derives these fields with `RecordOf`, and adds unchecked ones. In the comments of a
- * table, "it" is the worker, agent or node that the record describes.
- *
- * A host has *headroom* if its load is low enough for idle tasks (`when: "idle"`). A task's
- * *edition* is a string that changes whenever the task runs anew, as after a manual retry. The
- * *layout* is the version of the store's format.
+ * The records that workers, agents and the Beat store about themselves, about nodes, and about
+ * calls to agents, with their decoders. `record-members.ts` explains the tables.
  */
 import type { TaskFailure } from "../failure.ts";
-import type { Declarations } from "./declarations.ts";
-import type { Kinds, RecordOf } from "./record-members.ts";
+import { type Declarations, isDeclarations } from "./declarations.ts";
+import {
+  COMMON,
+  type Decoder,
+  decoder,
+  fitting,
+  type Guards,
+  isListOf,
+  type Kinds,
+  type RecordOf,
+} from "./record-members.ts";
 
 /** What workers and Beats publish for `etask store upgrade`. */
 interface KnownLayout {
-  /** The newest layout of the store that it reads; absent: 1. */
+  /** The newest layout of the store that the process reads; absent: 1. */
   readonly layout?: number;
 }
 
-/** Why a worker leaves a slot free while a task waits for one. */
+/**
+ * Why a worker leaves a slot free while a task waits for one. With `beside-suspect`, it runs a task
+ * that is suspected of crashing workers. With `spare-place`, its last slot is not for idle tasks.
+ */
 export const OBSTACLE_CODES = [
   "beside-suspect",
   "paused",
@@ -34,21 +37,19 @@ export const OBSTACLE_CODES = [
 /** One of the `OBSTACLE_CODES`. */
 export type ObstacleCode = (typeof OBSTACLE_CODES)[number];
 
-/** The fields of {@link ObstacleRecord}. */
-export const OBSTACLE = {
+const OBSTACLE = {
   /** One of `OBSTACLE_CODES`, or a code of a newer version. */
   code: "text",
-  /** What the worker does because of it, as the end of a sentence: "worker X …". */
+  /** What the worker does, as the end of a sentence: "worker X …". */
   text: "text",
-  /** When it began, by the worker's clock. */
+  /** When the obstacle arose, by the worker's clock. */
   at: "number",
 } as const;
 
 /** The reason why a worker has not filled a free slot for at least a second. */
 export interface ObstacleRecord extends RecordOf<typeof OBSTACLE> {}
 
-/** The fields of {@link OutcomeCounts}. */
-export const OUTCOME_COUNTS = {
+const OUTCOME_COUNTS = {
   name: "text",
   /** If set, the counts cover only the attempts with the tag of this digest, or on `node`. */
   tag: "text?",
@@ -76,8 +77,7 @@ export function keepsFailing(
   return tasks.length > 1 && failed >= Math.max(3, 0.4 * (succeeded + failed));
 }
 
-/** The fields of {@link KeyWaitsRecord}. */
-export const KEY_WAITS = {
+const KEY_WAITS = {
   /** When the first of these tasks began to wait, by the worker's clock. */
   at: "number",
   /** How many tasks wait. `tasks` has the ids of the first ones. */
@@ -91,8 +91,7 @@ export const KEY_WAITS = {
  */
 export interface KeyWaitsRecord extends RecordOf<typeof KEY_WAITS> {}
 
-/** The field types that the tables in this file can name. */
-export interface MemberKinds extends Kinds {
+interface ProcessFieldTypes extends Kinds {
   readonly obstacle: ObstacleRecord | undefined;
   readonly scale: { readonly min: number; readonly max: number };
   readonly outcomes: readonly OutcomeCounts[] | undefined;
@@ -107,59 +106,53 @@ export interface MemberKinds extends Kinds {
   readonly awake: Readonly<Record<string, number>> | undefined;
 }
 
-/** The checked fields of {@link WorkerRecord}. */
-export const WORKER = {
+const WORKER = {
   host: "text",
   pid: "number",
   queues: "texts",
-  /** The names of the task types that it can run. */
+  /** The names of the task types that the worker can run. */
   kinds: "texts",
-  /** Number of its slots now. */
+  /** The current number of slots. */
   concurrency: "number",
-  /** Slots among these that are occupied by handlers that go on after their attempts have ended. */
+  /** How many slots are occupied by zombies: handlers that go on after their attempts. */
   hanging: "hanging?",
-  /** Its running tasks that wait for steps and have no slot, as of a few seconds ago. */
+  /** By queue, the running workflows that wait for steps and use no slot, as of seconds ago. */
   awake: "awake?",
   keyWaits: "keyWaits?",
-  /** 1 if its `payloadBytesMax` is above 1 MiB. */
+  /** 1 if `payloadBytesMax` is above 1 MiB. */
   large: "number?",
-  /** How many retries it has left to other workers so far. A rise tells them to look for tasks. */
+  /** How many retries were left to other workers so far. A rise tells them to look for tasks. */
   handoffs: "number?",
-  /** Absent: nothing keeps it from starting tasks, or no slot is free. */
+  /** Absent if nothing keeps the worker from starting tasks, or no slot is free. */
   obstacle: "obstacle?",
-  /** Only of the task types that keep failing in some worker. */
+  /** How recent attempts have ended, only for the task types that keep failing in some worker. */
   outcomes: "outcomes?",
   startedAt: "number",
   version: "text",
   /** The version of the user's code. */
   release: "text?",
-  /** The schedules, limits and task types in its code; see `broker/declarations/rule.ts`. */
+  /** The schedules, limits and task types in that code; see `broker/declarations/rule.ts`. */
   declares: "declarations?",
-  /** The bounds within which `concurrency` follows the load; absent: it is fixed. */
+  /** The bounds within which `concurrency` follows the load; absent if it is fixed. */
   scale: "scale?",
-  /** Its host's headroom. Absent: it takes no idle tasks, or has not measured yet. */
+  /** The host's headroom. Absent if the worker takes no idle tasks, or has not measured yet. */
   room: "room?",
 } as const;
 
 /** `worker/{worker}`: the registration of a live worker. */
-export interface WorkerRecord extends KnownLayout, RecordOf<typeof WORKER, MemberKinds> {}
+export interface WorkerRecord extends KnownLayout, RecordOf<typeof WORKER, ProcessFieldTypes> {}
 
-/** The fields of {@link FullRecord}. */
-export const FULL = {
-  /** The queues for which it has no free slot: `*` for all, and none once it has one again. */
+const FULL = {
+  /** The queues for which the worker has no free slot: `*` for all, or none. */
   queues: "texts",
-  /** 1 if it has seen idle tasks lately, and cannot start one. */
+  /** 1 if the worker has seen idle tasks lately, and cannot start one. */
   idle: "number?",
 } as const;
 
-/**
- * `full/{digest}/{worker}`: a worker's busy flag, which tells the other workers of its queues that
- * it cannot take more tasks.
- */
+/** `full/{digest}/{worker}`: tells the other workers of its queues that a worker is busy. */
 export interface FullRecord extends RecordOf<typeof FULL> {}
 
-/** The checked fields of {@link HeadroomRecord}. */
-export const HEADROOM = {
+const HEADROOM = {
   /** Why there is no headroom, as text; empty while there is. */
   why: "texts",
   /** CPU used by other processes, as a share of what this process may use, 0 to 1. */
@@ -173,38 +166,38 @@ export const HEADROOM = {
   at: "number",
 } as const;
 
-/** The load of a process's host, measured when it last gained or lost headroom for idle tasks. */
+/**
+ * The load of a process's host, measured when the host last gained or lost headroom: the spare
+ * capacity that idle tasks (`when: "idle"`) need.
+ */
 export interface HeadroomRecord extends RecordOf<typeof HEADROOM> {
   /** Whether there is headroom for idle tasks. */
   readonly idle: boolean;
 }
 
-/** The fields of {@link LostRecord}. */
-export const LOST = {
-  /** When its tasks were put back, by the clock of the process that did it. */
+const LOST = {
+  /** When the worker's tasks were requeued, by the rescuer's clock. */
   at: "number",
-  /** Where it ran; absent: nobody who was alive had seen it. */
+  /** Absent if no live process had seen the worker. */
   host: "text?",
   pid: "number?",
-  /** How many tasks it was running. `tasks` has the ids of the first ones. */
+  /** How many tasks were running. `tasks` has the ids of the first ones. */
   count: "whole",
   tasks: "ids",
 } as const;
 
 /** `lost/{worker}`: a worker that died while it ran tasks. */
 export interface LostRecord extends RecordOf<typeof LOST> {
-  /** It had been told to stop, or an error that nobody handled ended its process. */
+  /** The worker had been told to stop, or an error that nobody handled ended its process. */
   readonly how?: "stopping" | "crashed";
 }
 
 /** `beat/leader`, as far as other processes depend on it. */
 export interface LeaderRecord extends KnownLayout {}
 
-/** The fields of {@link AwayRecord}. */
-export const AWAY = {
-  /** When its key disappeared. */
+const AWAY = {
+  /** When the agent's key disappeared. */
   since: "number",
-  /** Where it ran. */
   host: "text",
   /** Absent in records of older versions; compat(data). */
   labels: "textsByName?",
@@ -214,31 +207,28 @@ export const AWAY = {
 /** `away/{name}`: an agent that was registered and is gone. */
 export interface AwayRecord extends RecordOf<typeof AWAY> {}
 
-/** The fields of {@link NodeRecord}. */
-export const KNOWN_NODE = {
+const KNOWN_NODE = {
   host: "text",
   labels: "textsByName",
-  /** Absent if its agent is older than 0.5.0; compat(data). */
+  /** Absent if the agent is older than 0.5.0; compat(data). */
   methods: "texts?",
-  /** The newest layout of the store that its agent reads; absent: 1. */
+  /** The newest layout of the store that the agent reads; absent: 1. */
   layout: "number?",
-  /** When its agent last registered. */
+  /** When the agent last registered. */
   at: "number",
-  /** The last few starts of its agent that no task had announced, other than the very first. */
+  /** The last few starts of the agent that no task had announced, other than the very first. */
   restarts: "times?",
 } as const;
 
 /** `node/{name}`: what is known of a node, even while its agent is down. */
-export interface NodeRecord extends RecordOf<typeof KNOWN_NODE, MemberKinds> {}
+export interface NodeRecord extends RecordOf<typeof KNOWN_NODE, ProcessFieldTypes> {}
 
-/** The fields of {@link DrainRecord}. */
-export const DRAIN = { at: "number", by: "text?", reason: "text?" } as const;
+const DRAIN = { at: "number", by: "text?", reason: "text?" } as const;
 
 /** `drain/{name}`: exists while a node is drained. */
 export interface DrainRecord extends RecordOf<typeof DRAIN> {}
 
-/** The fields of {@link UnreachableRecord}. */
-export const UNREACHABLE = {
+const UNREACHABLE = {
   /** Identifies the start of the agent that was called. */
   incarnation: "text",
   /** Why the call failed. */
@@ -258,7 +248,7 @@ export type CallLoss = "AGENT_GONE" | "AGENT_RESTARTED" | "AGENT_NOT_BACK";
 export interface LogTail {
   /** Identifies this run of the method. */
   readonly call: string;
-  /** How many lines it has logged before these. */
+  /** How many lines the method has logged before these. */
   readonly first: number;
   readonly lines: readonly string[];
 }
@@ -269,26 +259,23 @@ export type MethodEnd = { readonly log?: LogTail } & (
   /** `failure` has the fields of `Failure` in `agent.proto`. */
   | { readonly is: "failure"; readonly failure: TaskFailure }
   /**
-   * It was told to stop, by its agent or a worker that stopped in good order, or preempted.
-   * `failure`: how its program ended. `notBegun`: that happened before the method was called.
+   * The method was preempted, or told to stop by an agent or a worker that shut down. `failure`:
+   * how its program ended. `notBegun`: that happened before the method was called.
    */
   | { readonly is: "stopped"; readonly failure?: TaskFailure; readonly notBegun?: true }
-  /** Its agent is gone, and has left no result. `forgotten`: an operator has given the node up. */
+  /** The agent is gone, and has left no result. `forgotten`: an operator has given the node up. */
   | { readonly is: "lost"; readonly code: CallLoss; readonly forgotten?: true }
 );
 
-/** The fields of {@link AcceptanceRecord}. */
-export const ACCEPTANCE = {
+const ACCEPTANCE = {
   /** The `incarnation` and the address of the agent that has accepted the call. */
   incarnation: "text",
   address: "text",
   /** A digest of method and input. */
   call: "text",
-  /**
-   * As the call had them: the task's edition, the number of its attempts with an outcome
-   * (`outcomesOf`), and the revision at which the worker took it (`fence`).
-   */
+  /** The task's edition when the call was made. */
   edition: "text",
+  /** The number of the attempt within that edition, from `outcomesOf`. */
   outcomes: "number",
   fence: "number",
   /** How often a method has begun for the task, including this time. */
@@ -303,14 +290,12 @@ export const ACCEPTANCE = {
 } as const;
 
 /** `accepted/{agent}/{id}`: an agent writes this before it begins a task's method. */
-export interface AcceptanceRecord extends RecordOf<typeof ACCEPTANCE, MemberKinds> {}
+export interface AcceptanceRecord extends RecordOf<typeof ACCEPTANCE, ProcessFieldTypes> {}
 
-/** The checked fields of {@link RestartRecord}. */
-export const RESTART = {
+const RESTART = {
   method: "text",
-  /** The task's edition, which changes when the task is created again. */
   edition: "text",
-  /** When the agent must be back, by its own clock while `withinMs` is set. */
+  /** The deadline for the agent's return. While `withinMs` is set, it is by the agent's clock. */
   by: "number",
   /**
    * How long the agent has to come back. The first worker or Beat that reads this turns it into
@@ -324,58 +309,113 @@ export interface RestartRecord extends RecordOf<typeof RESTART> {
   readonly result?: unknown;
 }
 
-/** The checked fields of {@link AgentRecord}. */
-export const AGENT = {
+const AGENT = {
   /** A random id, new for each start of the agent. */
   incarnation: "text",
-  /** Its address for calls, as `host:port`. */
+  /** The address for calls, as `host:port`. */
   address: "text",
   labels: "textsByName",
   methods: "texts",
   /** The version of the agent's protocol. */
   protocol: "number",
-  /** The newest layout of the store that it reads; absent: 1. */
+  /** The newest layout of the store that the agent reads; absent: 1. */
   layout: "number?",
-  /** The version of etask that it runs. */
+  /** The version of etask. */
   version: "text",
   host: "text",
   pid: "number",
   startedAt: "number",
-  /** How long after its death the key is deleted. */
+  /** How long after the agent's death the key is deleted. */
   ttlMs: "number",
-  /** Its free slots when it last refused a call or had a slot again; absent: not reported. */
+  /** The free slots when the agent last refused a call or had a slot again, if reported. */
   free: "number?",
-  /** While its node is drained: the same for tasks with `whileDrained`. */
+  /** While the node is drained: the same for tasks with `whileDrained`. */
   freeWhileDrained: "number?",
-  /** When the certificate that it serves expires. */
+  /** When the agent's TLS certificate expires. */
   certifiedUntil: "number?",
-  /** Its host's headroom for idle calls; absent: not reported. */
+  /** The host's headroom for idle calls; absent: not reported. */
   room: "room?",
-  /** After a restore: digests of the ids of tasks whose calls it has, which the store may lack. */
+  /**
+   * After a restore: digests of the ids of the tasks whose calls the agent remembers, although the
+   * store may have lost their records.
+   */
   recalls: "texts?",
   /** The ids of tasks whose calls were recorded as lost, although their methods still run. */
   strays: "texts?",
 } as const;
 
 /** `agent/{name}`: the registration of a live agent. */
-export interface AgentRecord extends RecordOf<typeof AGENT, MemberKinds> {
-  /** Whether it is called over TLS. */
+export interface AgentRecord extends RecordOf<typeof AGENT, ProcessFieldTypes> {
   readonly tls: boolean;
-  /** It is stopping: calls under way go on, and new ones are refused. */
+  /** The agent is stopping: calls under way go on, and new ones are refused. */
   readonly leaving?: true;
-  /** If a caller disappears, its call goes on for a while, for the task's next attempt. */
+  /** The agent keeps a call running for a while after its worker is gone, for the next attempt. */
   readonly keeps?: true;
-  /** It records the calls that it accepts, and can be drained. */
+  /** The agent writes an {@link AcceptanceRecord} for each call, and can be drained. */
   readonly records?: true;
-  /** Its node is drained, and its last call has ended. */
+  /** The node is drained, and its last call has ended. */
   readonly drained?: true | undefined;
 }
 
-/** The fields of a {@link ReclaimedRecord}. */
-export const RECLAIMED = {
+const RECLAIMED = {
   /** The keys of the worker's own permits that these tasks use. */
   permits: "texts",
 } as const;
 
 /** `reclaimed/{worker}`: a worker that has lost its lease, but still runs tasks. */
 export type ReclaimedRecord = RecordOf<typeof RECLAIMED>;
+
+const isOutcomeCounts = fitting(COMMON, OUTCOME_COUNTS);
+
+const VALIDATORS: Guards<ProcessFieldTypes> = {
+  ...COMMON,
+  scale: fitting(COMMON, { min: "number", max: "number" }),
+  room: fitting(COMMON, HEADROOM),
+  methodEnd: fitting(COMMON, { is: "text", failure: "failure?", code: "text?" }),
+  declarations: isDeclarations,
+  hanging: COMMON.number,
+  keyWaits: fitting(COMMON, KEY_WAITS),
+  times: (value) => isListOf(value, COMMON.number),
+  awake: (value) => typeof value === "object" && Object.values(value ?? {}).every(COMMON.number),
+  outcomes: (value) => isListOf(value, isOutcomeCounts),
+  obstacle: fitting(COMMON, OBSTACLE),
+};
+
+/** Reads a worker's entry. */
+export const decodeWorker: Decoder<WorkerRecord> = decoder(VALIDATORS, WORKER);
+
+/** Reads a worker's busy flag, which lists the queues for which it has no free slot. */
+export const decodeFull: Decoder<FullRecord> = decoder(COMMON, FULL);
+
+/** Reads an agent's entry. */
+export const decodeAgent: Decoder<AgentRecord> = decoder(VALIDATORS, AGENT);
+
+/** Reads the leading Beat's entry. */
+export const decodeLeader: Decoder<LeaderRecord> = decoder(COMMON, {});
+
+/** Reads the record of an agent that is away. */
+export const decodeAway: Decoder<AwayRecord> = decoder(COMMON, AWAY);
+
+/** Reads the record of a worker that died while it ran tasks. */
+export const decodeLost: Decoder<LostRecord> = decoder(COMMON, LOST);
+
+/** Reads the record of a worker that has lost its lease, but still runs tasks. */
+export const decodeReclaimed: Decoder<ReclaimedRecord> = decoder(COMMON, RECLAIMED);
+
+/** Reads the outcome of a call that stopped its agent. */
+export const decodeRestart: Decoder<RestartRecord> = decoder(COMMON, RESTART);
+
+/** Reads the record of a call that an agent has accepted. */
+export const decodeAcceptance: Decoder<AcceptanceRecord> = decoder(VALIDATORS, ACCEPTANCE);
+
+/** Reads what is known of a node. */
+export const decodeNode: Decoder<NodeRecord> = decoder(VALIDATORS, KNOWN_NODE);
+
+/** Reads why a node is drained. */
+export const decodeDrain: Decoder<DrainRecord> = decoder(COMMON, DRAIN);
+
+/** Reads why a worker could not reach an agent. */
+export const decodeUnreachable: Decoder<UnreachableRecord> = decoder(COMMON, UNREACHABLE);
+
+/** Reads since when a worker's event loop is blocked. */
+export const decodeBlocked: Decoder<{ readonly at: number }> = decoder(COMMON, { at: "number" });

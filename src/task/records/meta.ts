@@ -1,10 +1,10 @@
 /**
  * Checks, when an app opens a store, that this etask may use it.
  *
- * The key `meta` holds the store's *layout* (the field `schema`): a version number that says which
- * kinds of records the store may contain. The first app creates `meta`, and `etask store upgrade`
- * raises the layout. A process refuses a layout that is newer than it knows, so it never damages
- * such records. It also refuses a layout that is too old for a feature that its app uses.
+ * The key `meta` holds the store's *layout*, in the field `schema`. That number says which records
+ * the store may contain: layout 2 adds codecs and budgets, and layout 3 adds seeds for idempotency
+ * keys. The first app creates `meta`, and `etask store upgrade` raises the layout. A process
+ * refuses a layout that is newer than it knows, or too old for a feature that its app uses.
  */
 
 import { messageOf, RecordMalformedError } from "../../base/errors.ts";
@@ -24,17 +24,11 @@ import { encodeRecord, type MetaRecord } from "./records.ts";
 /** The newest layout that this release reads. It also reads all earlier ones. */
 export const LAYOUT_MAX = 3;
 
-/**
- * The first layout with *seeds*: stored values from which steps and other tasks that etask creates
- * derive their idempotency keys; see `steps/seeds.ts`.
- */
+/** The first layout in which steps, schedules' tasks and hooks get seeds; see `steps/seeds.ts`. */
 export const SEED_LAYOUT = 3;
 
-/**
- * The layout of a new store. compat(live, 0.8): the previous release reads it, so a rollback can
- * open a new store.
- */
-const LAYOUT_OF_PREVIOUS = 3;
+/** compat(live, 0.8): the newest layout that the previous release reads, to allow a rollback. */
+const NEW_STORE_LAYOUT = 3;
 
 /** A feature that an app uses, and the oldest layout in which its records are safe. */
 export interface LayoutNeed {
@@ -68,9 +62,6 @@ export class StoreMovedError extends SchemaVersionError {
  * compat(live, 0.8): an empty store gets a layout that the previous release reads, or a newer one
  * if `needs` require that.
  *
- * `meta.unused` says that no app has needed more than layout 1 so far. The first app with `needs`
- * removes that flag.
- *
  * @throws SchemaVersionError (`SCHEMA_VERSION`) when the layout is unknown, or too old for a need.
  * @throws RecordMalformedError (`RECORD_MALFORMED`) when `meta` is not our record.
  * @throws StoreRefusedError (`STORE_REFUSED`) when a new namespace would mix with another.
@@ -82,30 +73,30 @@ export async function ensureLayout(
 ): Promise<Pick<Entry, "value" | "modRevision">> {
   const entry = (await store.get(META_KEY)) ?? (await createMeta(store, clock, needs));
   requireLayout(entry, needs);
+  // The stored flag `unused` says that no app has used a feature of a layout above 1. A process
+  // without a codec then knows that it may store plain data (`requireNoCodec`).
   const { schema, createdAt, unused, salt } = readMeta(entry);
-  if (!unused || needs.length === 0) return entry;
-  const guards = [keyUnchanged(META_KEY, entry.modRevision)];
+  const mustClearFlag = unused && needs.length > 0;
+  if (!mustClearFlag) return entry;
   const value = encodeRecord({ schema, createdAt, salt });
+  const guards = [keyUnchanged(META_KEY, entry.modRevision)];
   const writes = [put(META_KEY, value)];
-  // `otherwise` reads the key if the guard fails. With `witness`, a commit that is sent again after
-  // a lost response recognizes its own first write.
-  const [result] = await store.commit([
-    { guards, writes, otherwise: [META_KEY], witness: META_KEY },
-  ]);
+  const part = { guards, writes, otherwise: [META_KEY], witness: META_KEY };
+  const [result] = await store.commit([part]);
   if (result?.applied) return { value, modRevision: result.revision };
-  // Somebody else has changed `meta`. An upgrade keeps `unused`, so try again. Any other write has
-  // dropped the flag, and the code that monitors `meta` will notice the new revision.
+  // Somebody else has changed `meta`. An upgrade keeps the flag, so try again. Any other write has
+  // cleared it, and the code that monitors `meta` will notice the new revision.
   const current = result?.reads[0];
   return current && readMeta(current).unused ? ensureLayout(store, clock, needs) : entry;
 }
 
 /** Encodes `meta` for this layout. From `SEED_LAYOUT` on, it has a random salt for the seeds. */
 export function encodeLayout(
-  schema: number,
+  layout: number,
   { createdAt, unused, salt }: Omit<MetaRecord, "schema">,
 ): Buffer {
-  const kept = schema >= SEED_LAYOUT ? (salt ?? secureBytes(16).toString("hex")) : undefined;
-  return encodeRecord({ schema, createdAt, unused, salt: kept });
+  const seedSalt = layout >= SEED_LAYOUT ? (salt ?? secureBytes(16).toString("hex")) : undefined;
+  return encodeRecord({ schema: layout, createdAt, unused, salt: seedSalt });
 }
 
 /** Checks `meta` as it was read; throws like {@link ensureLayout}. */
@@ -142,16 +133,16 @@ export function readMeta({ value }: Pick<Entry, "value">): MetaRecord {
 /** Creates the record; returns the existing one if another process was faster. */
 async function createMeta(store: Store, clock: Clock, needs: readonly LayoutNeed[]) {
   await refuseMixedNamespace(store);
-  const needed = Math.max(LAYOUT_OF_PREVIOUS, ...needs.map(({ layout }) => layout));
+  const needed = Math.max(NEW_STORE_LAYOUT, ...needs.map(({ layout }) => layout));
   // A store that has keys but no `meta` may still be in use, so it gets the oldest layout.
-  const schema = (await isEmpty(store)) ? needed : 1;
-  const isUnused = schema > 1 && needs.length === 0;
-  const value = encodeLayout(schema, { createdAt: clock.now(), ...(isUnused && { unused: 1 }) });
-  // On an etcd, note that other programs may share it (`guest`), so that the Beat spares their
-  // history. compat(data): this is a key of its own, because earlier releases rewrite `meta`
+  const layout = (await isEmpty(store)) ? needed : 1;
+  const isUnused = layout > 1 && needs.length === 0;
+  const value = encodeLayout(layout, { createdAt: clock.now(), ...(isUnused && { unused: 1 }) });
+  const writes = [put(META_KEY, value)];
+  // Other programs may share an etcd. `guest` tells the Beat not to discard old revisions that they
+  // may need. compat(data): this is a key of its own, because earlier releases rewrite `meta`
   // without the fields that they do not know.
-  const markers = store.upkeep?.sharing ? [put(HISTORY_KEY, encodeRecord({ guest: true }))] : [];
-  const writes = [put(META_KEY, value), ...markers];
+  if (store.upkeep?.sharing) writes.push(put(HISTORY_KEY, encodeRecord({ guest: true })));
   const part = { guards: [keyAbsent(META_KEY)], writes, otherwise: [META_KEY], witness: META_KEY };
   const [result] = await store.commit([part]);
   const { reads, revision } = result as PartResult;

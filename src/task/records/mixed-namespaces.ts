@@ -15,6 +15,7 @@ import { StoreRefusedError } from "../../store/store-errors.ts";
 import type { StoreSharing } from "../../store/upkeep.ts";
 import { familyOfKey, PREFIX } from "../keys/families.ts";
 import { META_KEY } from "../keys/keyspace.ts";
+import { unlessThrows } from "../unless-throws.ts";
 import { decodeMeta } from "./decode.ts";
 
 /** Most keys to scan for a namespace within ours. */
@@ -76,9 +77,5 @@ function isInFamily(key: string): boolean {
 }
 
 function isMeta(entry: Entry | undefined): boolean {
-  try {
-    return entry !== undefined && decodeMeta(entry.value).schema >= 1;
-  } catch {
-    return false;
-  }
+  return entry !== undefined && unlessThrows(() => decodeMeta(entry.value).schema >= 1) === true;
 }

@@ -1,7 +1,7 @@
 /**
  * `etask store copy` closes the store that it copies from, so that no process keeps using it. For
- * that it rewrites the key `meta`, which holds the version of the store's format (its *layout*, in
- * the field `schema`). The added fields, the *marker*, say where the store has moved.
+ * that it rewrites the key `meta`, which holds the store's layout. The added fields, the marker,
+ * say where the store has moved.
  *
  * compat(data): the rewritten `meta` has a layout that no release reads, so that older releases
  * refuse the store too.

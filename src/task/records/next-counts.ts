@@ -1,11 +1,9 @@
 /**
- * How the counters in a task's state change after each kind of event. Each function returns only
- * the changed counters, which the caller merges into the next state.
+ * How the counters in a task's state (`counts.ts`) change after each kind of event. Each function
+ * returns only the changed counters, which the caller merges into the next state.
  *
- * - `snoozed` counts snoozes, sleeps and new rounds, and `slept` the last two.
- * - `lost` counts the attempts whose worker died, if the task is blamed for that.
- * - `spent` counts other attempts that do not count against the retry policy.
- * - `accused` counts how often in a row this was the last suspect that a dying worker had started.
+ * The retry policy counts `attempt - lost - spent`. So an attempt is exempted from it by adding one
+ * to `lost`, if the task is blamed for the death of its worker, or else to `spent`.
  */
 import type { Counts } from "./records.ts";
 
@@ -19,30 +17,33 @@ export function afterSleep({ snoozed = 0, slept = 0 }: Counts): Pick<Counts, "sn
   return { snoozed: snoozed + 1, slept: slept + 1 };
 }
 
-/** The attempt has failed in a step. Steps have their own retries, so the attempt is spent. */
+/** The attempt has failed in a step. Steps have their own retries, so the attempt is exempt. */
 export function afterFailedTry({ spent = 0 }: Counts): Pick<Counts, "spent"> {
   return { spent: spent + 1 };
 }
 
 /**
- * The attempt's worker was lost, and the task is now blamed for `losses` lost workers in all. Its
- * other lost attempts become spent, so that no lost attempt counts against the retry policy.
+ * The attempt's worker has died, and the task is now blamed for `blamedLosses` deaths in all. With
+ * `lost: 2` before, 3 attempts have been lost. If the task is blamed for 2 of them, `lost` stays 2,
+ * and `spent` rises by 1.
  */
 export function afterLoss(
   { lost = 0, spent = 0 }: Counts,
-  losses: number,
+  blamedLosses: number,
 ): Pick<Counts, "lost" | "spent"> {
-  const nowSpent = spent + lost + 1 - losses;
-  return nowSpent > 0 ? { lost: losses, spent: nowSpent } : { lost: losses };
+  const blamelessLosses = lost + 1 - blamedLosses;
+  const nextSpent = spent + blamelessLosses;
+  return nextSpent > 0 ? { lost: blamedLosses, spent: nextSpent } : { lost: blamedLosses };
 }
 
 /**
- * The task has ended an attempt without killing its worker. If it is blamed for more than
- * `lossesMax` lost workers, the excess becomes spent, and the task is no longer accused.
+ * The task has ended an attempt without killing its worker, which clears it of suspicion
+ * (`broker/moves/suspects.ts`). It stays blamed for at most `lossesMax` deaths.
  */
 export function afterAcquittal(
   { lost = 0, spent = 0 }: Partial<Counts>,
   lossesMax: number,
 ): Pick<Counts, "lost" | "spent" | "accused"> {
-  return lost <= lossesMax ? {} : { lost: lossesMax, spent: spent + lost - lossesMax, accused: 0 };
+  const clearedLosses = lost - lossesMax;
+  return clearedLosses > 0 ? { lost: lossesMax, spent: spent + clearedLosses, accused: 0 } : {};
 }

@@ -7,8 +7,7 @@
  * caller's `changes`, in which `undefined` removes a field. `at` is the time of the change. Fields
  * that this release does not know are copied too, because a newer one may need them.
  *
- * A run is *deferred* while it waits for other tasks to end, such as the steps of the run before a
- * manual retry. It is then `scheduled`, but its `dueAt` is only the time of the Beat's next check.
+ * A deferred run is `scheduled`, but its `dueAt` is only the time of the Beat's next check.
  */
 import type { Counts } from "./records.ts";
 import type { FinalState, TaskState } from "./state.ts";
@@ -189,9 +188,7 @@ export function deferredUntil(
   return { dueAt: checkAt, deferred };
 }
 
-/**
- * Saves the time of a task's first start as `firstAt`, before the next start replaces `takenAt`.
- */
+/** Saves the time of the first start as `firstAt`, before the next start replaces `takenAt`. */
 export function firstStartOf({
   takenAt,
   firstAt = takenAt,

@@ -6,9 +6,7 @@ import type { StateRecord } from "./state-record.ts";
 export type PositionFields = Pick<SpecRecord, "id" | "queue" | "priority"> &
   Partial<Pick<SpecRecord, "sequence" | "when">>;
 
-/**
- * The ULID from a task's enqueue, which orders tasks of equal priority. A generated id ends in it.
- */
+/** The ULID that orders tasks of equal priority. A generated id ends in it. */
 export function sequenceOf(spec: PositionFields): string {
   return spec.sequence ?? spec.id.slice(-SEQUENCE_LENGTH);
 }

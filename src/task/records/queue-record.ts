@@ -1,8 +1,4 @@
-/**
- * The stored settings of a queue. The table `QUEUE` lists the fields that are checked when the
- * record is read, each with the name of its type; `?` marks an optional field. `QueueKinds` maps
- * these names to types, and `GUARDS` to validators.
- */
+/** The stored settings of a queue. */
 
 import {
   COMMON,
@@ -14,7 +10,7 @@ import {
 } from "./record-members.ts";
 import type { RetentionRecord, RetryRecord, TimeoutRecord } from "./records.ts";
 
-interface QueueKinds extends Kinds {
+interface QueueFieldTypes extends Kinds {
   readonly pause: PauseRecord;
   readonly retry: RetryRecord;
   readonly timeout: TimeoutRecord;
@@ -37,7 +33,7 @@ const QUEUE = {
 } as const;
 
 /** `queue/{queue}`: the settings of a queue. Every field may be absent. */
-export interface QueueRecord extends RecordOf<typeof QUEUE, QueueKinds> {
+export interface QueueRecord extends RecordOf<typeof QUEUE, QueueFieldTypes> {
   /** `"strict"`: tasks start in order across the whole queue. Default `"sharded"`. */
   readonly order?: "sharded" | "strict";
 }
@@ -50,7 +46,7 @@ export interface PauseRecord {
 }
 
 const isAnyObject = (value: unknown) => value !== null && typeof value === "object";
-const GUARDS: Guards<QueueKinds> = {
+const VALIDATORS: Guards<QueueFieldTypes> = {
   ...COMMON,
   pause: isAnyObject,
   retry: isAnyObject,
@@ -58,7 +54,7 @@ const GUARDS: Guards<QueueKinds> = {
   retention: isAnyObject,
   keep: isAnyObject,
 };
-const settingsIn: Decoder<QueueRecord> = decoder(GUARDS, QUEUE);
+const settingsIn: Decoder<QueueRecord> = decoder(VALIDATORS, QUEUE);
 
 /** @throws RecordMalformedError (`RECORD_MALFORMED`) when the bytes are not a queue's settings. */
 export function decodeQueue(bytes: Uint8Array): QueueRecord {

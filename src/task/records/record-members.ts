@@ -1,8 +1,7 @@
 /**
  * A small schema library for the JSON records in the store. Each record is described once, by a
- * *table* that maps each field (*member*) to the name of its type (*kind*). The record's TypeScript
- * type and its runtime check both follow from that table. A *guard* here is the validator of one
- * kind.
+ * table that maps each field to the name of its type; `?` marks an optional field. The record's
+ * TypeScript type and its runtime check both follow from that table.
  *
  * ```ts
  * const PAUSE = { at: "number", until: "number?" } as const;
@@ -16,8 +15,9 @@ import { RecordMalformedError } from "../../base/errors.ts";
 import { decodeJson } from "../../base/values/json.ts";
 import type { TaskFailure } from "../failure.ts";
 import { isId, isQueue, isTaskName, PRIORITY_MAX } from "../keys/names.ts";
+import { unlessThrows } from "../unless-throws.ts";
 
-/** The kinds of fields that all records share. A file with kinds of its own extends this. */
+/** The field types that all records share, by name. A file with types of its own extends this. */
 export interface Kinds {
   readonly text: string;
   readonly number: number;
@@ -34,10 +34,10 @@ export interface Kinds {
   readonly failure: TaskFailure;
 }
 
-/** A validator for each kind in `Known`, which is {@link Kinds} or an extension of it. */
+/** A validator for each field type in `Known`, which is {@link Kinds} or an extension of it. */
 export type Guards<Known> = { readonly [Kind in keyof Known]: (value: unknown) => boolean };
 
-/** The guards of {@link Kinds}. */
+/** The validators of {@link Kinds}. */
 export const COMMON: Guards<Kinds> = {
   text: (value) => typeof value === "string",
   number: Number.isFinite,
@@ -54,18 +54,18 @@ export const COMMON: Guards<Kinds> = {
     isObject(value) && typeof value.name === "string" && typeof value.message === "string",
 };
 
-type KindName<Known> = keyof Known & string;
+type TypeName<Known> = keyof Known & string;
 
-/** The fields of a record, each with its kind; a `?` after the kind marks an optional field. */
-export type Members<Known = Kinds> = Readonly<
-  Record<string, KindName<Known> | `${KindName<Known>}?`>
+/** The fields of a record, each with the name of its type. */
+export type FieldTable<Known = Kinds> = Readonly<
+  Record<string, TypeName<Known> | `${TypeName<Known>}?`>
 >;
 
 type OptionalFields<Table> = {
   [Member in keyof Table]: Table[Member] extends `${string}?` ? Member : never;
 }[keyof Table];
 
-/** The fields `Member` of a table, each with the type that its kind has in `Known`. */
+/** The fields `Member` of a table, each with the type that it names in `Known`. */
 type TypedFields<Table, Member extends keyof Table, Known> = {
   readonly [Each in Member]: Table[Each] extends `${infer Kind}?`
     ? Known[Kind & keyof Known]
@@ -86,10 +86,10 @@ export type Decoder<Decoded> = (bytes: Uint8Array) => Decoded;
 /** Creates a decoder for records with the fields of a table; other fields are not checked. */
 export function decoder<
   Known,
-  const Table extends Members<Known>,
+  const Table extends FieldTable<Known>,
   Decoded extends RecordOf<Table, Known>,
->(guards: Guards<Known>, table: Table): Decoder<Decoded> {
-  const asRecord = checked<Known, Table, Decoded>(guards, table);
+>(validators: Guards<Known>, table: Table): Decoder<Decoded> {
+  const asRecord = checked<Known, Table, Decoded>(validators, table);
   return (bytes) => asRecord(decodeObject(bytes));
 }
 
@@ -99,10 +99,10 @@ export function decoder<
  */
 export function checked<
   Known,
-  const Table extends Members<Known>,
+  const Table extends FieldTable<Known>,
   Decoded extends RecordOf<Table, Known>,
->(guards: Guards<Known>, table: Table): (value: unknown) => Decoded {
-  const findInvalidField = invalidFieldFinder(guards, table);
+>(validators: Guards<Known>, table: Table): (value: unknown) => Decoded {
+  const findInvalidField = invalidFieldFinder(validators, table);
   return (value) => {
     const record = requireObject(value);
     const wrong = findInvalidField(record);
@@ -111,12 +111,12 @@ export function checked<
   };
 }
 
-/** Creates the guard of a kind whose values are objects with the fields of a table. */
-export function fitting<Known, const Table extends Members<Known>>(
-  guards: Guards<Known>,
+/** Creates a type guard for objects with the fields of a table. */
+export function fitting<Known, const Table extends FieldTable<Known>>(
+  validators: Guards<Known>,
   table: Table,
 ): (value: unknown) => value is RecordOf<Table, Known> {
-  const findInvalidField = invalidFieldFinder(guards, table);
+  const findInvalidField = invalidFieldFinder(validators, table);
   return (value): value is RecordOf<Table, Known> =>
     isObject(value) && findInvalidField(value) === undefined;
 }
@@ -126,12 +126,12 @@ export function fitting<Known, const Table extends Members<Known>>(
  * read passes through it, and most have few of their optional fields. So it loops over the fields
  * of the record, not over those of the table.
  */
-function invalidFieldFinder<Known>(guards: Guards<Known>, table: Members<Known>) {
+function invalidFieldFinder<Known>(validators: Guards<Known>, table: FieldTable<Known>) {
   const required = Object.keys(table).filter((member) => !table[member]?.endsWith("?"));
   // Without a prototype: a damaged record may have a field such as "constructor".
   const fits: Record<string, (value: unknown) => boolean> = Object.create(null);
   for (const [member, kind] of Object.entries(table)) {
-    fits[member] = guards[kind.replace("?", "") as keyof Known];
+    fits[member] = validators[kind.replace("?", "") as keyof Known];
   }
   return (record: Readonly<Record<string, unknown>>): string | undefined => {
     for (const member in record) {
@@ -161,20 +161,13 @@ export function decodeObject(bytes: Uint8Array): Record<string, unknown> {
   return value;
 }
 
-/**
- * The record versions that this etask reads. A task has a higher one if it uses newer features
- * (`apart.ts`).
- */
+/** The record versions that this etask reads: one for each level in `apart.ts`. */
 export const RECORD_VERSIONS = [1, 2, 3, 4] as const;
 const VERSIONS: ReadonlySet<unknown> = new Set(RECORD_VERSIONS);
 
 /** Whether the bytes are a record of a newer etask. It is unreadable here, but not damaged. */
 export function isNewerRecord(bytes: Uint8Array): boolean {
-  try {
-    return isNewerVersion(requireObject(decodeJson(bytes)).v);
-  } catch {
-    return false;
-  }
+  return isNewerVersion(unlessThrows(() => requireObject(decodeJson(bytes)).v));
 }
 
 function isNewerVersion(value: unknown): boolean {
@@ -196,7 +189,7 @@ export function isTexts(value: unknown): value is string[] {
   return isListOf(value, COMMON.text);
 }
 
-/** Whether a value is a list whose items all pass a guard. */
+/** Whether a value is a list whose items all pass a test. */
 export function isListOf(value: unknown, fits: (item: unknown) => boolean): boolean {
   return Array.isArray(value) && value.every((item) => fits(item));
 }

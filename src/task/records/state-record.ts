@@ -2,10 +2,9 @@
  * The type of `task/{id}#state`, the record that says where a task is now. If it is absent, the
  * task has never been taken by a worker, and waits as it was enqueued.
  *
- * Every state has the *shared* fields, including the counters (`Counts`), and some fields of its
- * *own*, which `FIELDS_OF` lists. `next-state.ts` builds all states. The tables `SHARED` and `OWN`
- * name the fields that are checked when the record is read, with their types; `?` marks an optional
- * one.
+ * Every state has the shared fields, including the counters (`Counts`), and some fields of its own,
+ * which `FIELDS_OF` lists. `next-state.ts` builds all states. The fields in the tables `SHARED` and
+ * `OWN` are validated when the record is read. Those that the interfaces add are trusted.
  *
  * compat(data): a record of 0.5.0 or earlier may still have fields of the state before it; the next
  * change of state drops them.
@@ -13,7 +12,7 @@
 import type { AgentChoice } from "../keys/names.ts";
 import type { FailReason } from "./entry-records.ts";
 import type { RecordOf } from "./record-members.ts";
-import type { Counts, ResolvedRecord, TaskKinds } from "./records.ts";
+import type { Counts, ResolvedRecord, TaskFieldTypes } from "./records.ts";
 import { type FinalState, isFinal } from "./state.ts";
 
 /** The checked fields that every state may have, besides its counters. */
@@ -26,42 +25,44 @@ const SHARED = {
   /** The release of that worker. */
   release: "text?",
   /**
-   * The number of the batch in which that worker took it. With `worker`, it makes the record
-   * unique, so a writer can recognize its own write after a lost response.
+   * The batch number of the take, as in the worker's in-flight list `hand/{worker}/{batch}`. With
+   * `worker`, it makes the record unique, so a writer can recognize its own write after a lost
+   * response.
    */
   hand: "number?",
   /** When the running or last attempt was taken, by the worker's clock. */
   takenAt: "number?",
   /** Why the task failed, or why its last attempt did. */
   error: "failure?",
-  /**
-   * `queue`, `priority` and `sequence` are its position in the queue, if it was moved or requeued.
-   * They override those of the spec.
-   */
+  /** These three override the spec's position in the queue, if the task was moved or requeued. */
   queue: "queue?",
   priority: "priority?",
   sequence: "sequence?",
 } as const;
 
 /** The fields that every state may have. They last from one state to the next. */
-export interface SharedFields extends Counts, RecordOf<Omit<typeof SHARED, "state">, TaskKinds> {
-  /** The last agent that had an attempt of it. */
+export interface SharedFields
+  extends Counts,
+    RecordOf<Omit<typeof SHARED, "state">, TaskFieldTypes> {
+  /** The last agent that had an attempt of the task. */
   readonly agent?: string;
-  /** The worker that requeued or failed it, after `worker` had vanished. */
+  /** The rescuer: the worker that requeued or failed the task after `worker` had died. */
   readonly by?: string;
   /** Stored with `queue`, `priority` and `sequence`: the task has `when: "idle"`. */
   readonly idle?: true;
 }
 
-/** The checked fields of {@link OwnFields}. */
 const OWN = {
-  /** When it becomes ready. */
+  /** When the task becomes ready. */
   dueAt: "number?",
-  /** 1: `dueAt` was given as a date, or is older than `at`, and so does not count from `at`. */
+  /**
+   * 1: `dueAt` was not computed as `at` plus a delay. It is a fixed date, or was carried over from
+   * the last state. So it need not be corrected if the writer's clock was ahead.
+   */
   dated: "number?",
-  /** It sleeps between two of its steps: what wakes it. */
+  /** Set while a workflow sleeps between two steps: what wakes it. */
   asleep: "asleep?",
-  /** It waits until earlier steps, hooks or replaced tasks have ended. */
+  /** Set while the run waits until earlier steps, hooks or replaced tasks have ended. */
   deferred: "deferred?",
   /**
    * For an ended or deferred task: the ids of the tasks that run its `onFailed` hooks, and may not
@@ -70,31 +71,30 @@ const OWN = {
   hooks: "ids?",
   /** For a task that chooses its agent by labels: the agent for whose free slot it was woken. */
   reserved: "text?",
-  /** The keys by which it counts against its limits while it runs (*permits*). */
+  /** The keys of the permits by which the task counts against its limits while it runs. */
   permits: "permits?",
   /**
-   * Once an attempt with `atMostOnce` has begun: its worker's lease time in ms, or 1. After the end
-   * it tells a retry that the task had `atMostOnce`, even if its spec does not say so.
+   * Set once an attempt with `atMostOnce` has begun. The value is its worker's lease time in ms, or
+   * else 1. After the end, the field tells a retry that the task had `atMostOnce`, even if its spec
+   * does not say so.
    */
   began: "number?",
-  /** How often it has changed its worker since its method ended at an agent. */
+  /** How often another worker has adopted the attempt since its method ended at an agent. */
   adopted: "number?",
-  /** Who cancelled it, and why. */
   cancel: "cancel?",
   /** When its retention is over; its entry under `expire/` has the same time. */
   expireAt: "number?",
 } as const;
 
 /** The fields that only some states have; `FIELDS_OF` says which. */
-interface OwnFields extends RecordOf<typeof OWN, TaskKinds> {
-  /** The agent that it waits for, by name or by labels. */
+interface OwnFields extends RecordOf<typeof OWN, TaskFieldTypes> {
+  /** The agent that the task waits for, by name or by labels. */
   readonly calls?: AgentChoice;
-  /** What it waits for, in words. A pending task has this only while it is paused. */
+  /** What the task waits for, in words. A pending task has this only while it is paused. */
   readonly waitsFor?: string;
   readonly result?: unknown;
   /** A person has given the result. */
   readonly resolved?: ResolvedRecord;
-  /** The kind of reason why it failed. */
   readonly reason?: FailReason;
 }
 
@@ -135,9 +135,10 @@ export interface RunningState extends StateWith<(typeof FIELDS_OF.running)[numbe
   readonly state: "running";
 }
 
-/** The task has ended, and holds no permits. */
+/** The task has ended. */
 export interface EndedState extends StateWith<(typeof FIELDS_OF.ended)[number]> {
   readonly state: FinalState;
+  /** An ended task has given up the permits that it held until its end. */
   readonly kept?: never;
 }
 

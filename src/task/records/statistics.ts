@@ -4,8 +4,7 @@
  * add up the records of several workers and minutes, which works because times are counted in fixed
  * buckets.
  *
- * Everything is counted per *kind*: a pair of queue and task type. Tables such as `TIMES` list the
- * fields that are checked when a record is read, with their types; `?` marks an optional one.
+ * Everything is counted per *kind*: a pair of queue and task type.
  */
 
 import {
@@ -34,8 +33,7 @@ export const OTHERS = "_other";
 export type AttemptEnding =
   "succeeded" | "failed" | "cancelled" | "retry" | "timeout" | "snoozed" | "released";
 
-/** The field types that the tables in this file can name. */
-interface StatisticKinds extends Kinds {
+interface StatisticsFieldTypes extends Kinds {
   readonly numbers: readonly number[];
   readonly endings: Readonly<Partial<Record<AttemptEnding, number>>>;
   readonly times: TimeCounts;
@@ -51,7 +49,7 @@ const TIMES = {
 } as const;
 
 /** The distribution of a duration. */
-export interface TimeCounts extends RecordOf<typeof TIMES, StatisticKinds> {}
+export interface TimeCounts extends RecordOf<typeof TIMES, StatisticsFieldTypes> {}
 
 const KIND = {
   queue: "text",
@@ -67,7 +65,7 @@ const KIND = {
 } as const;
 
 /** The statistics of one task in one queue. */
-export interface KindStatistics extends RecordOf<typeof KIND, StatisticKinds> {}
+export interface KindStatistics extends RecordOf<typeof KIND, StatisticsFieldTypes> {}
 
 /** One attempt that has ended. */
 export interface EndedAttempt {
@@ -89,9 +87,9 @@ export function alertingCount({ ended, routine }: KindStatistics, ending: Attemp
 const STATISTICS = { kinds: "kinds", release: "text?" } as const;
 
 /** `stat/…`: the statistics of a worker in a minute, or of all workers in an hour. */
-export interface StatisticsRecord extends RecordOf<typeof STATISTICS, StatisticKinds> {}
+export interface StatisticsRecord extends RecordOf<typeof STATISTICS, StatisticsFieldTypes> {}
 
-const GUARDS: Guards<StatisticKinds> = {
+const VALIDATORS: Guards<StatisticsFieldTypes> = {
   ...COMMON,
   numbers: (value) => isListOf(value, COMMON.number),
   endings: (value) => Object.values(Object(value)).every(COMMON.number),
@@ -99,11 +97,11 @@ const GUARDS: Guards<StatisticKinds> = {
   kinds: (value) => isListOf(value, isKind),
 };
 
-const isTimes = fitting(GUARDS, TIMES);
-const isKind = fitting(GUARDS, KIND);
+const isTimes = fitting(VALIDATORS, TIMES);
+const isKind = fitting(VALIDATORS, KIND);
 
 /** Reads statistics. */
-export const decodeStatistics: Decoder<StatisticsRecord> = decoder(GUARDS, STATISTICS);
+export const decodeStatistics: Decoder<StatisticsRecord> = decoder(VALIDATORS, STATISTICS);
 
 /** Counts times in the {@link TIME_BUCKETS_S}. */
 export class TimeCounter implements TimeCounts {
@@ -159,6 +157,8 @@ class KindCounter implements KindStatistics {
   }
 }
 
+const endingsIn = Object.entries as (counts: KindStatistics["ended"]) => [AttemptEnding, number][];
+
 /** Adds up statistics. Its size is bounded, however many queues and tasks there are. */
 export class Statistics {
   readonly #kinds = new Map<string, KindCounter>();
@@ -188,12 +188,8 @@ export class Statistics {
   add({ kinds }: StatisticsRecord): void {
     for (const { queue, name, ended, routine = {}, ran, waited, lasted } of kinds) {
       const kind = this.#counterOf(queue, name);
-      for (const [ending, count] of Object.entries(ended)) {
-        kind.count(ending as AttemptEnding, count);
-      }
-      for (const [ending, count] of Object.entries(routine)) {
-        kind.countRoutine(ending as AttemptEnding, count);
-      }
+      for (const [ending, count] of endingsIn(ended)) kind.count(ending, count);
+      for (const [ending, count] of endingsIn(routine)) kind.countRoutine(ending, count);
       kind.ran.add(ran);
       kind.waited.add(waited);
       if (lasted) kind.lastedCounter.add(lasted);

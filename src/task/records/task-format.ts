@@ -1,11 +1,6 @@
 /**
- * Chooses the keys and the record version with which a task is stored.
- *
- * Processes with different versions of etask may share a store, and one that does not know a
- * feature, such as steps, must not handle a task that uses it. So each task has a *level*, which
- * follows from its features (`apart.ts`). A level has its own record version, its own shards
- * (partitions of a queue), and a *marker*: a character that is put before the task's id in keys. A
- * process looks only at the levels that it knows.
+ * Chooses the keys and the record version with which a task is stored. They depend on the task's
+ * compatibility level (`apart.ts`), so that only processes which know its features handle it.
  */
 import { LEVELS, type Level, neededLevel, type TaskNeeds } from "../apart.ts";
 import { callKey } from "../keys/call-keys.ts";
@@ -20,10 +15,10 @@ export class TaskFormat {
   /** Encodes the task's records, and those of its index entries. */
   readonly encode: RecordEncoder;
   /**
-   * Encodes the permits (the keys by which a task counts against limits) that its state lists. A
-   * process that cleans up after a dead worker would free a permit if it could read the permit but
-   * not the state. So above version 2, permits have the version of the state. Up to version 2 that
-   * is unnecessary, because every process that knows permits can read such a state.
+   * Encodes the permits that its state lists. A process that cleans up after a dead worker would
+   * free a permit if it could read the permit but not the state. So above version 2, permits have
+   * the version of the state. Up to version 2 that is unnecessary, because every process that knows
+   * permits can read such a state.
    */
   readonly encodePermit: RecordEncoder;
 
