@@ -8,6 +8,7 @@
  * small number.
  */
 import { shortened } from "../base/text/printable.ts";
+import { unlessThrows } from "./unless-throws.ts";
 
 /** The facts of a stored failure. An error inherits those of its cause, unless it has its own. */
 export interface FailureFacts {
@@ -38,11 +39,7 @@ export function withFacts<Thrown extends Error>(error: Thrown, facts: Unchecked)
 
 /** The facts that {@link withFacts} gave to this error. Never throws. */
 export function statedFacts(error: Error): FailureFacts {
-  try {
-    return factsIn(Reflect.get(error, FACTS));
-  } catch {
-    return {};
-  }
+  return unlessThrows(() => factsIn(Reflect.get(error, FACTS))) ?? {};
 }
 
 /** Picks the facts from an object, and drops any that are malformed. */
@@ -51,10 +48,10 @@ export function factsIn(given: Unchecked = {}): FailureFacts {
   return {
     ...(isText(node) && { node: shortened(node, NAME_LENGTH_MAX) }),
     ...(isText(step) && { step: shortened(step, NAME_LENGTH_MAX) }),
-    ...(isExitCode(exitCode) && { exitCode }),
+    ...(isIntegerIn(exitCode, 0, 255) && { exitCode }),
     ...(isText(signal) && SIGNAL.test(signal) && { signal }),
     ...(isText(undoOf) && { undoOf }),
-    ...(isStatus(status) && { status }),
+    ...(isIntegerIn(status, 1, 999) && { status }),
   };
 }
 
@@ -62,10 +59,6 @@ function isText(value: unknown): value is string {
   return typeof value === "string" && value !== "";
 }
 
-function isStatus(value: unknown): value is number {
-  return typeof value === "number" && Number.isInteger(value) && value >= 1 && value <= 999;
-}
-
-function isExitCode(value: unknown): value is number {
-  return typeof value === "number" && Number.isInteger(value) && value >= 0 && value <= 255;
+function isIntegerIn(value: unknown, min: number, max: number): value is number {
+  return typeof value === "number" && Number.isInteger(value) && value >= min && value <= max;
 }

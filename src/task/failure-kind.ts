@@ -6,31 +6,28 @@
  * - its status, such as `status:503`;
  * - its class, such as `only:TypeError`.
  *
- * Alerts must not leak user data, so a code or class is used only if it is *plain*: it matches the
+ * Alerts must not leak user data, so a code or class is used only if it is safe: it matches the
  * patterns that libraries use for such names.
- *
- * A *final* error, such as `FinalError`, fails its task without a retry, with the reason
- * `no-retry`. An error with `noAlert` is *routine*: it is expected, and no finding reports it.
  */
 import {
-  errorKind,
+  codeOrNameOf,
   failureCode,
   insideSteps,
-  isCodeBelowFinal,
+  isCodeInsideFinal,
   mayHideFinal,
   type TaskFailure,
 } from "./failure.ts";
 import type { FailReason } from "./records/entry-records.ts";
 
 /** The patterns of libraries' codes. Tokens, ids, addresses and sentences do not match. */
-const PLAIN_CODES = [
+const SAFE_CODES = [
   /^[A-Z]{1,15}\d{0,3}(_([A-Z]{1,15}\d{0,3}|\d{3}))*$/, // EACCES, ERR_HTTP2_ERROR
   /^(-?\d{1,5}|(?=.*\d)[\dA-Z]{5})$/, // 503, 42P01
   /^[a-z]{2,15}(_[a-z]{2,15})+$/, // card_declined
   /^([A-Z][a-z]{1,14}){2,}$/, // NoSuchKey
 ];
-const PLAIN_CLASS = /^(?=.*[a-z]{2})[A-Za-z]+(\d{1,2}[A-Z][A-Za-z]+)?$/;
-const PLAIN_LENGTH_MAX = 64;
+const SAFE_CLASS = /^(?=.*[a-z]{2})[A-Za-z]+(\d{1,2}[A-Z][A-Za-z]+)?$/;
+const SAFE_LENGTH_MAX = 64;
 /** The prefix that selects a class, except those of its errors that have a code of their own. */
 const CLASS_PREFIX = "only:";
 /** The prefix that selects a status. The errors of an API client often differ in nothing else. */
@@ -46,10 +43,10 @@ export function plainKindOf(failure: TaskFailure): string {
   // error had a code.
   if (thrown.code === "STEP_FAILED") return "StepFailedError";
   const code = failureCode(failure);
-  const isPlain = code !== undefined && isPlainCode(code);
-  if (failure.status && (!isPlain || code === "HTTP_STATUS"))
+  const isSafe = code !== undefined && isPlainCode(code);
+  if (failure.status && (!isSafe || code === "HTTP_STATUS"))
     return `${STATUS_PREFIX}${failure.status}`;
-  if (isPlain) return code;
+  if (isSafe) return code;
   const names = code === undefined ? [thrown.name, failure.name] : [failure.name];
   return `${CLASS_PREFIX}${names.find(isPlainClass) ?? "Error"}`;
 }
@@ -60,18 +57,18 @@ export function plainKindOf(failure: TaskFailure): string {
  * error, so the kind is computed without the cause.
  */
 export function filteredKindOf(failure: TaskFailure, reason: FailReason | undefined): string {
-  if (reason === "no-retry" || !isCodeBelowFinal(failure)) return plainKindOf(failure);
+  if (reason === "no-retry" || !isCodeInsideFinal(failure)) return plainKindOf(failure);
   const { cause: _hidden, ...outer } = failure;
   return plainKindOf(outer);
 }
 
-/**
- * Turns a kind into a filter value that skips errors with `noAlert`, as every prefixed one does.
- */
+/** Turns a kind into a filter value that skips errors with `noAlert`, as findings do. */
 export function withoutRoutine(kind: string): string {
-  return [CLASS_PREFIX, STATUS_PREFIX, CODE_PREFIX].some((prefix) => kind.startsWith(prefix))
-    ? kind
-    : `${CODE_PREFIX}${kind}`;
+  return hasPrefix(kind) ? kind : `${CODE_PREFIX}${kind}`;
+}
+
+function hasPrefix(value: string): boolean {
+  return [CLASS_PREFIX, STATUS_PREFIX, CODE_PREFIX].some((prefix) => value.startsWith(prefix));
 }
 
 /** A failure, and what else decides whether the filter `error` selects it. */
@@ -83,42 +80,43 @@ interface FilteredFailure {
 }
 
 /**
- * Whether a value of the filter `error` selects a failure. The value matches the error's own name
- * or code, the code of a cause, or the failure's kind. There are two exceptions:
+ * Whether a value of the filter `error` selects a failure:
  *
- * - A value with a prefix comes from a finding, and so skips errors with `noAlert`, as findings do.
- * - A handler wraps an error in a final one so that nobody repeats the task. So the code of such a
- *   wrapped cause matches only if the filter explicitly asks for the reason `no-retry`.
+ * | value | selects |
+ * |---|---|
+ * | `TypeError` | an error of that name, or a failed step with such an error that has no code |
+ * | `EPIPE` | an error with that code, or one that has none but a cause with that code |
+ * | `code:EPIPE` | the same, without `noAlert` |
+ * | `only:TypeError`, `status:503` | a failure of that kind, without `noAlert` |
+ *
+ * A handler wraps an error in a final one, such as `FinalError`, so that nobody repeats the task.
+ * So the code of such a cause matches only if the filter also asks for the reason `no-retry`.
  */
-export function selectsError(value: string, given: FilteredFailure): boolean {
-  const { failure, reason, isReasonNamed } = given;
+export function selectsError(value: string, filtered: FilteredFailure): boolean {
+  const { failure, reason, isReasonNamed } = filtered;
   if (value === failure.name || value === failure.code) return true;
-  if (failure.noAlert && value === withoutRoutine(value)) return false;
-  if (value.startsWith(CODE_PREFIX)) return selectsError(value.slice(CODE_PREFIX.length), given);
-  const mayBeFinal = isReasonNamed && reason === "no-retry";
-  if (value === failureCode(failure)) return mayBeFinal || !hidesCode(given);
-  const kinds = [errorKind(failure), plainKindOf(failure), filteredKindOf(failure, reason)];
-  return kinds.includes(value);
+  if (failure.noAlert && hasPrefix(value)) return false;
+  if (value.startsWith(CODE_PREFIX)) return selectsError(value.slice(CODE_PREFIX.length), filtered);
+  if (value === failureCode(failure)) {
+    const wasNotRetried = reason === "no-retry";
+    const mayBeWrapped = isCodeInsideFinal(failure) || (wasNotRetried && mayHideFinal(failure));
+    return !mayBeWrapped || (wasNotRetried && isReasonNamed);
+  }
+  const labels = [codeOrNameOf(failure), plainKindOf(failure), filteredKindOf(failure, reason)];
+  return labels.includes(value);
 }
 
-/** Whether the failure's code comes from a cause that is, or may be, wrapped in a final error. */
-function hidesCode({ failure, reason }: FilteredFailure): boolean {
-  return isCodeBelowFinal(failure) || (reason === "no-retry" && mayHideFinal(failure));
-}
-
-/**
- * A kind as it is shown to people: `only:TypeError` as "TypeError", `status:503` as "status 503".
- */
+/** A kind as people see it: `only:TypeError` as "TypeError", `status:503` as "status 503". */
 export function wordOfKind(kind: string): string {
   return kind.replace(CLASS_PREFIX, "").replace(CODE_PREFIX, "").replace(STATUS_PREFIX, "status ");
 }
 
 /** Whether a code has a pattern that libraries use. */
 export function isPlainCode(code: string): boolean {
-  return code.length <= PLAIN_LENGTH_MAX && PLAIN_CODES.some((pattern) => pattern.test(code));
+  return code.length <= SAFE_LENGTH_MAX && SAFE_CODES.some((pattern) => pattern.test(code));
 }
 
 /** Whether an error's name looks like that of a class. */
 export function isPlainClass(name: string): boolean {
-  return name.length <= PLAIN_LENGTH_MAX && PLAIN_CLASS.test(name);
+  return name.length <= SAFE_LENGTH_MAX && SAFE_CLASS.test(name);
 }

@@ -1,9 +1,7 @@
 /**
- * What a worker knows about an attempt that it is running. A worker *takes* a task with a commit
- * that sets the task's state record to "running". The revision of that commit is the attempt's
- * *fence*. Every write of the attempt has a guard that the state record is unchanged since then, so
- * a worker that has lost the task can write nothing. A task's *spec* is the record of what was
- * enqueued, and its *ready entry* is the key that lists it in its queue.
+ * What a worker knows about an attempt that it is running. Every write of the attempt has a guard
+ * that the task's state is unchanged since the take, so a worker that has lost the task writes
+ * nothing.
  */
 
 import { type Guard, keyUnchanged } from "../../store/part.ts";
@@ -18,26 +16,24 @@ import { type Changes, toRunning } from "../records/next-state.ts";
 import type { ReadyRecord } from "../records/records.ts";
 import type { RunningState, StateRecord } from "../records/state-record.ts";
 
-/** One attempt at a task, held by one worker. `fence` is the revision at which it took the task. */
+/** One attempt at a task, held by one worker. */
 export interface Attempt {
   readonly id: string;
   readonly fence: Revision;
-  /**
-   * If the attempt has itself rewritten the state record, the revision that replaces `fence` in
-   * guards.
-   */
+  /** If the attempt has rewritten the task's state: that revision, which guards use for `fence`. */
   readonly heldAt?: Revision;
   /** The state record by which it was taken, or the one that replaced it. */
   readonly state: RunningState;
-  /** With a rate limit: the keys of its permits, and the latest start that these still cover. */
+  /**
+   * The take's reservation in rate limits: its permits, and the time `by` which the handler must
+   * begin for them to cover it.
+   */
   readonly start?: { readonly by: number; readonly permits: readonly string[] };
   /** Present if it has budgets. */
   readonly costs?: AttemptCosts;
   /** Permits of limits that the worker holds itself, and lets this attempt use. */
   readonly lent?: readonly LentPermit[];
-  /**
-   * Set if this continues an attempt that was begun earlier: the calls that agents have accepted.
-   */
+  /** Set if this continues an attempt of another worker: the calls that agents have accepted. */
   readonly accepted?: readonly Acceptance[];
   /** Its own trace, as `traceparent`. */
   readonly trace?: string;
@@ -49,21 +45,26 @@ export interface Attempt {
   readonly position: ReadyPosition;
 }
 
-/** What an attempt pays to its budgets; see `broker/limits/start-costs.ts`. */
+/**
+ * What an attempt pays to its budgets (`broker/limits/start-costs.ts`). The take charges an
+ * estimated cost, which is corrected or refunded later.
+ */
 export interface AttemptCosts {
-  /** Notes that the handler begins, so the start counts. */
+  /** Notes that the handler begins, so that `close` does not refund the charge. */
   begin(): void;
   /** Sets the real cost for one budget, or for all. Returns whether the task has such a budget. */
   set(cost: number, limit: string | undefined): boolean;
-  /** Refunds the start, because the steps pay for themselves, unless its real cost was set. */
+  /** Refunds the charge, because the steps pay for themselves, unless a real cost was set. */
   refundEstimate(): void;
   /** Notes the budgets (`{limit}/{key}`) that keep a step from starting. */
   waitFor(semaphores: readonly string[]): void;
   /**
-   * Refunds the start if the handler has not begun, or if `isUnbegun`. Returns the payments once
-   * they are stored; if `isReleased`, without those that a step waits for. Never rejects.
+   * Ends the attempt's payments, and returns them once they are stored. Never rejects.
+   *
+   * - The charge is refunded if the handler has not begun, or if it `didNoWork` all the same.
+   * - If the task `isGivenBack`, the result omits the budgets from `waitFor`, to be paid again.
    */
-  close(isUnbegun?: boolean, isReleased?: boolean): Promise<Paid>;
+  close(didNoWork?: boolean, isGivenBack?: boolean): Promise<Paid>;
 }
 
 /** A permit that a worker keeps and lends to one task after the other. */
@@ -90,7 +91,10 @@ export function withSteps({ state, trace }: Attempt): Pick<StateRecord, "steps" 
 export interface HeldAttempt {
   /** The attempt as it is now. */
   readonly attempt: Attempt;
-  /** Whether a refused write of an attempt, as it was then, proves that it has lost its task. */
+  /**
+   * Call this after a refused write, with the attempt from which that was built. False means that
+   * the attempt has only rewritten its own state meanwhile, and still has the task.
+   */
   lostBy(attempt: Attempt): Promise<boolean>;
 }
 

@@ -6,6 +6,7 @@ import { maskedJson } from "../../base/security/credentials.ts";
 import { encodeJson } from "../../base/values/json.ts";
 import { payloadOf } from "../../base/values/payload.ts";
 import { failureOf, type TaskFailure } from "../failure.ts";
+import { unlessThrows } from "../unless-throws.ts";
 
 /** Most bytes of the fields of one error, and most fields that are read. */
 const BYTES_MAX = 4_096;
@@ -36,6 +37,7 @@ export function failureWithFields(thrown: unknown): TaskFailure {
  * `undefined` if there are none.
  */
 export function errorFieldsOf(error: object): TaskFailure["fields"] {
+  // A field may not be JSON, and a getter or a proxy may throw.
   const names = unlessThrows(() => Object.keys(error)) ?? [];
   const copies = names
     .filter((name) => !RESERVED.has(name))
@@ -55,13 +57,4 @@ function copyOf(error: object, name: string) {
   if (copy === undefined) return undefined;
   const value: unknown = JSON.parse(maskedJson({ [name]: copy }, BYTES_MAX))[name];
   return { name, value, bytes: encodeJson([name, value]).byteLength };
-}
-
-/** A field may not be JSON, and a getter or a proxy may throw. */
-function unlessThrows<T>(read: () => T): T | undefined {
-  try {
-    return read();
-  } catch {
-    return undefined;
-  }
 }

@@ -1,6 +1,4 @@
-/**
- * Validates the arguments of `ctx.progress`, and builds the write that stores a task's progress.
- */
+/** Validates the arguments of `ctx.progress`, and builds the write that stores the progress. */
 
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { checkGetters } from "../../base/events/lost-getters.ts";
@@ -44,12 +42,7 @@ export function reportIn(first: unknown, second: unknown): [number | undefined, 
 /** Largest detail of a progress report, as JSON. */
 export const PROGRESS_DETAIL_BYTES_MAX = 16_384;
 
-/**
- * A copy of the detail of a progress report.
- *
- * @throws NotJsonError (`NOT_JSON`) or PayloadTooLargeError (`PAYLOAD_TOO_LARGE`) when it cannot be
- *   stored.
- */
+/** A copy of the detail of a progress report. @throws NotJsonError or PayloadTooLargeError */
 export function detailOf(detail: unknown): unknown {
   return outputOf(detail, DETAIL_RULES, checkGetters);
 }
@@ -65,10 +58,7 @@ export function progressWrite(id: string, progress: ProgressRecord): Write {
   return put(taskKey(id, "progress"), encodeRecord(progress));
 }
 
-/**
- * A conditional transaction that records progress only while the attempt still holds its task. If
- * its answer is lost, the value at the `witness` key shows whether it was applied.
- */
+/** A part that records progress only while the attempt still holds its task. */
 export function progressPart(
   attempt: Pick<Attempt, "id" | "fence">,
   progress: ProgressRecord,

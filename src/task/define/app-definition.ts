@@ -24,7 +24,7 @@ export function appDefinitionOf(value: unknown): AppDefinition | undefined {
 
 /**
  * Code that loads a user's module sets `change` first. `createApp` then passes its options through
- * that function. `processWide` shares the object between all copies of etask in the process.
+ * that function.
  */
 export const APP_OVERRIDE: { change?: ((options: AppDefinition) => AppDefinition) | undefined } =
   processWide("override", () => ({}));

@@ -2,7 +2,8 @@
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { type Duration, durationMs } from "../../base/time/duration.ts";
 import { requireInteger, requireKnownKeys } from "../../base/values/options.ts";
-import { type IsolateKind, type IsolateOptions, resolveIsolate } from "./isolate.ts";
+import { resolveIsolate } from "./isolate.ts";
+import type { TaskOptions } from "./task-options.ts";
 
 /** When the handler of a batched task is called. */
 export interface BatchOptions {
@@ -16,13 +17,6 @@ export interface BatchOptions {
 export interface BatchLimits {
   readonly size: number;
   readonly waitMs: number;
-}
-
-/** The fields of a task that decide whether it can be batched. */
-interface MayBeBatched {
-  readonly name: string;
-  readonly batch?: BatchLimits;
-  readonly isolate?: IsolateKind | IsolateOptions;
 }
 
 const SIZE_MAX = 1_000;
@@ -39,7 +33,10 @@ export function resolveBatch(given: BatchOptions): BatchLimits {
 }
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) for a task that is batched and isolated. */
-export function refuseIsolatedBatch({ name, batch, isolate }: MayBeBatched): void {
+export function refuseIsolatedBatch(
+  task: TaskOptions & { readonly name: string; readonly batch?: BatchLimits },
+): void {
+  const { name, batch, isolate } = task;
   if (batch === undefined || resolveIsolate(isolate) === undefined) return;
   throw new InvalidOptionsError(
     `Task ${name} is batched, so it cannot be isolated: a runner handles one task at a time. ` +

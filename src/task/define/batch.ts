@@ -9,9 +9,8 @@
  * 2. When the batch is full or its wait is over, the collector calls the user's handler once.
  * 3. Each `run` returns, or throws, the output at its own index.
  *
- * So everything that wraps a handler (`derive`, `mapError`, middleware, input validation) applies
- * to each task of a batch. If the context has no collector, as in a test that calls `run` directly,
- * the batch consists of that one task.
+ * So whatever wraps a handler (`derive`, `mapError`, middleware, input validation) applies to each
+ * task. Without a collector, as in a test that calls `run` directly, the batch has only that task.
  */
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import type { Arrived } from "../../base/async/arrived.ts";

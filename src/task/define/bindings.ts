@@ -8,10 +8,9 @@
  *    unless they share a store;
  * 3. if none is open, an app that has not been opened yet. The call then opens it.
  *
- * An `Enqueuer` is an app's interface for enqueueing, and its `place` identifies the app's store. A
- * {@link Host} is the enqueuer of an open app. If an app closes, another open app of the same store
- * continues its pending calls and handles (`app/enqueuers.ts`). `processWide` shares a value
- * between all copies of etask in the process, which hot reloads and bundlers create.
+ * A task sees any app as an `Enqueuer`, and an open one as a {@link Host}. Apps with the same
+ * `place` use the same store. If an app closes, another open app of that store continues its
+ * pending calls and handles (`app/enqueuers.ts`).
  */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { publish } from "../../base/events/events.ts";
@@ -36,47 +35,58 @@ export interface Host extends Enqueuer {
   takeOver(task: Named, isOwn: boolean): boolean;
 }
 
-/** All open apps of this process, the newest last. */
+interface Binding {
+  /** The open apps that list the task, the newest last. */
+  readonly openApps: Enqueuer[];
+  /** An app that listed the task has closed. */
+  hasClosedApp?: true;
+  /** An app that lists the task, and opens on first use. */
+  unopenedApp?: Enqueuer | undefined;
+  /** The app that was last chosen as the newest, so that only a change of app is reported. */
+  lastChosenApp?: Enqueuer;
+  /** For a derived or composed task, the tasks from which it was made. */
+  sources: readonly Named[];
+}
+
+const BINDINGS = new WeakMap<Named, Binding>();
+const UNBOUND: Binding = { openApps: [], sources: [] };
+
+// Hot reloads and bundlers create several copies of etask in a process, which must share these.
+/** All open apps, the newest last. */
 const HOSTS = processWide("apps", () => new Set<Host>());
 /** The async context of a handler or a test. It holds a function that returns their app. */
 const CURRENT_HOST = processWide("here", () => new AsyncLocalStorage<() => Host | undefined>());
+/** What makes that context necessary: `tasks` that several open apps list, or a test's app. */
+const AMBIGUOUS = processWide("in-doubt", () => ({ tasks: new Set<Named>(), isTested: false }));
+
 /** Before Node 24, an `AsyncLocalStorage` in use slows down every promise of the process. */
 const IS_CONTEXT_CHEAP = Number.parseInt(process.versions.node, 10) >= 24;
-/** What makes the async context necessary: tasks that several open apps list, or a test's app. */
-const AMBIGUOUS = processWide("in-doubt", () => ({ tasks: new Set<Named>(), isTested: false }));
-/** For each task, the app that has not been opened yet, and opens on first use. */
-const UNOPENED = new WeakMap<Named, Enqueuer>();
-/** For each task, the open apps that list it, the newest last. */
-const ENQUEUERS = new WeakMap<Named, Enqueuer[]>();
-/** For each task, the app that rule 2 chose last, so that only a change of app is reported. */
-const USED_LAST = new WeakMap<Named, Enqueuer>();
-/** For a derived or composed task, the tasks from which it was made. */
-const SOURCE_TASKS = new WeakMap<Named, readonly Named[]>();
-/** The lists in `ENQUEUERS` from which a closed app was removed. */
-const HAD_CLOSED_APP = new WeakSet<readonly Enqueuer[]>();
-const NO_ENQUEUERS: readonly Enqueuer[] = [];
 
-/** Connects a task to an app. Returns a function that disconnects it. */
-export function bindTask(task: Named, enqueuer: Enqueuer): () => void {
-  const enqueuers = ENQUEUERS.get(task) ?? [];
-  ENQUEUERS.set(task, enqueuers);
-  if (enqueuers.push(enqueuer) > 1) AMBIGUOUS.tasks.add(task);
+function ensureBinding(task: Named): Binding {
+  const binding = BINDINGS.get(task) ?? { openApps: [], sources: [] };
+  BINDINGS.set(task, binding);
+  return binding;
+}
+
+/** Connects a task to an open app. Returns a function that disconnects it. */
+export function bindTask(task: Named, app: Enqueuer): () => void {
+  const binding = ensureBinding(task);
+  const { openApps } = binding;
+  if (openApps.push(app) > 1) AMBIGUOUS.tasks.add(task);
   return () => {
-    const index = enqueuers.indexOf(enqueuer);
-    if (index >= 0) enqueuers.splice(index, 1);
-    if (enqueuers.length <= 1) AMBIGUOUS.tasks.delete(task);
-    HAD_CLOSED_APP.add(enqueuers);
+    const index = openApps.indexOf(app);
+    if (index >= 0) openApps.splice(index, 1);
+    if (openApps.length <= 1) AMBIGUOUS.tasks.delete(task);
+    binding.hasClosedApp = true;
   };
 }
 
-/**
- * Binds a task to an app that is not open yet. A call of the task opens that app, unless an open
- * app lists the task. Returns a function that removes the binding.
- */
-export function bindComing(task: Named, enqueuer: Enqueuer): () => void {
-  UNOPENED.set(task, enqueuer);
+/** Like {@link bindTask}, for an app that is not open yet. */
+export function bindComing(task: Named, app: Enqueuer): () => void {
+  const binding = ensureBinding(task);
+  binding.unopenedApp = app;
   return () => {
-    if (UNOPENED.get(task) === enqueuer) UNOPENED.delete(task);
+    if (binding.unopenedApp === app) binding.unopenedApp = undefined;
   };
 }
 
@@ -135,44 +145,59 @@ export function hostHere(): Host | undefined {
   return CURRENT_HOST.getStore()?.();
 }
 
-/** Lets a derived or composed task use the apps of `others`, as long as no app lists it. */
-export function bindLike(task: Named, others: readonly Named[]): void {
-  SOURCE_TASKS.set(task, others);
+/** Lets a derived or composed task use the apps of its `sources`, as long as no app lists it. */
+export function bindLike(task: Named, sources: readonly Named[]): void {
+  ensureBinding(task).sources = sources;
 }
 
 /**
- * The open apps that list a task, or else those of its first source task that has any. If there are
- * none, it prefers an empty list that has lost a closed app, so that the error can say so.
+ * The task's binding if it has an open app, or else that of its first source task with one. Without
+ * any open app, it prefers a binding whose app has closed, so that the error can say so.
  */
-function enqueuersOf(task: Named): readonly Enqueuer[] {
-  const own = ENQUEUERS.get(task) ?? NO_ENQUEUERS;
-  const others = own.length > 0 ? undefined : SOURCE_TASKS.get(task);
-  if (!others) return own;
-  const all = [own, ...others.map(enqueuersOf)];
-  return all.find((each) => each.length > 0) ?? all.find((each) => HAD_CLOSED_APP.has(each)) ?? own;
+function effectiveBindingOf(task: Named): Binding {
+  const binding = BINDINGS.get(task) ?? UNBOUND;
+  if (binding.openApps.length > 0) return binding;
+  const all = [binding, ...binding.sources.map(effectiveBindingOf)];
+  return (
+    all.find((each) => each.openApps.length > 0) ?? all.find((each) => each.hasClosedApp) ?? binding
+  );
 }
 
 /** The unopened app of the task, or of a task that it was derived or composed from. */
 function unopenedAppOf(task: Named): Enqueuer | undefined {
-  return (
-    UNOPENED.get(task) ?? (SOURCE_TASKS.get(task) ?? []).map(unopenedAppOf).find((each) => each)
-  );
+  const { unopenedApp, sources } = BINDINGS.get(task) ?? UNBOUND;
+  return unopenedApp ?? sources.map(unopenedAppOf).find((app) => app);
 }
 
 /** The original task, which an app can list, behind a derived or composed one. */
 function originalTaskOf(task: Named): Named {
-  const [first] = SOURCE_TASKS.get(task) ?? [];
-  return first ? originalTaskOf(first) : task;
+  const source = BINDINGS.get(task)?.sources[0];
+  return source ? originalTaskOf(source) : task;
 }
 
 /**
  * After a hot reload, an app still lists the old definition of a task. Gives the new definition to
  * the newest app that lists this name, and returns whether there is one.
  */
-function isTakenOver(task: Named): boolean {
+function rebindAfterReload(task: Named): boolean {
   if (![...HOSTS].reverse().some((host) => host.takeOver(task, true))) return false;
   publish("etask:task:defined-again", { name: task.name });
   return true;
+}
+
+/** Rules 1 and 2: the app of the running handler or test, or else the newest. */
+function chooseOpenApp(task: Named, apps: readonly Enqueuer[]): Enqueuer | undefined {
+  if (apps.length > 1) {
+    const currentHost = hostHere() ?? [...HOSTS].find(({ unmarked }) => unmarked > 0);
+    if (currentHost && apps.includes(currentHost)) return currentHost;
+  }
+  const newest = apps.at(-1);
+  if (newest && newest !== BINDINGS.get(task)?.lastChosenApp) {
+    ensureBinding(task).lastChosenApp = newest;
+    const spansStores = apps.some(({ place }) => place !== newest.place);
+    if (spansStores) publish("etask:task:several-apps", { name: task.name });
+  }
+  return newest;
 }
 
 /**
@@ -181,25 +206,14 @@ function isTakenOver(task: Named): boolean {
  * @throws TaskUnboundError (`TASK_UNBOUND`) when the task belongs to no open app.
  */
 export function enqueuerOf(task: Named): Enqueuer {
-  const enqueuers = enqueuersOf(task);
-  if (enqueuers.length > 1) {
-    const currentHost = hostHere() ?? [...HOSTS].find(({ unmarked }) => unmarked > 0);
-    if (currentHost && enqueuers.includes(currentHost)) return currentHost;
-  }
-  const enqueuer = enqueuers.at(-1);
-  if (enqueuer && enqueuer !== USED_LAST.get(task)) {
-    USED_LAST.set(task, enqueuer);
-    const spansStores = enqueuers.some(({ place }) => place !== enqueuer.place);
-    if (spansStores) publish("etask:task:several-apps", { name: task.name });
-  }
-  if (enqueuer) return enqueuer;
-  const unopened = unopenedAppOf(task);
-  if (unopened) return unopened;
-  const listed = originalTaskOf(task);
-  if (!HAD_CLOSED_APP.has(enqueuers) && isTakenOver(listed)) return enqueuerOf(listed);
-  const { name } = listed;
+  const { openApps, hasClosedApp } = effectiveBindingOf(task);
+  const app = chooseOpenApp(task, openApps) ?? unopenedAppOf(task);
+  if (app) return app;
+  const original = originalTaskOf(task);
+  if (!hasClosedApp && rebindAfterReload(original)) return enqueuerOf(original);
+  const { name } = original;
   throw new TaskUnboundError(
-    HAD_CLOSED_APP.has(enqueuers)
+    hasClosedApp
       ? `Task ${name} belongs to a closed app. Use it before app.close(), or list it in ` +
           "createApp({ tasks: [...] }) again."
       : `Task ${name} is not registered with an open app. List it in createApp({ tasks: [...] }) ` +

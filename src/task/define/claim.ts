@@ -1,7 +1,6 @@
 /**
  * Validates the options `unique`, `throttle` and `debounce`, by which several enqueue calls share
- * one task. Together they are called *claims*, and a task has at most one. Each has a key that the
- * user chooses, such as a user id.
+ * one task. A task has at most one such claim. Its key is chosen by the user, such as a user id.
  *
  * - `unique`: while a task with this key waits or runs, no second one is created.
  * - `throttle`: one task with this key is created per period, however it ends.
@@ -117,8 +116,7 @@ export const THROTTLE_MS_MAX: number = YEAR_MS;
 const PER_MS_MIN = 100;
 const WAIT_MS_MIN = 10;
 const MAX_WAIT_FACTOR = 10;
-/** An example for error messages. */
-const EXAMPLE = "({ userId }) => userId";
+const KEY_EXAMPLE = "({ userId }) => userId";
 const UNIQUE_MEMBERS = ["key", "again", "replace"];
 /** Options that are refused with a debounce, which decides the task's id and due time itself. */
 const REFUSED_WITH_DEBOUNCE = ["id", "in", "at", "expiresAt"];
@@ -133,21 +131,15 @@ export function resolveClaim(
   given: ClaimOptions,
   input: unknown,
 ): ResolvedClaim | undefined {
-  return examineClaim(definition, given, input)?.claim;
-}
-
-/** The claim of one enqueue, and what to warn its caller of. */
-interface ExaminedClaim {
-  readonly claim: ResolvedClaim;
-  readonly fieldAsKey: FieldAsKey | undefined;
+  return resolveClaimWithWarning(definition, given, input)?.claim;
 }
 
 /** Like {@link resolveClaim}, but also finds a key that is probably a mistake. */
-export function examineClaim(
+export function resolveClaimWithWarning(
   definition: ClaimOptions,
   given: ClaimOptions,
   input: unknown,
-): ExaminedClaim | undefined {
+): { readonly claim: ResolvedClaim; readonly fieldAsKey: FieldAsKey | undefined } | undefined {
   const kindOfCall = kindOf(given);
   const kind = kindOfCall ?? kindOf(definition);
   if (kind === undefined) return undefined;
@@ -203,7 +195,7 @@ export function checkClaims(definition: ClaimOptions): void {
   // The message recommends a function. If it asked for a string, users would pass the name of a
   // field, and all calls would share one task.
   throw new InvalidOptionsError(
-    `${keyOptionName(definition, kind)} must be a function of the input, as in ${EXAMPLE}; got ` +
+    `${keyOptionName(definition, kind)} must be a function of the input, as in ${KEY_EXAMPLE}; got ` +
       `${shown(key)}. A string is a fixed key: all calls share it, whatever their input.`,
   );
 }
@@ -219,7 +211,7 @@ export function requireKeyOfCall(option: string, given: unknown): void {
   throw new InvalidOptionsError(
     `${option} must be the key itself, such as user.id, and not the name of a field; got ` +
       `${shown(given)}. Or give the task's definition a function of the input, as in ` +
-      `${EXAMPLE}.`,
+      `${KEY_EXAMPLE}.`,
   );
 }
 
@@ -243,7 +235,7 @@ function kindOf(options: ClaimOptions): ClaimKind | undefined {
  * For `derive`: whether the base task's `option` must not be inherited, because it is a claim and
  * the derived task's `options` set a claim of their own.
  */
-export function replaces(options: ClaimOptions, option: string): boolean {
+export function overridesClaim(options: ClaimOptions, option: string): boolean {
   return CLAIM_KINDS.some((kind) => kind === option) && kindOf(options) !== undefined;
 }
 
@@ -287,11 +279,8 @@ function settingsOf({ unique, throttle, debounce }: ClaimOptions, kind: ClaimKin
   switch (kind) {
     case "unique": {
       if (typeof unique !== "object") return { kind, key: unique as KeyOf<never> };
-      const {
-        key,
-        again = false,
-        replace = false,
-      } = requireMembers("unique", unique, UNIQUE_MEMBERS);
+      const fields = requireMembers("unique", unique, UNIQUE_MEMBERS);
+      const { key, again = false, replace = false } = fields;
       requireBoolean("unique.again", again);
       if (replace === false) return again ? { ...AGAIN_AS_DEBOUNCE, key } : { kind, key };
       const replacing = resolveReplace(replace);

@@ -1,10 +1,6 @@
 /**
  * Registers tsx, which compiles users' TypeScript and JSX while it is loaded. This happens once per
- * process, before etask loads the first such module.
- *
- * tsx uses one tsconfig for the whole process. `module-tsconfig.ts` chooses it, and may build it in
- * memory by merging the module's tsconfig with that of the working directory. Such a config is
- * written to a temporary file for tsx to read.
+ * process, before etask loads the first such module. `module-tsconfig.ts` chooses the tsconfig.
  */
 import { accessSync, constants, mkdtempSync, realpathSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -2,10 +2,6 @@
  * The options and results of the operations that change a task from outside its handler: cancel,
  * reschedule, edit, signal and manual retry. Task handles call these operations through
  * {@link TaskControl}, which the broker implements.
- *
- * A manual retry of a workflow keeps some recorded steps and runs others again; its *plan* says
- * which. A *divergence* is the point at which a workflow's current code requests other steps than
- * its history has recorded.
  */
 import type { Instant } from "../../base/time/date.ts";
 import type { Duration } from "../../base/time/duration.ts";

@@ -5,8 +5,6 @@
  * At run time a declaration is an ordinary task whose `run` throws, marked with `isDeclaration` so
  * that no worker takes it. The worker's program calls `implement({ run })`, which builds a full
  * definition with the same name and options.
- *
- * In the types, `Arrived<T>` is `T` after a round trip through JSON, where a `Date` becomes text.
  */
 
 import type { StandardSchemaV1 } from "@standard-schema/spec";

@@ -1,8 +1,8 @@
 /**
- * The types of the objects that users pass to `defineTask` and `task.derive`. `In`, `Out` and
- * `Progress` are the types of the task's input, result and progress detail. Instead of a result, a
- * handler may return a `Directive`: `snooze(…)`, `retryAt(…)` or `again(…)`. `KeyedOptions` are the
- * options that can be functions of the input, such as `unique`; they are retyped here with `In`.
+ * The types of the objects that users pass to `defineTask` and `task.derive`. Instead of a result,
+ * a handler may return a `Directive`: `snooze(…)`, `retryAt(…)` or `again(…)`. `KeyedOptions` are
+ * the options that can be functions of the input, such as `unique`; they are retyped here with
+ * `In`.
  */
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import type { TaskContext } from "./context.ts";

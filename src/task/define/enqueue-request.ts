@@ -3,19 +3,20 @@
  * broker writes to the store.
  *
  * The options are validated first. Then, for each input, the task's schema is applied, and
- * everything that may depend on the input is computed: the *claim* (the key of `unique`, `throttle`
- * or `debounce`), the limits, the tags, and the agent that an `rpcTask` will call.
+ * everything that may depend on the input is computed: the claim, the limits, the tags, and the
+ * agent that an `rpcTask` will call.
  */
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import type { BytesMax } from "../../base/values/payload.ts";
 import { inputOf } from "../read/task-payloads.ts";
 import { tagsOfDefinition, withTags } from "../tags.ts";
-import { examineClaim } from "./claim.ts";
-import { type DelayOptions, resolveDelayOptions, type TaskOptions } from "./enqueue-options.ts";
+import { resolveClaimWithWarning } from "./claim.ts";
+import { type ResolvedDelayOptions, resolveDelayOptions } from "./enqueue-options.ts";
 import type { EnqueueRequest } from "./enqueuer.ts";
 import { schemaOutput } from "./input.ts";
 import { resolveLimits, withOnceMore } from "./limit-options.ts";
+import type { DelayOptions, TaskOptions } from "./task-options.ts";
 import { withChanges } from "./variant.ts";
 
 /** The fields of a task's definition that are needed to build a request. */
@@ -33,8 +34,7 @@ export interface RequestedTask extends TaskOptions {
 }
 
 /**
- * Creates the request for one call. `known` is the task's definition, or only its name. `given` is
- * the input, `delay` the call's options, and `at` the input's position for messages, such as `[3]`.
+ * Creates the request for one call. `position` names the input in messages, as in `[3]`.
  *
  * The function is synchronous unless the schema is asynchronous. So the broker gets calls in order,
  * and gets each input before the caller can mutate it. Before a schema is applied, the input is
@@ -44,66 +44,77 @@ export interface RequestedTask extends TaskOptions {
  * @throws InvalidOptionsError, InvalidInputError, NotJsonError or PayloadTooLargeError.
  */
 export function requestOf(
-  known: RequestedTask | string,
-  given: unknown,
+  taskOrName: RequestedTask | string,
+  input: unknown,
   bytesMax: BytesMax,
-  delay: DelayOptions = {},
-  at = "",
+  call: DelayOptions = {},
+  position = "",
 ): EnqueueRequest | Promise<EnqueueRequest> {
-  return requestsOf(known, bytesMax, delay)(given, at);
+  return createRequestBuilder(taskOrName, bytesMax, call)(input, position);
 }
 
 /**
- * {@link requestOf} for any number of inputs with the same options, which are checked only once.
+ * Checks the options of a call once, and returns a {@link requestOf} for any number of inputs.
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed.
  */
-export function requestsOf(
-  known: RequestedTask | string,
+export function createRequestBuilder(
+  taskOrName: RequestedTask | string,
   bytesMax: BytesMax,
-  delay: DelayOptions = {},
-): (given: unknown, at: string) => EnqueueRequest | Promise<EnqueueRequest> {
-  const task: RequestedTask = typeof known === "string" ? { name: known } : known;
+  call: DelayOptions = {},
+): (input: unknown, position: string) => EnqueueRequest | Promise<EnqueueRequest> {
+  const isByName = typeof taskOrName === "string";
+  const task: RequestedTask = isByName ? { name: taskOrName } : taskOrName;
   const { name } = task;
   // `withChanges` adds the retry policy and timeout of a task that was derived without a new name.
-  const options = resolveDelayOptions(task === known ? task : undefined, withChanges(task, delay));
-  if (options.settings.whileDrained && task === known && !task.callsAgent) {
+  const options = resolveDelayOptions(isByName ? undefined : task, withChanges(task, call));
+  if (options.settings.whileDrained && !isByName && !task.callsAgent) {
     throw new InvalidOptionsError(
       `whileDrained only applies to an rpcTask, and ${name} is not one. Set it on the task that ` +
         "calls the agent.",
     );
   }
-  // Builds the request, given the input to store and the schema's output for it. This runs for
-  // every enqueue, so each object is copied only if a field must be added.
-  const buildRequest = (input: unknown, parsedInput: unknown): EnqueueRequest => {
-    const stored = task.wrap ? task.wrap(input, delay) : input;
-    const examined = examineClaim(task, delay, parsedInput);
-    const claim = examined?.claim;
-    const scope = claim && task.claimScope;
-    const scopedClaim = scope ? { ...claim, key: `${scope}/${claim.key}` } : claim;
-    const userLimits = resolveLimits(name, task.limit, delay.limit, parsedInput);
-    // `unique.again` and `unique.replace` are implemented with one more limit.
-    const limits = withOnceMore(name, scopedClaim, userLimits);
-    const tagged = withTags(options.settings, tagsOfDefinition(task, parsedInput));
-    const limited = limits ? { ...tagged, limits } : tagged;
-    const settings = delay.limit === undefined ? limited : { ...limited, limitsGiven: 1 };
-    const resolved = settings === options.settings ? options : { ...options, settings };
-    const basic = { name, input: stored, options: resolved, claim: scopedClaim };
-    const fieldAsKey = examined?.fieldAsKey;
-    const withWarning = fieldAsKey ? { ...basic, fieldAsKey } : basic;
-    const request = delay.tx === undefined ? withWarning : { ...withWarning, tx: delay.tx };
-    const agent = task.agentOf?.(parsedInput as never);
-    return agent === undefined ? request : { ...request, agent };
-  };
-  return (given, at) => {
+  return (input, position) => {
     // `inputOf` copies an input and checks its size. Inputs for agents are limited to 1 MiB.
-    if (task.agentOf) inputOf(given, bytesMax, name, at, "agents");
-    if (!task.input) return buildRequest(given, given);
-    const what = `input${at} of ${name}`;
-    const input = inputOf(given, bytesMax, name, at);
-    const validated = (result: StandardSchemaV1.Result<unknown>) =>
-      buildRequest(input, schemaOutput(result, what));
-    const outcome = task.input["~standard"].validate(input);
-    return outcome instanceof Promise ? outcome.then(validated) : validated(outcome);
+    if (task.agentOf) inputOf(input, bytesMax, name, position, "agents");
+    if (!task.input) return buildRequest(task, call, options, input, input);
+    const what = `input${position} of ${name}`;
+    const copy = inputOf(input, bytesMax, name, position);
+    const onValidated = (result: StandardSchemaV1.Result<unknown>) =>
+      buildRequest(task, call, options, copy, schemaOutput(result, what));
+    const result = task.input["~standard"].validate(copy);
+    return result instanceof Promise ? result.then(onValidated) : onValidated(result);
   };
+}
+
+/** Adds what depends on the input. Every enqueue runs this, so it copies objects only if needed. */
+function buildRequest(
+  task: RequestedTask,
+  call: DelayOptions,
+  options: ResolvedDelayOptions,
+  input: unknown,
+  parsedInput: unknown,
+): EnqueueRequest {
+  const { name } = task;
+  const storedInput = task.wrap ? task.wrap(input, call) : input;
+  const resolved = resolveClaimWithWarning(task, call, parsedInput);
+  let claim = resolved?.claim;
+  if (claim && task.claimScope) claim = { ...claim, key: `${task.claimScope}/${claim.key}` };
+  // `unique.again` and `unique.replace` are implemented with one more limit.
+  const limits = withOnceMore(
+    name,
+    claim,
+    resolveLimits(name, task.limit, call.limit, parsedInput),
+  );
+
+  let settings = withTags(options.settings, tagsOfDefinition(task, parsedInput));
+  if (limits) settings = { ...settings, limits };
+  if (call.limit !== undefined) settings = { ...settings, limitsGiven: 1 };
+  const ownOptions = settings === options.settings ? options : { ...options, settings };
+
+  let request: EnqueueRequest = { name, input: storedInput, options: ownOptions, claim };
+  if (resolved?.fieldAsKey) request = { ...request, fieldAsKey: resolved.fieldAsKey };
+  if (call.tx !== undefined) request = { ...request, tx: call.tx };
+  const agent = task.agentOf?.(parsedInput as never);
+  return agent === undefined ? request : { ...request, agent };
 }

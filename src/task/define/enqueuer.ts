@@ -1,8 +1,6 @@
 /**
  * The interface between task definitions and the broker. `task.delay()` builds an
- * {@link EnqueueRequest}, and passes it to the {@link Enqueuer} of its app. This file also has the
- * errors that users get from enqueueing, including those of a `delayMany` that was accepted only in
- * part.
+ * {@link EnqueueRequest}, and passes it to the {@link Enqueuer} of its app.
  */
 import { EtaskError, messageOf } from "../../base/errors.ts";
 import type { BytesMax } from "../../base/values/payload.ts";

@@ -1,10 +1,9 @@
 /**
- * Builds the task definition that runs a task's `onFailed` function, its *hook*.
+ * Builds the task definition that runs a task's `onFailed` function, its hook.
  *
  * When a task fails or expires, etask enqueues a separate task named `etask.onFailed.{name}`, with
  * its own retries. Its handler gets the failed task's id, error and input. It applies the original
- * task's schema to that input, and calls `onFailed`. A worker's registry of tasks gets the
- * definition from {@link hookTaskOf}.
+ * task's schema to that input, and calls `onFailed`.
  */
 
 import type { StandardSchemaV1 } from "@standard-schema/spec";

@@ -21,7 +21,7 @@ export function isSource(inputs: unknown): boolean {
 }
 
 /** The name and queue to report for a `delayMany` before any of its inputs has been read. */
-export function kindOfEach(
+export function nameAndQueueOf(
   { name, queue = DEFAULT_QUEUE }: { readonly name: string; readonly queue?: string },
   options: OptionsOfEach<never> | undefined,
 ): EnqueuedKind {
@@ -36,7 +36,7 @@ export function refuseTransaction(given: { readonly tx?: unknown } | undefined):
 }
 
 /** Maps a list lazily. */
-export function* mapped<In, To>(
+export function* mapLazily<In, To>(
   inputs: readonly In[],
   convert: (input: In, index: number) => To,
 ): Generator<To, void> {
@@ -44,7 +44,7 @@ export function* mapped<In, To>(
 }
 
 /** Maps a synchronous or asynchronous iterable lazily. */
-export async function* mappedLater<In, To>(
+export async function* mapAsyncLazily<In, To>(
   inputs: Iterable<In> | AsyncIterable<In>,
   convert: (input: In, index: number) => To | Promise<To>,
 ): AsyncGenerator<To, void> {

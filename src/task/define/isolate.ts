@@ -54,9 +54,10 @@ export function resolveIsolate(
   given: IsolateKind | IsolateOptions | undefined,
 ): ResolvedIsolate | undefined {
   if (given === undefined) return undefined;
-  if (typeof given !== "object") return resolveIsolate({ kind: requireKind("isolate", given) });
+  if (typeof given !== "object")
+    return resolveIsolate({ kind: requireOneOf("isolate", given, KINDS) });
   requireKnownKeys("isolate", given, ["kind", "memory", "module"]);
-  const kind = requireKind("isolate.kind", given.kind);
+  const kind = requireOneOf("isolate.kind", given.kind, KINDS);
   const { memory, module } = given;
   const min = RUNNER_BYTES_MIN[kind === "process" ? "process" : "thread"];
   const resolved = {
@@ -65,10 +66,6 @@ export function resolveIsolate(
     module: module === undefined ? undefined : requireModule(module),
   };
   return kind === "inline" ? undefined : { kind, ...resolved };
-}
-
-function requireKind(option: string, kind: unknown): IsolateKind {
-  return requireOneOf(option, kind, KINDS);
 }
 
 function requireModule(module: unknown): string {

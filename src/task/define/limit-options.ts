@@ -9,9 +9,6 @@
  * - optionally a key. Tasks are then counted separately for each value of the key.
  *
  * A `starts` limit with a `cost` is a *budget*: it adds up costs instead of counting starts.
- *
- * `declaredLimits` checks a definition, and `resolveLimits` computes the keys and costs for one
- * enqueue.
  */
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { parseRate, type RateBounds, rateText } from "../../base/time/rate.ts";
@@ -26,6 +23,7 @@ import {
   type LimitSettings,
 } from "../records/limit-record.ts";
 import type { LayoutNeed } from "../records/meta.ts";
+import type { SpecRecord } from "../records/records.ts";
 import { cancelsHolder, type KeyOf, type ResolvedClaim, requireKeyOfCall } from "./claim.ts";
 
 /** Most limits of one task. */
@@ -42,10 +40,7 @@ const STARTS_BOUNDS: RateBounds = {
 export const COST_MAX = 1_000_000_000_000;
 const BUDGET_BOUNDS: RateBounds = { ...STARTS_BOUNDS, countMax: COST_MAX };
 
-/**
- * Budgets need this version of the store's format. compat(data): older versions would count each
- * start as 1.
- */
+/** The layout that budgets need. compat(data): older versions would count each start as 1. */
 export const BUDGET_LAYOUT: LayoutNeed = { feature: "the option limit.cost", layout: 2 };
 
 /** One limit of a task: which tasks count together, and exactly one of the four numbers. */
@@ -102,17 +97,16 @@ export function resolveLimits(
     if (limit.key !== undefined && key === undefined) return [];
     const record = { ...rest, ...(key && { key }) };
     if (limit.cost === undefined) return [record];
-    return [
-      { ...record, cost: requireCost(`${at}.cost`, valueFor(limit.cost, `${at}.cost`, input)) },
-    ];
+    const cost = requireCost(`${at}.cost`, valueFor(limit.cost, `${at}.cost`, input));
+    return [{ ...record, cost }];
   });
   return resolved.length === 0 ? undefined : resolved;
 }
 
 /**
- * Adds the internal limit behind `unique.again` and `unique.replace`, if the task's `claim` (its
- * resolved `unique`, `throttle` or `debounce` option) uses one of them. The limit allows one
- * unfinished task per key, so the new task waits until the running one has ended.
+ * Adds the internal limit behind `unique.again` and `unique.replace`, if the claim uses one of
+ * them. The limit allows one unfinished task per key, so the new task waits until the running one
+ * has ended.
  */
 export function withOnceMore(
   task: string,
@@ -128,13 +122,9 @@ export function withOnceMore(
 }
 
 /** Finds the limit that {@link withOnceMore} has added to a task; `undefined` if there is none. */
-export function limitOnceMore({ name, limits }: TaskWithLimits): LimitRecord | undefined {
-  return limits?.find((limit) => limit.name === onceMoreName(name) && limit.kind === "unfinished");
-}
-
-interface TaskWithLimits {
-  readonly name: string;
-  readonly limits?: readonly LimitRecord[];
+export function limitOnceMore(task: Pick<SpecRecord, "name" | "limits">): LimitRecord | undefined {
+  const name = onceMoreName(task.name);
+  return task.limits?.find((limit) => limit.name === name && limit.kind === "unfinished");
 }
 
 /** The name of the limit that {@link withOnceMore} adds to tasks of this name. */

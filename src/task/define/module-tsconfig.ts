@@ -16,6 +16,7 @@ import { dirname, join, resolve } from "node:path";
 import type * as GetTsconfig from "get-tsconfig";
 import { InvalidOptionsError, messageOf } from "../../base/errors.ts";
 import { projectRoot } from "../../store/project-store.ts";
+import { unlessThrows } from "../unless-throws.ts";
 import { createTsconfigCache } from "./tsconfig-cache.ts";
 
 /** The package get-tsconfig, which the caller loads on demand. */
@@ -139,16 +140,9 @@ function definesFields({ useDefineForClassFields, target }: Options): boolean | 
   return useDefineForClassFields ?? (target ? !BEFORE_ES2022.test(target) : undefined);
 }
 
-/**
- * Returns `undefined` if `read` throws. Like tsx, we tolerate a broken tsconfig, because it may
- * extend a package that is not installed in production.
- */
+/** Like tsx, we tolerate a broken tsconfig: it may extend a package that production lacks. */
 function unlessBroken<T>(read: () => T | null): T | undefined {
-  try {
-    return read() ?? undefined;
-  } catch {
-    return undefined;
-  }
+  return unlessThrows(read) ?? undefined;
 }
 
 /**
@@ -174,11 +168,7 @@ function nearestTo(module: string, reader: Reader, cache: Cache): Tsconfig | nul
 function jsxOptionsFor(module: string, options: Options): Options | undefined {
   const { jsx, jsxFactory, jsxImportSource = "react" } = options;
   if (jsx === "react" || jsxFactory !== undefined) return undefined;
-  try {
-    resolveFrom(module, `${jsxImportSource}/jsx-runtime`);
-  } catch {
-    return undefined;
-  }
+  if (!unlessThrows(() => resolveFrom(module, `${jsxImportSource}/jsx-runtime`))) return undefined;
   // Without `allowJs`, no tsconfig includes a .jsx file.
   return { jsx: jsx === "react-jsxdev" ? jsx : "react-jsx", allowJs: true };
 }
@@ -242,8 +232,7 @@ function dependenciesOf({ path }: Tsconfig): string[] {
 function matcherOf(tsconfig: Tsconfig | undefined, reader: Reader) {
   if (!tsconfig) return null;
   const { path, config } = tsconfig;
-  // Spread the original options too: get-tsconfig keeps the aliases' base folder there, in a
-  // symbol.
+  // The original options have the aliases' base folder, which get-tsconfig keeps in a symbol.
   const compilerOptions = { ...config.compilerOptions, ...optionsOf(tsconfig) };
   try {
     return reader.createPathsMatcher({ path, config: { compilerOptions } });

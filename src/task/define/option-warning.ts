@@ -2,9 +2,6 @@
  * Publishes a warning when an option of a task's definition has no effect. For example, `unique` is
  * ignored when the task runs as a step of a workflow, and its key is not recomputed when an edit or
  * a manual retry changes the input.
- *
- * `OPTION_TABLE` has a *cell* for each option and each way of enqueueing. A cell such as
- * `"warns:join"` asks for a warning, and `CELL_REASONS` has the text for it.
  */
 import { publish } from "../../base/events/events.ts";
 import { cellOf, OPTION_TABLE, optionsWhere, type TaskOptions } from "./enqueue-options.ts";
@@ -19,20 +16,20 @@ const IGNORED_IN_STEPS = optionsWhere(({ steps }) =>
 const WARNED = new Set<string>();
 
 /** Warns of the options of a definition that do not apply to a step. */
-export function warnOfStep(task: TaskOptions & { readonly name: string }, way: StepWay): void {
+export function warnOfStep(task: TaskOptions & { readonly name: string }, call: StepWay): void {
   for (const option of IGNORED_IN_STEPS) {
-    if (task[option]) warnOfOption(task.name, option, way);
+    if (task[option]) warnOfOption(task.name, option, call);
   }
 }
 
-/** Warns if the option's cell asks for it, once per process for each task name, option and cell. */
-export function warnOfOption(name: string, option: Option, way: StepWay | "edit" | "retry"): void {
-  const cell = cellOf(OPTION_TABLE[option], way);
+/** Warns if `OPTION_TABLE` says so, once per process for each task name, option and reason. */
+export function warnOfOption(name: string, option: Option, call: StepWay | "edit" | "retry"): void {
+  const cell = cellOf(OPTION_TABLE[option], call);
   const key = `${name} ${option} ${cell}`;
   if (!cell?.startsWith("warns") || WARNED.has(key)) return;
   WARNED.add(key);
   const [what, advice] =
-    way === "edit" || way === "retry"
+    call === "edit" || call === "retry"
       ? ["a new input", "if the key must change, enqueue a new task"]
       : [
           "a step",

@@ -27,9 +27,7 @@ export interface Snooze {
   readonly reason: string | undefined;
   /** @internal The task continues sooner if one of these agents has a free slot. */
   readonly calls?: AgentWait | undefined;
-  /**
-   * The agent stopped while it had the task. This uses an attempt only if it happens repeatedly.
-   */
+  /** The agent stopped while it had the task. That uses an attempt only if it recurs. */
   readonly stopped?: Error | undefined;
   /** No agent has accepted the call, so the attempt has not begun the task. */
   readonly unbegun?: true;

@@ -2,19 +2,18 @@
  * The tasks that an app lists in `createApp({ tasks })`, by name. The app looks up definitions
  * here, and its workers get the ones that they can run.
  *
- * Names must be unique, with two exceptions. A *declaration* (a task without a handler, from
+ * Names must be unique, with two exceptions. A declaration (a task without a handler, from
  * `declareTask`) may be listed together with its implementation, which then takes precedence. And
- * all *canvases* (tasks composed with `chain` or `group`) share one name. A task's *hook* is the
- * separate task that runs its `onFailed`.
+ * all canvases (tasks composed with `chain` or `group`) share one name.
  */
 import { EtaskError, InvalidOptionsError } from "../../base/errors.ts";
 import { firstFew } from "../../base/text/first-few.ts";
 import { CANVAS } from "../../base/values/canvas-names.ts";
 import { shown } from "../../base/values/options.ts";
-import { hookedType, hookNameOf } from "../keys/hook-names.ts";
+import { hookNameOf, taskNameOfHook } from "../keys/hook-names.ts";
 import { hookTaskOf } from "./hook-task.ts";
-import { checkTask, type RegisteredTask } from "./task.ts";
-import { noteListed } from "./variant.ts";
+import { type RegisteredTask, requireValidTask } from "./task.ts";
+import { markKnownToWorkers } from "./variant.ts";
 
 /** This app has no task with this name. */
 export class UnknownTaskError extends EtaskError {
@@ -57,16 +56,16 @@ export class Registry {
   }
 
   /**
-   * The tasks that a worker can run: those with a handler, and their hooks. The result is a live
-   * view, so it reflects later calls of {@link replace}.
+   * The tasks that a worker can run: those with a handler. `names` and `find` also cover the tasks
+   * that run their `onFailed` hooks. `find` and `tasks` reflect later calls of {@link replace}.
    */
   get runnable(): RunnableTasks {
     const registry = this;
     const find = (name: string): RegisteredTask | undefined => {
-      const task = this.#tasks.get(name);
-      const failedTaskName = task ? undefined : hookedType(name);
-      if (failedTaskName !== undefined) return hookTaskOf(find(failedTaskName));
-      return task?.isDeclaration ? undefined : task;
+      const task = registry.find(name);
+      if (task) return task.isDeclaration ? undefined : task;
+      const failingTask = taskNameOfHook(name);
+      return failingTask === undefined ? undefined : hookTaskOf(find(failingTask));
     };
     return {
       find,
@@ -98,7 +97,7 @@ export class Registry {
     const before = this.#tasks.get(task.name);
     if (!before) return false;
     if (before.isDeclaration === task.isDeclaration) this.#tasks.set(task.name, task);
-    noteListed(task);
+    markKnownToWorkers(task);
     return true;
   }
 
@@ -109,33 +108,34 @@ export class Registry {
           `BaseTask; got ${shown(task)}.`,
       );
     }
-    checkTask(task);
-    const other = this.#tasks.get(task.name);
-    if (other && other !== task && task.name === CANVAS) {
+    requireValidTask(task);
+    const listed = this.#tasks.get(task.name);
+    const namesake = listed === task ? undefined : listed;
+    if (namesake && task.name === CANVAS) {
       this.#canvases.push(task);
       return;
     }
-    for (const each of declarationsOf(task)) {
-      this.#declarations.add(each);
-      noteListed(each);
+    for (const declaration of declarationsOf(task)) {
+      this.#declarations.add(declaration);
+      markKnownToWorkers(declaration);
     }
-    // A declaration that is listed after its implementation does not replace it.
-    if (other && declarationsOf(other).includes(task)) return;
-    if (other && other !== task && !declarationsOf(task).includes(other)) {
-      if (other.isDeclaration !== task.isDeclaration) {
-        throw new TaskDuplicateError(
-          `Task ${task.name} has a declaration, and a definition that was not made from it. ` +
-            "Create the definition with the declaration's implement({ run }).",
-        );
-      }
-      throw new TaskDuplicateError(
-        `Two tasks are named ${task.name}; task names must be unique. Rename one of them. A task ` +
-          "derived only to change its options does not need to be listed.",
-      );
-    }
+    const isAlreadyImplemented = namesake && declarationsOf(namesake).includes(task);
+    if (isAlreadyImplemented) return;
+    const isDuplicate = namesake && !declarationsOf(task).includes(namesake);
+    if (isDuplicate) throw duplicateError(task, namesake);
     this.#tasks.set(task.name, task);
-    noteListed(task);
+    markKnownToWorkers(task);
   }
+}
+
+function duplicateError(task: RegisteredTask, namesake: RegisteredTask): TaskDuplicateError {
+  return new TaskDuplicateError(
+    namesake.isDeclaration !== task.isDeclaration
+      ? `Task ${task.name} has a declaration, and a definition that was not made from it. ` +
+          "Create the definition with the declaration's implement({ run })."
+      : `Two tasks are named ${task.name}; task names must be unique. Rename one of them. A task ` +
+          "derived only to change its options does not need to be listed.",
+  );
 }
 
 /** The declarations from which a task was made, the nearest first. */

@@ -5,6 +5,7 @@
  * a harmless built-in module.
  */
 import Module from "node:module";
+import { unlessThrows } from "../unless-throws.ts";
 
 const NAME = "server-only";
 /** A built-in module, because `import` and `require` can both load it without side effects. */
@@ -25,12 +26,7 @@ let allowed = false;
 
 /** Whether the module at a `file:` URL belongs to a project that has Next installed. */
 export function isInNextProject(url: string): boolean {
-  try {
-    Module.createRequire(url).resolve("next/package.json");
-    return true;
-  } catch {
-    return false;
-  }
+  return unlessThrows(() => Module.createRequire(url).resolve("next/package.json")) !== undefined;
 }
 
 /** Redirects `server-only` for the whole process. Call it after tsx is registered. Idempotent. */

@@ -1,11 +1,6 @@
 /**
  * The public types of a workflow's steps: the methods of `ctx` in {@link TaskSteps}, their options,
  * and their errors. The implementation is in `worker/steps/`.
- *
- * A step's result is recorded under its name. When the workflow continues after a wait or a crash,
- * its handler runs again from the top (a *replay*), and recorded steps return their results at
- * once. A *try* is one call of a step's function. An *undo* is a function that compensates for a
- * step if the workflow fails or is cancelled. `Arrived<T>` is `T` after a round trip through JSON.
  */
 
 import type { Arrived } from "../../base/async/arrived.ts";

@@ -3,9 +3,7 @@
  * input means to copy it as JSON at the time of the call, so that later mutations have no effect,
  * and to compute what depends on it: limits, tags and the agent.
  *
- * `inputOf` makes the copy and checks its size. The parameter `at` is the input's position for
- * error messages, such as `[3]`. A *chunk* is one child task that handles several inputs of a
- * `ctx.map`.
+ * The parameter `at` is the input's position for error messages, such as `[3]`.
  */
 import type { BytesMax } from "../../base/values/payload.ts";
 import { inputOf } from "../read/task-payloads.ts";
@@ -61,7 +59,10 @@ export function takeInput(
   return async () => build(copy, await parseWith(schema, `input${at} of ${name}`, copy));
 }
 
-/** Takes the inputs of a chunk. They are validated later, each just before it is handled. */
+/**
+ * Takes the inputs of a chunk, a task with several inputs. They are validated later, each just
+ * before it is handled.
+ */
 export function takeChunk(
   task: RegisteredTask,
   given: readonly unknown[],

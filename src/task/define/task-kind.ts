@@ -1,8 +1,4 @@
-/**
- * The imports for etask's built-in kinds of tasks, such as `httpTask` and `rpcTask` in
- * `src/kinds/`. It re-exports part of the public API for defining tasks, and internal helpers, such
- * as those that validate options, schemas and progress reports.
- */
+/** What the built-in kinds of tasks in `src/kinds/`, such as `httpTask`, import from here. */
 
 export { clampPercent, detailOf, percentIn } from "../attempts/progress.ts";
 export { asWorkerTrouble } from "../attempts/worker-trouble.ts";

@@ -14,7 +14,6 @@ import type { RegisteredTask } from "./task.ts";
 
 const COMPILED_EXTENSIONS = [".ts", ".mts", ".cts", ".tsx", ".jsx"];
 
-/** Whether a module has to be compiled before Node can run it. */
 function needsCompiler(url: string): boolean {
   return COMPILED_EXTENSIONS.includes(extname(fileURLToPath(url)));
 }
@@ -48,10 +47,7 @@ export function exportedTask(
     .find((task) => task.name === name && !task.isDeclaration);
 }
 
-/**
- * Whether a value is a task. Checks its shape, because the module may have loaded another copy of
- * etask.
- */
+/** Checks a task's shape, not its class: the module may have loaded another copy of etask. */
 export function isTask(value: unknown): value is RegisteredTask {
   if (value === null || typeof value !== "object") return false;
   const { name, run, bind } = value as Partial<RegisteredTask>;

@@ -8,9 +8,6 @@
  * - `task.derive` wraps an existing task in a `DerivedTask`.
  * - {@link RegisteredTask} is the untyped view of any task that apps and workers use. It documents
  *   the internal fields.
- *
- * Inputs and results are stored as JSON. `Arrived<T>` is the type of `T` after that round trip, in
- * which a `Date` becomes text.
  */
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import type { Arrived, ArrivesSo, InputMistake, OnlyIfChanged } from "../../base/async/arrived.ts";
@@ -20,25 +17,20 @@ import { requireId, requireTaskName } from "../keys/names.ts";
 import { inputOf } from "../read/task-payloads.ts";
 import { type BatchLimits, refuseIsolatedBatch } from "./batch-limits.ts";
 import { bindTask, enqueuerOf } from "./bindings.ts";
-import { replaces } from "./claim.ts";
+import { overridesClaim } from "./claim.ts";
 import type { TaskContext } from "./context.ts";
 import type { Handler, HintedDefinition, TaskDefinition, TaskExtension } from "./definition.ts";
-import {
-  checkTaskOptions,
-  type DelayOptions,
-  TASK_OPTIONS,
-  type TaskOptions,
-} from "./enqueue-options.ts";
-import { requestOf, requestsOf } from "./enqueue-request.ts";
+import { checkTaskOptions, TASK_OPTIONS } from "./enqueue-options.ts";
+import { createRequestBuilder, requestOf } from "./enqueue-request.ts";
 import type { EnqueuedCount, Enqueuer } from "./enqueuer.ts";
 import type { FailedTask } from "./failed-task.ts";
 import type { TaskHandle, WaitOptions } from "./handle.ts";
 import { requireSchema } from "./input.ts";
 import {
   isSource,
-  kindOfEach,
-  mapped,
-  mappedLater,
+  mapAsyncLazily,
+  mapLazily,
+  nameAndQueueOf,
   type OptionsOfEach,
   refuseTransaction,
   type Source,
@@ -48,6 +40,7 @@ import type { Directive } from "./outcome.ts";
 import { replayOptionOf, requireReplayMode } from "./replay.ts";
 import type { Signal } from "./signal.ts";
 import { checkSignalOrStart, type SignalOrStartOptions } from "./signal-or-start-options.ts";
+import type { DelayOptions, TaskOptions } from "./task-options.ts";
 import { noteDerived } from "./variant.ts";
 
 export type { Handler, TaskDefinition, TaskExtension } from "./definition.ts";
@@ -158,7 +151,7 @@ export abstract class BaseTask<In = unknown, Out = unknown, Progress = unknown, 
   derive(extension: object): unknown {
     requireKnownKeys("derive", extension, EXTENSION_KEYS);
     const base = this as unknown as BaseTask;
-    return checked(new DerivedTask(base, extension as AnyExtension));
+    return requireValidTask(new DerivedTask(base, extension as AnyExtension));
   }
 
   /**
@@ -242,25 +235,28 @@ export abstract class BaseTask<In = unknown, Out = unknown, Progress = unknown, 
     wait?: WaitOptions,
   ): Promise<(TaskHandle<Out, Progress> & Methods)[] | EnqueuedCount> {
     const enqueuer = enqueuerOf(this);
-    // Builds the requests. It is reused while the options stay the same, to validate them only
-    // once.
-    let buildRequest: ReturnType<typeof requestsOf> | undefined;
+    // This is reused while the options stay the same, to validate them only once.
+    let buildRequest: ReturnType<typeof createRequestBuilder> | undefined;
     const request = (input: In, index: number) => {
       const optionsOfInput = typeof options === "function" ? options(input, index) : options;
       // The code of an iterable may change the options between two inputs.
       const canReuse = optionsOfInput === options && Array.isArray(inputs);
       if (!buildRequest || !canReuse)
-        buildRequest = requestsOf(this, enqueuer.payloadBytesMax, optionsOfInput);
+        buildRequest = createRequestBuilder(this, enqueuer.payloadBytesMax, optionsOfInput);
       return buildRequest(input, `[${index}]`);
     };
     if (Array.isArray(inputs)) {
-      const handles = await enqueuer.enqueueMany(mapped([...inputs], request), wait);
+      const handles = await enqueuer.enqueueMany(mapLazily([...inputs], request), wait);
       for (const handle of handles) this.#withMethods(handle);
       return handles as (TaskHandle<Out, Progress> & Methods)[];
     }
     if (isSource(inputs)) {
       if (typeof options !== "function") refuseTransaction(options);
-      return enqueuer.enqueueEach(mappedLater(inputs, request), kindOfEach(this, options), wait);
+      return enqueuer.enqueueEach(
+        mapAsyncLazily(inputs, request),
+        nameAndQueueOf(this, options),
+        wait,
+      );
     }
     throw new InvalidOptionsError(`inputs must be a list or an iterable; got ${shown(inputs)}.`);
   }
@@ -364,13 +360,8 @@ class DefinedTask<In, Out, Progress> extends BaseTask<In, Out, Progress> {
   }
 }
 
-type AnyExtension = TaskExtension<
-  Handler<unknown, unknown, unknown>,
-  never,
-  unknown,
-  never,
-  unknown
-> & {
+type AnyHandler = Handler<unknown, unknown, unknown>;
+type AnyExtension = TaskExtension<AnyHandler, never, unknown, never, unknown> & {
   readonly input?: StandardSchemaV1;
 };
 
@@ -400,19 +391,24 @@ class DerivedTask extends BaseTask {
     if (declaration?.name === this.name) Object.assign(this, { declaration });
     requireReplayMode(options.replay);
     Object.assign(this, replayOptionOf(base), replayOptionOf(options));
-    // Inherit the fields that `batched`, `rpcTask` and `commandTask` have set. `onlyRunsProgram` no
-    // longer holds with a new handler, nor `agentOf` with a new input schema.
-    if (base.batch) Object.assign(this, { batch: base.batch });
-    if (base.callsAgent) Object.assign(this, { callsAgent: true });
-    if ("programStop" in base) Object.assign(this, { programStop: base.programStop });
-    if ("onlyRunsProgram" in base && !run) Object.assign(this, { onlyRunsProgram: true });
-    if (base.agentOf && !input) Object.assign(this, { agentOf: base.agentOf });
+    this.#inheritInternalFields();
     for (const option of TASK_OPTIONS as readonly (keyof TaskOptions)[]) {
-      // `unique`, `throttle` and `debounce` exclude each other, so setting one drops the base's.
-      const value = options[option] ?? (replaces(options, option) ? undefined : base[option]);
+      const value = options[option] ?? (overridesClaim(options, option) ? undefined : base[option]);
       if (value !== undefined) Object.assign(this, { [option]: value });
     }
     if (!options.onFailed && base.onFailed) this.onFailed = base.onFailed.bind(base);
+  }
+
+  /** Copies the fields that `batched`, `rpcTask` and `commandTask` have set on the base task. */
+  #inheritInternalFields(): void {
+    const base = this.#base;
+    const { run: newHandler, input: newSchema } = this.#extension;
+    if (base.batch) Object.assign(this, { batch: base.batch });
+    if (base.callsAgent) Object.assign(this, { callsAgent: true });
+    if ("programStop" in base) Object.assign(this, { programStop: base.programStop });
+    // These two describe the base task's handler and input, so they do not survive new ones.
+    if ("onlyRunsProgram" in base && !newHandler) Object.assign(this, { onlyRunsProgram: true });
+    if (base.agentOf && !newSchema) Object.assign(this, { agentOf: base.agentOf });
   }
 
   override run(input: unknown, context: TaskContext): unknown {
@@ -437,11 +433,6 @@ class DerivedTask extends BaseTask {
 export function requireFunction(member: string, given: unknown, what: string): void {
   if (typeof given === "function") return;
   throw new InvalidOptionsError(`${member} must be a function ${what}; got ${shown(given)}.`);
-}
-
-function checked<T extends RegisteredTask>(task: T): T {
-  checkTask(task);
-  return task;
 }
 
 /**
@@ -491,9 +482,12 @@ export function defineTask<Schema extends StandardSchemaV1, Out, Progress = unkn
     readonly input: Schema;
   } & OnlyIfChanged<Out, Progress>,
 ): BaseTask<StandardSchemaV1.InferInput<Schema>, Arrived<Out>, Arrived<Progress>>;
+// The overload above has a schema, and this one has none. Both apply only if JSON changes the type
+// of the result or progress (`OnlyIfChanged`), and return the changed types (`Arrived`).
 export function defineTask<In = void, Out = unknown, Progress = unknown>(
   definition: HintedDefinition<In, Out, Progress> & OnlyIfChanged<Out, Progress>,
 ): DefinedBy<In, Arrived<Out>, Arrived<Progress>>;
+// The usual cases, with and without a schema: JSON changes nothing, so the types stay as they are.
 export function defineTask<Schema extends StandardSchemaV1, Out, Progress = unknown>(
   definition: TaskDefinition<StandardSchemaV1.InferOutput<Schema>, Out, Progress> & {
     readonly input: Schema;
@@ -509,16 +503,17 @@ export function defineTask<In = void, Out = unknown, Progress = unknown>(
   },
 ): DefinedBy<In, Out, Progress>;
 export function defineTask(definition: object): unknown {
-  return checked(new DefinedTask(definition as TaskDefinition<unknown, unknown, unknown>));
+  return requireValidTask(new DefinedTask(definition as TaskDefinition<unknown, unknown, unknown>));
 }
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) if its name or an option is not allowed. */
-export function checkTask(task: RegisteredTask): void {
+export function requireValidTask<Task extends RegisteredTask>(task: Task): Task {
   requireTaskName(task.name);
   requireSchema(task.input);
   checkTaskOptions(task);
   declaredLimits(task.name, task.limit);
   refuseIsolatedBatch(task);
+  return task;
 }
 
 /** A task as an app sees it, without its types. */

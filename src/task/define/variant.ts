@@ -23,13 +23,11 @@ const DERIVED = new WeakMap<Named, Derived>();
 const LISTED = new WeakSet<Named>();
 
 /** Notes that an app lists the task, so its workers know this definition. */
-export function noteListed(task: Named): void {
+export function markKnownToWorkers(task: Named): void {
   LISTED.add(task);
 }
 
-/**
- * Records a task that `derive` has created, if it is a variant. Its calls go to its base's apps.
- */
+/** Records a derived task if it is a variant. Its calls then go to its base's apps. */
 export function noteDerived(task: Named, base: Named, extension: TaskOptions): void {
   if (task.name !== base.name) return;
   const given = Object.entries(extension).filter(([, value]) => value !== undefined);
@@ -45,12 +43,9 @@ export function noteDerived(task: Named, base: Named, extension: TaskOptions): v
  */
 export function changesOf(task: Named): TaskOptions | undefined {
   let changes: TaskOptions | undefined;
-  let current = task;
-  for (
-    let derivation = DERIVED.get(current);
-    derivation && !LISTED.has(current);
-    derivation = DERIVED.get(current)
-  ) {
+  for (let current = task; !LISTED.has(current); ) {
+    const derivation = DERIVED.get(current);
+    if (!derivation) break;
     const member = unstorableIn(derivation.changes);
     if (member !== undefined) {
       if (isListed(derivation.base)) throw needsName(task, member);

@@ -19,7 +19,7 @@ const WARNED = new WeakMap<Store, Map<string, true>>();
 
 /**
  * Warns that a call's input is ignored. The call has used the id of an existing task, and so gets
- * that task, which has another input. Both arguments are specs: tasks as they were enqueued.
+ * that task, which has another input.
  */
 export function warnOfOtherInput(store: Store, call: SpecRecord, task: SpecRecord): void {
   const { id, name, input } = task;
@@ -29,9 +29,7 @@ export function warnOfOtherInput(store: Store, call: SpecRecord, task: SpecRecor
   if (shouldWarn(store, event, name)) publish(event, { id, name });
 }
 
-/**
- * Warns of a fixed key such as `unique: "userId"` that is also the name of a field of the input.
- */
+/** Warns of a fixed key such as `unique: "userId"` that also names a field of the input. */
 export function warnOfFieldAsKey(store: Store, { name, fieldAsKey }: EnqueueRequest): void {
   const event = "etask:task:key-names-field";
   if (fieldAsKey && shouldWarn(store, event, name)) publish(event, { name, ...fieldAsKey });

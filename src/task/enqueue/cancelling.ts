@@ -5,7 +5,7 @@
  * call is refused with a {@link TaskCancellingError}.
  *
  * A call that only repeats the original one, with the same input, still joins, unless the task is
- * being removed. Calls and tasks are compared by their *specs*, the records of what was enqueued.
+ * being removed. Below, `call` is the spec that the call would have stored.
  */
 
 import { isDeepStrictEqual } from "node:util";
@@ -33,10 +33,54 @@ export class TaskCancellingError extends EtaskError {
 }
 
 /**
- * Refuses a task that is being removed, cancelled or undone.
- *
- * @throws TaskCancellingError (`TASK_CANCELLING`), whose message ends with `advice`.
+ * What a refused enqueue has read: the spec that has its id, and then other entries. Those include
+ * `removing/{id}` if the task is being removed.
  */
+type EnqueueReads = readonly (Entry | undefined)[];
+
+/** @throws TaskCancellingError unless a call whose id is taken may join that task. */
+export async function requireJoinableById(
+  store: Store,
+  call: SpecRecord,
+  reads: EnqueueReads,
+): Promise<void> {
+  if (!mayRefuseJoin(call, reads)) return;
+  const task = await readTask(store, call.id);
+  if (task) requireOtherJoinable(store, call, task);
+  else if (showsRemoval(call, reads)) throw beingRemoved(call.id);
+}
+
+/** Whether the join might be refused, so that the whole task must be read. */
+export function mayRefuseJoin(call: SpecRecord, reads: EnqueueReads): boolean {
+  return showsRemoval(call, reads) || hasOtherInput(call, reads);
+}
+
+function showsRemoval({ id }: SpecRecord, reads: EnqueueReads): boolean {
+  const [specEntry] = reads;
+  return specEntry !== undefined && reads.some((entry) => entry?.key === removingKey(id));
+}
+
+function hasOtherInput(call: SpecRecord, [specEntry]: EnqueueReads): boolean {
+  const stored = specEntry && readOr(specEntry, decodeSpec);
+  // Another name is refused elsewhere. An equal `sequence` means that this call created the task.
+  if (!stored || stored.name !== call.name || stored.sequence === call.sequence) return false;
+  // A task that has looped with `again()` no longer has its first input, so it cannot be compared.
+  return loopRound(stored) === 1 && !isDeepStrictEqual(stored.input, call.input);
+}
+
+/** For a call with another input than the task: refuses it, or warns that its input is unused. */
+export function requireOtherJoinable(
+  store: Store,
+  call: SpecRecord,
+  task: StoredTask | undefined,
+): void {
+  requireNotCancelling(task, "Enqueue the new input with another id.");
+  if (!task) return;
+  if (task.state?.state !== "cancelled") warnOfOtherInput(store, call, task.spec);
+  else publish("etask:task:joined-cancelled", { id: task.id, name: task.spec.name });
+}
+
+/** @throws TaskCancellingError if the task is being removed, cancelled or undone. */
 export function requireNotCancelling(task: StoredTask | undefined, advice: string): void {
   if (task && isBeingRemoved(task)) throw beingRemoved(task.id);
   if (!task?.state || isFinal(task.state.state)) return;
@@ -46,64 +90,7 @@ export function requireNotCancelling(task: StoredTask | undefined, advice: strin
   throw new TaskCancellingError(id, `Task ${id} is ${what}, and accepts no request. ${advice}`);
 }
 
-/**
- * Checks the task that a call with a different input would join by its id. Throws if the task is
- * being cancelled, undone or removed, and otherwise warns that the call's input will not be used.
- */
-export function requireOtherJoinable(
-  store: Store,
-  call: SpecRecord,
-  task: StoredTask | undefined,
-): void {
-  requireNotCancelling(task, ID_ADVICE);
-  if (!task) return;
-  if (task.state?.state !== "cancelled") warnOfOtherInput(store, call, task.spec);
-  else publish("etask:task:joined-cancelled", { id: task.id, name: task.spec.name });
-}
-
-const ID_ADVICE = "Enqueue the new input with another id.";
-
-/**
- * Whether a call has another input than the stored task with its id. A different name is refused
- * elsewhere, and an equal `sequence` means that this very call has created the task.
- */
-function isOtherRequest(spec: SpecRecord, existing: Entry | undefined): boolean {
-  const stored = existing && readOr(existing, decodeSpec);
-  if (!stored || stored.name !== spec.name || stored.sequence === spec.sequence) return false;
-  // A task that has looped with `again()` no longer has its first input, so it cannot be compared.
-  return loopRound(stored) === 1 && !isDeepStrictEqual(stored.input, spec.input);
-}
-
-/**
- * A quick test of whether the join might be refused, so that the whole task must be read. `reads`
- * are the entries that the enqueue has found: first the existing spec, and among the others the key
- * `removing/{id}`, if the task is being removed.
- */
-export function mayRefuseJoin(spec: SpecRecord, reads: readonly (Entry | undefined)[]): boolean {
-  return isRemoving(spec, reads) || isOtherRequest(spec, reads[0]);
-}
-
-function isRemoving({ id }: SpecRecord, reads: readonly (Entry | undefined)[]): boolean {
-  return reads[0] !== undefined && reads.some((entry) => entry?.key === removingKey(id));
-}
-
-/** The error for a request whose id belongs to a task that is being removed. */
+/** The error for a call whose id belongs to a task that is being removed. */
 export function beingRemoved(id: string): TaskCancellingError {
   return new TaskCancellingError(id, `Task ${id} is being removed. Try again in a moment.`);
-}
-
-/**
- * Checks that a call whose id is taken may join that task. `reads` is as in {@link mayRefuseJoin}.
- *
- * @throws TaskCancellingError
- */
-export async function requireJoinableById(
-  store: Store,
-  spec: SpecRecord,
-  reads: readonly (Entry | undefined)[],
-): Promise<void> {
-  if (!mayRefuseJoin(spec, reads)) return;
-  const task = await readTask(store, spec.id);
-  if (task) requireOtherJoinable(store, spec, task);
-  else if (isRemoving(spec, reads)) throw beingRemoved(spec.id);
 }

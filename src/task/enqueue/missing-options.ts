@@ -1,10 +1,10 @@
 /**
- * Finds the options that a call by name lacks, and words the warning about them.
+ * Finds the options that a call by name lacks, and words the warning about them. For calls from
+ * SQL, which cannot be warned, it has the record from which a finding is reported.
  *
- * A process that enqueues a task by name does not have its definition, and so misses options such
- * as its queue. Workers therefore publish these options in the store, as `DefinitionFacts`. If the
- * definition has `queue: "mail"` and a call passes no queue, `queue` is missing. The workers'
- * `codec` counts as such an option too. A *claim* is one of `unique`, `throttle` and `debounce`.
+ * A process that enqueues a task by name does not have its definition. Workers therefore publish
+ * some of its options in the store. If the definition has `queue: "mail"` and a call passes no
+ * queue, `queue` is missing. The workers' `codec` counts as such an option too.
  */
 import { cellOf, type DelayOptions, optionsWhere } from "../define/enqueue-options.ts";
 import { CLAIM_KINDS } from "../keys/claim-keys.ts";
@@ -17,7 +17,10 @@ export type StatedOptions = { readonly [Option in keyof DelayOptions]?: unknown 
 /** The options that the definition has, and that a call has neither set nor turned off. */
 export type MissingOptions = Omit<DefinitionFacts, "tags" | "onFailed">;
 
-/** The options that a call by name must pass itself, because no worker can add them later. */
+/**
+ * The options that a call by name must pass itself, because no worker can add them later: `queue`,
+ * `priority`, the three claims, and `codec`.
+ */
 const CALLER_MUST_PASS = [
   ...optionsWhere((row) => cellOf(row, "byName") === "warns:pass"),
   "codec",
@@ -25,31 +28,31 @@ const CALLER_MUST_PASS = [
 
 /** Picks the options with these names from a published definition; `undefined` if it has none. */
 export function factsNamed(
-  facts: DefinitionFacts,
+  published: DefinitionFacts,
   names: readonly string[],
 ): MissingOptions | undefined {
-  const found = Object.entries(facts).filter(([name]) => names.includes(name));
+  const found = Object.entries(published).filter(([name]) => names.includes(name));
   return found.length > 0 ? Object.fromEntries(found) : undefined;
 }
 
 /** The options that at least one of the calls lacks. `encodes`: the caller has a codec. */
 export function missingIn(
   calls: readonly StatedOptions[],
-  facts: DefinitionFacts,
+  published: DefinitionFacts,
   encodes: boolean,
 ): MissingOptions | undefined {
-  const isSet = (call: StatedOptions, option: string) => {
+  const isPassed = (call: StatedOptions, option: string) => {
     if (option === "codec") return encodes || call.allowPlain === true;
     // A claim of the call replaces that of the definition, whatever their kinds.
     const alternatives = CLAIM_KINDS.some((kind) => kind === option) ? CLAIM_KINDS : [option];
     return alternatives.some(
-      (way) => (call[way as keyof StatedOptions] ?? undefined) !== undefined,
+      (name) => (call[name as keyof StatedOptions] ?? undefined) !== undefined,
     );
   };
   const lacked = CALLER_MUST_PASS.filter(
-    (name) => name in facts && !calls.every((call) => isSet(call, name)),
+    (name) => name in published && !calls.every((call) => isPassed(call, name)),
   );
-  return factsNamed(facts, lacked);
+  return factsNamed(published, lacked);
 }
 
 /** The first sentence of the warning, which lists the missing options as "a, b and c". */
@@ -60,25 +63,32 @@ export function missingText(name: string, missing: MissingOptions): string {
   return `${name} was enqueued without the ${what} of its definition`;
 }
 
-/** The rest of the warning: the options to pass, as JSON, which is also valid in JavaScript. */
+/**
+ * The rest of the warning, with the options as JSON, which is also valid in JavaScript: `Pass the
+ * options {"queue":"mail"}, or values of your own.`
+ */
 export function optionsAdvice({ codec, ...options }: MissingOptions): string {
   const claim = CLAIM_KINDS.find((kind) => options[kind]);
-  const keyed = { ...options, ...(claim && { [claim]: { key: "<key>", ...options[claim] } }) };
-  const other = claim ? 'values of your own; "unique": false means no key' : "values of your own";
-  const sentences = [
-    Object.keys(options).length > 0 && `Pass the options ${JSON.stringify(keyed)}, or ${other}.`,
-    claim && claim !== "unique" && `A schedule gets its ${claim} only from a definition.`,
-    codec &&
-      'The input is stored unencoded: use an app with the codec, or pass "allowPlain": true.',
-  ];
-  return sentences.filter(Boolean).join(" ");
+  const sentences: string[] = [];
+  if (claim) {
+    const json = JSON.stringify({ ...options, [claim]: { key: "<key>", ...options[claim] } });
+    sentences.push(
+      `Pass the options ${json}, or values of your own; "unique": false means no key.`,
+    );
+    if (claim !== "unique") sentences.push(`A schedule gets its ${claim} only from a definition.`);
+  } else if (Object.keys(options).length > 0) {
+    sentences.push(`Pass the options ${JSON.stringify(options)}, or values of your own.`);
+  }
+  const codecAdvice = 'use an app with the codec, or pass "allowPlain": true';
+  if (codec) sentences.push(`The input is stored unencoded: ${codecAdvice}.`);
+  return sentences.join(" ");
 }
 
 const SQL_CALL = { missing: "texts", at: "number", corrected: "number?" } as const;
 
 /**
- * The record at `sql-call/{name}`, from which a finding is reported: at the time `at`, a call from
- * SQL lacked the `missing` options. `corrected` is 1 if a later call lacked none.
+ * The record at `sql-call/{name}`: at the time `at`, a call from SQL lacked the `missing` options.
+ * `corrected` is 1 if a later call lacked none.
  */
 export type SqlCallRecord = RecordOf<typeof SQL_CALL>;
 

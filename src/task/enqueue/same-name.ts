@@ -6,9 +6,6 @@
  * - The task has another name, so the caller would wait for a different kind of work.
  * - The task's tags differ in a way that suggests another tenant, whose result the caller must not
  *   get. Tenants are normally named by the tags that come from the definition (`definedTags`).
- *
- * Calls and tasks are compared by their *specs*, the records of what was enqueued. A call by name
- * does not know the definition, so the options that workers publish in the store are consulted.
  */
 import type { Entry, Store } from "../../store/store.ts";
 import { IdTakenError } from "../define/enqueuer.ts";
@@ -74,23 +71,25 @@ export async function requireOwnTask(
 
 /**
  * Returns an error if the call may belong to another tenant than the task, and else `undefined`.
+ * With `*` for a tag that is known to come from the definition:
  *
- * Normally it is enough that each side has the tags that the other got from its definition
- * (`mayJoin`). If neither side knows which tags those are, any tag may name the tenant, so the tags
- * of one must include all tags of the other. Failing that, the join is allowed only if the
- * definition has no tags at all.
+ * | call | task | may join |
+ * |---|---|---|
+ * | `acme*`, `urgent` | `acme*` | yes: each has the other's tags from the definition |
+ * | `acme*` | `globex*` | no |
+ * | `acme`, `urgent` | `acme` | yes: any tag may be the tenant's, but one side has all of them |
+ * | `acme` | `globex` | only if the definition that workers have published has no tags |
  */
 export async function tagMismatch(
   store: Reader,
   call: TaggedCall,
   task: SpecRecord,
 ): Promise<TagMismatchError | undefined> {
-  if (mayJoin(call, task)) {
-    if (tagsAgree(call, task)) return undefined;
-    const published = await readPublished(store, task.name);
-    if (!(published ? published.tags : call[PRESUMES_TAGS])) return undefined;
-  }
-  return mismatchOf(call, task);
+  if (!mayJoin(call, task)) return mismatchOf(call, task);
+  if (!mayHideTenants(call, task)) return undefined;
+  const published = await readPublished(store, task.name);
+  const definitionHasTags = published ? published.tags : call[PRESUMES_TAGS];
+  return definitionHasTags ? mismatchOf(call, task) : undefined;
 }
 
 /**
@@ -100,13 +99,13 @@ export async function tagMismatch(
  * @throws TagMismatchError (`TAG_MISMATCH`) if the call may not replace the task.
  */
 export function requireReplaceable(call: Tagged, task: SpecRecord): void {
-  if (!mayJoin(call, task) || !tagsAgree(call, task)) throw mismatchOf(call, task);
+  if (!mayJoin(call, task) || mayHideTenants(call, task)) throw mismatchOf(call, task);
 }
 
-/** True if one side knows its definition's tags, or the tags of one include those of the other. */
-function tagsAgree(call: Tagged, task: Tagged): boolean {
-  const hasDefinedTags = Boolean(call.definedTags ?? task.definedTags);
-  return hasDefinedTags || hasAllTagsOf(call, task) || hasAllTagsOf(task, call);
+/** Whether each side has a tag that the other lacks, and neither knows its definition's tags. */
+function mayHideTenants(call: Tagged, task: Tagged): boolean {
+  if (call.definedTags ?? task.definedTags) return false;
+  return !hasAllTagsOf(call, task) && !hasAllTagsOf(task, call);
 }
 
 /** The message omits the task's tags, because they may name another tenant. */
@@ -132,20 +131,18 @@ export async function requireSameTags(
   if (mismatch) throw mismatch;
 }
 
-/** Why the call `task` may not join the stored task with its id; `undefined` if it may. */
+/** Why a call may not join the stored task with its id; `undefined` if it may. */
 export async function clashWith(
   store: Reader,
-  task: JoiningCall,
+  call: JoiningCall,
   existing: Entry,
 ): Promise<Error | undefined> {
-  const other = readOr(existing, decodeSpec);
-  if (!other) return undefined;
-  return other.name === task.name
-    ? tagMismatch(store, task, other)
-    : idTakenError(task, other.name);
+  const task = readOr(existing, decodeSpec);
+  if (!task) return undefined;
+  return task.name === call.name ? tagMismatch(store, call, task) : idTakenError(call, task.name);
 }
 
-/** The error for a task whose id belongs to a task with the name `other`. */
+/** The error for a call whose id belongs to a task with the name `other`. */
 export function idTakenError({ id, name }: JoiningCall, other: string): IdTakenError {
   return new IdTakenError(
     `ID ${id} is already used by task ${other}; ${name} was not enqueued. Use a distinct ` +
@@ -156,9 +153,9 @@ export function idTakenError({ id, name }: JoiningCall, other: string): IdTakenE
 /** @throws IdTakenError or TagMismatchError from {@link clashWith}. */
 export async function requireSameName(
   store: Reader,
-  task: JoiningCall,
+  call: JoiningCall,
   existing: Entry,
 ): Promise<void> {
-  const clash = await clashWith(store, task, existing);
+  const clash = await clashWith(store, call, existing);
   if (clash) throw clash;
 }

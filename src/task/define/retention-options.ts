@@ -1,0 +1,33 @@
+/** Validates the option `retention`. */
+import { type Duration, durationMs, TEN_YEARS_MS } from "../../base/time/duration.ts";
+import { requireKnownKeys } from "../../base/values/options.ts";
+import type { RetentionRecord } from "../records/records.ts";
+
+/** How long a task is kept after its end; 0 removes it as soon as its end is known. */
+export interface RetentionOptions {
+  /** After success. Default 1 h, at most 10 years. */
+  readonly succeeded?: Duration;
+  /** After any other end. Default 7 d, at most 10 years. */
+  readonly failed?: Duration;
+}
+
+/** The default retention. */
+export const DEFAULT_RETENTION: RetentionRecord = {
+  succeededMs: 3_600_000,
+  failedMs: 7 * 86_400_000,
+};
+
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the invalid field. */
+export function resolveRetention(given: Duration | RetentionOptions): RetentionRecord {
+  if (typeof given !== "object") {
+    const ms = durationMs("retention", given, 0, TEN_YEARS_MS);
+    return { succeededMs: ms, failedMs: ms };
+  }
+  requireKnownKeys("retention", given, ["succeeded", "failed"]);
+  const succeeded = given.succeeded ?? DEFAULT_RETENTION.succeededMs;
+  const failed = given.failed ?? DEFAULT_RETENTION.failedMs;
+  return {
+    succeededMs: durationMs("retention.succeeded", succeeded, 0, TEN_YEARS_MS),
+    failedMs: durationMs("retention.failed", failed, 0, TEN_YEARS_MS),
+  };
+}
