@@ -5,7 +5,6 @@
  *
  * An exit is represented as a failure named {@link STOPPED_PROGRAM}, and this file merges it into
  * the attempt's error. A *late* exit is one that became known only after the attempt had ended.
- * `factsIn` picks the structured fields of a failure, such as `exitCode`.
  */
 import type { TaskFailure } from "./failure.ts";
 import { factsIn } from "./failure-facts.ts";

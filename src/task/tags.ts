@@ -133,10 +133,7 @@ export function ownTags({ tags = [], parentTags = 0 }: Tagged): readonly string[
   return tags.slice(parentTags);
 }
 
-/**
- * The tags of a task after a call has replaced its input: its own, and as many of the call's as
- * fit.
- */
+/** A task's tags after a call has replaced its input: its own, and the call's that fit. */
 export function tagsAfter(task: Tagged, call: Tagged): Tagged {
   if (!task.tags && !call.tags) return {};
   const { definedTags, inputTags } = task.definedTags ? task : call;

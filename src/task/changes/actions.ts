@@ -10,8 +10,8 @@
  * cleanup index, the one that says to delete the records with the task. The store counts the writes
  * of a key in its `version`, so the version of that entry is the number of actions.
  *
- * Only the newest records are kept. The older ones are deleted after the commit, and if that fails,
- * the next action deletes them.
+ * Only the newest records are kept. Their keys sort newest first. The older ones are deleted after
+ * the commit, and if that fails, the next action deletes them.
  */
 
 import { digestOf } from "../../base/values/digest.ts";
@@ -22,7 +22,7 @@ import { afterKey, prefixRange } from "../../store/range.ts";
 import type { Store } from "../../store/store.ts";
 import { TaskNotFoundError } from "../failure.ts";
 import { cleanupWrite } from "../indexes/cleanup.ts";
-import { actionKey, actionsPrefix } from "../keys/action-keys.ts";
+import { type ActionList, actionKey, actionsPrefix } from "../keys/action-keys.ts";
 import { cleanupKey } from "../keys/cleanup-keys.ts";
 import { taskKey } from "../keys/keyspace.ts";
 import { isBeingRemoved, readOr, type StoredTask } from "../read/task-reader.ts";
@@ -33,7 +33,7 @@ import { changeTask, type Decided, type Decision } from "./change.ts";
 import type { IfRevision } from "./if-revision.ts";
 
 /** How many signals a task keeps, and how many other actions. */
-const KEPT = 50;
+const KEPT_MAX = 50;
 
 /** Something that was done to a task from outside. */
 export interface ActionView {
@@ -70,34 +70,36 @@ export async function actOnTask<T>(
   id: string,
   action: ActionRecord,
   act: (task: StoredTask) => Promise<Decision<T>>,
-  seen?: IfRevision,
+  ifRevision?: IfRevision,
 ): Promise<Decided<T>> {
   const decide = (task: StoredTask) => {
     if (isBeingRemoved(task)) throw new TaskNotFoundError(id);
     return act(task);
   };
-  if ((action.by ?? action.reason) === undefined) return changeTask(store, id, decide, seen);
-  const list = action.action === "signal" ? "signals" : "changes";
-  let followUp: { readonly prefix: string; readonly writes: readonly Write[] } | undefined;
-  const withRecord = async (task: StoredTask): Promise<Decision<T>> => {
-    const { part, answer, extras, confirm } = await decide(task);
-    if (!part) return { answer, confirm };
+  if ((action.by ?? action.reason) === undefined) return changeTask(store, id, decide, ifRevision);
+  // `changeTask` decides again after each conflict. Only the try whose commit applies sets this.
+  let finishRecord: (() => Promise<void>) | undefined;
+  const decideWithRecord = async (task: StoredTask): Promise<Decision<T>> => {
+    const decision = await decide(task);
+    if (!decision.part) return decision;
+    const list = action.action === "signal" ? "signals" : "changes";
     const prefix = actionsPrefix(id, task.createRevision, list);
     // The key must be unique. Of two changes that have read the task at the same revision, only one
-    // applies, unless both are signals. Each signal writes a key of its own, the part's witness.
-    const key = actionKey(prefix, task.readRevision, digestOf([part.witness]));
+    // applies, unless both are signals. Those differ in their witness, the key of the signal.
+    const key = actionKey(prefix, task.readRevision, digestOf([decision.part.witness]));
     const writes = [
       put(key, encodeRecord(action)),
       cleanupWrite(id, cleanupEntryName(task), { prefix: actionsPrefix(id, task.createRevision) }),
     ];
-    const settle: Extras["settle"] = ({ applied, didFit }) => {
-      if (applied) followUp = { prefix, writes: didFit ? [] : writes };
+    const onCommitted: Extras["settle"] = ({ applied, didFit: wasRecordIncluded }) => {
+      const unwritten = wasRecordIncluded ? [] : writes;
+      if (applied) finishRecord = () => writeAndTrim(store, id, prefix, unwritten);
     };
-    return { part, answer, record: { guards: [], writes, settle }, extras };
+    return { ...decision, record: { guards: [], writes, settle: onCommitted } };
   };
-  const decided = await changeTask(store, id, withRecord, seen);
+  const decided = await changeTask(store, id, decideWithRecord, ifRevision);
   // The action has taken effect, so its caller must not get an error.
-  if (followUp) await writeAndTrim(store, id, followUp.prefix, followUp.writes).catch(() => {});
+  if (finishRecord) await finishRecord().catch(() => {});
   return decided;
 }
 
@@ -106,9 +108,9 @@ async function writeAndTrim(store: Store, id: string, prefix: string, writes: re
   if (writes.length > 0)
     await store.commit([{ guards: [keyPresent(taskKey(id, "spec"))], writes }]);
   const range = prefixRange(prefix);
-  const { entries, more } = await store.range(range, { limit: KEPT });
-  const last = entries[KEPT - 1];
-  if (more && last) await deleteRange(store, { ...range, start: afterKey(last.key) }, []);
+  const { entries, more } = await store.range(range, { limit: KEPT_MAX });
+  const oldest = entries[KEPT_MAX - 1];
+  if (more && oldest) await deleteRange(store, { ...range, start: afterKey(oldest.key) }, []);
 }
 
 /** The name of the entry in the cleanup index. A later task with the same id gets another. */
@@ -116,11 +118,7 @@ function cleanupEntryName({ createRevision }: StoredTask): string {
   return `actions.${createRevision}`;
 }
 
-/**
- * Reads the actions of a task. Authors and reasons may be confidential, and `redact` only knows
- * views of tasks. So each action is passed to `redact` as the `resolved` or `cancel` of such a
- * view.
- */
+/** Reads the actions of a task. `redact` hides confidential authors and reasons. */
 export async function readActions(
   store: Store,
   task: StoredTask,
@@ -128,16 +126,17 @@ export async function readActions(
 ): Promise<ActionLog> {
   const counter = await store.get(cleanupKey(task.id, cleanupEntryName(task)));
   if (!counter) return { actions: [], dropped: 0 };
-  const pages = await Promise.all(
-    (["changes", "signals"] as const).map((list) =>
-      store.range(prefixRange(actionsPrefix(task.id, task.createRevision, list)), { limit: KEPT }),
-    ),
-  );
+  const rangeOf = (list: ActionList) =>
+    prefixRange(actionsPrefix(task.id, task.createRevision, list));
+  const ranges = [rangeOf("changes"), rangeOf("signals")];
+  const pages = await Promise.all(ranges.map((range) => store.range(range, { limit: KEPT_MAX })));
   const actions = pages
     .flatMap(({ entries }) => entries)
     .sort((a, b) => a.modRevision - b.modRevision)
     .flatMap((entry) => readOr(entry, decodeAction) ?? [])
     .map(({ action, at, by, reason, detail }) => {
+      // The user's `redact` only takes whole tasks. These two fields have an author and a reason
+      // too, so whatever it hides there is hidden in the action.
       const field = action === "resolve" ? "resolved" : "cancel";
       const note = { at: new Date(at), by, reason, forced: false };
       const shown = redact({ ...viewOf(task), [field]: note })[field];

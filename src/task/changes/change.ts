@@ -1,9 +1,6 @@
 /**
  * Changes a task from outside its attempts, as for a cancel or an edit, with optimistic locking:
  * read the task, decide, commit if the task is still as it was read, and otherwise start again.
- *
- * A task has two records, its *spec* (what was enqueued) and its *state*. A *part* is one
- * conditional transaction: guards (conditions on keys) and writes.
  */
 
 import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
@@ -57,15 +54,15 @@ export interface Decided<T> {
  * Reads a task, lets `decide` create a part for it and commits that. Repeats this if the task has
  * changed meanwhile.
  *
- * @throws TaskNotFoundError (`TASK_NOT_FOUND`), ChangedSinceError (`CHANGED_SINCE`) when it is not
- *   as it was `seen`, and what `decide` throws.
+ * @throws TaskNotFoundError (`TASK_NOT_FOUND`), ChangedSinceError (`CHANGED_SINCE`) when it has
+ *   changed since `ifRevision`, and what `decide` throws.
  * @throws TaskRunningError (`TASK_RUNNING`) when the task changed during each of 200 tries.
  */
 export async function changeTask<T>(
   store: Store,
   id: string,
   decide: (task: StoredTask) => Decision<T> | Promise<Decision<T>>,
-  seen: IfRevision = {},
+  ifRevision: IfRevision = {},
 ): Promise<Decided<T>> {
   await using hold = new LoopHold(store, id);
   const change = async () => {
@@ -73,7 +70,7 @@ export async function changeTask<T>(
     if (!task) throw new TaskNotFoundError(id);
     const changedAt = Math.max(task.specRevision, task.stateRevision);
     const { state } = currentState(task.spec, task.state);
-    requireUnchanged(seen, `Task ${id}`, changedAt, `it has been ${state}`);
+    requireUnchanged(ifRevision, `Task ${id}`, changedAt, `it has been ${state}`);
     const { part, answer, record, extras, confirm } = await decide(task);
     if (!part && confirm && !(await isCurrent(store, task))) return AGAIN;
     if (!part) return { answer, revision: task.readRevision };

@@ -2,11 +2,10 @@
  * Finds out whether a change of a task was applied, after its answer was lost and the repeated
  * commit was refused.
  *
- * The change is a *part*, a conditional transaction. Its *witness* is a key to which it writes a
- * value that identifies it. The store checks only the witness's current value
- * (`resolving-store.ts`). But a retried task may run and fail again within a second, which
- * overwrites the witness, and the caller would then retry it twice. So this walks back through the
- * witness's earlier values in the store's history, and looks for the part's own.
+ * The store checks only the current value of the part's witness (`resolving-store.ts`). But a
+ * retried task may run and fail again within a second, which overwrites the witness, and the caller
+ * would then retry it twice. So this walks back through the witness's earlier values in the store's
+ * history, and looks for the part's own.
  */
 
 import type { Part } from "../../store/part.ts";

@@ -3,7 +3,7 @@
  * codec. So comparisons, digests and replays see the same values as without a codec.
  *
  * Only code that uses the values reads through it. Code that only moves tasks, such as the Beat,
- * copies the encoded values (*envelopes*) as they are, so it needs no key and calls no codec.
+ * copies the encoded values as they are, so it needs no key and calls no codec.
  */
 
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";

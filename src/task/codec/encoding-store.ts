@@ -1,16 +1,15 @@
 /**
  * A store wrapper that encodes the user data in everything that is written through it, with the
- * app's codec, so that no writer can forget to. For each *part* of a commit (a conditional
- * transaction: guards and writes), it parses the records into a *draft*, encodes their fields, and
- * sends the result to the wrapped store, `this.below`. *Deposits*, the writes made in the user's
- * own database transaction, are encoded too.
+ * app's codec, so that no writer can forget to. It parses the records of each part into a draft,
+ * encodes their fields, and sends the result to the wrapped store, `this.below`. Deposits, the
+ * writes made in the user's own database transaction, are encoded too.
  *
- * After a lost answer, the wrapped store compares the stored bytes with the part's to see whether
- * it was applied. So each part is encoded only once, however often it is committed.
- *
- * A codec may be slow. A commit that guards or writes a key of an earlier commit waits for that
- * commit. All others may overtake it, so one tenant's slow encryption key holds up no other tenant.
- * If the codec fails, nothing is written, and the error is that of an outage.
+ * - Each part is encoded only once, however often it is committed. After a lost answer, the wrapped
+ *   store compares the stored bytes with the part's to see whether it was applied.
+ * - With a synchronous codec, commits keep their order, because all pass the same stages.
+ * - With an asynchronous one, a commit waits only for earlier commits that write one of its keys.
+ *   So one tenant's slow encryption key holds up no other tenant.
+ * - If the codec fails, nothing is written, and the error is that of an outage.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -61,13 +60,13 @@ export function encodingStore(
 class EncodingStore extends PassingStore {
   readonly #coder: Coder;
   readonly #options: EncodingOptions;
-  readonly #encodedParts = new WeakMap<Part, Part>();
+  readonly #encodedByPlainPart = new WeakMap<Part, Part>();
   /** The plain specs of deposits, by their encoded bytes. */
-  readonly #deposited = new WeakMap<Uint8Array, Uint8Array>();
+  readonly #plainSpecOf = new WeakMap<Uint8Array, Uint8Array>();
   /** By key, the last commit that writes it and has not been sent yet. */
-  readonly #unsent = new Map<string, Promise<unknown>>();
+  readonly #waitingCommitByKey = new Map<string, Promise<unknown>>();
   /** The number of commits that are between their first and their last stage. */
-  #staged = 0;
+  #commitsInStages = 0;
 
   constructor(below: Store, coder: Coder, options: EncodingOptions) {
     super(below);
@@ -85,103 +84,107 @@ class EncodingStore extends PassingStore {
         inbox.put(tx, await mapConcurrent(deposits, (each) => this.#encodeDeposit(each))),
       pending: (key, tx) => {
         const found = inbox.pending(key, tx);
-        const value = found && this.#deposited.get(found.value);
+        const value = found && this.#plainSpecOf.get(found.value);
         return value ? { value, isOpen: () => found.isOpen(), ended: found.ended } : found;
       },
     };
   }
 
   override commit(parts: readonly Part[]): Promise<PartResult[]> {
-    const isIdle = this.#staged === 0 && this.#unsent.size === 0;
+    const isIdle = this.#commitsInStages === 0 && this.#waitingCommitByKey.size === 0;
     return isIdle && !parts.some(mayNeedEncoding) ? this.below.commit(parts) : this.#commit(parts);
   }
 
   /**
-   * Parses, encodes and serializes in stages. `NEXT_STAGE` waits one microtask, so that concurrent
-   * commits run each stage together, which saves CPU time. A commit without user data passes the
-   * stages too, so that it overtakes no other.
+   * Parses, encodes and serializes in three stages. `NEXT_STAGE` waits one microtask, so that
+   * concurrent commits run each stage together, which saves CPU time. Every commit must wait
+   * equally often, even one without user data, or it would overtake others.
    */
   async #commit(parts: readonly Part[]): Promise<PartResult[]> {
     let drafts: DraftedPart[];
-    let encoding: Pending;
-    let encoded: Part[] | undefined;
-    this.#staged += 1;
+    // A promise only if the codec has not finished at once.
+    let codecWork: Pending;
+    let sendable: Part[] | undefined;
+    this.#commitsInStages += 1;
     try {
       await NEXT_STAGE;
-      drafts = parts.map((part) => this.#drafted(part));
+      drafts = parts.map((part) => this.#draftOf(part));
       await NEXT_STAGE;
-      encoding = this.#withRetry(() => allOf(drafts.map(({ draft }) => this.#encode(draft))));
+      codecWork = this.#withRetry(() => allOf(drafts.map(({ draft }) => this.#applyCodec(draft))));
       await NEXT_STAGE;
-      if (!encoding) encoded = drafts.map((each) => this.#encoded(each) as Part);
+      if (!codecWork) sendable = drafts.map((each) => this.#serialize(each) as Part);
       await NEXT_STAGE;
     } finally {
-      this.#staged -= 1;
+      this.#commitsInStages -= 1;
     }
-    const earlier = this.#unsent.size === 0 ? [] : this.#unsentBefore(parts);
-    if (encoded && earlier.length === 0) return this.below.commit(encoded);
+    const waiting = this.#waitingCommitByKey;
+    const earlierCommits = waiting.size === 0 ? [] : this.#commitsToWaitFor(parts);
+    if (sendable && earlierCommits.length === 0) return this.below.commit(sendable);
 
-    // The codec is still working, or an earlier commit of these keys is unsent: wait for both.
+    // Wait for the codec and the earlier commits. Meanwhile, later commits of these keys wait too.
     const keys = parts.flatMap(({ writes }) => writes.map(({ key }) => key));
-    const settled = Promise.allSettled([encoding, ...earlier]);
-    for (const key of keys) this.#unsent.set(key, settled);
-    const [own] = await settled;
-    for (const key of keys) if (this.#unsent.get(key) === settled) this.#unsent.delete(key);
-    if (own.status === "rejected") return this.#refuseOrThrow(drafts, own.reason);
-    return this.below.commit(drafts.map((each) => this.#encoded(each) as Part));
+    const ownTurn = Promise.allSettled([codecWork, ...earlierCommits]);
+    for (const key of keys) waiting.set(key, ownTurn);
+    const [codecResult] = await ownTurn;
+    for (const key of keys) if (waiting.get(key) === ownTurn) waiting.delete(key);
+    if (codecResult.status === "rejected") return this.#refuseOrThrow(drafts, codecResult.reason);
+    return this.below.commit(drafts.map((each) => this.#serialize(each) as Part));
   }
 
   /**
-   * Encoding has failed. If the store would refuse the unencoded parts anyway, returns that refusal
-   * instead of throwing, so that an attempt which has lost its task can end.
+   * Encoding has failed for some parts. If the store would refuse those anyway, this returns that
+   * refusal instead of throwing, so that an attempt which has lost its task can end.
    */
   async #refuseOrThrow(drafts: readonly DraftedPart[], failure: unknown): Promise<PartResult[]> {
-    const encoded = drafts.map((each) => this.#encoded(each));
-    const refused: PartResult[] = [];
-    const plain = drafts.filter((_, index) => !encoded[index]);
-    for (const { part } of plain) {
+    const serialized = drafts.map((each) => this.#serialize(each));
+    const unencoded = drafts.filter((_, index) => !serialized[index]);
+    for (const { part } of unencoded) {
       const fence = part.guards.find(({ is, key }) => is === "unchanged" && parseTaskKey(key));
       const task = fence && parseTaskKey(fence.key);
       if (task) this.#options.failed?.(task.id);
     }
-    for (const { part } of plain) {
+    const refusals: PartResult[] = [];
+    for (const { part } of unencoded) {
       const refusal = await refusalOf(this.below, part).catch(() => undefined);
       if (!refusal) throw failure;
-      refused.push(refusal);
+      refusals.push(refusal);
     }
-    const others = encoded.filter((part) => part !== undefined);
-    const sent = others.length > 0 ? [...(await this.below.commit(others))] : [];
-    return encoded.map((part) => (part ? sent : refused).shift() as PartResult);
+    const sendable = serialized.filter((part) => part !== undefined);
+    const results = sendable.length > 0 ? [...(await this.below.commit(sendable))] : [];
+    // Merge the two lists back into the order of the parts.
+    return serialized.map((part) => (part ? results.shift() : refusals.shift()) as PartResult);
   }
 
-  #unsentBefore(parts: readonly Part[]): Promise<unknown>[] {
+  #commitsToWaitFor(parts: readonly Part[]): Promise<unknown>[] {
     const named = parts.flatMap(({ guards, writes }) => [...guards, ...writes]);
-    return named.flatMap(({ key }) => this.#unsent.get(key) ?? []);
+    return named.flatMap(({ key }) => this.#waitingCommitByKey.get(key) ?? []);
   }
 
-  #drafted(part: Part): DraftedPart {
-    return { part, draft: this.#encodedParts.has(part) ? undefined : new DraftWrites(part.writes) };
+  #draftOf(part: Part): DraftedPart {
+    const isEncoded = this.#encodedByPlainPart.has(part);
+    return { part, draft: isEncoded ? undefined : new DraftWrites(part.writes) };
   }
 
-  #encode(draft: DraftWrites<Write | NewValue> | undefined): Pending {
+  #applyCodec(draft: DraftWrites<Write | NewValue> | undefined): Pending {
     return draft?.encode(this.#coder, this.#contextOf);
   }
 
-  /** The encoded part, once there is one. An earlier commit may have sent its own meanwhile. */
-  #encoded({ part, draft }: DraftedPart): Part | undefined {
-    const earlier = this.#encodedParts.get(part);
+  /** The encoded part; `undefined` if the codec has not finished. The first version is reused. */
+  #serialize({ part, draft }: DraftedPart): Part | undefined {
+    const earlier = this.#encodedByPlainPart.get(part);
     if (earlier || !draft?.isEncoded) return earlier;
     const writes = draft.serialize();
     const encoded = writes === part.writes ? part : { ...part, writes };
-    this.#encodedParts.set(part, encoded);
+    this.#encodedByPlainPart.set(part, encoded);
     return encoded;
   }
 
   async #encodeDeposit(deposit: Deposit): Promise<Deposit> {
     const draft = new DraftWrites([deposit, ...deposit.others]);
-    await this.#withRetry(() => this.#encode(draft));
+    await this.#withRetry(() => this.#applyCodec(draft));
     const [spec, ...others] = draft.serialize();
     const { value } = spec as NewValue;
-    this.#deposited.set(value, deposit.value);
+    this.#plainSpecOf.set(value, deposit.value);
     return { ...deposit, value, others };
   }
 
@@ -190,14 +193,18 @@ class EncodingStore extends PassingStore {
     this.below.get(taskKey(id, "spec")).then((entry) => contextOf(fieldsIn(entry?.value)));
 
   #withRetry(encode: () => Pending): Pending {
-    const first = encode();
+    let firstTry = encode();
     const { retry } = this.#options;
-    if (!first || !retry) return first;
+    if (!firstTry || !retry) return firstTry;
     const { clock } = retry.runtime;
     const until = clock.monotonic() + retry.ms;
-    const tries = [first];
-    const passes = (error: unknown) => isUnavailable(error) && clock.monotonic() < until;
-    return untilAnswered(async () => tries.pop() ?? encode(), retry.runtime, NEVER, passes);
+    const mayRetry = (error: unknown) => isUnavailable(error) && clock.monotonic() < until;
+    const nextTry = async () => {
+      const work = firstTry ?? encode();
+      firstTry = undefined;
+      return work;
+    };
+    return untilAnswered(nextTry, retry.runtime, NEVER, mayRetry);
   }
 }
 

@@ -3,8 +3,7 @@
  * each field with user data, `plainIn` returns the value to encode and a function that puts the
  * encoded value into the record. `encodedIn` does the reverse. Neither calls the codec itself.
  *
- * An encoded value is stored as an `Envelope`, a JSON object that wraps the codec's bytes. Where
- * the envelope goes depends on the kind of field:
+ * Where the envelope with the codec's bytes goes depends on the kind of field:
  *
  * - An ordinary value is replaced by its envelope.
  * - A failure is replaced by a readable summary, with the envelope in its field `encoded`.
@@ -43,12 +42,12 @@ export function plainIn(field: UserField): Replacement<unknown, Envelope> | unde
     if (failure.encoded || isMissingKeyReport(failure)) return undefined;
     return { from: failure, put: (encoded) => set({ [name]: { ...summary(failure), encoded } }) };
   }
-  if (isEnvelope(value)) return undefined;
-  return {
-    from: value,
-    put: (envelope) => {
-      holder[name] = envelope;
-    },
+  return isEnvelope(value) ? undefined : { from: value, put: setterOf(field) };
+}
+
+function setterOf({ holder, name }: UserField): (value: unknown) => void {
+  return (value) => {
+    holder[name] = value;
   };
 }
 
@@ -65,13 +64,7 @@ export function encodedIn(field: UserField): Replacement<Envelope, unknown> | un
     return isEnvelope(holder.texts) ? { from: holder.texts, put } : undefined;
   }
   const from = kind === "failure" ? Object(value).encoded : value;
-  if (!isEnvelope(from)) return undefined;
-  return {
-    from,
-    put: (plain) => {
-      holder[name] = plain;
-    },
-  };
+  return isEnvelope(from) ? { from, put: setterOf(field) } : undefined;
 }
 
 /**

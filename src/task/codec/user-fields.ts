@@ -5,11 +5,11 @@
  * The record's key decides where to look. The first segment of the key, such as `task/`, is its
  * *family*. The table `FAMILIES` gives each family its *shapes*, and a shape (`SHAPES`) lists the
  * fields with user data. For example, `task/{id}#spec` has the shape `SPEC`, which includes
- * `input`. A *spec* is the record of a task as it was enqueued.
+ * `input`.
  */
 import { fieldsIn } from "../../base/values/json.ts";
 import { FAMILIES, familyOfKey, PREFIX, type UserData } from "../keys/families.ts";
-import { hookedType } from "../keys/hook-names.ts";
+import { taskNameOfHook } from "../keys/hook-names.ts";
 import { type FieldKind, SHAPES, type UserShape } from "../keys/user-shapes.ts";
 import { isObject } from "../records/record-members.ts";
 import type { CodecContext } from "./codec.ts";
@@ -80,7 +80,7 @@ export function fieldsOfCall(call: object): UserField[] {
  */
 export function contextOf(record: { name?: unknown; tags?: unknown }): CodecContext {
   const { name = "", tags = [] } = record;
-  return { name: hookedType(String(name)) ?? name, tags } as CodecContext;
+  return { name: taskNameOfHook(String(name)) ?? name, tags } as CodecContext;
 }
 
 /** Whether the key is that of an index whose entries may hold a copy of a spec. */

@@ -6,10 +6,9 @@
  * in a *cleanup entry*, `cleanup/{id}#{name}`. After the task is removed, the process that removed
  * it or the Beat (`beat/cleaner.ts`) deletes the listed keys, and then the entry.
  *
- * An entry whose task is gone is an *orphan*. A task exists as long as its *spec*, the record of
- * what was enqueued. An entry is only written while its task exists, so it is an orphan if the spec
- * was absent at a later revision. Ids can be reused, so the entry's name and the listed keys must
- * be unique to one task.
+ * An entry whose task is gone is an *orphan*. An entry is only written while its task exists, so it
+ * is an orphan if the task's spec was absent at a later revision. Ids can be reused, so the entry's
+ * name and the listed keys must be unique to one task.
  *
  * Every deletion applies only if the entry is unchanged, and the entry is deleted last. So any
  * number of processes may clean up at once, and after a crash the Beat does the rest.
@@ -38,7 +37,7 @@ import {
 } from "../keys/cleanup-keys.ts";
 import { taskKey } from "../keys/keyspace.ts";
 import { readOr } from "../read/task-reader.ts";
-import { type Decoder, decoder, isListOf } from "../records/record-members.ts";
+import { type Decoder, decoder, type Guards, isListOf } from "../records/record-members.ts";
 import { encodeRecord } from "../records/records.ts";
 
 /** What to delete once a task is gone. */
@@ -53,17 +52,14 @@ const TASKS_AT_ONCE = 96;
 /** Few, because a store may return the tasks' records with their keys, and these may be large. */
 const SPECS_AT_ONCE = 25;
 
-/** Validators for the types of fields that `CLEANUP` names. There, `?` marks an optional field. */
-const FIELD_TYPES = {
+const VALIDATORS: Guards<{ key: string; keys: readonly string[] }> = {
   key: isKey,
-  keys: (value: unknown) => isListOf(value, isKey) && (value as string[]).length < PART_OPS_MAX,
+  keys: (value) => isListOf(value, isKey) && (value as string[]).length < PART_OPS_MAX,
 };
-const CLEANUP = { keys: "keys?", prefix: "key?" } as const;
-const decodeCleanup: Decoder<CleanupRecord> = decoder<
-  { key: string; keys: readonly string[] },
-  typeof CLEANUP,
-  CleanupRecord
->(FIELD_TYPES, CLEANUP);
+const decodeCleanup: Decoder<CleanupRecord> = decoder(VALIDATORS, {
+  keys: "keys?",
+  prefix: "key?",
+});
 
 /** The write that adds a cleanup entry for a task. */
 export function cleanupWrite(id: string, name: string, record: CleanupRecord): Write {
@@ -80,7 +76,7 @@ export async function cleanUpAfter(
     modRevision <= (gone.get(idOfCleanupKey(key) ?? "") ?? 0);
   while (ranges.length > 0) {
     const entries = await readEntries(store, ranges.splice(0, TASKS_AT_ONCE));
-    await deleteListedKeys(store, entries.filter(isOrphan));
+    await deleteWithListedKeys(store, entries.filter(isOrphan));
   }
 }
 
@@ -106,9 +102,8 @@ async function readEntries(source: RangeSource, ranges: readonly KeyRange[]): Pr
 }
 
 /**
- * Like {@link cleanUpAfter}, but also for the child tasks, whose ids begin with `{id}/`. The
- * children are cleaned up first, because a call that is repeated after a failure would not find
- * them.
+ * Like {@link cleanUpAfter}, but also for the child tasks, whose ids begin with `{id}/`. They go
+ * first, because a call that is repeated after a failure would not find them.
  */
 export async function cleanUpTrees(
   store: Store,
@@ -134,7 +129,7 @@ export async function cleanUpOrphans(store: Store, entries: readonly Entry[]): P
     const createdAt = created.get(spec);
     return createdAt !== undefined && createdAt <= entry.modRevision ? [] : [entry];
   });
-  await deleteListedKeys(store, orphans);
+  await deleteWithListedKeys(store, orphans);
 }
 
 /**
@@ -160,11 +155,7 @@ async function readCreateRevisions(store: Store, specs: ReadonlySet<string>) {
   return created;
 }
 
-/**
- * Deletes the keys that these entries list, and the entries. A `Part` is one conditional
- * transaction: its writes apply only if its guards hold.
- */
-async function deleteListedKeys(store: Store, entries: readonly Entry[]): Promise<void> {
+async function deleteWithListedKeys(store: Store, entries: readonly Entry[]): Promise<void> {
   const parts: Part[] = [];
   // Small pages, because a store may ignore `keysOnly`, and the values of a stream may be large.
   const inSmallPages: RangeSource = {

@@ -3,9 +3,7 @@
  * makes the Beat look at that task once the time has passed (`beat/deadlines.ts`).
  *
  * A task has an entry for each of its deadlines: `expiresAt`, by which it must have started;
- * `deadlineAt`, by which it must have ended; and the end of the grace period after a cancel. The
- * first two are in its *spec*, the record of what was enqueued. The exact key also depends on the
- * task's `TaskFormat`, which follows from the features that the task uses.
+ * `deadlineAt`, by which it must have ended; and the end of the grace period after a cancel.
  */
 
 import { del, put, type Write } from "../../store/part.ts";

@@ -5,9 +5,6 @@
  * The commit that fails the task writes the record ({@link findingWrites}). The commit that retries
  * or resolves the task deletes it, and so does {@link dismissFindings}. The record has no payload
  * and no error message, so it never needs to be encrypted.
- *
- * A *hook* is the task that runs another task's `onFailed`. An `IndexedTask` is either a task's
- * whole spec (the record of what was enqueued) or a short extract of it; `isWhole` tells which.
  */
 
 import { commitEach } from "../../coordination/commit-bulk.ts";
@@ -18,7 +15,7 @@ import type { Entry, Store } from "../../store/store.ts";
 import { isOutcomeUnknown } from "../failure.ts";
 import { findingKey, findingRange } from "../keys/diagnosis-keys.ts";
 import { readOutline } from "../read/outline.ts";
-import { readOr, type StoredTask } from "../read/task-reader.ts";
+import { hasTaskEnded, readOr, type StoredTask } from "../read/task-reader.ts";
 import { isUndoing } from "../records/current.ts";
 import { type IndexedTask, isWhole } from "../records/index-entries.ts";
 import { positionOf } from "../records/position.ts";
@@ -27,7 +24,6 @@ import { encodeRecord } from "../records/records.ts";
 import { isFinal } from "../records/state.ts";
 import type { StateRecord } from "../records/state-record.ts";
 
-/** The fields of the record and their types. `?` marks an optional field. */
 const FINDING = {
   code: "text",
   id: "id",
@@ -81,9 +77,7 @@ export function findingWrites(task: IndexedTask, from: StateRecord, to: StateRec
   return isFinal(to.state) ? [...writes, ...missingHookDeletes(task)] : writes;
 }
 
-/**
- * Deletes the record when a task leaves the failed state, and writes it when the task enters it.
- */
+/** Deletes the record when a task leaves the failed state, and writes it when it enters it. */
 function failureWrites(task: IndexedTask, from: StateRecord, to: StateRecord): Write[] {
   const { id, name, parent } = task;
   if (mayHaveFinding(task, from)) return [del(findingKey(id, from.at))];
@@ -127,9 +121,7 @@ export async function findingsIn(
     const task = await readOutline(store, record.id);
     // The task was removed, or its id now belongs to a newer task. The finding remains.
     if (!task || task.createRevision > entry.modRevision) return [{ ...record, task: undefined }];
-    if (record.code === "hook-missing") {
-      return task.state && isFinal(task.state.state) ? [] : [{ ...record, task }];
-    }
+    if (record.code === "hook-missing") return hasTaskEnded(task) ? [] : [{ ...record, task }];
     // compat(data): a retry by an older version leaves the record behind.
     const isStillFailed = task.state?.state === "failed" && task.state.at === record.at;
     return isStillFailed ? [{ ...record, task }] : [];

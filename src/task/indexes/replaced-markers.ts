@@ -11,10 +11,7 @@ import type { IndexedTask } from "../records/index-entries.ts";
 import { isFinal } from "../records/state.ts";
 import type { StateRecord } from "../records/state-record.ts";
 
-/**
- * For a change of a task's state: deletes its marker if it ends without having done its work.
- * `began` is set once the handler of a task with `atMostOnce` has begun.
- */
+/** For a change of a task's state: deletes its marker if it ends without having done its work. */
 export function markerDeletes(task: IndexedTask, from: StateRecord, to: StateRecord): Write[] {
   if (!isFinal(to.state) || !task.replace) return [];
   if (mayHaveWorked(to, Boolean(from.began))) return [];

@@ -20,17 +20,8 @@
  * agent is refused and does not begin, or whoever would requeue the task sees the record.
  * `test/system/protocols` checks this protocol state by state.
  *
- * The record identifies its call by these fields:
- *
- * - `call`: a digest of the method and its input.
- * - `edition`: one run of the task. It changes with a manual retry, `again()` or a reused id.
- * - `fence`: the revision at which the attempt took the task.
- * - `outcomes`: numbers the attempts of that run. An attempt whose worker was lost does not count.
- * - `incarnation`: one run of the agent. It changes when the agent restarts.
- *
- * A `Part` is one conditional transaction: its writes apply only if all its guards hold. Otherwise
- * the store returns the keys in `otherwise`. Its `witness` is a key whose value shows, after a lost
- * response, whether the transaction was applied.
+ * A record is about one `call` (a digest of method and input) in one `edition` of the task. Within
+ * that edition, `outcomes` numbers the attempts, without those whose worker was lost.
  */
 import { createHash } from "node:crypto";
 import type { Runtime } from "../../base/async/loop.ts";
@@ -194,8 +185,7 @@ export async function acceptCall(
     // the task's permits of its limits. So a new call requires the registration.
     ...(offerer.isTakeover ? [] : [keyPresent(agentKey(agent))]),
   ];
-  // The first commit assumes that there is no record. A later one replaces the record that was
-  // found.
+  // The first commit assumes that there is no record. A later one replaces the one it has found.
   for (let expectedRevision = 0; ; ) {
     const guards = [...preconditions, keyUnchanged(key, expectedRevision)];
     const writes = [
@@ -208,23 +198,22 @@ export async function acceptCall(
     if (!result) return undefined;
     const { applied, revision, reads } = result;
     if (applied) return { agent, id, record, revision };
-    const before = acceptanceIn(reads[0]);
+    const [foundEntry] = reads;
+    const found = acceptanceIn(foundEntry);
     // The commit was sent twice after a lost response. The first copy wrote the record, but a
     // manual retry has changed it since, so the witness did not match.
-    if (result.resent && before && isUnderWay(before) && isSameOffer(before.record, record)) {
-      return before;
-    }
-    const foundRevision = reads[0]?.modRevision ?? 0;
-    // If the record is as expected, one of the `preconditions` has refused the commit.
-    if (foundRevision === expectedRevision || (before && decides(before.record, record)))
-      return undefined;
+    const isOwnRecord = result.resent && found && isUnderWay(found) && isSameOffer(found, record);
+    if (isOwnRecord) return found;
+    const foundRevision = foundEntry?.modRevision ?? 0;
+    const hasPreconditionFailed = foundRevision === expectedRevision;
+    if (hasPreconditionFailed || (found && decides(found.record, record))) return undefined;
     expectedRevision = foundRevision;
   }
 }
 
-function isSameOffer(one: Acceptance["record"], other: Acceptance["record"]): boolean {
-  const isOfSameAttempt = one.incarnation === other.incarnation && one.fence === other.fence;
-  return isOfSameAttempt && one.call === other.call;
+function isSameOffer({ record }: Acceptance, other: AcceptanceRecord): boolean {
+  const isOfSameAttempt = record.incarnation === other.incarnation && record.fence === other.fence;
+  return isOfSameAttempt && record.call === other.call;
 }
 
 /**
@@ -250,18 +239,9 @@ export async function storeEnd(
 }
 
 /**
- * Records the end of a call on behalf of an agent that may be gone.
- *
- * A method can announce under `restart/` that it will end its agent, as a reboot does. The agent
- * has restarted if it is registered with another incarnation than the one that accepted the call.
- *
- * | announced | the agent | the call |
- * |---|---|---|
- * | yes | has restarted, even after its deadline | has succeeded, with the announced result |
- * | yes | is not back by its deadline | is lost: `AGENT_NOT_BACK` |
- * | yes | still has time | stays open |
- * | no | has restarted | is lost: `AGENT_RESTARTED` |
- * | no | has not restarted | is lost if the caller has found a `loss`, and else stays open |
+ * Records the end of a call on behalf of an agent that may be gone. A method can announce under
+ * `restart/` that it will end its agent, as a reboot does. The call then succeeds, with the
+ * announced result, when the agent is back. `loss` is what the caller has found out, if anything.
  *
  * Returns `"ended"` after it has tried to record an end. Another process may have been faster, so
  * read the record again. Returns `"ends agent"` while an announced restart is awaited, and else
@@ -278,29 +258,33 @@ export async function judgeCall(
   const entries = await Promise.all(keys.map((key) => store.get(key)));
   const [announcement, registration] = entries;
   const restart = announcement && readOr(announcement, decodeRestart);
-  const incarnation =
-    (registration && readOr(registration, decodeAgent))?.incarnation ?? record.incarnation;
-  const hasRestarted = incarnation !== record.incarnation;
+  const liveAgent = registration && readOr(registration, decodeAgent);
+  // Each start of an agent has a new `incarnation`.
+  const hasRestarted = liveAgent !== undefined && liveAgent.incarnation !== record.incarnation;
   const isAnnounced = restart?.edition === record.edition;
-  let end: MethodEnd | undefined;
-  if (hasRestarted && (isAnnounced || isDown(accepted)))
+  const isOverdue = isDown(accepted);
+  let end: MethodEnd;
+  if (hasRestarted && (isAnnounced || isOverdue)) {
     end = { is: "result", result: restart?.result };
-  else if (isDown(accepted)) return "ends agent";
-  else if (isAnnounced) {
-    const by = await restartDeadline(store, announcement, now);
-    end = now > by ? { is: "lost", code: "AGENT_NOT_BACK" } : undefined;
-  } else if (hasRestarted) end = { is: "lost", code: "AGENT_RESTARTED" };
-  else if (loss) end = { is: "lost", code: loss };
-  if (!end) return isAnnounced ? "ends agent" : "open";
+  } else if (hasRestarted) {
+    end = { is: "lost", code: "AGENT_RESTARTED" };
+  } else if (isAnnounced || isOverdue) {
+    // An overdue call is already recorded as lost, but still succeeds if its agent comes back.
+    if (isOverdue || now <= (await restartDeadline(store, announcement, now))) return "ends agent";
+    end = { is: "lost", code: "AGENT_NOT_BACK" };
+  } else {
+    if (!loss) return "open";
+    end = { is: "lost", code: loss };
+  }
   const guards = keys.map((key, index) => keyUnchanged(key, entries[index]?.modRevision ?? 0));
   await store.commit([callEndPart(accepted, end, guards)]);
   return "ended";
 }
 
 /**
- * The time by which an agent must be back, given its entry under `restart/`. The node's clock may
- * be far off, so the agent stores a duration, `withinMs`. The first worker or Beat to read the
- * entry replaces the duration with a time by its own clock.
+ * Fixes the time by which an agent must be back, given its entry under `restart/`, and returns it.
+ * The node's clock may be far off, so the agent stores a duration, `withinMs`. The first worker or
+ * Beat to read the entry replaces the duration with a time by its own clock.
  */
 export async function restartDeadline(
   store: Store,
@@ -317,7 +301,7 @@ export async function restartDeadline(
   return by;
 }
 
-/** The transaction that stores the end of a call, if its record is still as it was read. */
+/** The part that stores the end of a call, if its record is still as it was read. */
 export function callEndPart(
   accepted: Acceptance,
   end: MethodEnd,

@@ -1,11 +1,11 @@
 /**
  * Lists the permits that nodes hold, and words the advice on how to free them.
  *
- * A task that counts against a limit holds one of the limit's *permits*, and normally frees it when
- * it ends. But its call to an agent may still be running then, or may have shut down a node that
- * has not come back. The permit then stays taken on behalf of that node, and a *hold* record under
- * `held/` says so (`broker/limits/held-permits.ts`). A hold does not name the node, so this file
- * matches it with the records of accepted calls (`Acceptance`).
+ * A task normally frees its permits when it ends. But its call to an agent may still be running
+ * then, or may have shut down a node that has not come back. The permit then stays taken on behalf
+ * of that node, and a *hold* record under `held/` says so (`broker/limits/held-permits.ts`). A hold
+ * does not name the node, so this file matches it with the records of accepted calls
+ * (`Acceptance`).
  */
 import { listAll } from "../../coordination/follower.ts";
 import type { Revision, Store } from "../../store/store.ts";
@@ -48,9 +48,8 @@ export async function listHolds(store: Store, prefix = ""): Promise<PermitHold[]
  *
  * - The call is from the task that had the permit or, if the hold has `steps`, from one of its
  *   steps.
- * - The call's attempt began while the task had the permit. `fence` is the revision at which it
- *   began. Attempts after the hold was written count only if a manual retry has `inherited` the
- *   permit.
+ * - The call's attempt began while the task had the permit. Attempts after the hold was written
+ *   count only if a manual retry has `inherited` the permit.
  * - The call is still running, or has left its node down.
  */
 export function callHolds(call: Acceptance, { record, revision }: PermitHold): boolean {

@@ -25,9 +25,7 @@ import type { NodeRecord, UnreachableRecord } from "../records/member-records.ts
 import { encodeRecord } from "../records/records.ts";
 import type { NodeFacts } from "./node-selector.ts";
 
-/**
- * A placeholder for an id or a name, to build keys that never exist. No real one begins with it.
- */
+/** A placeholder to build keys that never exist. No real id or name begins with it. */
 export const NOBODY = "~";
 const RESTARTS_KEPT = 10;
 

@@ -6,10 +6,6 @@
  * has its result. For each call that it remembers, the agent therefore asks {@link readStanding}
  * whether the restored task still needs the call's outcome. If so, the call is *due*, and
  * {@link recordAgain} writes the record again.
- *
- * A call belongs to one *edition* of its task, which changes with a manual retry, `again()` or a
- * reused id. Within an edition, `outcomes` numbers the attempts, not counting those of lost
- * workers.
  */
 import { keyAbsent, keyUnchanged, put } from "../../store/part.ts";
 import type { Revision, Store } from "../../store/store.ts";

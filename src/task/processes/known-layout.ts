@@ -1,22 +1,17 @@
 /**
- * Remembers each store's `meta` record as this process has last read it, so that code which creates
- * tasks can check it without a read. `meta.schema` is the *layout*, the version of the store's data
- * format (`records/meta.ts`).
- *
- * The layout decides whether the tasks that etask itself creates, such as steps and scheduled runs,
- * get a *seed*. A seed is a reproducible value from which the task's idempotency keys are derived,
- * so that they stay the same if the task is created again after a restore (`steps/seeds.ts`).
+ * Remembers each store's `meta` record as this process has last read it. So code that creates tasks
+ * knows without a read whether the store's layout has seeds (`steps/seeds.ts`).
  */
 import { originOf } from "../../store/passing-store.ts";
 import type { Store } from "../../store/store.ts";
 import { SEED_LAYOUT } from "../records/meta.ts";
 import type { MetaRecord } from "../records/records.ts";
 
-const known = new WeakMap<Store, MetaRecord>();
+const metaByStore = new WeakMap<Store, MetaRecord>();
 
 /** Remembers `meta` for a store. `originOf` unwraps the store, so all its wrappers share it. */
 export function noteLayout(store: Store, meta: MetaRecord): void {
-  known.set(originOf(store), meta);
+  metaByStore.set(originOf(store), meta);
 }
 
 /**
@@ -25,7 +20,7 @@ export function noteLayout(store: Store, meta: MetaRecord): void {
  * tasks from before the upgrade.
  */
 export function saltOf(store: Store): string | undefined {
-  const meta = known.get(originOf(store));
+  const meta = metaByStore.get(originOf(store));
   return meta && meta.schema >= SEED_LAYOUT ? (meta.salt ?? String(meta.createdAt)) : undefined;
 }
 

@@ -1,6 +1,5 @@
 /**
- * Implements `etask store upgrade`, which raises the *layout* of a store that is in use. The layout
- * is the version of the store's data format, in the key `meta`.
+ * Implements `etask store upgrade`, which raises the layout of a store that is in use.
  *
  * A process refuses a layout that is newer than it knows. So the upgrade first reads the records of
  * all workers, the leading Beat and all nodes, each of which states the newest layout that it
@@ -59,7 +58,6 @@ export async function upgradeLayout(
   if (dryRun || from === LAYOUT_MAX || older.length > 0) return plan;
   const guards = [keyUnchanged(META_KEY, entry.modRevision)];
   const writes = [put(META_KEY, encodeLayout(LAYOUT_MAX, meta))];
-  // If the response is lost, the value of the `witness` key shows whether the commit was applied.
   const [result] = await store.commit([{ guards, writes, witness: META_KEY }]);
   if (result?.applied) return { ...plan, changed: true };
   throw new StoreBusyError("Another process has just changed the layout. Run the command again.");

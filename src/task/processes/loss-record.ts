@@ -1,7 +1,10 @@
 /**
  * Keeps the record that the store has lost writes, in a restore from a backup or in a failover
- * (`store/epochs.ts`). The record gives the period of the lost writes. It is reported as a finding
- * for a week or until an operator dismisses it, so that someone reviews the affected tasks.
+ * (`store/epochs.ts`). It is reported as a finding for a week or until an operator dismisses it, so
+ * that someone reviews the affected tasks.
+ *
+ * Say the backup is from 9:00, the store fails at 9:50, and etask notices the restored store at
+ * 10:05. Then `from` is about 9:00, `resumedAfter` is 9:50, and `at` is 10:05.
  *
  * There is only one record, at the key `restored`. If another loss happens while the finding is
  * open, the period is widened to cover both, so that the review misses neither.
@@ -26,11 +29,10 @@ export const REVIEW_AUTHOR = "etask store restored";
 /** For how long a loss is a finding, unless it is dismissed. */
 const OPEN_MS = 7 * 86_400_000;
 
-/** The fields of the record and their types. `?` marks an optional field. */
 const LOSS = {
   /**
-   * The start of the loss: all writes before this time have survived. Absent or 0 if unknown;
-   * another process may still fill it in.
+   * All writes before this time have survived. Absent if that is not known yet, and another process
+   * may fill it in. 0 if it was unknown when two losses were merged.
    */
   from: "number?",
   /** When the loss was noticed. */
@@ -55,6 +57,7 @@ export async function readLoss(store: Store): Promise<LossRecord | undefined> {
 /** The revision at which the last loss was recorded; 0 if there is none. */
 export async function lossRevision(store: Store): Promise<Revision> {
   const entry = await store.get(RESTORED_KEY);
+  // A dismissal rewrites the key, so it saves the earlier revision in `dismissed`.
   return entry ? (readOr(entry, decodeLoss)?.dismissed ?? entry.modRevision) : 0;
 }
 
@@ -63,9 +66,7 @@ export function isOpenLoss({ at, dismissed }: LossRecord, now: number): boolean 
   return dismissed === undefined && now < at + OPEN_MS;
 }
 
-/**
- * The command to suggest for resuming a queue. If it was paused for a review, that is the review.
- */
+/** The command that resumes a queue. If it was paused for a review, that is the review. */
 export function resumeCommand(queue: string, pausedBy: string | undefined): string {
   return pausedBy === REVIEW_AUTHOR ? "etask store review" : `etask queues resume ${queue}`;
 }
@@ -78,18 +79,19 @@ export async function lastHeartbeatAt(store: Store): Promise<number | undefined>
 
 /**
  * Records a loss, and returns the resulting record. Several processes may notice the same loss. So
- * a stored record whose `at` is later than `recordedAfter` is taken to describe this loss, and only
- * gets its `from` filled in, if it lacks one.
+ * a record that was made after `lastAnswerAt`, when this process last reached the old store, is
+ * taken to describe this loss. Without that time, the loss always counts as a new one.
  */
 export async function recordLoss(
   store: Store,
   loss: LossRecord,
-  recordedAfter: number = Number.POSITIVE_INFINITY,
+  lastAnswerAt: number = Number.POSITIVE_INFINITY,
 ): Promise<LossRecord> {
   const record = await changeLoss(store, (stored) => {
-    if (!stored || stored.at <= recordedAfter) return lossAfter(stored, loss);
-    const knowsMore = stored.from === undefined && loss.from !== undefined;
-    return knowsMore ? { ...stored, from: loss.from } : stored;
+    const isSameLoss = stored !== undefined && stored.at > lastAnswerAt;
+    if (!isSameLoss) return lossAfter(stored, loss);
+    const canFillInStart = stored.from === undefined && loss.from !== undefined;
+    return canFillInStart ? { ...stored, from: loss.from } : stored;
   });
   return record ?? loss;
 }

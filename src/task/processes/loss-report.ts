@@ -1,7 +1,7 @@
 /**
  * Tells the operator when this process finds that its store may have lost writes, as after a
  * restore from a backup or a failover. The store's connection detects that, and reports it through
- * `store.epochs`; an *epoch* is a period without lost writes.
+ * `store.epochs`.
  *
  * - If the loss is proven, this stores the record behind the finding (`loss-record.ts`), and
  *   publishes `etask:store:lost-writes`.

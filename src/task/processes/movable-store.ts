@@ -2,9 +2,9 @@
  * Stops a process from writing to a store whose data `etask store copy` has moved elsewhere. Such a
  * write would succeed, but nobody would read it.
  *
- * The move is recorded in the old store as a special *layout*, the version of its data format,
- * which the `LayoutMonitor` reads. For an ordinary layout that is too new, only enqueues are
- * refused. After a move a signal or a cancel would be lost too, so every commit must be refused.
+ * The move is recorded in the old store as a special layout, which the `LayoutMonitor` reads. For
+ * an ordinary layout that is too new, only enqueues are refused. After a move a signal or a cancel
+ * would be lost too, so every commit must be refused.
  */
 import type { Part } from "../../store/part.ts";
 import { PassingStore } from "../../store/passing-store.ts";
@@ -20,7 +20,6 @@ export function refusingOnceMoved(store: Store, layout: LayoutMonitor): Store {
   return store.url?.startsWith("embedded:") ? new MovableStore(store, layout) : store;
 }
 
-/** Passes every call on to the wrapped store, `below`, and checks for a move before a commit. */
 class MovableStore extends PassingStore {
   readonly #layout: LayoutMonitor;
 

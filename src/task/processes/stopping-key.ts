@@ -2,9 +2,8 @@
  * Builds the keys in which a worker leaves notes about its status, mostly for the process that
  * requeues its tasks if it dies.
  *
- * A worker *takes* tasks in a commit that also writes an *in-flight list* of them, at
- * `hand/{worker}/{number}`. The status keys are stored under the same prefix and in the same
- * format, so whoever reads and deletes a dead worker's lists also handles its status keys.
+ * They have the prefix and format of its in-flight lists, `hand/{worker}/{number}`, so whoever
+ * reads and deletes a dead worker's lists also handles them.
  */
 import { PREFIX } from "../keys/families.ts";
 import type { InFlightRecord } from "../records/records.ts";

@@ -26,10 +26,7 @@ export function isTimeQuestion(key: string): boolean {
   return idOfSignalKey(key) === QUESTION_ID;
 }
 
-/**
- * The conditional write (`Part`) by which a worker answers with its time. Returns `undefined` if
- * the entry already has the answer.
- */
+/** The part by which a worker answers with its time; `undefined` if it has already answered. */
 export function timeAnswer({ key, value, modRevision }: Entry, now: number): Part | undefined {
   if (timeIn(value) !== undefined) return undefined;
   const answer = put(key, encodeRecord({ kind: "clock", at: now }));

@@ -5,9 +5,9 @@
  * (`query.ts`) applies the filter. A filter by state allows two cheaper ways:
  *
  * - If only running or pending tasks are wanted, their ids come from the queues and from the
- *   workers' lists of running tasks ({@link rareTasks}).
- * - If tasks turn out to be large, the scan reads each task's state first, and its spec (the record
- *   with the input) only if that state is wanted.
+ *   workers' lists of running tasks ({@link runningOrPendingIds}).
+ * - If tasks turn out to be large, the scan reads each task's state first, and its spec only if
+ *   that state is wanted.
  */
 import { RANGE_LIMIT_MAX } from "../../store/limits.ts";
 import { PageReader } from "../../store/page-reader.ts";
@@ -22,20 +22,20 @@ import { listHeld } from "../read/running-view.ts";
 import { joinTask, readOr } from "../read/task-reader.ts";
 import { decodeReady } from "../records/decode.ts";
 import { CandidateReader, candidatesOf } from "./candidates.ts";
-import type { IndexSlice, Listing } from "./listing.ts";
+import type { Listing, Slices } from "./listing.ts";
 
 /** If more tasks than this are pending, a scan of all tasks finds enough of them for a page. */
 const PENDING_MAX = 1_000;
 
 /** All tasks with the prefix; a cursor is an id. */
-export async function* byId(listing: Listing): AsyncGenerator<IndexSlice, void> {
+export async function* byId(listing: Listing): Slices {
   const { store, prefix, limit, cursor } = listing;
   const { start, end } = tasksRange(prefix);
   const from = { start: cursor === undefined ? start : afterTask(requireId(cursor)), end };
-  const rare = await rareTasks(listing, from);
-  if (rare) {
-    const listed = rare.ids.map((id) => ({ id, cursor: id }));
-    yield { listed, cursor: undefined, revision: rare.revision, keys: 0 };
+  const active = await runningOrPendingIds(listing, from);
+  if (active) {
+    const listed = active.ids.map((id) => ({ id, cursor: id }));
+    yield { listed, cursor: undefined, revision: active.revision, keys: 0 };
     return;
   }
   const reader = new PageReader(store);
@@ -67,7 +67,7 @@ async function* byState(
   { store, onSkipped }: Listing,
   from: KeyRange,
   candidates: CandidateReader,
-): AsyncGenerator<IndexSlice, void> {
+): Slices {
   const reader = new PageReader(store);
   for (let range: KeyRange | undefined = from; range; ) {
     const read: TasksRead = await readTaskKeys(reader, range);
@@ -90,7 +90,7 @@ async function* byState(
  * pending tasks are wanted, or if too many are pending. Tasks change state meanwhile, so the caller
  * has to check each one.
  */
-export async function rareTasks(
+export async function runningOrPendingIds(
   { store, states }: Listing,
   range: KeyRange,
 ): Promise<{ readonly ids: readonly string[]; readonly revision: Revision } | undefined> {

@@ -1,8 +1,4 @@
-/**
- * A *dead letter* is the summary of a failed task. It is stored in the index under `failed/`, so
- * that failures can be listed without reading the tasks. This file turns such an index entry into
- * the object that users see.
- */
+/** Turns an entry under `failed/`, the summary of a failed task, into the object that users see. */
 
 import type { Entry, Store } from "../../store/store.ts";
 import { shownFailure, type TaskFailure } from "../failure.ts";
@@ -41,12 +37,12 @@ export function readLetter(entry: Entry): DeadLetter | undefined {
  */
 export async function redactedLetter(
   store: Store,
-  letter: DeadLetter,
+  deadLetter: DeadLetter,
   redact: (task: TaskView) => TaskView,
 ): Promise<DeadLetter | undefined> {
-  const task = await readTask(store, letter.id);
+  const task = await readTask(store, deadLetter.id);
   if (!task) return undefined;
-  const redacted = redact({ ...viewOf(task), error: letter.error });
+  const redacted = redact({ ...viewOf(task), error: deadLetter.error });
   const { name, error = { name: "Error", message: "" } } = redacted;
-  return { ...letter, name, error };
+  return { ...deadLetter, name, error };
 }

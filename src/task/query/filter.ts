@@ -15,7 +15,7 @@ import {
 } from "../../base/values/options.ts";
 import type { TaskFailure } from "../failure.ts";
 import { selectsError } from "../failure-kind.ts";
-import { hookedType } from "../keys/hook-names.ts";
+import { taskNameOfHook } from "../keys/hook-names.ts";
 import { isTaskName, requireIdPrefix, requireQueue, requireTaskName } from "../keys/names.ts";
 import type { AtOption } from "../read/as-of.ts";
 import { agentOfTask } from "../read/task-agent.ts";
@@ -79,7 +79,7 @@ export interface ListOptions extends TaskFilter, AtOption {
 }
 
 /** The fields of a task that most conditions need. A dead letter has them too. */
-export interface FilteredFacts
+export interface FilteredFields
   extends Pick<TaskView, "id" | "name" | "queue" | "state" | "reason"> {
   readonly error: TaskFailure | undefined;
   readonly createdMs: number;
@@ -94,8 +94,8 @@ export interface Selection {
   readonly states: readonly TaskState[] | undefined;
   readonly untilMs: number;
   readonly tag?: string | undefined;
-  /** Tests the conditions that need only {@link FilteredFacts}. */
-  matches(facts: FilteredFacts): boolean;
+  /** Tests the conditions that need only {@link FilteredFields}. */
+  matches(fields: FilteredFields): boolean;
   /** Tests all conditions, including node, agent, tag and `roots`, which need the whole task. */
   fits(task: StoredTask, view: TaskView): boolean;
 }
@@ -142,15 +142,15 @@ export function selectionOf(
   const sinceMs = since === undefined ? 0 : momentMs("since", since, now);
   const untilMs = until === undefined ? Number.POSITIVE_INFINITY : momentMs("until", until, now);
   if (sinceMs > untilMs) throw new InvalidOptionsError("since must not be later than until.");
-  const matches = (facts: FilteredFacts) =>
-    facts.id.startsWith(prefix) &&
-    (states?.includes(facts.state) ?? true) &&
-    (queues?.includes(facts.queue) ?? true) &&
-    (names?.includes(facts.name) ?? true) &&
-    (reasons?.some((reason) => reason === facts.reason) ?? true) &&
-    (error === undefined || isErrorOf(error, facts, reasons !== undefined)) &&
-    facts.createdMs <= untilMs &&
-    facts.changedMs >= sinceMs;
+  const matches = (fields: FilteredFields) =>
+    fields.id.startsWith(prefix) &&
+    (states?.includes(fields.state) ?? true) &&
+    (queues?.includes(fields.queue) ?? true) &&
+    (names?.includes(fields.name) ?? true) &&
+    (reasons?.some((reason) => reason === fields.reason) ?? true) &&
+    (error === undefined || isErrorOf(error, fields, reasons !== undefined)) &&
+    fields.createdMs <= untilMs &&
+    fields.changedMs >= sinceMs;
   const queue = queues?.length === 1 ? queues[0] : undefined;
   const fits = (task: StoredTask, view: TaskView) =>
     matches(filteredFieldsOf(task, view)) &&
@@ -201,8 +201,8 @@ export function prefixOf(prefix: unknown): string {
   return prefix === undefined || prefix === "" ? "" : requireIdPrefix(prefix, "prefix");
 }
 
-function isErrorOf(value: string, facts: FilteredFacts, isReasonNamed: boolean): boolean {
-  const { error: failure, reason } = facts;
+function isErrorOf(value: string, fields: FilteredFields, isReasonNamed: boolean): boolean {
+  const { error: failure, reason } = fields;
   return failure !== undefined && selectsError(value, { failure, reason, isReasonNamed });
 }
 
@@ -231,14 +231,10 @@ function belongsToNode(name: string, { node, state, attempts }: TaskView): boole
 function filteredFieldsOf(
   task: StoredTask,
   { id, name, queue, state, reason }: TaskView,
-): FilteredFacts {
+): FilteredFields {
   const { spec, progress, cancel } = task;
-  const changedMs = Math.max(
-    spec.createdAt,
-    task.state?.at ?? 0,
-    progress?.at ?? 0,
-    cancel?.at ?? 0,
-  );
+  const writtenAt = [task.state, progress, cancel].map((record) => record?.at ?? 0);
+  const changedMs = Math.max(spec.createdAt, ...writtenAt);
   const error = task.state?.error;
   return { id, name, queue, state, reason, error, createdMs: spec.createdAt, changedMs };
 }
@@ -248,6 +244,6 @@ function filteredFieldsOf(
  * hook, which is derived from the failed task's name and so may be longer than usual.
  */
 function requireListedName(name: unknown): string {
-  const isHook = typeof name === "string" && isTaskName(hookedType(name));
+  const isHook = typeof name === "string" && isTaskName(taskNameOfHook(name));
   return isHook ? name : requireTaskName(name, "name");
 }

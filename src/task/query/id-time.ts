@@ -11,7 +11,7 @@ export interface IdTime {
   readonly prefix: string;
   readonly ms: number;
   /** A lower bound for all ids with this prefix and format that were created at `ms` or later. */
-  readonly floor: (ms: number) => string;
+  readonly firstIdAt: (ms: number) => string;
 }
 
 /** A ULID, as in generated ids and ids derived from them, such as `01J1RX…5N/part-2`. */
@@ -19,33 +19,31 @@ const ULID = /^(.*?)([0-7][0-9A-HJKMNP-TV-Z]{25})(?![0-9A-Z])/;
 /** The instant in the ids of a schedule's tasks. */
 const TICK = /^(.+?@)(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z)/;
 
-/**
- * If the time in an id is this far from the task's creation, the id only looks like a timed one.
- */
+/** If the time in an id is this far from the task's creation, it only looks like one. */
 const DEVIATION_MS_MAX = 86_400_000;
 
 /** The time in a task's id; `undefined` for most ids that people chose. */
-export function timeInId(id: string, createdAt: number): IdTime | undefined {
-  const time = apparentTimeIn(id);
+export function confirmedTimeIn(id: string, createdAt: number): IdTime | undefined {
+  const time = unconfirmedTimeIn(id);
   return time && Math.abs(time.ms - createdAt) < DEVIATION_MS_MAX ? time : undefined;
 }
 
 /** The time that an id seems to contain. Only its task's creation time can confirm it. */
-export function apparentTimeIn(id: string): IdTime | undefined {
+export function unconfirmedTimeIn(id: string): IdTime | undefined {
   return ulidIn(id) ?? tickIn(id);
 }
 
 /**
- * The time at which `id` sorts among ids that have the prefix and format of `run`. For an id of
+ * The time at which `id` sorts among ids that have the prefix and format of `series`. For an id of
  * that format, this is its own time. For any other, a binary search up to `untilMs` finds it.
  */
-export function timeAmong(run: IdTime, id: string, untilMs: number): number {
-  const own = apparentTimeIn(id);
-  if (own?.floor(0) === run.floor(0)) return own.ms;
+export function sortingTimeIn(series: IdTime, id: string, untilMs: number): number {
+  const own = unconfirmedTimeIn(id);
+  if (own?.firstIdAt(0) === series.firstIdAt(0)) return own.ms;
   let [low, high] = [0, untilMs];
   while (high - low > 1) {
     const middle = Math.floor((low + high) / 2);
-    if (run.floor(middle) <= id) low = middle;
+    if (series.firstIdAt(middle) <= id) low = middle;
     else high = middle;
   }
   return low;
@@ -54,11 +52,11 @@ export function timeAmong(run: IdTime, id: string, untilMs: number): number {
 function ulidIn(id: string): IdTime | undefined {
   const [, prefix = "", sequence] = ULID.exec(id) ?? [];
   if (sequence === undefined) return undefined;
-  return { prefix, ms: sequenceTime(sequence), floor: (ms) => prefix + sequenceFloor(ms) };
+  return { prefix, ms: sequenceTime(sequence), firstIdAt: (ms) => prefix + sequenceFloor(ms) };
 }
 
 function tickIn(id: string): IdTime | undefined {
   const [, prefix = "", tick = ""] = TICK.exec(id) ?? [];
   if (Number.isNaN(Date.parse(tick))) return undefined;
-  return { prefix, ms: Date.parse(tick), floor: (ms) => prefix + new Date(ms).toISOString() };
+  return { prefix, ms: Date.parse(tick), firstIdAt: (ms) => prefix + new Date(ms).toISOString() };
 }

@@ -1,14 +1,13 @@
 /**
  * Lists running tasks, and workflows that have begun but not ended.
  *
- * No index has these by time. Running tasks are found in the *in-flight lists*, in which each
- * worker names the tasks that it has taken. A workflow in progress may also wait in a queue
- * (`ready/`) or be asleep (`due/`). These sources only give candidates, so each task is then read
- * and checked.
+ * No index has these by time. Running tasks are found in the in-flight lists, in which each worker
+ * names the tasks that it has taken. A workflow in progress may also wait in a queue (`ready/`) or
+ * be asleep (`due/`). These sources only give candidates, so each task is then read and checked.
  *
- * If one call can read all candidates, they are sorted by time. Otherwise they come in the order in
- * which they are found, and the cursor says where the scan is: `held/{id}` within the in-flight
- * lists, and after that a key under `ready/` or `due/`.
+ * If one call can read all candidates, they are sorted by time, and the cursor is `{ms}/{id}`.
+ * Otherwise they come in the order in which they are found, and the cursor says where the scan is:
+ * `held/{id}` within the in-flight lists, and after that a key under `ready/` or `due/`.
  */
 import { INSTANT_MS_MAX } from "../../base/time/date.ts";
 import { readBounded } from "../../store/bounded-reads.ts";
@@ -26,11 +25,12 @@ import { hasSteps } from "../records/current.ts";
 import { decodeDue, decodeReady } from "../records/decode.ts";
 import { isFinal } from "../records/state.ts";
 import {
-  type IndexSlice,
   inTimeOrder,
   type Listed,
   type Listing,
+  listedAt,
   positionIn,
+  type Slices,
   unlessLarge,
 } from "./listing.ts";
 
@@ -41,29 +41,25 @@ const PAGE_SIZE = 500;
 /** The cost of reading a task, in keys. With `KEYS_READ_MAX`, a call reads up to 2,000 tasks. */
 const READ_COST = 10;
 
-type Slices = AsyncGenerator<IndexSlice, void>;
-
-/**
- * Batches of tasks that may be wanted. `keys` counts the entries that were read to find a batch.
- */
-type Candidates = AsyncGenerator<Pick<IndexSlice, "listed" | "keys"> & { cursor: string }, void>;
+/** Batches of tasks that may be wanted. `keys` counts the entries that were read for a batch. */
+type Candidates = AsyncGenerator<{ listed: readonly Listed[]; cursor: string; keys: number }, void>;
 
 /** Lists running tasks, beginning with the one that has run longest. */
 export async function* longestRunningFirst(listing: Listing): Slices {
   const { store, queue, cursor } = listing;
-  const after = cursor?.startsWith(IN_FLIGHT_CURSOR) ? cursor : undefined;
-  if (after === undefined) {
+  const scanCursor = cursor?.startsWith(IN_FLIGHT_CURSOR) ? cursor : undefined;
+  if (scanCursor === undefined) {
     const revision = await currentRevision(store);
     const { tasks, complete } = await listRunning(store, queue === undefined ? {} : { queue });
     const positions = tasks.map(({ id, takenAt }) => ({ id, ms: takenAt?.getTime() ?? 0 }));
     const listed = inTimeOrder(positions, cursor, 1);
-    if (complete) return yield { listed, cursor: undefined, revision, keys: 0 };
+    if (complete) {
+      yield { listed, cursor: undefined, revision, keys: 0 };
+      return;
+    }
   }
-  yield* readWanted(
-    listing,
-    inFlightCandidates(store, after),
-    ({ state }) => state?.state === "running",
-  );
+  const isRunning = ({ state }: StoredTask) => state?.state === "running";
+  yield* readWanted(listing, inFlightCandidates(store, scanCursor), isRunning);
 }
 
 /** Whether a task is a top-level workflow that has begun and not ended. */
@@ -72,26 +68,32 @@ export function isOpenWorkflow({ spec, state }: StoredTask): boolean {
 }
 
 /** Workflows in progress, the oldest first. */
-export async function* oldestWorkflowFirst(listing: Listing): Slices {
+export function oldestWorkflowFirst(listing: Listing): Slices {
   const { store, cursor } = listing;
-  const after = /^(held|ready|due)\//.test(cursor ?? "") ? cursor : undefined;
-  const slices = readWanted(listing, possibleWorkflows(store, after), isOpenWorkflow);
-  if (after !== undefined) return yield* slices;
-  // Only validates: this throws if the cursor belongs to another list.
-  positionIn(cursor);
-  const found: Listed[] = [];
+  const scanCursor = /^(held|ready|due)\//.test(cursor ?? "") ? cursor : undefined;
+  const slices = readWanted(listing, possibleWorkflows(store, scanCursor), isOpenWorkflow);
+  return scanCursor === undefined ? sortedIfFew(slices, cursor) : slices;
+}
+
+/** Collects the slices and sorts their tasks by age. If they are too many, passes them on. */
+async function* sortedIfFew(slices: Slices, timeCursor: string | undefined): Slices {
+  // This throws if the cursor belongs to another list.
+  positionIn(timeCursor);
+  const collected: Listed[] = [];
   let keys = 0;
   for await (const slice of slices) {
-    found.push(...slice.listed);
+    const hasGivenUp = keys >= KEYS_READ_MAX;
+    if (hasGivenUp) {
+      yield slice;
+      continue;
+    }
+    collected.push(...slice.listed);
     keys += slice.keys;
     if (slice.cursor === undefined) {
-      // All candidates have been read, so they can be sorted.
-      const positions = found.map((each) => ({ ...each, ms: each.task?.spec.createdAt ?? 0 }));
-      yield { ...slice, listed: inTimeOrder(positions, cursor, 1) };
+      const positions = collected.map((each) => ({ ...each, ms: each.task?.spec.createdAt ?? 0 }));
+      yield { ...slice, listed: inTimeOrder(positions, timeCursor, 1) };
     } else if (keys >= KEYS_READ_MAX) {
-      // Too many to sort: yield those found so far, and then the rest as they come.
-      yield { ...slice, listed: found, keys };
-      yield* slices;
+      yield { ...slice, listed: collected, keys };
     }
   }
 }
@@ -103,16 +105,16 @@ async function* readWanted(
   isWanted: (task: StoredTask) => boolean,
 ): Slices {
   const revision = await currentRevision(store);
-  const seen = new Set<string>();
+  const readIds = new Set<string>();
   for await (const { listed, cursor, keys } of candidates) {
-    const unseen = listed.filter(({ id }) => !seen.has(id) && seen.add(id));
-    const read = await readBounded(store, unseen, async (each, store) => {
+    const unread = listed.filter(({ id }) => !readIds.has(id) && readIds.add(id));
+    const read = await readBounded(store, unread, async (each, store) => {
       const task = await readTask(store, each.id);
       return task && isWanted(task) ? [{ ...each, ...unlessLarge(task) }] : [];
     });
     const wanted = read.flat();
     onSkipped?.(keys - wanted.length);
-    yield { listed: wanted, cursor, revision, keys: keys + READ_COST * (1 + unseen.length) };
+    yield { listed: wanted, cursor, revision, keys: keys + READ_COST * (1 + unread.length) };
   }
   yield { listed: [], cursor: undefined, revision, keys: 0 };
 }
@@ -121,10 +123,11 @@ async function* readWanted(
 async function* possibleWorkflows(store: Store, after = IN_FLIGHT_CURSOR): Candidates {
   if (after.startsWith(IN_FLIGHT_CURSOR)) yield* inFlightCandidates(store, after);
   if (!inRange(ALL_DUE, after)) yield* readyWithSteps(store, rangeAfter(readyRange(), after));
-  yield* entriesIn(store, rangeAfter(ALL_DUE, after), (entry) =>
-    // A due entry that contains a spec belongs to a task that has not begun, so it is left out.
-    mayHaveSteps(entry.key) && !readOr(entry, decodeDue)?.spec ? idOfDueKey(entry.key) : undefined,
-  );
+  yield* entriesIn(store, rangeAfter(ALL_DUE, after), (entry) => {
+    // A workflow's key has a marker (`apart.ts`). An entry with a spec is of a task yet to begin.
+    const mayBeAsleep = mayHaveSteps(entry.key) && !readOr(entry, decodeDue)?.spec;
+    return mayBeAsleep ? idOfDueKey(entry.key) : undefined;
+  });
 }
 
 async function* inFlightCandidates(store: Store, after = IN_FLIGHT_CURSOR): Candidates {
@@ -138,9 +141,8 @@ async function* inFlightCandidates(store: Store, after = IN_FLIGHT_CURSOR): Cand
 }
 
 /**
- * The queued top-level tasks that have steps. A queue is divided into shards, and those of plain
- * tasks sort first. So this finds each queue by its first key, and jumps to `rareRange`, which
- * begins after those shards.
+ * The queued top-level tasks that have steps. These have shards of their own, after those of plain
+ * tasks. So this finds each queue by its first key, and jumps over the plain shards.
  */
 async function* readyWithSteps(store: Store, { start, end }: KeyRange): Candidates {
   for (let from = start; ; ) {
@@ -164,10 +166,7 @@ async function* entriesIn(
   idOf: (entry: Entry) => string | undefined,
 ): Candidates {
   for await (const { entries } of pagesOf(new PageReader(store), range, { limit: PAGE_SIZE })) {
-    const listed = entries.flatMap((entry) => {
-      const id = idOf(entry);
-      return id === undefined ? [] : [{ id, cursor: entry.key }];
-    });
+    const listed = listedAt(entries, idOf).map(({ id, cursor }) => ({ id, cursor }));
     yield { listed, cursor: entries.at(-1)?.key ?? range.start, keys: entries.length };
   }
 }

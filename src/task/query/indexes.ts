@@ -1,7 +1,7 @@
 /**
- * Lists the tasks in one state by reading that state's index, so a page costs the same however many
- * other tasks there are. Pending tasks have an entry under `ready/`, scheduled ones under `due/`,
- * and failed ones under `failed/` (their *dead letter*).
+ * Lists the tasks in one state, or with one tag, by reading that index. So a page costs the same
+ * however many other tasks there are. Pending tasks have an entry under `ready/`, scheduled ones
+ * under `due/`, and failed ones under `failed/`.
  *
  * Each function here yields slices of task ids with cursors. The caller, `query.ts`, reads those
  * tasks, applies the filter, and stops when its page is full.
@@ -18,17 +18,27 @@ import {
   type KeyRange,
   pagesOf,
   prefixEnd,
+  prefixRange,
 } from "../../store/range.ts";
 import type { Entry, RangeOptions, Store } from "../../store/store.ts";
+import { idOfTagEntry } from "../indexes/tag-index.ts";
 import { dueRange, failedKey, failedRange, idOfDueKey, parseFailedKey } from "../keys/keyspace.ts";
 import { subqueuesRange } from "../keys/limit-keys.ts";
 import { readyOrder, readyRange, shardsOf } from "../keys/ready-keys.ts";
+import { isTagPosition, tagPrefix } from "../keys/tag-keys.ts";
 import { currentRevision } from "../read/current-revision.ts";
 import { readOr } from "../read/task-reader.ts";
 import { decodeReady } from "../records/decode.ts";
 import { readLetter } from "./dead-letter.ts";
 import { longestRunningFirst, oldestWorkflowFirst } from "./in-progress.ts";
-import { type IndexSlice, inTimeOrder, type Listing, positionIn, wrongCursor } from "./listing.ts";
+import {
+  inTimeOrder,
+  type Listing,
+  listedAt,
+  positionIn,
+  type Slices,
+  wrongCursor,
+} from "./listing.ts";
 
 /** Most queues whose failures are merged by time. */
 const QUEUES_MAX = 100;
@@ -38,16 +48,15 @@ const FUTURE_MS = 600_000;
 
 const KEYS_ONLY = { keysOnly: true };
 
-type Slices = AsyncGenerator<IndexSlice, void>;
-
 /** The orders that these indexes give. */
 export type StateOrder =
   "ready" | "waiting" | "scheduled" | "running" | "workflows" | "failed" | "letters";
 
 /** The indexes, by their orders. */
 export const STATE_INDEXES: Readonly<Record<StateOrder, (listing: Listing) => Slices>> = {
-  /** Pending tasks by queue and shard (a partition of a queue), then in the order of taking. */
+  /** Pending tasks as they are stored: by queue and shard, then by priority and age. */
   ready: (listing) => inKeyOrder(listing, readyRange(listing.queue), readyId),
+  /** Pending tasks in the order in which workers would take them. */
   waiting: nextTakenFirst,
   /** Scheduled tasks, beginning with the one that is due next. */
   scheduled: (listing) =>
@@ -55,19 +64,19 @@ export const STATE_INDEXES: Readonly<Record<StateOrder, (listing: Listing) => Sl
   running: longestRunningFirst,
   workflows: oldestWorkflowFirst,
   failed: newestFailureFirst,
-  /**
-   * Failed tasks by queue, the oldest failure first. The filter is applied to the dead letter,
-   * which names neither a node nor a parent.
-   */
+  /** Failed tasks as their dead letters are stored: by queue, the oldest failure first. */
   letters: (listing) =>
-    inKeyOrder(listing, failedRange(listing.queue), (entry) => {
-      const letter = readLetter(entry);
-      const ms = letter?.failedAt.getTime() ?? 0;
-      const facts =
-        letter && ({ ...letter, state: "failed", createdMs: ms, changedMs: ms } as const);
-      return facts && listing.matches(facts) ? facts.id : undefined;
-    }),
+    inKeyOrder(listing, failedRange(listing.queue), (entry) => idIfMatching(listing, entry)),
 };
+
+/** Applies the filter to a dead letter, which names neither a node nor a parent. */
+function idIfMatching({ matches }: Listing, entry: Entry): string | undefined {
+  const deadLetter = readLetter(entry);
+  if (!deadLetter) return undefined;
+  const ms = deadLetter.failedAt.getTime();
+  const isMatch = matches({ ...deadLetter, state: "failed", createdMs: ms, changedMs: ms });
+  return isMatch ? deadLetter.id : undefined;
+}
 
 function readyId(entry: Entry): string | undefined {
   return readOr(entry, decodeReady)?.id;
@@ -88,16 +97,29 @@ async function* inKeyOrder(
     cursor === undefined || (typeof cursor === "string" && inRange(range, cursor));
   if (!isCursorValid) throw wrongCursor(cursor);
   const reader = new PageReader(store);
-  for (let [after, size] = [cursor, Math.min(limit, RANGE_LIMIT_MAX)]; ; size = RANGE_LIMIT_MAX) {
+  let after = cursor;
+  let size = Math.min(limit, RANGE_LIMIT_MAX);
+  do {
     const start = after === undefined ? range.start : afterKey(after);
     const page = await reader.range({ ...range, start }, { ...options, limit: size });
     const { entries, more, revision } = page;
-    const listed = entries.flatMap((entry) => {
-      const id = idOf(entry);
-      return id === undefined ? [] : [{ id, cursor: entry.key, entry }];
-    });
     after = more ? entries.at(-1)?.key : undefined;
-    yield { listed, cursor: after, revision, keys: entries.length };
+    yield { listed: listedAt(entries, idOf), cursor: after, revision, keys: entries.length };
+    size = RANGE_LIMIT_MAX;
+  } while (after !== undefined);
+}
+
+/** The tasks with the filter's tag, newest first. A cursor is the end of a key in that index. */
+export async function* byTag(listing: Listing): Slices {
+  const { cursor, tag } = listing;
+  if (cursor !== undefined && !isTagPosition(cursor)) throw wrongCursor(cursor);
+  const prefix = tagPrefix(tag as string);
+  const byKey = { ...listing, cursor: cursor && prefix + cursor };
+  for await (const slice of inKeyOrder(byKey, prefixRange(prefix), idOfTagEntry)) {
+    const listed = slice.listed.map(({ id, cursor, entry }) => {
+      return { id, cursor: cursor.slice(prefix.length), existedAt: entry?.modRevision };
+    });
+    yield { ...slice, listed, cursor: slice.cursor?.slice(prefix.length) };
   }
 }
 
@@ -105,9 +127,8 @@ async function* inKeyOrder(
  * Lists the pending tasks of one queue, beginning with the one that a worker would take next.
  *
  * Tasks without limits come first. They are spread over the queue's shards, which this merges by
- * `readyOrder`, the end of a key with priority and age. Tasks with limits follow, one *subqueue*
- * (the tasks with the same limits and keys) after another. A cursor is a `readyOrder` in the first
- * phase, and a key in the second.
+ * `readyOrder`, the end of a key with priority and age. Tasks with limits follow, one subqueue
+ * after another. A cursor is a `readyOrder` in the first phase, and a key in the second.
  */
 async function* nextTakenFirst(listing: Listing): Slices {
   const { store, queue, limit } = listing;
@@ -131,11 +152,14 @@ async function* nextTakenFirst(listing: Listing): Slices {
     });
     const listed = found.flat();
     const last = all.length > limit ? first.at(-1) : undefined;
-    const hasSubqueues = async () =>
-      (await store.range(subqueues, { limit: 1, keysOnly: true })).entries.length > 0;
-    // Continue in the shards if they have more, and otherwise in the subqueues, if there are any.
-    cursor = last ? readyOrder(last.key) : (await hasSubqueues()) ? subqueues.start : undefined;
+    if (last) {
+      cursor = readyOrder(last.key);
+    } else {
+      const { entries } = await store.range(subqueues, { limit: 1, keysOnly: true });
+      cursor = entries.length > 0 ? subqueues.start : undefined;
+    }
     yield { listed, cursor, revision: pages[0]?.revision ?? 0, keys: all.length };
+    if (cursor === undefined) return;
   }
   yield* inKeyOrder({ ...listing, cursor }, subqueues, readyId);
 }
@@ -154,22 +178,24 @@ async function* newestFailureFirst(listing: Listing): Slices {
   const revision = await currentRevision(store);
   const queues = queue === undefined ? await queuesIn(store, failedRange()) : [queue];
   if (queues.length > QUEUES_MAX) return yield* byQueue();
-  for (let after = cursor; ; ) {
+  let after = cursor;
+  do {
     const last = positionIn(after) ?? { ms: clock.now() + FUTURE_MS, id: "" };
     const found = await mapConcurrent(queues, (each) => {
+      // The period that contains the cursor ends at the cursor's task, within its millisecond.
       const rangeOf = (from: number, to: number) => ({
         start: failedKey(each, from, ""),
         end: to > last.ms ? failedKey(each, last.ms, last.id) : failedKey(each, to, ""),
       });
       return newestEntries(store, rangeOf, last.ms + 1, limit + 1);
     });
-    const letters = found.flat().flatMap(({ key }) => parseFailedKey(key) ?? []);
-    const positions = letters.map(({ id, at }) => ({ id, ms: at }));
+    const failures = found.flat().flatMap(({ key }) => parseFailedKey(key) ?? []);
+    const positions = failures.map(({ id, at }) => ({ id, ms: at }));
     const all = inTimeOrder(positions, after, -1);
     const listed = all.slice(0, limit);
     after = all.length > limit ? listed.at(-1)?.cursor : undefined;
-    yield { listed, cursor: after, revision, keys: letters.length };
-  }
+    yield { listed, cursor: after, revision, keys: failures.length };
+  } while (after !== undefined);
 }
 
 /** The queues that have entries in an index, found by skipping from one to the next. */

@@ -2,8 +2,6 @@
  * The types shared by `query.ts`, which fills a page of tasks, and the *indexes* that feed it. Here
  * an index is any function that yields tasks in some order, such as by id or by time of failure. It
  * gets a {@link Listing} (filter, page size and cursor) and yields {@link IndexSlice}s.
- *
- * The file also has the helpers for lists that are sorted by time, whose cursor is `{ms}/{id}`.
  */
 
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -33,8 +31,19 @@ export interface Listed {
   /** The task's entry in the index. */
   readonly entry?: Entry;
   /** A revision at which the task existed. One that was created later has only reused its id. */
-  readonly existedAt?: Revision;
+  readonly existedAt?: Revision | undefined;
   readonly task?: StoredTask;
+}
+
+/** The tasks of index entries, each with its key as the cursor. `idOf` may skip an entry. */
+export function listedAt(
+  entries: readonly Entry[],
+  idOf: (entry: Entry) => string | undefined,
+): Listed[] {
+  return entries.flatMap((entry) => {
+    const id = idOf(entry);
+    return id === undefined ? [] : [{ id, cursor: entry.key, entry }];
+  });
 }
 
 /** The task for {@link Listed}. A large one is left out, and read again when it is needed. */
@@ -54,8 +63,8 @@ export interface IndexSlice {
   readonly partial?: boolean;
 }
 
-/** Yields at least one slice, and goes on until one has no cursor. */
-export type TaskIndex = (listing: Listing) => AsyncIterable<IndexSlice>;
+/** What an index yields: at least one slice. The last one has no cursor. */
+export type Slices = AsyncGenerator<IndexSlice, void>;
 
 /** The position of a task in a list that is sorted by time. */
 export interface TimePosition {
@@ -63,7 +72,7 @@ export interface TimePosition {
   readonly id: string;
 }
 
-/** The position in the cursor of a list by time; `undefined` without a cursor. */
+/** Parses the cursor of a list by time, `{ms}/{id}`; `undefined` without a cursor. */
 export function positionIn(cursor: string | undefined): TimePosition | undefined {
   if (cursor === undefined) return undefined;
   const [, ms, id = ""] = /^(\d{1,15})\/(.*)$/s.exec(cursor) ?? [];

@@ -10,33 +10,22 @@
 
 import { requireInteger } from "../../base/values/options.ts";
 import { readInBatches } from "../../store/bounded-reads.ts";
-import { RANGE_LIMIT_MAX } from "../../store/limits.ts";
-import { PageReader } from "../../store/page-reader.ts";
-import { afterKey, prefixEnd } from "../../store/range.ts";
 import type { Revision, Store } from "../../store/store.ts";
-import { idOfTagEntry } from "../indexes/tag-index.ts";
-import { isTagPosition, tagPrefix } from "../keys/tag-keys.ts";
 import { LISTED_BYTES_MAX, roughBytes } from "../read/outline.ts";
 import type { Page } from "../read/page.ts";
 import { KEYS_READ_MAX } from "../read/read-tasks.ts";
 import { isBeingRemoved, readTask } from "../read/task-reader.ts";
 import { type TaskView, viewOf } from "../read/view.ts";
 import { byId } from "./by-id.ts";
-import { STATE_INDEXES, type StateOrder } from "./indexes.ts";
+import { byTag, STATE_INDEXES, type StateOrder } from "./indexes.ts";
 import { latestFirst } from "./latest.ts";
-import {
-  type IndexSlice,
-  type Listed,
-  type Listing,
-  type TaskIndex,
-  wrongCursor,
-} from "./listing.ts";
+import type { Listed, Listing, Slices } from "./listing.ts";
 
 export { selectionOf } from "./filter.ts";
 export { cursorFrom } from "./latest.ts";
 export type { Listed };
 
-const INDEXES: Readonly<Record<TaskOrder, TaskIndex>> = {
+const INDEXES: Readonly<Record<TaskOrder, (listing: Listing) => Slices>> = {
   id: byId,
   latest: latestFirst,
   ...STATE_INDEXES,
@@ -82,79 +71,88 @@ export async function matchOf(
   listed: Pick<Listed, "id" | "task" | "existedAt">,
 ): Promise<TaskView | undefined> {
   const task = listed.task ?? (await readTask(store, listed.id));
-  if (task && task.createRevision > (listed.existedAt ?? task.createRevision)) return undefined;
   if (!task || isBeingRemoved(task)) return undefined;
+  const isIdReused = listed.existedAt !== undefined && task.createRevision > listed.existedAt;
+  if (isIdReused) return undefined;
   const view = viewOf(task);
   return fits(task, view) ? view : undefined;
 }
 
 /**
  * Chooses the index. With a tag in the filter, the tag's own index replaces the orders `id`,
- * `latest` and `letters`. The other orders keep their index, and the filter tests the tag.
+ * `latest` and `letters` (dead letters). The other orders keep their index, and the filter tests
+ * the tag.
  */
-function indexOf({ order, tag }: Query): TaskIndex {
+function slicesOf(query: Query): Slices {
+  const { order, tag } = query;
   const isGeneral = order === "id" || order === "latest" || order === "letters";
-  return tag !== undefined && isGeneral ? byTag : INDEXES[order];
+  return tag !== undefined && isGeneral ? byTag(query) : INDEXES[order](query);
 }
 
-/**
- * Fills a page with what `pick` returns for the tasks of the index; `undefined` skips a task. Each
- * task that the index has not read itself is charged as `cost` keys.
- */
+/** Turns a listed task into an item of a page; `undefined` skips the task. */
+type PickItem<Item> = (task: Listed, store: Store) => Promise<Item | undefined> | Item | undefined;
+
+/** Fills a page. Each task that the index has not read itself is charged as `cost` keys. */
 export async function queryIndex<Item>(
   query: Query,
-  pick: (listed: Listed, store: Store) => Promise<Item | undefined> | Item | undefined,
+  pick: PickItem<Item>,
   cost: number = KEYS_PER_READ,
 ): Promise<QueryPage<Item>> {
-  const items: Item[] = [];
+  const page: PageSoFar<Item> = { items: [], limit: query.limit, bytes: 0, keysSpent: 0 };
+  const { items } = page;
   let revision: Revision | undefined;
-  let keysSpent = 0;
-  let bytes = 0;
-  for await (const { listed, ...slice } of indexOf(query)(query)) {
+  for await (const slice of slicesOf(query)) {
     revision ??= slice.revision;
-    keysSpent += slice.keys;
-    let next = 0;
-    const hasCapacity = () => items.length < query.limit && bytes < LISTED_BYTES_MAX;
-    // Past the budget, go on only with a task that is already read, or at the start of a slice.
-    const isAffordable = () => next === 0 || keysSpent < KEYS_READ_MAX || listed[next]?.task;
-    while (next < listed.length && hasCapacity() && isAffordable()) {
-      const batch = listed.slice(next, next + Math.max(CHECKED_MIN, query.limit - items.length));
-      for await (const picked of readInBatches(query.store, batch, pick)) {
-        for (const item of picked) {
-          if (!hasCapacity()) break;
-          if (item !== undefined) items.push(item);
-          bytes += roughBytes(item);
-          if (!listed[next]?.task) keysSpent += cost;
-          next += 1;
-        }
-        if (!hasCapacity()) break;
-      }
-    }
-    if (next === listed.length && slice.cursor === undefined) {
+    page.keysSpent += slice.keys;
+    const checked = await addItems(page, query.store, slice.listed, pick, cost);
+    const isSliceDone = checked === slice.listed.length;
+    const isListDone = isSliceDone && slice.cursor === undefined;
+    if (isListDone) {
       return { items, cursor: undefined, revision, ...(slice.partial && { partial: true }) };
     }
-    if (next < listed.length || !hasCapacity())
-      return { items, cursor: listed[next - 1]?.cursor, revision };
-    if (keysSpent >= KEYS_READ_MAX) return { items, cursor: slice.cursor, revision };
+    // The next page continues after the last checked task, or else after the whole slice.
+    const lastChecked = slice.listed[checked - 1];
+    if (!isSliceDone || isFull(page)) return { items, cursor: lastChecked?.cursor, revision };
+    if (page.keysSpent >= KEYS_READ_MAX) return { items, cursor: slice.cursor, revision };
   }
   throw new Error(`The index ${query.order} ended before its last part.`);
 }
 
-/** The tasks with the filter's tag, newest first. A cursor is the end of a key in that index. */
-async function* byTag(listing: Listing): AsyncGenerator<IndexSlice, void> {
-  let { cursor } = listing;
-  if (cursor !== undefined && !isTagPosition(cursor)) throw wrongCursor(cursor);
-  const prefix = tagPrefix(listing.tag as string);
-  const reader = new PageReader(listing.store);
-  for (let limit = Math.min(listing.limit, RANGE_LIMIT_MAX); ; limit = RANGE_LIMIT_MAX) {
-    const start = cursor === undefined ? prefix : afterKey(prefix + cursor);
-    const page = await reader.range({ start, end: prefixEnd(prefix) }, { limit });
-    const listed = page.entries.flatMap((entry) => {
-      const id = idOfTagEntry(entry);
-      const position = entry.key.slice(prefix.length);
-      return id === undefined ? [] : [{ id, cursor: position, existedAt: entry.modRevision }];
-    });
-    cursor = page.more ? page.entries.at(-1)?.key.slice(prefix.length) : undefined;
-    yield { listed, cursor, revision: page.revision, keys: page.entries.length };
+interface PageSoFar<Item> {
+  readonly items: Item[];
+  readonly limit: number;
+  bytes: number;
+  keysSpent: number;
+}
+
+function isFull({ items, limit, bytes }: PageSoFar<unknown>): boolean {
+  return items.length >= limit || bytes >= LISTED_BYTES_MAX;
+}
+
+/** Checks tasks in batches, until the page is full or over budget. Returns how many it checked. */
+async function addItems<Item>(
+  page: PageSoFar<Item>,
+  store: Store,
+  tasks: readonly Listed[],
+  pick: PickItem<Item>,
+  cost: number,
+): Promise<number> {
+  let checked = 0;
+  const needsRead = () => !tasks[checked]?.task;
+  while (checked < tasks.length && !isFull(page)) {
+    // The first batch is always checked, so that the cursor advances.
+    if (checked > 0 && page.keysSpent >= KEYS_READ_MAX && needsRead()) break;
+    const batchSize = Math.max(CHECKED_MIN, page.limit - page.items.length);
+    const batch = tasks.slice(checked, checked + batchSize);
+    for await (const picked of readInBatches(store, batch, pick)) {
+      for (const item of picked) {
+        if (item !== undefined) page.items.push(item);
+        page.bytes += roughBytes(item);
+        if (needsRead()) page.keysSpent += cost;
+        checked += 1;
+        if (isFull(page)) return checked;
+      }
+    }
   }
+  return checked;
 }

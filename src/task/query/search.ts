@@ -77,10 +77,7 @@ async function searchByFilter(query: Query): Promise<Found & QueryPage> {
   return { ...page, looked: { count: inPeriod.length + skipped, backTo } };
 }
 
-/**
- * A step with a text: scans the tasks that pass the filter, until the page is full or it has
- * checked enough.
- */
+/** A step with a text: scans matching tasks until the page is full or it has checked enough. */
 async function searchByText(search: Search): Promise<Found & QueryPage> {
   const containsText = textMatcher(search);
   const items: TaskView[] = [];
@@ -120,10 +117,7 @@ function textMatcher({ text = "", redact = (task) => task }: Search) {
       !(task.encrypted && typeof value === "string" && value.startsWith(ENCRYPTED));
     const texts = [id, ...tags, error?.name, error?.code, ...[error?.message].filter(isReadable)];
     if (texts.join("\n").toLowerCase().includes(wanted)) return true;
-    return isReadable(input) && lowerCaseJson(input).includes(inJson);
+    if (!isReadable(input)) return false;
+    return (JSON.stringify(input) ?? "").toLowerCase().includes(inJson);
   };
-}
-
-function lowerCaseJson(input: unknown): string {
-  return input === undefined ? "" : JSON.stringify(input).toLowerCase();
 }

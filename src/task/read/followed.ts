@@ -8,9 +8,8 @@
  * check that another caller runs gets none.
  */
 import type { Store } from "../../store/store.ts";
-import { isFinal } from "../records/state.ts";
 import { readOutlines } from "./outline.ts";
-import type { StoredTask } from "./task-reader.ts";
+import { hasTaskEnded, type StoredTask } from "./task-reader.ts";
 
 const FOLLOWED_MAX = 50;
 
@@ -19,10 +18,8 @@ const followed = new WeakMap<Store, readonly StoredTask[]>();
 /** Reads these tasks, and remembers them for the diagnosis that uses this view of the store. */
 export async function readFollowed(view: Store, ids: readonly string[]): Promise<void> {
   const tasks = await readOutlines(view, [...new Set(ids)].slice(0, FOLLOWED_MAX));
-  followed.set(
-    view,
-    tasks.flatMap((task) => (task && !(task.state && isFinal(task.state.state)) ? task : [])),
-  );
+  const unfinished = tasks.flatMap((task) => (task && !hasTaskEnded(task) ? task : []));
+  followed.set(view, unfinished);
 }
 
 /** The remembered tasks that have not ended; none for any other view of the store. */

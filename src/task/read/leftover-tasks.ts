@@ -1,8 +1,7 @@
 import type { Store } from "../../store/store.ts";
 import { overKey } from "../keys/step-keys.ts";
-import { isFinal } from "../records/state.ts";
 import { tasksBelow } from "./steps-of.ts";
-import type { StoredTask } from "./task-reader.ts";
+import { hasTaskEnded, type StoredTask } from "./task-reader.ts";
 
 /**
  * Yields the unfinished descendants of a workflow that has ended or is being undone. It looks at no
@@ -18,7 +17,7 @@ export async function* leftoverTasks(
   if (!over) return;
   let read = 0;
   for await (const { task } of tasksBelow(store, id)) {
-    if (!task.state || !isFinal(task.state.state)) yield task;
+    if (!hasTaskEnded(task)) yield task;
     read += 1;
     if (read >= readMax) return;
   }

@@ -11,6 +11,7 @@
  */
 import { type FollowerSink, follow, listAll } from "../../coordination/follower.ts";
 import { del, put, type Write } from "../../store/part.ts";
+import type { KeyRange } from "../../store/range.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import {
   callRange,
@@ -54,22 +55,17 @@ export function followAgents(store: Store, sink: FollowerSink, signal: AbortSign
 }
 
 /** The first tasks of a waitlist, in order. `callee` names an agent or a set of labels. */
-export async function readWaitlist(
-  store: Store,
-  callee: string,
-  limit: number,
-): Promise<WaitingCall[]> {
-  const { entries } = await store.range(callRange(callee, true), { limit });
-  return entries.flatMap(({ key }) => parseCallKey(key) ?? []);
+export function readWaitlist(store: Store, callee: string, limit: number): Promise<WaitingCall[]> {
+  return readCalls(store, callRange(callee, true), limit);
 }
 
 /** The first tasks that are on their way to an agent, in their order. */
-export async function readExpected(
-  store: Store,
-  agent: string,
-  limit: number,
-): Promise<WaitingCall[]> {
-  const { entries } = await store.range(expectedRange(agent), { limit });
+export function readExpected(store: Store, agent: string, limit: number): Promise<WaitingCall[]> {
+  return readCalls(store, expectedRange(agent), limit);
+}
+
+async function readCalls(store: Store, range: KeyRange, limit: number): Promise<WaitingCall[]> {
+  const { entries } = await store.range(range, { limit });
   return entries.flatMap(({ key }) => parseCallKey(key) ?? []);
 }
 

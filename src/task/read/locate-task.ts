@@ -16,10 +16,9 @@ import { untilGone } from "../../coordination/follower.ts";
 import type { Store } from "../../store/store.ts";
 import { TaskNotFoundError } from "../failure.ts";
 import { requireId } from "../keys/names.ts";
-import { isFinal } from "../records/state.ts";
 import { type AtOption, storeAsOf } from "./as-of.ts";
 import { joinOf, waitingRequest } from "./requested-task.ts";
-import { readTask } from "./task-reader.ts";
+import { hasTaskEnded, readTask } from "./task-reader.ts";
 
 const WAIT_MS = 5_000;
 /** The backoff for polling a request that has no key in the store yet, and cannot be watched. */
@@ -116,5 +115,5 @@ async function requestsDone(deps: LocateDeps, id: string, wait: RequestWait): Pr
 /** Whether a task exists, and has not ended. */
 export async function isOpen(store: Store, id: string): Promise<boolean> {
   const task = await readTask(store, id);
-  return task !== undefined && !(task.state && isFinal(task.state.state));
+  return task !== undefined && !hasTaskEnded(task);
 }

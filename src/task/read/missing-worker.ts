@@ -1,7 +1,7 @@
 /** Checks whether any live worker could take a task. Used by `why`, the diagnosis and the log. */
 
 import { canRun, kindOf } from "../../base/values/canvas-names.ts";
-import { hookedType } from "../keys/hook-names.ts";
+import { taskNameOfHook } from "../keys/hook-names.ts";
 import { takesFrom } from "../keys/names.ts";
 import { currentState } from "../records/current.ts";
 import { positionOf } from "../records/position.ts";
@@ -30,24 +30,20 @@ export function workersFor(
   const able = serving.filter(({ kinds }) => canRun(kinds, spec.name));
   if (able.length > 0) return { able };
   const remedy = `etask worker --app FILE --queue ${queue}`;
-  const lacks = (code: MissingWorker["code"], text: string) => ({
-    able,
-    missing: { code, text, remedy },
-  });
-  if (serving.length === 0) return lacks("no-worker", `No live worker serves queue ${queue}`);
-  const hooked = hookedType(spec.name);
-  if (hooked !== undefined) {
-    return lacks(
-      "unknown-kind",
-      `No worker on queue ${queue} has a task ${hooked} with onFailed: deploy the hook, or cancel ` +
-        "this task",
-    );
+  if (serving.length === 0) {
+    const text = `No live worker serves queue ${queue}`;
+    return { able, missing: { code: "no-worker", text, remedy } };
   }
-  return lacks(
-    "unknown-kind",
-    `No worker on queue ${queue} knows the task ${kindOf(spec.name) ?? spec.name}: list it ` +
-      "in createApp({ tasks }), or export it from the worker's app module",
-  );
+  const text = `No worker on queue ${queue} ${lackText(spec.name)}`;
+  return { able, missing: { code: "unknown-kind", text, remedy } };
+}
+
+function lackText(name: string): string {
+  const hooked = taskNameOfHook(name);
+  if (hooked !== undefined)
+    return `has a task ${hooked} with onFailed: deploy the hook, or cancel this task`;
+  const fix = "list it in createApp({ tasks }), or export it from the worker's app module";
+  return `knows the task ${kindOf(name) ?? name}: ${fix}`;
 }
 
 /**

@@ -11,7 +11,6 @@ import { readTask, type StoredTask } from "./task-reader.ts";
 /** A page of tasks or changes ends with the one that brings it to this size. */
 export const LISTED_BYTES_MAX = 33_554_432;
 
-/** A value above this size counts as large. */
 const LARGE_BYTES = 262_144;
 
 /** About the size of a decoded value as JSON, without writing it. */

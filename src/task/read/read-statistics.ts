@@ -17,18 +17,12 @@ import { readOr } from "./task-reader.ts";
 /** Records per read: each has up to 60 KB. */
 const PAGE = 100;
 
-/** Statistics of all workers over a period, and how many of its minutes have data. */
-export interface MinutesRead {
-  readonly kinds: readonly KindStatistics[];
-  readonly minutes: number;
-}
-
-/** Reads the statistics of all workers for the minutes that begin in [`fromMs`, `toMs`). */
+/** Adds up the minutes that begin in [`fromMs`, `toMs`). `minutes` counts those that have data. */
 export async function readMinutes(
   store: Store,
   fromMs: number,
   toMs: number,
-): Promise<MinutesRead> {
+): Promise<{ readonly kinds: readonly KindStatistics[]; readonly minutes: number }> {
   const statistics = new Statistics();
   const minutes = new Set<string>();
   for await (const [key, record] of statisticsIn(store, minuteStatRange(fromMs, toMs))) {

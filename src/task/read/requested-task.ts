@@ -1,8 +1,6 @@
 /**
- * An enqueue within the user's own database transaction may be stored as a *request*, which a
- * worker carries out after the commit. This file tells `locate-task.ts` what has become of the
- * requests for a task id: whether one still waits, and whether one has *joined* an existing task
- * with another id, as `unique` does, instead of creating a task.
+ * Tells `locate-task.ts` what has become of the requests for a task id: whether one still waits,
+ * and whether one has joined an existing task with another id, as with `unique`.
  */
 import { fieldsIn } from "../../base/values/json.ts";
 import type { WaitingRequest } from "../../store/inbox.ts";

@@ -1,7 +1,6 @@
 /**
- * Lists running tasks. There is no index of them. Instead, whenever a worker takes a batch of
- * tasks, it writes their ids to an *in-flight list*, `hand/{worker}/{batch}`. Such a list may still
- * name tasks that have ended, so only a task's own state shows whether it is running.
+ * Lists running tasks. There is no index of them. The workers' in-flight lists name them, but also
+ * tasks that have ended since, so each task's state is checked.
  */
 
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";

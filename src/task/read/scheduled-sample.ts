@@ -67,7 +67,7 @@ export async function widenSample(
   for (let left = PROBES_MAX; left > 0 && periods.length > 0; ) {
     const batch = periods.splice(0, left);
     left -= batch.length;
-    const rests = await mapConcurrent(batch, async ({ start, until }) => {
+    const unreadPeriods = await mapConcurrent(batch, async ({ start, until }) => {
       const page = await store.range({ start, end: dueRange(until).end }, { limit });
       found.push(...recordsIn(page.entries));
       const key = page.entries.at(-1)?.key ?? "";
@@ -83,7 +83,7 @@ export async function widenSample(
       ];
       return halves.filter((each) => each.start < dueRange(each.until).end);
     });
-    periods.push(...rests.flat());
+    periods.push(...unreadPeriods.flat());
   }
   return interleaveTypes(found);
 }

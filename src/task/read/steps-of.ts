@@ -39,7 +39,7 @@ export async function* tasksBelow(
   for (let rest: ReturnType<typeof tasksRange> | undefined = tasksRange(`${id}/`); rest; ) {
     const read = await readTasks(source, rest, limit);
     limit = RANGE_LIMIT_MAX;
-    yield* amongThese(read, parents);
+    yield* descendantsAddingParents(read, parents);
     rest = read.rest;
   }
 }
@@ -48,7 +48,7 @@ export async function* tasksBelow(
  * Yields the tasks of one read whose parent is in `parents`. Those that have steps themselves are
  * added to `parents`, so that their steps are found too, in this read or a later one.
  */
-export function* amongThese(
+export function* descendantsAddingParents(
   { groups, revision }: Pick<TasksRead, "groups" | "revision">,
   parents: Set<string>,
 ): Generator<TaskBelow, void> {

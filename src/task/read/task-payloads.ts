@@ -1,6 +1,6 @@
 /**
  * Validates and copies a task's input, result or answer to a signal (its *payloads*) before they
- * are stored. A value that is not JSON or is too large throws.
+ * are stored.
  *
  * `bytesMax` is the size limit, `of` names the value's owner in error messages, and `bounded` says
  * that the value is one of those with a fixed limit. For values that a handler returns,
@@ -20,9 +20,7 @@ import type { SpecRecord } from "../records/records.ts";
 /** The payloads that stay limited to 1 MiB even if `payloadBytesMax` is higher. */
 export type Bounded = "signals" | "callbacks" | "chunks" | "agents";
 
-/**
- * The size limit of a task's result and next input. It is higher for a child with `largeResult`.
- */
+/** The size limit of a task's result and next input, which `largeResult` raises. */
 export function bytesMaxOf({ parent }: Pick<SpecRecord, "parent">, bytesMax: BytesMax): BytesMax {
   return parent?.large ? enlarged(bytesMax) : bytesMax;
 }

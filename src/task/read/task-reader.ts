@@ -1,10 +1,6 @@
 /**
- * Reads one task from the store.
- *
- * A task is stored as several keys under `task/{id}#`: its *spec* (what was enqueued), its *state*
- * (absent while the task waits as it was enqueued), and optionally its progress, a pending cancel,
- * and earlier attempts. One range read returns them all, and {@link joinTask} decodes them into a
- * {@link StoredTask}.
+ * Reads one task from the store. One range read returns all its keys under `task/{id}#`, and
+ * {@link joinTask} decodes them. The state is absent while the task waits as it was enqueued.
  *
  * A damaged record does not throw: {@link readOr} publishes an event and treats it as absent. Code
  * that deletes things must tell a damaged task from a removed one, and so uses {@link readRecords}.
@@ -16,13 +12,8 @@ import { listAll } from "../../coordination/follower.ts";
 import type { KeyRange } from "../../store/range.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import { nameOfKey, parseTaskKey, TASK_KEYS_MAX, taskKey, taskRange } from "../keys/keyspace.ts";
-import {
-  decodeAttempt,
-  decodeCancel,
-  decodeProgress,
-  decodeSpec,
-  decodeState,
-} from "../records/decode.ts";
+import { decodeSpec, decodeState } from "../records/decode.ts";
+import { decodeAttempt, decodeCancel, decodeProgress } from "../records/entry-records.ts";
 import { isNewerRecord } from "../records/record-members.ts";
 import type {
   AttemptRecord,
@@ -62,6 +53,11 @@ export interface StoredTask {
  */
 export function isBeingRemoved({ progress, stateRevision }: StoredTask): boolean {
   return progress?.removing === stateRevision;
+}
+
+/** Whether a task is in a final state. */
+export function hasTaskEnded({ state }: Pick<StoredTask, "state">): boolean {
+  return state !== undefined && isFinal(state.state);
 }
 
 /** Reads one task; `undefined` if it does not exist, or is damaged, which is reported. */
@@ -130,7 +126,7 @@ function whyUnreadable(
  * holds until its state says that it has ended.
  */
 export function mustKeepEntries({ unreadable, state }: TaskRecords): boolean {
-  if (unreadable === "damaged-spec") return !state || !isFinal(state.state);
+  if (unreadable === "damaged-spec") return !hasTaskEnded({ state });
   return unreadable !== undefined;
 }
 

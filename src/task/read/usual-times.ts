@@ -13,9 +13,7 @@ import { statisticsIn } from "./read-statistics.ts";
 
 /** The last minutes, which are read separately, so that earlier ones cannot use up their reads. */
 export const PRESENT_MS: number = 5 * MINUTE_MS;
-/**
- * Most records that are read from each of the three ranges: hours, earlier minutes, last minutes.
- */
+/** Most records to read from each of the three ranges: hours, earlier and last minutes. */
 const RECORDS_MAX = 200;
 
 /** The times of one task type in a minute or an hour. */

@@ -1,10 +1,6 @@
 /**
  * Defines {@link TaskView}, the object that users get for a task, and builds it from the task's
- * stored records: its *spec* (what was enqueued), its state, its progress, a pending cancel, and
- * its earlier attempts.
- *
- * Stored times become dates. Data that a codec has encrypted and this process could not decode (an
- * *envelope*) is shown as the text `"encrypted"`.
+ * records. Encrypted data that this process could not decode is shown as the text `"encrypted"`.
  */
 
 import { ENCRYPTED, isEnvelope, shownPayload } from "../../base/values/envelope.ts";
@@ -22,16 +18,16 @@ import {
   snoozesOf,
   waitOf,
 } from "../records/current.ts";
-import type { FailReason, LateExit, LateResult } from "../records/entry-records.ts";
 import type {
   AttemptOutcome,
   AttemptRecord,
   CancelFacts,
+  FailReason,
+  LateExit,
+  LateResult,
   ProgressRecord,
-  ResolvedRecord,
-  SpecRecord,
-  TaskSettings,
-} from "../records/records.ts";
+} from "../records/entry-records.ts";
+import type { ResolvedRecord, SpecRecord, TaskSettings } from "../records/records.ts";
 import { isFinal, type TaskState } from "../records/state.ts";
 import type { StateRecord } from "../records/state-record.ts";
 import { withLateExit } from "../stopped-program.ts";
@@ -270,9 +266,7 @@ function lateView(late: LateResult): LateResult {
   return isEnvelope(late.result) ? { ...late, result: ENCRYPTED } : late;
 }
 
-/**
- * The fields for the options `unique`, `throttle` and `debounce`, with the keys as users gave them.
- */
+/** The fields for `unique`, `throttle` and `debounce`, with the keys as users gave them. */
 function claimViews({ unique, replace, throttle, debounce }: SpecRecord) {
   return {
     unique: keyText(unique ?? replace?.key),
@@ -325,16 +319,9 @@ function attemptViews(
 }
 
 function lastOutcome({ state, reason }: StateRecord): AttemptView["outcome"] | undefined {
-  switch (state) {
-    case "running":
-    case "succeeded":
-    case "cancelled":
-      return state;
-    case "failed":
-      return reason === "timeout" || reason === "worker-lost" ? reason : "failed";
-    default:
-      return undefined;
-  }
+  if (state === "running" || state === "succeeded" || state === "cancelled") return state;
+  if (state !== "failed") return undefined;
+  return reason === "timeout" || reason === "worker-lost" ? reason : "failed";
 }
 
 function cancelView(cancel: CancelFacts | undefined): CancelView | undefined {

@@ -1,20 +1,21 @@
 /**
  * To remove an ended workflow, one must also remove its *belongings*: all of its descendant tasks,
- * the records of steps (`step/`) and signals (`mail/`) of each, and some marker keys. Most
- * workflows are small, so three range reads find all of that, and one commit can remove it. This
- * file does those reads. `remove-tree.ts` uses it, and handles larger workflows.
+ * the records of steps (`step/`) and signals (`mail/`) of each, and their flags such as `over/`.
+ * Most workflows are small, so three range reads find all of that, and one commit can remove it.
+ * This file does those reads. `remove-tree.ts` uses it, and handles larger workflows.
  *
- * A *part* is one conditional transaction: guards (conditions on keys) and writes.
+ * Besides an active descendant, two things can hold up the removal:
  *
- * Besides an active descendant, two things can hold up the removal. A step whose undo has failed
- * can still be retried by itself. And a cancel without undos leaves a *no-undo marker*, which must
- * stay until the `onFailed` hooks below the workflow have been ended.
+ * - A step whose undo has failed can still be retried by itself, so it must stay as it was read.
+ * - A cancel with `undo: false` leaves a no-undo marker, which keeps the `onFailed` hooks of failed
+ *   descendants from starting. Hooks outlive their tasks, so they would start once it is deleted.
  */
 import { PART_OPS_MAX } from "../../store/limits.ts";
-import { del, type Guard, keyAbsent, keyUnchanged, type Part } from "../../store/part.ts";
+import { del, type Guard, keyAbsent, type Part } from "../../store/part.ts";
 import type { RangePage, Store } from "../../store/store.ts";
+import { stateAsRead } from "../changes/change.ts";
 import { familiesRemovedBy, PREFIX, type RemovedBy } from "../keys/families.ts";
-import { taskKey, tasksRange } from "../keys/keyspace.ts";
+import { tasksRange } from "../keys/keyspace.ts";
 import { logKeys } from "../keys/log-keys.ts";
 import {
   bellKey,
@@ -24,22 +25,22 @@ import {
   stepsBelowRange,
 } from "../keys/step-keys.ts";
 import { groupsOf } from "../read/read-tasks.ts";
-import { amongThese, type TaskBelow } from "../read/steps-of.ts";
-import { currentState, isUndoing } from "../records/current.ts";
+import { descendantsAddingParents, type TaskBelow } from "../read/steps-of.ts";
+import { hasTaskEnded } from "../read/task-reader.ts";
+import { isUndoing } from "../records/current.ts";
 import { failedEntry } from "../records/index-entries.ts";
-import { isFinal } from "../records/state.ts";
 import { tasksBetween } from "../steps/above.ts";
 import { readNoUndoMarker } from "../steps/no-undo-marker.ts";
 
-/** Most mail entries to read: they may hold inputs of a `ctx.map`, 150 kB each. */
+/** Most entries to read under `mail/`: they may hold inputs of a `ctx.map`, 150 kB each. */
 const MAIL_MAX = 20;
 
 /** The kinds of keys of which a workflow has at most one each: `bell/`, `over/` and `removing/`. */
-const MARKER_FAMILIES = familiesRemovedBy("mark");
+const FLAG_FAMILIES = familiesRemovedBy("mark");
 
 /** Everything that belongs to a task besides its own records. */
 export interface Belongings {
-  /** Whether all tasks below it have ended, and no cancel without undos is ending their hooks. */
+  /** Whether all descendants have ended, and no no-undo marker holds their hooks back. */
   readonly ended: boolean;
   /** Whether the tasks are below one with `unique.replace`, whose replacement may read them. */
   readonly hasClaim: boolean;
@@ -68,51 +69,38 @@ export async function readBelongings(
   };
   const [below, ...pages] = await Promise.all([reading, ...Object.values(records)]);
   if (below.more || pages.some(({ more }) => more)) return undefined;
-  // `amongThese` yields the real descendants, and adds those that have steps to this set.
   const workflowIds = new Set([id]);
   const read = { groups: groupsOf(below.entries), revision: below.revision };
-  const tasks = [...amongThese(read, workflowIds)];
-  const storedSteps = pages.flatMap(({ entries }) => entries.map(({ key }) => key));
+  const tasks = [...descendantsAddingParents(read, workflowIds)];
+  const recordKeys = pages.flatMap(({ entries }) => entries.map(({ key }) => key));
   const keys = [
     ...tasks.flatMap(keysOf),
-    ...storedSteps.filter((key) => workflowIds.has(ownerInKey(key))),
-    // Of the top task's markers, only `bell/` goes here. `removing/` and `over/` record the intent
-    // to remove it, and so are deleted with the task itself.
+    // The ranges may include unrelated tasks with similar ids.
+    ...recordKeys.filter((key) => workflowIds.has(ownerInKey(key))),
+    // The top task's other flags, `removing/` and `over/`, are deleted last, with the task itself.
     bellKey(id),
-    ...[...workflowIds].slice(1).flatMap(markersOf),
+    ...[...workflowIds].filter((each) => each !== id).flatMap(markersOf),
   ];
   if (keys.length > keysMax) return undefined;
-  const noUndoMarkers = pages
-    .flatMap(({ entries }) => entries)
-    .filter(({ key }) => key === noUndoKey(ownerInKey(key)));
-  const idsAboveHooks = new Set(tasks.flatMap((task) => aboveHooks(id, task)));
-  const markedIds = noUndoMarkers
-    .map(({ key }) => ownerInKey(key))
-    .filter((owner) => idsAboveHooks.has(owner));
-  const ended = tasks.every(stepEnded) && !(await isAnyMarked(store, markedIds));
-  const guards = tasks.filter(mayBeRetried).map(unretried);
+  const hookAncestors = new Set(tasks.flatMap((task) => ancestorsIfHooked(id, task)));
+  const markedIds = recordKeys.filter((key) => key === noUndoKey(ownerInKey(key))).map(ownerInKey);
+  const mayHoldHooks = markedIds.filter((each) => hookAncestors.has(each));
+  const ended = tasks.every(stepEnded) && !(await anyHasNoUndoMarker(store, mayHoldHooks));
+  const guards = tasks.filter(mayBeRetried).map(({ task }) => stateAsRead(task));
   if (!keys.includes(noUndoKey(id))) guards.push(keyAbsent(noUndoKey(id)));
   const hasClaim = tasks.some(({ task }) => task.spec.parent?.claim);
   return { ended, hasClaim, keys, guards };
 }
 
 /** If a child task has `onFailed` hooks: the ids of its ancestors, from `top` down. */
-export function aboveHooks(top: string, { task: { spec, state } }: TaskBelow): string[] {
+export function ancestorsIfHooked(top: string, { task: { spec, state } }: TaskBelow): string[] {
   return state?.hooks && spec.parent ? [top, ...tasksBetween(top, spec.parent.id)] : [];
 }
 
-/**
- * Whether one of these tasks has a valid no-undo marker. The marker keeps the hooks below the task
- * from starting. Hooks outlive their tasks, so they would start if a removal deleted it.
- */
-export async function isAnyMarked(store: Store, ids: Iterable<string>): Promise<boolean> {
+/** Whether one of these tasks has a valid no-undo marker. */
+export async function anyHasNoUndoMarker(store: Store, ids: Iterable<string>): Promise<boolean> {
   for (const id of ids) if (await readNoUndoMarker(store, id)) return true;
   return false;
-}
-
-/** The guard that holds until a step is retried. */
-export function unretried({ task }: TaskBelow): Guard {
-  return keyUnchanged(taskKey(task.id, "state"), task.stateRevision);
 }
 
 /**
@@ -128,16 +116,16 @@ export function withBelongings(own: Part, { keys, guards }: Belongings): Part | 
 }
 
 /**
- * The marker keys that a child workflow may have. They include `removing/`, because a child that a
- * retry has discarded may be partly removed already.
+ * The flags that a child workflow may have. They include `removing/`, because a child that a retry
+ * has discarded may be partly removed already.
  */
 export function markersOf(id: string): string[] {
-  return MARKER_FAMILIES.map((family) => `${PREFIX[family]}${id}`);
+  return FLAG_FAMILIES.map((family) => `${PREFIX[family]}${id}`);
 }
 
 /** Whether a step has ended. */
-export function stepEnded({ task: { spec, state } }: TaskBelow): boolean {
-  return isFinal(currentState(spec, state).state);
+export function stepEnded({ task }: TaskBelow): boolean {
+  return hasTaskEnded(task);
 }
 
 /** Whether a step's undo has failed. Only such a step can be retried without its workflow. */
@@ -150,6 +138,7 @@ export function mayBeRetried(below: TaskBelow): boolean {
  * They fit into one part.
  */
 export function keysOf({ task: { id, spec, state }, entries }: TaskBelow): string[] {
-  const letter = state && isUndoing(state) ? [failedEntry(spec, state)] : [];
-  return [...[...entries, ...letter].map(({ key }) => key), ...(state?.logged ? logKeys(id) : [])];
+  const keys = entries.map(({ key }) => key);
+  if (state && isUndoing(state)) keys.push(failedEntry(spec, state).key);
+  return state?.logged ? [...keys, ...logKeys(id)] : keys;
 }

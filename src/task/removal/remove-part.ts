@@ -1,7 +1,6 @@
 /**
  * Builds the deletions that remove one task: its records, its log, and its entries in indexes. They
- * form one `Part`, a conditional transaction, so that they all happen or none does.
- * `remove-tree.ts` sees to the steps of a workflow.
+ * form one part. `remove-tree.ts` removes the steps of a workflow.
  */
 import { del, type Part, type Write } from "../../store/part.ts";
 import { taskAsRead } from "../changes/change.ts";

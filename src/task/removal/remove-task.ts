@@ -1,8 +1,7 @@
 /**
- * Removes one task at a user's request. A plain task is removed by one conditional transaction
- * (`removePart`). An ended workflow is removed together with all its steps (`removeTree`), which
- * may take several commits. Removal after the retention time reads less; see
- * `broker/sweep-entries.ts`.
+ * Removes one task at a user's request. A plain task is removed by one part (`removePart`). An
+ * ended workflow is removed together with all its steps (`removeTree`), which may take several
+ * commits. Removal after the retention time reads less; see `broker/sweep-entries.ts`.
  */
 
 import { requireKnownKeys } from "../../base/values/options.ts";
@@ -53,8 +52,6 @@ export async function removeTask(
   findings: "dismiss" | "keep" = "dismiss",
 ): Promise<boolean> {
   requireKnownKeys("remove", options, ["ifRevision"]);
-  // `changeTask` reads the task, calls this, and commits the returned `part`, if there is one. It
-  // starts over if the task has changed meanwhile.
   const decide = async (task: StoredTask): Promise<Decision<StoredTask>> => {
     const { parent } = task.spec;
     if (parent) throw new TaskHasParentError(id, parent.id);

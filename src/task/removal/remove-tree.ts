@@ -1,10 +1,8 @@
 /**
- * Removes a *tree*: an ended workflow and its *belongings*, which are all of its descendant tasks
- * and the records of their steps and signals. Retention, `remove`, `erase` and the Beat all use
- * this, and differ only in the {@link TreeRemoval} that they pass. Nothing is removed before every
- * task of the tree has ended.
+ * Removes a tree: an ended workflow and its belongings (`belongings.ts`). Retention, `remove`,
+ * `erase` and the Beat all use this, and differ only in the {@link TreeRemoval} that they pass.
+ * Nothing is removed before every task of the tree has ended.
  *
- * A *part* is one conditional transaction of limited size: guards (conditions on keys) and writes.
  * A small tree is removed by a single part. That part only deletes, so even a full etcd accepts it.
  * A larger tree takes three stages:
  *
@@ -26,7 +24,7 @@ import { del, type Guard, keyPresent, type Part, put, type Write } from "../../s
 import { pagesOf, prefixRange } from "../../store/range.ts";
 import type { PartResult, Store } from "../../store/store.ts";
 import { progressWrite } from "../attempts/progress.ts";
-import { taskAsRead } from "../changes/change.ts";
+import { stateAsRead, taskAsRead } from "../changes/change.ts";
 import { familiesRemovedBy, PREFIX, type RemovedBy } from "../keys/families.ts";
 import { bellKey, removingKey } from "../keys/step-keys.ts";
 import { tasksBelow } from "../read/steps-of.ts";
@@ -36,15 +34,14 @@ import { failedEntry } from "../records/index-entries.ts";
 import { WITH_STEPS } from "../records/task-format.ts";
 import { overWrite } from "../steps/over.ts";
 import {
-  aboveHooks,
+  ancestorsIfHooked,
+  anyHasNoUndoMarker,
   type Belongings,
-  isAnyMarked,
   keysOf,
   markersOf,
   mayBeRetried,
   readBelongings,
   stepEnded,
-  unretried,
   withBelongings,
 } from "./belongings.ts";
 import { removePart } from "./remove-part.ts";
@@ -53,7 +50,7 @@ import { removePart } from "./remove-part.ts";
 export const DELETIONS_MAX = 200;
 
 /** Most steps with a failed undo that get a guard each. More might not fit into one part. */
-const UNDO_GUARDS_MAX = 20;
+const UNDO_GUARDS_MAX = 21;
 
 /** Entries per read. An entry under `mail/` may have 150 kB. */
 const PAGE_SIZE: Record<RemovedBy<"tree">, number> = { step: DELETIONS_MAX, mail: 50 };
@@ -63,7 +60,7 @@ export interface TreeRemoval {
   readonly id: string;
   /** Guards that hold while the task is as it was read. */
   readonly guards: readonly Guard[];
-  /** Further writes of the first commit. */
+  /** Further writes of the first commit, such as those that hide the task. */
   readonly intent?: readonly Write[];
   /**
    * The part that removes the task itself. A caller with many trees omits it, and removes their top
@@ -81,21 +78,16 @@ export interface RemovedTree {
 }
 
 /**
- * The writes that hide a task from users while it is being removed. They set `removing` in its
- * progress record, which every reader of the task gets and every release deletes with the task. A
- * failed task also leaves the list of failures.
+ * The writes that hide a task from users while it is being removed. They replace its progress
+ * record with one that has only the note `removing`. Every reader of the task gets that record, and
+ * every version of etask deletes it with the task. A failed task also leaves the list of failures.
  */
 export function hidingWrites(task: StoredTask): Write[] {
   if (isBeingRemoved(task)) return [];
   const state = currentState(task.spec, task.state);
   const { attempt, at } = state;
-  const progress = progressWrite(task.id, {
-    percent: 0,
-    silent: 1,
-    attempt,
-    at,
-    removing: task.stateRevision,
-  });
+  const note = { percent: 0, silent: 1, attempt, at, removing: task.stateRevision } as const;
+  const progress = progressWrite(task.id, note);
   return state.state === "failed" ? [progress, del(failedEntry(task.spec, state).key)] : [progress];
 }
 
@@ -124,14 +116,14 @@ export async function* removingTree(
   store: Store,
   tree: TreeRemoval,
 ): AsyncGenerator<void, RemovedTree> {
-  const belongings = await readBelongings(store, tree.id, DELETIONS_MAX);
-  if (belongings && !belongings.ended) return { isEmpty: false };
-  const whole = belongings && asSinglePart(tree, belongings);
-  if (whole) {
-    const [result] = await store.commit([whole]);
+  const fewBelongings = await readBelongings(store, tree.id, DELETIONS_MAX);
+  if (fewBelongings && !fewBelongings.ended) return { isEmpty: false };
+  const singlePart = fewBelongings && asSinglePart(tree, fewBelongings);
+  if (singlePart) {
+    const [result] = await store.commit([singlePart]);
     return { isEmpty: result?.applied === true, result };
   }
-  const isEmpty = yield* deleteBelongings(store, tree, belongings);
+  const isEmpty = yield* deleteBelongings(store, tree, fewBelongings);
   const [result] = isEmpty && tree.last ? await store.commit([tree.last]) : [];
   return { isEmpty, result };
 }
@@ -149,24 +141,21 @@ function asSinglePart(
   return withBelongings({ ...last, guards: [...guards, ...last.guards], writes }, all);
 }
 
-/**
- * Stages 1 and 2. Returns whether all belongings are gone. `belongings` is `undefined` if there
- * were too many to read at once.
- */
+/** Stages 1 and 2. Returns whether all belongings are gone. */
 async function* deleteBelongings(
   store: Store,
-  task: TreeRemoval,
-  belongings: Belongings | undefined,
+  tree: TreeRemoval,
+  fewBelongings: Belongings | undefined,
 ): AsyncGenerator<void, boolean> {
-  const { id, guards, intent = [] } = task;
-  const first = [put(removingKey(id), WITH_STEPS.encode({})), ...intent];
+  const { id, guards, intent = [] } = tree;
+  const firstWrites = [put(removingKey(id), WITH_STEPS.encode({})), ...intent];
   // Few belongings go in one commit of several parts. Each part repeats all guards, so this works
   // only if no guard is on a key that one of the parts deletes.
-  if (belongings?.guards.every(({ key }) => !belongings.keys.includes(key))) {
-    const writes = [...first, ...belongings.keys.map(del)];
-    return commitAll(store, [...guards, ...belongings.guards], writes);
+  if (fewBelongings?.guards.every(({ key }) => !fewBelongings.keys.includes(key))) {
+    const writes = [...firstWrites, ...fewBelongings.keys.map(del)];
+    return commitAll(store, [...guards, ...fewBelongings.guards], writes);
   }
-  if (!(await beginRemoval(store, task, first))) return false;
+  if (!(await beginRemoval(store, tree, firstWrites))) return false;
   const whileRemoving = [keyPresent(removingKey(id))];
   let deletes: Write[] = [];
   for await (const keys of keysInOrder(store, id)) {
@@ -180,29 +169,25 @@ async function* deleteBelongings(
   return commitAll(store, whileRemoving, deletes);
 }
 
-/**
- * Stage 1: commits `first`, provided that all descendants have ended, and no cancel without undos
- * is still ending their `onFailed` hooks. Returns whether they may be deleted now.
- */
+/** Stage 1: commits `writes` unless the removal is held up. Returns whether it may go on. */
 async function beginRemoval(
   store: Store,
   { id, guards }: TreeRemoval,
-  first: readonly Write[],
+  writes: readonly Write[],
 ): Promise<boolean> {
   const undoGuards: Guard[] = [];
-  const idsAboveHooks = new Set<string>();
+  const hasRoomForGuard = () => undoGuards.length < UNDO_GUARDS_MAX;
+  const hookAncestors = new Set<string>();
   for await (const below of tasksBelow(store, id)) {
     if (!stepEnded(below)) return false;
-    for (const above of aboveHooks(id, below)) idsAboveHooks.add(above);
-    if (!mayBeRetried(below) || undoGuards.length > UNDO_GUARDS_MAX) continue;
-    undoGuards.push(unretried(below));
+    for (const ancestor of ancestorsIfHooked(id, below)) hookAncestors.add(ancestor);
+    if (mayBeRetried(below) && hasRoomForGuard()) undoGuards.push(stateAsRead(below.task));
   }
-  if (await isAnyMarked(store, idsAboveHooks)) return false;
-  const [result] = await store.commit([{ guards: [...guards, ...undoGuards], writes: first }]);
+  if (await anyHasNoUndoMarker(store, hookAncestors)) return false;
+  const [result] = await store.commit([{ guards: [...guards, ...undoGuards], writes }]);
   if (!result?.applied) return false;
-  if (undoGuards.length <= UNDO_GUARDS_MAX) return true;
-  // Some steps had no guard, so check all again. If one was retried, the removal must wait until it
-  // has ended again.
+  if (hasRoomForGuard()) return true;
+  // Some steps may have had no guard, so check that none was retried before the commit.
   for await (const below of tasksBelow(store, id)) {
     if (!stepEnded(below)) return false;
   }

@@ -1,15 +1,13 @@
 /**
  * With `ctx.callback`, a workflow hands out a *token*, and waits until somebody completes it with a
- * value. A token completes one wait, once (rule 15 in `worker/steps/engine/README.md`). This file
- * builds and parses tokens, and names the steps behind them.
+ * value. A token completes one wait, once.
  *
  * A callback is two steps: a function that records a random *seed*, and a wait for a signal. The
  * token is the wait's address (workflow id and step) in base64url, followed by a hash of the seed
  * and the wait's key, which nobody can guess.
  *
- * A step's *key* identifies its record. It is derived from the step's name (the *own* key), and
- * gets a new prefix when a retry discards the step. So an old token never completes a wait that
- * runs again.
+ * A step's key changes when a retry discards the step (`forgotten-steps.ts`). So an old token never
+ * completes a wait that runs again.
  */
 import { digestOf } from "../../base/values/digest.ts";
 import { isId } from "../keys/names.ts";

@@ -13,9 +13,7 @@ import { stepKey } from "../keys/step-keys.ts";
 import { readOr } from "../read/task-reader.ts";
 import { decodeStep, HANDLER_END, isWait, type PathDivergence } from "./step-record.ts";
 
-/**
- * Reads whether the step that the code has left out does work, as opposed to sleeping or waiting.
- */
+/** Reads whether the step that the code has left out does work, and is no sleep or wait. */
 export async function leavesOutWork(
   store: Store,
   id: string,

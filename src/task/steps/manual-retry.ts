@@ -1,21 +1,19 @@
 /**
  * Decides which failed steps of a workflow run again after a manual retry. A failure that ended the
- * workflow runs again, while one that the handler caught and dealt with is kept (rule 10 in
- * `worker/steps/engine/README.md`). If a failure that runs again had decided a race, that race is
- * *reopened*: its branches race again.
+ * workflow runs again, while one that the handler caught and dealt with is kept (rule 10 of the
+ * engine). If a failure that runs again had decided a race, that race is *reopened*: its branches
+ * race again.
  *
  * The retry chooses the failures to keep, and stores their keys in the task's spec
  * (`broker/retry/decision.ts`). {@link ManualRetry} applies that list, both for the worker that
  * replays the workflow and for the plan that a dry run shows.
- *
- * A workflow's *generation* is 1 plus its manual retries. Each failure notes its generation.
  */
 import { isRaceKey } from "../keys/step-keys.ts";
 import type { StoredTask } from "../read/task-reader.ts";
 import { generationOf } from "../records/current.ts";
 import type { SpecRecord } from "../records/records.ts";
 import type { StateRecord } from "../records/state-record.ts";
-import { type PassedSteps, raceIn, type StoredStep } from "./step-record.ts";
+import { type PassedSteps, type RaceRecord, raceIn, type StoredStep } from "./step-record.ts";
 
 /** What the caller of a retry says about steps, by their names. */
 export interface RetryChoice {
@@ -49,10 +47,26 @@ export function hasSucceeded({ record }: StoredStep, task: StepTask | undefined)
   return record.kind === "task" ? task?.state?.state === "succeeded" : record.done === 1;
 }
 
-/** The workflow's generation (1 + manual retries) in which a step failed; else `undefined`. */
+/**
+ * The workflow's generation in which a step failed; else `undefined`. A child that names no parent
+ * gets 0, which is before every retry.
+ */
 export function failedIn({ record }: StoredStep, task: StepTask | undefined): number | undefined {
   if (record.error) return generationOf(record);
   return task?.failed && (task.failed.spec.parent?.generation ?? 0);
+}
+
+/**
+ * The failures to which the handler responded with a step that succeeded. compat(data): a retry
+ * before 0.4.0 keeps these, unless they have also ended the workflow.
+ */
+function handledFailuresIn(
+  records: ReadonlyMap<string, StoredStep>,
+  tasks: ReadonlyMap<string, StepTask>,
+): string[] {
+  return [...records]
+    .filter(([key, stored]) => !isRaceKey(key) && hasSucceeded(stored, tasks.get(key)))
+    .flatMap(([, { record }]) => record.handles ?? []);
 }
 
 /** The effect of manual retries on the history of a task. */
@@ -63,20 +77,15 @@ export class ManualRetry {
   /** The failures that have ended the workflow, each with the generation that it ended. */
   readonly #fatalFailures: NonNullable<PassedSteps["fatal"]>;
   readonly #keptFailures: ReadonlySet<string>;
-  /**
-   * The failures to which the handler responded with a step that succeeded. They are derived from
-   * the records only if there is no list of kept failures.
-   */
-  readonly #handledFailures = new Set<string>();
+  /** Stands in for the list of kept failures if there is none; see {@link handledFailuresIn}. */
+  readonly #handledFailures: ReadonlySet<string>;
   /** The steps that have lost a race which stays decided. They never run again. */
   readonly #lostSteps = new Set<string>();
-  /** The steps of the reopened races. */
   readonly #reopenedSteps = new Set<string>();
 
   /**
-   * `generation` is the one that the retry has begun. `records` and `tasks` are the workflow's step
-   * records and child tasks, by key. `isForgotten` tells whether a retry has discarded the record
-   * of a step.
+   * `generation` is the one that the retry has begun, and `kept` its list of kept failures.
+   * `isForgotten` tells whether a retry has discarded the record of a step.
    */
   constructor(
     generation: number,
@@ -89,27 +98,28 @@ export class ManualRetry {
     this.#keptFailures = new Set(kept);
     this.#generation = generation;
     this.#fatalFailures = fatal;
-    for (const [key, stored] of kept ? [] : records) {
-      if (isRaceKey(key) || !hasSucceeded(stored, tasks.get(key))) continue;
-      for (const failure of stored.record.handles ?? []) this.#handledFailures.add(failure);
-    }
-    const runsAgain = (key: string) => {
+    this.#handledFailures = new Set(kept ? [] : handledFailuresIn(records, tasks));
+    this.#sortRaces(records, (key) => {
       const stored = records.get(key);
       if (!stored) return isForgotten(key);
-      const failure = failedIn(stored, tasks.get(key));
-      return failure !== undefined && this.forgets(key, failure);
-    };
+      const failedGeneration = failedIn(stored, tasks.get(key));
+      return failedGeneration !== undefined && this.forgets(key, failedGeneration);
+    });
+  }
+
+  /** Finds the races that stay decided, and those that are reopened. */
+  #sortRaces(records: ReadonlyMap<string, StoredStep>, runsAgain: (key: string) => boolean): void {
     const races = [...records].flatMap(([key, stored]) => {
       const race = isRaceKey(key) ? raceIn(stored) : undefined;
-      return race ? [{ key, ...race, mayReopen: race.failures?.some(runsAgain) }] : [];
+      return race ? [{ key, ...race }] : [];
     });
-    for (const { lost, mayReopen } of races) {
-      if (!mayReopen) for (const key of lost) this.#lostSteps.add(key);
+    const winnerRunsAgain = ({ failures }: RaceRecord) => failures?.some(runsAgain);
+    for (const { lost } of races.filter((race) => !winnerRunsAgain(race))) {
+      for (const key of lost) this.#lostSteps.add(key);
     }
-    // Ask again, now that the losers are known: a race within the losing branch of another race is
-    // not reopened.
-    for (const { key, failures, steps = [] } of races) {
-      if (!failures?.some(runsAgain)) continue;
+    // Losers never run again, so the answer may differ now that they are known: a race within the
+    // losing branch of another race is not reopened.
+    for (const { key, steps = [] } of races.filter(winnerRunsAgain)) {
       this.reopened.push(key);
       for (const step of steps) this.#reopenedSteps.add(step);
     }

@@ -1,8 +1,8 @@
 /**
  * An *ask* is a signal whose sender waits for the workflow's answer (rule 14 in
- * `worker/steps/engine/README.md`). A workflow that starts over discards (*forgets*) its steps, and
- * so will never answer the asks that its waits have received. This file *refuses* those asks: it
- * stores an error as their answer, so that the senders stop waiting.
+ * `worker/steps/engine/README.md`). A workflow that starts over forgets its steps, and so will
+ * never answer the asks that its waits have received. This file *refuses* those asks: it stores an
+ * error as their answer, so that the senders stop waiting.
  *
  * Normally the worker that starts the workflow over does that. Otherwise a sender that asks again
  * does, or at the latest the attempt that deletes the wait's record.

@@ -25,9 +25,7 @@ export const UNDOS_GIVEN_UP = {
 const BACKOFF_MS_MIN = 1_000;
 /** The longest delay between two replays of a paused workflow. */
 export const REPLAY_BACKOFF_MS_MAX = 300_000;
-/**
- * During a deploy, while workers have different releases, tries are this many times as frequent.
- */
+/** While workers have different releases, tries are this many times as frequent. */
 const DEPLOY_SPEEDUP = 10;
 /** A replay that does not match its history is reported once its pause has lasted this long. */
 const DIVERGENCE_GRACE_MS = 300_000;

@@ -44,10 +44,7 @@ export function seedOfTick(salt: string, id: string, name: string): Seed {
   return { seed: digestOf(["tick", salt, id, name]) };
 }
 
-/**
- * The seed of the hook for the failure of a task in `generation` (1 + its manual retries). The spec
- * may still be encrypted.
- */
+/** The seed of the hook for a task's failure in `generation`. The spec may be encrypted. */
 export function seedOfHook(failed: SpecRecord, generation: number): Seed {
   const { newInputs = 0, parentInputs } = failed;
   const seed = digestOf(["hook", identityOf(failed), roundOf(failed), newInputs, generation]);

@@ -1,21 +1,17 @@
 /**
  * With `ctx.run(…, { streams: true })`, a workflow *shows* the streams of a child to its own
- * readers (rule 7 of `docs/guides/streams.md`), and that child may show its children. A reader
- * keeps this tree in memory, as one {@link ShownTask} per task. It calls `refresh` to load the
- * tree, passes the changes from its watch to `apply`, and calls `refresh` again when something is
- * *stale*.
- *
- * A task's streams are stored as one *head* record, and one record for each *part*: the chunks that
- * one piece of work, such as a try of a step, has written. To *reset* a part tells readers to drop
- * its chunks.
+ * readers, and that child may show its children. A reader keeps this tree in memory, as one
+ * {@link ShownTask} per task. It loads the tree with `refresh`, passes the changes from its watch
+ * to `apply`, and calls `refresh` again whenever `hasStale` says so. `stream-records.ts` explains
+ * heads, parts and resets.
  *
  * For each shown child, the workflow stores a *link*: a part of its special stream {@link LINKS}.
- * The child knows nothing of that, and stays the only writer of its streams. Resetting a link drops
- * all chunks of the child and its descendants. If the child is shown again, it gets a new link and
- * new part ids.
+ * Say `report` runs the child `draft`, which writes chunks:
  *
- * When a retry or `again()` discards (*forgets*) the child's step, the child is removed. Before
- * that, its parts are listed in the link's field `below`, so that readers still know what to drop.
+ * 1. The link `L1` names `report/draft`. Readers of `report` get the child's part `P` as `L1.P`.
+ * 2. The child fails, so `L1` is reset, which drops all chunks of the child and its descendants.
+ * 3. A retry discards the step. Before the child is removed, its parts are listed in the field
+ *    `below` of `L1`, so that readers still know what to drop. A new child gets a new link.
  */
 
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
@@ -53,9 +49,7 @@ interface Link {
 /** A task with the children that it shows, as they were last read. */
 export class ShownTask {
   readonly id: string;
-  /**
-   * `undefined` if the task has not been created yet or was removed, or if its link has `below`.
-   */
+  /** `undefined` if the task does not exist yet or any more, or if its link lists its parts. */
   task: StoredTask | undefined;
   /** The head and the part records of its streams. */
   streams: StoredStreams | undefined;
@@ -68,8 +62,8 @@ export class ShownTask {
   /** `undefined` for the root of the tree. */
   readonly #parentLink: Link | undefined;
   #isStale = true;
-  /** The links below which {@link refresh} has something to read. */
-  readonly #staleLinks = new Set<string>();
+  /** The links that lead to a stale descendant. */
+  readonly #linksToStale = new Set<string>();
 
   /** `origin` is the stored task for the root of the tree, and the parent's link for a child. */
   constructor(id: string, origin: StoredTask | Link) {
@@ -108,12 +102,13 @@ export class ShownTask {
     if (this.#isStale || entry.modRevision <= (streams?.revision ?? 0)) return undefined;
     if (!streams?.head) return void this.markStale();
     const id = entry.key.slice(streamHeadKey(prefix).length);
-    if (id === "") {
-      // This is the head, which is rewritten with every part record, usually unchanged. Only if its
-      // content has changed may other keys have been deleted.
-      if (headContentOf(decodeStreamHead(entry.value)) !== headContentOf(streams.head))
-        this.markStale();
-      else streams.headRevision = entry.modRevision;
+    const isHead = id === "";
+    if (isHead) {
+      // The head is rewritten with every part record, usually unchanged. Only if its content has
+      // changed may other keys have been deleted.
+      const isSame = headContentOf(decodeStreamHead(entry.value)) === headContentOf(streams.head);
+      if (isSame) streams.headRevision = entry.modRevision;
+      else this.markStale();
       return undefined;
     }
     const record = decodeStreamPart(entry.value);
@@ -133,45 +128,46 @@ export class ShownTask {
   }
 
   /**
-   * Reads this task and its descendants, as far as they are stale, and adds those that it has read
-   * to `read`. Returns whether any of them does not exist. If a missing child may have been
-   * removed, this task is read again, because its link may now list the child's parts.
+   * Reads the stale tasks of this subtree, and adds them to `read`. Returns whether any task of the
+   * subtree that it has visited does not exist.
    */
   async refresh(withRetry: RetryingRead, read: Set<ShownTask> = new Set()): Promise<boolean> {
-    let isMissing = false;
+    let lacksDescendant = false;
     do {
       if (this.#isStale) {
         await this.#read(withRetry);
         read.add(this);
       }
-      const links = [...this.#staleLinks];
-      this.#staleLinks.clear();
-      const found = await mapConcurrent(links, async (id) =>
+      const links = [...this.#linksToStale];
+      this.#linksToStale.clear();
+      const lacksTask = await mapConcurrent(links, async (id) =>
         this.children.get(id)?.refresh(withRetry, read),
       );
-      const missing = links.filter((_, index) => found[index]);
-      if (missing.length === 0) break;
-      isMissing = true;
-      this.#isStale = await this.#mayHaveBeenRemoved(withRetry, missing);
+      const brokenLinks = links.filter((_, index) => lacksTask[index]);
+      if (brokenLinks.length === 0) break;
+      lacksDescendant = true;
+      // If a child was removed, its link may now list its parts, so this task is read again.
+      this.#isStale = await this.#mayHaveBeenRemoved(withRetry, brokenLinks);
     } while (this.#isStale);
-    return isMissing || !this.task;
+    return lacksDescendant || !this.task;
   }
 
   /**
    * Once the workflow has succeeded, treats its links to unsuccessful children as reset at its end.
-   * Normally the worker has stored these resets, and noted that in `settledBy`. compat(data): a
-   * resolve or an older version does not.
+   * Normally the worker has stored these resets, and noted that in `settledBy`. They are missing if
+   * a person has resolved the workflow. compat(data): older versions did not store them either.
    *
-   * All tasks must be up to date as of the revision `known`. Returns whether it has reset a link.
+   * All tasks must be up to date as of the revision `upToDateAt`. Returns whether it has reset a
+   * link.
    */
-  settle(known: Revision): boolean {
+  settle(upToDateAt: Revision): boolean {
     const { state, stateRevision = 0 } = this.task ?? {};
-    if (!state || !this.#hadSucceeded(known)) return false;
+    if (!state || !this.#hadSucceeded(upToDateAt)) return false;
     const before = this.resets.size;
-    const isSettled = this.streams?.head?.settledBy === state.takenAt && !state.resolved;
+    const hasStoredResets = this.streams?.head?.settledBy === state.takenAt && !state.resolved;
     for (const [link, { task }] of this.children) {
       // For a child that no longer exists, trust the stored resets only if the worker made them.
-      const hasSucceeded = task ? task.state?.state === "succeeded" : isSettled;
+      const hasSucceeded = task ? task.state?.state === "succeeded" : hasStoredResets;
       if (!hasSucceeded && !this.resets.has(link)) this.resets.set(link, stateRevision);
     }
     return this.resets.size > before;
@@ -179,22 +175,21 @@ export class ShownTask {
 
   /**
    * Whether the task is gone, or its removal has begun. A removal deletes children first, so it
-   * shows as a workflow that has succeeded by the revision `known` but lacks a child that it shows.
+   * shows as a workflow that has succeeded by the revision `upToDateAt` but lacks a child that it
+   * shows.
    */
-  isRemoved(known: Revision): boolean {
-    if (!this.#hadSucceeded(known)) return !this.task;
+  isRemoved(upToDateAt: Revision): boolean {
+    if (!this.#hadSucceeded(upToDateAt)) return !this.task;
     const isShown = (link: string) => !this.resets.has(link) && !this.hasLost(link);
-    return [...this.children].some(([link, child]) => isShown(link) && child.isRemoved(known));
+    return [...this.children].some(([link, child]) => isShown(link) && child.isRemoved(upToDateAt));
   }
 
   /** Whether {@link refresh} has something to read. */
   get hasStale(): boolean {
-    return this.#isStale || this.#staleLinks.size > 0;
+    return this.#isStale || this.#linksToStale.size > 0;
   }
 
-  /**
-   * Whether the child of a link was forgotten and removed, and the link does not list its parts.
-   */
+  /** Whether a link's child was discarded and removed, and the link does not list its parts. */
   hasLost(link: string): boolean {
     const { child = "", below } = this.link(link);
     const isMissing = !below && !this.children.get(link)?.task;
@@ -210,8 +205,8 @@ export class ShownTask {
 
   /**
    * Its own parts and those of its shown descendants, whose ids are prefixed with that of their
-   * link. Returns `undefined` if some are no longer known: a stream's *floor* has risen, which
-   * means that old entries were deleted, or a child was lost.
+   * link. Returns `undefined` if some are no longer known, because old entries of a stream were
+   * deleted or a child was removed without a list of its parts.
    */
   get parts(): PartBelow[] | undefined {
     if (Object.values(this.streams?.head?.floors ?? {}).some(Boolean)) return undefined;
@@ -234,7 +229,7 @@ export class ShownTask {
   #markAncestorsStale(): void {
     if (!this.#parentLink) return;
     const { parent, id } = this.#parentLink;
-    parent.#staleLinks.add(id);
+    parent.#linksToStale.add(id);
     parent.#markAncestorsStale();
   }
 
@@ -252,35 +247,41 @@ export class ShownTask {
     });
     const task = await this.#readOwnTask(withRetry);
     if (!task?.state || task.createRevision !== this.task?.createRevision) return true;
-    const isGone = (id: string) => isForgotten(task.spec, this.link(id).child ?? "");
-    return changes.includes(true) || isFinal(task.state.state) || links.some(isGone);
+    const isDiscarded = (id: string) => isForgotten(task.spec, this.link(id).child ?? "");
+    return changes.includes(true) || isFinal(task.state.state) || links.some(isDiscarded);
   }
 
   /** Reads the task and its streams, and rebuilds `children` from its links. */
   async #read(withRetry: RetryingRead): Promise<void> {
     this.#isStale = false;
-    const before = this.task ?? (await this.#readOwnTask(withRetry));
-    const prefix = before && streamsPrefix(this.id, before.createRevision);
+    const earlier = this.task ?? (await this.#readOwnTask(withRetry));
+    const prefix = earlier && streamsPrefix(this.id, earlier.createRevision);
     const streams = prefix === undefined ? undefined : await this.#readStreams(withRetry, prefix);
-    // Read the task once more. Streams are deleted after their task, so they were whole if the same
-    // task is still there.
-    const after = streams?.head || this.task ? await this.#readOwnTask(withRetry) : before;
-    this.task = after?.createRevision === before?.createRevision ? after : undefined;
+    // Streams are deleted after their task, so they were whole if the same task is still there. A
+    // task that was just read for the first time, and has no streams, need not be checked.
+    const mustConfirm = streams?.head || this.task;
+    const latest = mustConfirm ? await this.#readOwnTask(withRetry) : earlier;
+    const isSameTask = latest?.createRevision === earlier?.createRevision;
+    this.task = isSameTask ? latest : undefined;
     this.streams = this.task && streams;
     this.isComplete =
-      before?.state?.state === "succeeded" && this.task?.stateRevision === before.stateRevision;
+      earlier?.state?.state === "succeeded" && this.task?.stateRevision === earlier.stateRevision;
+    this.#rebuildChildren();
+  }
+
+  #rebuildChildren(): void {
     const previous = this.children;
     this.children = new Map();
     for (const [id, { child, below }] of this.streams?.parts ?? []) {
       if (child === undefined) continue;
-      const kept = below ? undefined : previous.get(id);
-      const shown = kept ?? new ShownTask(`${this.id}/${child}`, { parent: this, id });
+      const reused = below ? undefined : previous.get(id);
+      const shown = reused ?? new ShownTask(`${this.id}/${child}`, { parent: this, id });
       if (below) {
         // The child may be partly removed, so it is not read. The list in its link stands for it.
         shown.#isStale = false;
         shown.isComplete = true;
       }
-      if (shown.hasStale) this.#staleLinks.add(id);
+      if (shown.hasStale) this.#linksToStale.add(id);
       this.children.set(id, shown);
     }
     for (const id of this.resets.keys()) if (!this.children.has(id)) this.resets.delete(id);
@@ -314,7 +315,6 @@ export class ShownTask {
   }
 }
 
-/** The content of a head as a string, for comparison. */
 function headContentOf({ floors, firstRound, settledBy, shows }: StreamHead): string {
   return JSON.stringify([floors, firstRound, settledBy, shows]);
 }

@@ -4,17 +4,9 @@
  * record returns its recorded result. The rules are in `worker/steps/engine/README.md`.
  *
  * A step's record is `step/{id}#{key}`, where the key is derived from the step's name. Races and
- * undos have records of the same type, in a separate range. The table `STEP` lists the fields that
- * are checked when a record is read, with their types; `?` marks an optional one. In its comments,
- * "it" is the step, and:
- *
- * - the handler *requests* a step by calling `ctx.step` or the like;
- * - an *event* is something that the handler receives, such as a result, and the *history* is all
- *   events in order;
- * - a *try* is one call of a step's function;
- * - the *generation* is 1 plus the workflow's manual retries;
- * - a *map* is a `ctx.map`, and a *chunk* is one of its tasks that has several inputs;
- * - a *divergence* is a replay that does not match the records, because the code has changed.
+ * undos have records of the same type, in a separate range. The handler *requests* a step by
+ * calling `ctx.step` or the like. An *event* is something that the handler receives, such as a
+ * result, and the *history* is all events in order.
  */
 
 import { decodeJson } from "../../base/values/json.ts";
@@ -64,7 +56,7 @@ export const STEPS_MAX = 1_000;
 /** The key of the record with {@link PassedSteps}. No step can have this name. */
 export const PASSED_STEPS = "~passed";
 
-interface StepKinds extends Kinds {
+interface StepFieldTypes extends Kinds {
   readonly stepKind: StepKind;
   readonly failedTries: readonly FailedTry[];
 }
@@ -81,85 +73,90 @@ const FAILED_TRY = {
 export interface FailedTry extends RecordOf<typeof FAILED_TRY> {}
 
 const STEP = {
+  // Any step.
   kind: "stepKind",
   /** When this was written, by the writer's clock. */
   at: "number",
   /** When the step began, if that was earlier. */
   since: "number?",
-  /** The revision at which the attempt that wrote it took the task. It makes the record unique. */
+  /** The fence of the attempt that wrote the record, which makes the record unique. */
   fence: "number",
-  /**
-   * Normally 0: the handler requested the step at its start, or directly after a result. If it
-   * awaited something else first, the ms between the handler's call and the request. Absent: not
-   * measured.
-   */
-  late: "number?",
-  /** For an `unsure` undo: the `late` of its step, which has no record if it is interrupted. */
-  stepLate: "number?",
-  /** Set if I/O may have preceded its request: the revision of the last result before that. */
-  after: "number?",
-  /** 1: that I/O was only etask's reading of a map's results. */
-  ownRead: "number?",
-  /**
-   * 1: the iterator that yields a map's inputs has requested it. A replay may skip that iterator.
-   */
-  source: "number?",
-  /** When the handler was first called; `ctx.now()` begins with this. */
+  /** The workflow's start time, which `ctx.now()` returns until the first event. */
   began: "number?",
-  /** The time of its event, if that is not `at`. */
+  /** The time of the step's event, if that is not `at`. */
   time: "number?",
   /** 1: the step has ended, see `result` or `error`. */
   done: "number?",
   error: "failure?",
-  /**
-   * The generation of the task that wrote this, if not the first. Failures always have it, because
-   * a later generation tries them again.
-   */
+  /** The workflow's generation, if not the first. Failures always have it. */
   generation: "number?",
-  /** 1: this failed function has `largeResult`, so a resolve may give it such a result. */
-  large: "number?",
-  /** How often a function has failed so far. */
-  tries: "number?",
-  /** Some of its failed tries, of all generations; see `step-tries.ts`. */
-  failedTries: "failedTries?",
-  /** When a function was first called, if it has failed or snoozed since. */
-  firstAt: "number?",
-  /** How many of its tries before the last manual retry had followed a failed one. */
-  retried: "number?",
-  /** Why its last try failed, while it waits for the next one; or why an undo was given up. */
-  failure: "failure?",
   /** When a sleep ends, the wait for a signal times out, or a function is tried again. */
   until: "number?",
-  /** The revision at which a wait's `until` was stored, if a manual retry has kept it. */
-  storedAt: "number?",
-  /** The sender of its signal waits for an answer; as in the signal's record. */
-  ask: "text?",
-  /** 1: the handler itself gave this child its input, which did not come from another step. */
-  direct: "number?",
-  /** 1: this undo also runs if its step has no result. */
-  unsure: "number?",
+
+  // How the handler got to the step. After `await fetch(…)`, a replay takes a while to get there
+  // again, and must hold later events back meanwhile.
   /**
-   * 1: `failure` is from the last try of a `ctx.transaction`, and the row that keeps that
-   * transaction from committing later (its *tombstone*) is not written yet.
+   * 0 if the handler requested the step at its start, or directly after an event. If it awaited
+   * something else first: the ms from the handler's call to the request. Absent: not measured.
    */
+  late: "number?",
+  /** Set if that may have been I/O: the revision of the last event before it. */
+  after: "number?",
+  /** 1: that I/O was not the handler's, but only etask's reading of a map's results. */
+  ownRead: "number?",
+  /** 1: the iterator of a map's inputs has requested the step. A replay may skip that iterator. */
+  source: "number?",
+
+  // A function (`ctx.step`), a transaction or an undo.
+  /** How many tries have failed so far. */
+  tries: "number?",
+  /** Some of the failed tries, of all generations; see `step-tries.ts`. */
+  failedTries: "failedTries?",
+  /** When the function was first called, if it has failed or snoozed since. */
+  firstAt: "number?",
+  /** How many tries before the last manual retry had followed a failed one. */
+  retried: "number?",
+  /** Why the last try failed, while the step waits for the next; or why an undo was given up. */
+  failure: "failure?",
+  /** 1: this failed function has `largeResult`, so a resolve may give it such a result. */
+  large: "number?",
+
+  // Only a `ctx.transaction`.
+  /** 1: the last try has failed, but may yet commit, until a tombstone row rules that out. */
   unsettled: "number?",
-  /** How often a transaction has lost its connection without using a try. */
+  /** How often the connection was lost without using a try. */
   cutOffs: "number?",
-  /** A lasting error of the database, for which a `ctx.transaction` waits until it is fixed. */
+  /** A lasting error of the database, for which the step waits until it is fixed. */
   refusal: "failure?",
-  /** 1: this undo ended after the handler or failed after a cancel, so it is no event. */
+
+  // Only an undo.
+  /** 1: the step has `undoIfUnsure`, so the undo runs even if the step has no result. */
+  unsure: "number?",
+  /** With `unsure`: a copy of the step's `late`, because an interrupted step leaves no record. */
+  stepLate: "number?",
+  /** 1: the undo ended after the handler or failed after a cancel, so it is no event. */
   afterEnd: "number?",
-  /** For a map: the number of its tasks. Once it is known, the inputs are not read again. */
+
+  // Only a wait for a signal.
+  /** The revision at which `until` was stored, if a manual retry has kept it. */
+  storedAt: "number?",
+  /** The signal's sender waits for an answer; as in the signal's record. */
+  ask: "text?",
+
+  // Only a `ctx.run`.
+  /** 1: the child's input came from the handler, and not from the promise of another step. */
+  direct: "number?",
+
+  // Only a `ctx.map`.
+  /** The number of child tasks. Once it is known, the inputs are not read again. */
   total: "number?",
-  /** For a map: the number of inputs per task, which gets them as a list. */
+  /** The number of inputs per task. Such a task, a chunk, gets them as a list. */
   chunk: "number?",
-  /**
-   * For a map: how many tasks have been started, from the first on. For an undo, 1: it has begun.
-   */
+  /** How many tasks have been started, from the first on. An undo that has begun has 1. */
   begun: "number?",
-  /** For a map, 1: all tasks have been started. */
+  /** 1: all tasks have been started. */
   all: "number?",
-  /** For a map: the number of its inputs. `failed` counts those that did not succeed. */
+  /** The number of inputs. `failed` counts those that did not succeed. */
   inputs: "number?",
   failed: "number?",
   /** The input of a chunk that `error` is from, as in `row.00012[3]`. */
@@ -167,7 +164,7 @@ const STEP = {
 } as const;
 
 /** `step/{id}#{name}`: the record of a step. For a child task, the child's state decides. */
-export interface StepRecord extends RecordOf<typeof STEP, StepKinds> {
+export interface StepRecord extends RecordOf<typeof STEP, StepFieldTypes> {
   /** The name of the task that it runs, or of its signal, if that is not its own. */
   readonly of?: string;
   /** Its name, if the key has only a part of it. */
@@ -233,12 +230,12 @@ export function racesIn(records: ReadonlyMap<string, StoredStep>): RaceRecord[] 
 
 const STEP_KINDS: readonly unknown[] = ["function", "task", "tasks", "time", "signal"];
 const isFailedTry = fitting(COMMON, FAILED_TRY);
-const GUARDS: Guards<StepKinds> = {
+const VALIDATORS: Guards<StepFieldTypes> = {
   ...COMMON,
   stepKind: (value) => STEP_KINDS.includes(value),
   failedTries: (value) => isListOf(value, isFailedTry),
 };
-const asStep = checked(GUARDS, STEP);
+const asStep = checked(VALIDATORS, STEP);
 
 /** @throws RecordMalformedError (`RECORD_MALFORMED`) when the bytes are not a step's record. */
 export function decodeStep(bytes: Uint8Array): StepRecord {
@@ -263,15 +260,15 @@ export interface PassedStep {
   /** The step has ended, and the handler asked for this one in its place. */
   readonly instead?: string;
   /**
-   * `skipped`: it was unrequested in a divergence that an operator has accepted. `resumed`: the
-   * accepted code has requested it since.
+   * `skipped`: changed code has left the step out, and an operator has accepted that code.
+   * `resumed`: the accepted code has requested it since.
    */
   readonly left?: "skipped" | "resumed";
-  /** The keys of the steps that were accepted in its place, or {@link HANDLER_END}. */
+  /** The keys of the steps that the accepted code requested instead, or {@link HANDLER_END}. */
   readonly accepted?: readonly string[];
   /**
-   * How many of `accepted`, from the first on, were added before this step and do not replace it,
-   * because the code requested it after them.
+   * How many of `accepted`, from the first on, turned out to be insertions. They do not replace
+   * this step, because the code requested it after them; `divergence-accepted.ts` has an example.
    */
   readonly added?: number;
 }
@@ -279,7 +276,10 @@ export interface PassedStep {
 /** In place of a step's key: the handler ends. */
 export const HANDLER_END = "";
 
-/** A divergence in which the code requests new work, or returns, and leaves recorded steps out. */
+/**
+ * A divergence from the history, in which changed code requests new work, or returns, and leaves
+ * recorded steps out.
+ */
 export interface PathDivergence {
   readonly is: "path";
   /** The key of the new step or race, or {@link HANDLER_END}. */
@@ -293,9 +293,8 @@ export interface PathDivergence {
 }
 
 /**
- * What an operator needs in order to understand a divergence, and to accept it (rule 17: an
- * acceptance covers one divergence). `since`: it concerns a `ctx.since`. `kind`: a step has changed
- * its type.
+ * What an operator needs in order to understand a divergence, and to accept exactly this one.
+ * `since`: it concerns a `ctx.since`. `kind`: a step has changed its type.
  */
 export type DivergenceFacts =
   { readonly is: "since" | "kind"; readonly name: string } | PathDivergence;
@@ -324,10 +323,13 @@ export interface StoredSteps {
   readonly revision: Revision;
 }
 
-/** Reads the records of a task's steps (its *journal*), now or as of the revision `at`. */
+/** Reads the records of a task's steps, now or as of the revision `at`. */
 export async function readJournal(store: Store, id: string, at?: Revision): Promise<StoredSteps> {
   const { steps, revision } = await readRange(store, stepRange(id), at);
-  return { steps, passed: takePassed(steps), revision };
+  // The notes are stored among the steps, so that they are removed with them.
+  const notes = steps.get(PASSED_STEPS);
+  steps.delete(PASSED_STEPS);
+  return { steps, passed: passedIn(notes?.record), revision };
 }
 
 /** Reads the recorded races of a task, like {@link readJournal}. */
@@ -335,7 +337,7 @@ export function readRaces(
   store: Store,
   id: string,
   at?: Revision,
-): Promise<Omit<StoredSteps, "passed">> {
+): Promise<Pick<StoredSteps, "steps" | "revision">> {
   return readRange(store, racesRange(id), at);
 }
 
@@ -348,7 +350,7 @@ export async function readAllSteps(store: Store, id: string): Promise<AllSteps> 
 /** The records of a task's steps and races, by key. */
 export interface AllSteps {
   readonly records: Map<string, StoredStep>;
-  readonly passed: StoredSteps["passed"];
+  readonly passed: PassedSteps;
 }
 
 /** Reads all records in a range, as of one revision, by their keys without the range's prefix. */
@@ -375,13 +377,6 @@ async function readRange(store: Store, range: KeyRange, at: Revision | undefined
 export async function readPassed(store: Store, id: string): Promise<PassedSteps> {
   const entry = await store.get(stepKey(id, PASSED_STEPS));
   return passedIn(entry && readOr(entry, decodeStep));
-}
-
-/** Extracts {@link PASSED_STEPS}, which is stored among the steps to be removed with them. */
-function takePassed(steps: Map<string, StoredStep>): PassedSteps {
-  const stored = steps.get(PASSED_STEPS);
-  steps.delete(PASSED_STEPS);
-  return passedIn(stored?.record);
 }
 
 /** The contents of the record {@link PASSED_STEPS}. */

@@ -1,7 +1,4 @@
-/**
- * A *try* is one call of the function of a `ctx.step`, which has its own retries. The step's record
- * keeps some of the failed tries. This file adds to that list, and turns it into views for users.
- */
+/** Keeps the list of failed tries in a step's record, and turns it into views for users. */
 import { failureSummary, shownFailure } from "../failure.ts";
 import { type AttemptView, dateOf } from "../read/view.ts";
 import type { FailedTry, StepRecord } from "./step-record.ts";

@@ -1,20 +1,19 @@
 /**
  * The stored records of a task's streams (`ctx.stream`), whose values are called *chunks*.
  *
- * A *part* is the chunks that one piece of work, such as one try of a step, has written to one
- * stream. If the work is repeated, its part is *reset*, which tells readers to drop those chunks. A
- * task stores:
+ * A stream's *part* is the chunks that one piece of work, such as one try of a step, has written to
+ * it. If the work is repeated, its part is *reset*, which tells readers to drop those chunks. Each
+ * stream is a log, in which an entry's position is its *offset*. If a step fails once, that may be:
  *
- * - one *head*, with what applies to all of its streams;
- * - one record for each part;
- * - for each stream, a log whose entries are batches of chunks, or resets. An entry's position in
- *   the log is its *offset*.
+ * ```
+ * batch ["Hel"] of part A, reset of part A, batch ["Hello", "!"] of part B
+ * ```
+ *
+ * Besides the logs, a task stores one record for each part, and one *head* for all its streams.
  *
  * Only the attempt that holds the task appends, at ever greater offsets. A part's record is stored
  * no later than its first batch. A batch is deleted only after the reset of its part. Any other
  * entry is deleted only after the stream's *floor*, an offset in the head, has risen above it.
- *
- * The tables `HEAD` and `PART` list the checked fields with their types; `?` marks an optional one.
  */
 import { listAll } from "../../coordination/follower.ts";
 import { prefixRange } from "../../store/range.ts";
@@ -38,7 +37,7 @@ const HEAD = {
    * count, such as those of failed tries.
    */
   settledBy: "number?",
-  /** 1: the task passes on (*shows*) the streams of a child; see `shown-tasks.ts`. */
+  /** 1: the task passes on the streams of a child; see `shown-tasks.ts`. */
   shows: "number?",
 } as const;
 
@@ -48,20 +47,15 @@ export interface StreamHead extends RecordOf<typeof HEAD> {}
 const PART = {
   /** The name of the stream. */
   name: "text",
-  /**
-   * `round`, `generation` (1 + manual retries) and `fence` (the revision at which the task was
-   * taken) identify the attempt that wrote the part.
-   */
+  /** These three identify the attempt that wrote the part. */
   round: "whole",
   generation: "whole",
   fence: "whole",
-  /**
-   * If the task runs its handler for several inputs of a map: the prefix of this input. Else "".
-   */
+  /** If the task handles several inputs of a map: the prefix of this input. Else "". */
   input: "text",
   /** The key of the step whose try wrote it. */
   step: "text?",
-  /** 1: no replay continues it, so the next call of the handler resets it. */
+  /** 1: the part belongs to one call of the handler, so the next call resets it. */
   once: "number?",
   /**
    * The number of its stored chunks, their size, and the offset of the last one. These may lag
@@ -72,9 +66,12 @@ const PART = {
   last: "text?",
   /** The offset of its reset. */
   reset: "text?",
-  /** If a later attempt has reset it: the offset of its last chunk in each attempt. */
+  /** If a later attempt has reset the part: the offset of its last chunk in each attempt. */
   ends: "texts?",
-  /** 1: its batches stay despite the reset, because its step may count again. */
+  /**
+   * 1: the batches are not deleted despite the reset, because the step's result may yet be used.
+   * Its chunks are then copied to a new part.
+   */
   kept: "number?",
   /**
    * The id of the `kept` part that this one copies. The copy is complete once that part is no

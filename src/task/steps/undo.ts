@@ -24,10 +24,7 @@ export function hasClosed(state: StateRecord): boolean {
   return isFinal(state.state) || isUndoing(state);
 }
 
-/**
- * Whether a workflow's unfinished descendants must be cancelled. That includes a *deferred*
- * workflow, whose new run waits until the tasks of its earlier run have ended.
- */
+/** Whether a workflow's unfinished descendants must be cancelled. That includes a deferred one. */
 export function cancelsSteps(state: StateRecord): boolean {
   return hasClosed(state) || isDeferred(state);
 }

@@ -40,8 +40,8 @@ export async function readUnread(store: Store, id: string): Promise<UnreadSignal
     for (const entry of entries) {
       if (isCallbackSignal(signalInKey(entry.key))) continue;
       const { starts, ask } = readOr(entry, decodeMail) ?? {};
-      const facts = { starts: starts === 1, asks: ask !== undefined };
-      unread.push({ name: signalInKey(entry.key), revision: entry.createRevision, ...facts });
+      const flags = { starts: starts === 1, asks: ask !== undefined };
+      unread.push({ name: signalInKey(entry.key), revision: entry.createRevision, ...flags });
     }
   }
   if (unread.length === 0) return unread;

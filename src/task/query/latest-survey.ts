@@ -1,0 +1,128 @@
+/**
+ * Step 1 of listing tasks newest first (`latest.ts`): finds the candidates by their keys alone.
+ *
+ * Keys are read in order. If a read ends within a series of ids with a time, the rest of that
+ * series is noted and skipped, up to the present. So of a million generated ids only some hundreds
+ * are read, but every id without a time is.
+ *
+ * The number of keys is bounded. If there are too many ids without a time, or too many series, the
+ * store's history is replayed instead. That finds the tasks created in the last minutes, whatever
+ * their ids, but nothing older, so the page is marked as `partial`.
+ */
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
+import { PageReader } from "../../store/page-reader.ts";
+import { type KeyRange, overlap } from "../../store/range.ts";
+import type { Revision } from "../../store/store.ts";
+import { TASK_KEYS_MAX, taskKey, taskRange, tasksRange } from "../keys/keyspace.ts";
+import { KEYS_READ_MAX, readTaskKeys, type TasksRead } from "../read/read-tasks.ts";
+import { joinTask, readOr, type StoredTask } from "../read/task-reader.ts";
+import { viewOf } from "../read/view.ts";
+import { decodeSpec } from "../records/decode.ts";
+import { runningOrPendingIds } from "./by-id.ts";
+import { candidatesOf, type ListCandidate } from "./candidates.ts";
+import { confirmedTimeIn, type IdTime, unconfirmedTimeIn } from "./id-time.ts";
+import { byTime, type Listing, type TimePosition } from "./listing.ts";
+import { replayCreated } from "./replay-created.ts";
+
+/** The size of the first read, and of each read after a skip: enough to notice a series. */
+const PROBE_KEYS = 250;
+/** Most running or pending tasks that {@link surveyByState} handles. */
+const INDEXED_TASKS_MAX = 2_000;
+
+/** The position of a task in the order of the revisions that have created the tasks. */
+export interface RevisionPosition {
+  readonly revision: Revision;
+  readonly id: string;
+}
+
+/** The request for one page of the newest tasks. */
+export interface LatestListing extends Listing {
+  readonly range: KeyRange;
+  readonly now: number;
+  /** The cursor's position in each order. Without the second, the first applies to both. */
+  readonly afterTime: TimePosition;
+  readonly afterRevision: RevisionPosition | undefined;
+}
+
+/** What a survey has found. */
+export interface KeySurvey {
+  /** The tasks whose keys it has read. */
+  readonly candidates: readonly ListCandidate[];
+  /** For each series that it has skipped: the time in the last id read, and the skipped keys. */
+  readonly skippedSeries: { readonly time: IdTime; readonly range: KeyRange }[];
+  readonly revision: Revision;
+  readonly partial?: boolean;
+}
+
+/** Orders by revision, then by id. */
+export function byRevision(a: RevisionPosition, b: RevisionPosition): number {
+  return a.revision - b.revision || Number(a.id > b.id) - Number(a.id < b.id);
+}
+
+/** A shortcut if only running or pending tasks are wanted, and are few: reads only their keys. */
+export async function surveyByState(listing: LatestListing): Promise<KeySurvey | undefined> {
+  const active = await runningOrPendingIds(listing, listing.range);
+  if (!active || active.ids.length > INDEXED_TASKS_MAX) return undefined;
+  const reads = await mapConcurrent(active.ids, (id) =>
+    readTaskKeys(listing.store, taskRange(id), TASK_KEYS_MAX),
+  );
+  return { candidates: reads.flatMap(candidatesOf), skippedSeries: [], revision: active.revision };
+}
+
+/** Reads all keys in order, and skips the series. */
+export async function surveyKeys(listing: LatestListing): Promise<KeySurvey> {
+  const reader = new PageReader(listing.store);
+  const skippedSeries: KeySurvey["skippedSeries"] = [];
+  const candidates: ListCandidate[] = [];
+  let revision: Revision | undefined;
+  let range = listing.range;
+  let limit: number | undefined = PROBE_KEYS;
+  for (let keys = 0; keys < KEYS_READ_MAX; ) {
+    const read = await readTaskKeys(reader, range, limit);
+    revision ??= read.revision;
+    keys += read.keys;
+    candidates.push(...candidatesOf(read));
+    if (!read.rest) return { candidates, skippedSeries, revision };
+    range = read.rest;
+    limit = undefined;
+    const time = await timeInLastId(listing, read);
+    if (!time) continue;
+    const keyOfNow = tasksRange(time.firstIdAt(listing.now)).start;
+    if (keyOfNow <= range.start) continue;
+    skippedSeries.push({ time, range: overlap(range, { start: range.start, end: keyOfNow }) });
+    range = { start: keyOfNow, end: range.end };
+    limit = PROBE_KEYS;
+  }
+  return surveyHistory(listing);
+}
+
+/** The time in the last id of a read, if the task's spec confirms that time. */
+async function timeInLastId({ store }: Listing, read: TasksRead): Promise<IdTime | undefined> {
+  const id = read.groups.at(-1)?.id ?? "";
+  const entry = unconfirmedTimeIn(id) && (await store.get(taskKey(id, "spec")));
+  const spec = entry && readOr(entry, decodeSpec);
+  return spec && confirmedTimeIn(id, spec.createdAt);
+}
+
+/** Finds recently created tasks, whatever their ids, as far back as the store's history goes. */
+async function surveyHistory(listing: LatestListing): Promise<KeySurvey> {
+  const { store, clock, range } = listing;
+  let candidates: ListCandidate[] = [];
+  let revision = 0;
+  for await (const created of replayCreated(store, clock, range)) {
+    revision = created.revision;
+    candidates = created.groups.filter(({ entries }) => {
+      const task = joinTask(entries, revision);
+      return task && listing.fits(task, viewOf(task)) && isAfterCursor(listing, task);
+    });
+    if (candidates.length > listing.limit) break;
+  }
+  return { candidates, skippedSeries: [], revision, partial: true };
+}
+
+function isAfterCursor({ afterTime, afterRevision }: LatestListing, task: StoredTask): boolean {
+  const { id, createdAt } = task.spec;
+  const time = confirmedTimeIn(id, createdAt);
+  if (time || !afterRevision) return byTime({ ms: time?.ms ?? createdAt, id }, afterTime) < 0;
+  return byRevision({ revision: task.createRevision, id }, afterRevision) < 0;
+}
