@@ -29,12 +29,8 @@ export async function checkAbandonedCalls(store: Store, now: number): Promise<Fi
   const ids = found.flat();
   if (ids.length === 0) return [];
   const text = `the methods of these tasks did not stop on their nodes: ${firstFew(ids, 5)}`;
-  const advice = advise(
-    [
-      "End them on their nodes. Restarting an agent interrupts its other calls too, so drain it first",
-      ". For details:",
-    ],
-    `etask tasks why ${ids[0]}`,
-  );
+  const hint =
+    "End them on their nodes. Restarting an agent interrupts its other calls too, so drain it first";
+  const advice = advise([hint, ". For details:"], `etask tasks why ${ids[0]}`);
   return [warning("call-abandoned", text, advice)];
 }

@@ -1,10 +1,8 @@
 /**
  * Writes the last message of an alert about failed or expired tasks. The alert is resolved once no
- * more tasks fail, but those that did fail still need attention, so the message counts them and
- * gives a command.
+ * more tasks fail, but those that did fail still need attention. For example:
  *
- * An incident is a set of tasks that ended with the same type, reason and error, described by a
- * filter. An "end" is the index entry of one failed or expired task.
+ *     charge (TypeError): no new failures for 15m. 12 tasks are still failed
  */
 import { ageText } from "../base/time/duration.ts";
 import type { Store } from "../store/store.ts";
@@ -25,33 +23,35 @@ export async function readAftermath(
 ): Promise<{ readonly message: string; readonly advice: string } | undefined> {
   const { name, reason, error, state = "failed", since } = incident.filter;
   const ends = await readEnds(store, { from: Date.parse(since), now });
-  const own = ends.filter(
+  // The filter's error may have the prefix that `withoutRoutine` adds, so both get it.
+  const matching = ends.filter(
     (end) =>
       end.name === name &&
       end.code === state &&
       (reason === undefined || end.reason === reason) &&
       (error === undefined || withoutRoutine(end.error ?? "") === withoutRoutine(error)),
   );
-  const isSample = ends.some(({ code, more }) => more && code === state);
+  const isTruncated = ends.some(({ code, more }) => more && code === state);
   const subject = `${name}${error ? ` (${wordOfKind(error)})` : ""}`;
   const noNewEndsText = `${subject}: no new ${state === "failed" ? "failures" : "expiries"}`;
-  if (own.length === 0 && !isSample) {
+  if (matching.length === 0 && !isTruncated) {
     return { message: `${noNewEndsText}, and no task is still ${state}`, advice: "" };
   }
   const words = incident.mayRetry ? "To retry them, run:" : "To list them, run:";
   const advice = `${words} ${incidentCommand(incident)}`;
-  if (own.length === 0)
+  if (matching.length === 0)
     return { message: `${noNewEndsText}. Some tasks may still be ${state}`, advice };
-  const lastAt = own.reduce((latest, { at }) => Math.max(latest, at), 0);
+  const lastAt = matching.reduce((latest, { at }) => Math.max(latest, at), 0);
   const isRecent = now - lastAt < LATELY_MS;
-  // The filter of the rarest errors selects all failures of their type.
-  const isMixed = state === "failed" && reason === undefined && error === undefined;
-  if (isRecent && !isMixed) return undefined;
-  const period = isSample ? "" : ` for ${ageText(Math.max(0, now - lastAt))}`;
-  const tasks = `${own.length.toLocaleString("en")} ${own.length === 1 ? "task is" : "tasks are"}`;
+  // The catch-all group's filter selects all failures of its type. So recent ones do not keep its
+  // alert open: they belong to errors that now have groups of their own.
+  const isCatchAll = state === "failed" && reason === undefined && error === undefined;
+  if (isRecent && !isCatchAll) return undefined;
+  const period = isTruncated ? "" : ` for ${ageText(Math.max(0, now - lastAt))}`;
+  const count = matching.length;
+  const tasks = `${count.toLocaleString("en")} ${count === 1 ? "task is" : "tasks are"}`;
   const start = isRecent
     ? `${name}: each of its errors now has its own alert`
     : noNewEndsText + period;
-  const message = `${start}. ${isSample ? "At least " : ""}${tasks} still ${state}`;
-  return { message, advice };
+  return { message: `${start}. ${isTruncated ? "At least " : ""}${tasks} still ${state}`, advice };
 }

@@ -1,12 +1,7 @@
 /**
- * The health check of the Beat, the elected process that starts delayed tasks, schedules and
- * retries. It reports when there is no leader, when the leader's heartbeat is too old or lies in
- * the future, and when a Beat has recorded that it doubts its own clock.
- *
- * A finding is one result of the health checks behind `etask doctor`, the dashboard and alerts.
- * Under `[FACTS]`, a finding has `traits` (strings that describe its tasks, such as `node n1`) and
- * `explains` (lists of traits). Another finding that has all traits of one such list is shown as a
- * consequence.
+ * The health check of the Beat. It reports when there is no leader, or when the leader's heartbeat
+ * is too old or lies in the future. It also reports a Beat that has found its own clock to be
+ * suspect, and has recorded that under `DOUBT_KEY`.
  */
 
 import { fieldsIn } from "../base/values/json.ts";
@@ -17,7 +12,7 @@ import type { Entry, Store } from "../store/store.ts";
 import { DOUBT_KEY } from "../task/keys/diagnosis-keys.ts";
 import { PREFIX } from "../task/keys/families.ts";
 import { heartbeatKey, LEADER_KEY } from "../task/keys/keyspace.ts";
-import { UNTIMED } from "./causes.ts";
+import { EFFECTS_OF_NO_BEAT } from "./causes.ts";
 import { seconds } from "./clocks.ts";
 import { advise, FACTS, type Finding, ok, warning } from "./finding.ts";
 
@@ -37,16 +32,18 @@ export function beatStateIn(findings: readonly Finding[]): string {
  */
 export async function checkBeat(store: Store, now: () => number): Promise<readonly Finding[]> {
   const leader = await store.get(LEADER_KEY);
-  const { at, leader: of } = fieldsIn((await store.get(heartbeatKey(PREFIX.task)))?.value);
+  const heartbeat = fieldsIn((await store.get(heartbeatKey(PREFIX.task)))?.value);
   // Ignore a heartbeat that an earlier leader wrote.
-  const isFromLeader = typeof at === "number" && of === fieldsIn(leader?.value).id;
-  const ofLeader = leaderFinding(leader, isFromLeader ? now() - at : 0);
-  const doubted = await store.get(DOUBT_KEY);
-  if (!doubted) return [ofLeader];
+  const writtenAt = heartbeat.leader === fieldsIn(leader?.value).id ? heartbeat.at : undefined;
+  const leadership = leaderFinding(leader, typeof writtenAt === "number" ? now() - writtenAt : 0);
+  const doubt = await store.get(DOUBT_KEY);
+  if (!doubt) return [leadership];
   const effect = leader ? "" : ". Delayed tasks, schedules and retries wait meanwhile";
-  const doubt = warning("beat-clock", `${doubtText(doubted)}${effect}`, `${DOUBT_ADVICE}.`);
-  const doubtFinding = { ...doubt, key: "doubted Beat" };
-  return leader ? [ofLeader, doubtFinding] : [{ ...doubtFinding, [FACTS]: { explains: UNTIMED } }];
+  const headline = `${doubtText(doubt)}${effect}`;
+  const badClock = { ...warning("beat-clock", headline, `${DOUBT_ADVICE}.`), key: "doubted Beat" };
+  if (leader) return [leadership, badClock];
+  // The suspect clock is why nobody leads, so it is reported in place of the missing Beat.
+  return [{ ...badClock, [FACTS]: { explains: EFFECTS_OF_NO_BEAT } }];
 }
 
 /** An old heartbeat means that the leader is stuck, or that its clock is behind. */
@@ -72,10 +69,8 @@ function leaderFinding(leader: Entry | undefined, ageMs: number): Finding {
       `${who} is the leader, but its last heartbeat is ${seconds(ageMs)} old by this machine's clock`,
       `Its clock is behind, or the process is stuck. Compare the clocks, then ${BEAT_RESTART}.`,
     );
-    return {
-      ...silent,
-      [FACTS]: { ifUnwritten: `${who} is the leader, but cannot write its heartbeat` },
-    };
+    const headlineIfNoWrites = `${who} is the leader, but cannot write its heartbeat`;
+    return { ...silent, [FACTS]: { headlineIfNoWrites } };
   }
   return ok("beat", `${who} is the leader`);
 }

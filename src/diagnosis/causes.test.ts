@@ -2,10 +2,11 @@ import { expect, test } from "vitest";
 import { CHANGES } from "../broker/why/changes.ts";
 import type { TaskFailure } from "../task/failure.ts";
 import type { TaskView } from "../task/read/view.ts";
-import { NO_WRITES, nodesAway, withCauses } from "./causes.ts";
+import { NO_WRITES, withCauses } from "./causes.ts";
 import { advise, error, FACTS, warning } from "./finding.ts";
 import { failurePrefix, gistOf, nodeOf, withoutRepeat } from "./gist.ts";
-import { failingFacts } from "./group-facts.ts";
+import { failingLinks } from "./group-facts.ts";
+import { nodesAway, type Trait } from "./traits.ts";
 
 function failedTask(name: string, error: TaskFailure, agent?: string): TaskView {
   return { name, error, agent, state: "failed", attempts: [], tags: [] } as unknown as TaskView;
@@ -14,13 +15,13 @@ function failedTask(name: string, error: TaskFailure, agent?: string): TaskView 
 function failed(name: string, code: string, { message = "", agent = "" } = {}) {
   const task = failedTask(name, { name: "Error", code, message }, agent || undefined);
   const finding = { level: "warning", check: "failures", code: "failed", message: name } as const;
-  return { ...finding, key: name, [FACTS]: failingFacts([task], undefined) };
+  return { ...finding, key: name, [FACTS]: failingLinks([task], undefined) };
 }
 
 test("causes: a store without writes removes only the advice of its consequences", () => {
   const silent = warning("beat-silent", "old by this clock", advise("Restart it:", "etask beat"));
   const found = withCauses([
-    { ...silent, [FACTS]: { ifUnwritten: "cannot write" } },
+    { ...silent, [FACTS]: { headlineIfNoWrites: "cannot write" } },
     error("undo-failed", "not undone", "Retry it."),
     { ...error("etcd-alarm", "a is full", "Free space."), [FACTS]: NO_WRITES },
     { ...error("etcd-alarm", "b is full", "Free space."), [FACTS]: NO_WRITES },
@@ -37,7 +38,7 @@ test("causes: a store without writes removes only the advice of its consequences
 test("causes: a node explains only what has happened on it", () => {
   const failing = (node: string) => ({
     ...warning("failures-on-node", node, ""),
-    [FACTS]: { traits: [`node ${node}`, "unreached"] },
+    [FACTS]: { traits: [`node ${node}`, "unreached"] satisfies Trait[] },
   });
   const down = { ...error("node-not-back", "down", ""), [FACTS]: { explains: nodesAway(["a"]) } };
   const found = withCauses([failing("a"), failing("b"), down]);

@@ -47,12 +47,12 @@ function aheadFindings(
 ): Finding[] {
   const hostOf = new Map(workers.map(({ id, host }) => [id, host]));
   const latest = new Map<string, number>();
-  const seen = (host: string | undefined, time: number | undefined) => {
+  const noteTime = (host: string | undefined, time: number | undefined) => {
     if (host === undefined || time === undefined) return;
     latest.set(host, Math.max(latest.get(host) ?? time, time));
   };
-  for (const { host, startedAt } of workers) seen(host, startedAt);
-  for (const { worker, takenAt } of running) seen(hostOf.get(worker), takenAt?.getTime());
+  for (const { host, startedAt } of workers) noteTime(host, startedAt);
+  for (const { worker, takenAt } of running) noteTime(hostOf.get(worker), takenAt?.getTime());
   return [...latest].flatMap(([host, time]) => {
     const aheadMs = time - now;
     if (aheadMs < AHEAD_MS_MIN) return [];
@@ -71,20 +71,19 @@ function orderFindings(workers: readonly LiveWorker[]): Finding[] {
     const byMs = (highest?.startedAt ?? 0) - worker.startedAt - REGISTRATION_MS_MAX;
     if (highest && highest.host !== worker.host && byMs > 0) {
       const pair = `${highest.host} ${worker.host}`;
-      const known = worst.get(pair);
-      if (!known || known.byMs < byMs) worst.set(pair, { earlier: highest, later: worker, byMs });
+      const largest = worst.get(pair);
+      if (!largest || largest.byMs < byMs)
+        worst.set(pair, { earlier: highest, later: worker, byMs });
     }
     if (!highest || worker.startedAt > highest.startedAt) highest = worker;
   }
-  return [...worst.values()].map(({ earlier, later, byMs }) => ({
-    key: `clocks of ${earlier.host} and ${later.host}`,
-    ...warning(
-      "clock-skew",
-      `clock skew between ${earlier.host} and ${later.host} of at least ${seconds(byMs)}: ` +
-        `${later.host} registered later, but with an earlier timestamp`,
-      ADVICE,
-    ),
-  }));
+  return [...worst.values()].map(({ earlier, later, byMs }) => {
+    const hosts = `${earlier.host} and ${later.host}`;
+    const headline =
+      `clock skew between ${hosts} of at least ${seconds(byMs)}: ` +
+      `${later.host} registered later, but with an earlier timestamp`;
+    return { key: `clocks of ${hosts}`, ...warning("clock-skew", headline, ADVICE) };
+  });
 }
 
 /** A difference between clocks, as in "1.5 s". */

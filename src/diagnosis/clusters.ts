@@ -4,12 +4,7 @@
  * Each live worker publishes its recent counts of succeeded and failed attempts (`OutcomeRow`), per
  * task type, and also per node and tag. For each task type, the counts at one location are compared
  * with the rest. Failures form a "cluster" only if attempts elsewhere succeed. Each of the largest
- * clusters becomes a warning (a `Finding`), with an example task and advice.
- *
- * A `Scene` holds the store, the time of the check, and `see`, which redacts a task for the reader.
- * Under `[FACTS]`, a finding has `traits` (strings that describe its tasks, such as `node n1`) and
- * `explains` (lists of traits). Another finding that has all traits of one such list is shown as a
- * consequence.
+ * clusters becomes a warning, with an example task and advice.
  */
 
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
@@ -17,7 +12,6 @@ import { groupBy } from "../base/collections/group-by.ts";
 import { shellOption } from "../base/text/shell-word.ts";
 import { digestOf } from "../base/values/digest.ts";
 import { listNodes } from "../broker/nodes/list.ts";
-import type { Look } from "../broker/why/changes.ts";
 import type { ProblemStatement } from "../broker/why/statement.ts";
 import { failureText } from "../task/failure.ts";
 import { MINUTES_KEPT_MS } from "../task/keys/stat-keys.ts";
@@ -39,51 +33,45 @@ import { readReleases } from "../task/read/releases.ts";
 import { type AttemptView, type TaskView, viewOf } from "../task/read/view.ts";
 import { keepsFailing } from "../task/records/member-records.ts";
 import { alertingCount, type KindStatistics } from "../task/records/statistics.ts";
-import { errorTrait } from "./causes.ts";
 import { adviseDrain } from "./drain-advice.ts";
-import {
-  type Advice,
-  advise,
-  FACTS,
-  type Finding,
-  type FindingFacts,
-  type Scene,
-  warning,
-} from "./finding.ts";
+import { type Advice, advise, FACTS, type Finding, type Scene, warning } from "./finding.ts";
 import { codesOf, isUnreached } from "./gist.ts";
+import { errorTrait, type Trait } from "./traits.ts";
 
 const CLUSTERS_MAX = 10;
 /** The statistics from this long before and after a deploy tell whether it began the failures. */
 const AROUND_MS = 180_000;
+/** A location is healthy with this many successes, and less than this share of failures. */
+const HEALTHY = { successesMin: 5, failedShareMax: 0.25 };
 const FAILURES = ["failed", "retry", "timeout"] as const;
 
 /** One finding for each release, worker, node or tag on which failures cluster. */
 export async function checkClusters(
-  scene: Scene,
+  context: Scene,
   workers: readonly LiveWorker[],
 ): Promise<Finding[]> {
   const rows = outcomeRows(workers);
   const workerTotals = rows.filter(({ tag, node }) => tag === undefined && node === undefined);
-  const deploy = await readDeploy(scene, workerTotals);
-  const clusters = [...groupBy(rows, ({ name }) => name)].flatMap(([name, own]) => {
+  const deploy = await readDeploy(context, workerTotals);
+  const clusters = [...groupBy(rows, ({ name }) => name)].flatMap(([name, ofType]) => {
     const ofWorkers = workerTotals.filter((row) => row.name === name);
     // Node and tag clusters also explain a worker that stands out, so it is not reported again.
-    const shared = [...clustersSharing("node", own), ...clustersSharing("tag", own)];
+    const nodesAndTags = [...clustersSharing("node", ofType), ...clustersSharing("tag", ofType)];
     const releases = releaseClusters(ofWorkers, deploy);
     const explained = new Set(
-      [...shared, ...releases].flatMap(({ rows }) => rows.map(({ worker }) => worker)),
+      [...nodesAndTags, ...releases].flatMap(({ rows }) => rows.map(({ worker }) => worker)),
     );
     const workerClusters = ofWorkers
       .filter(({ worker }) => !explained.has(worker))
       .flatMap((row) => clusterOf("worker", row.worker.id, [row], peersOf([row], ofWorkers)));
-    return [...releases, ...workerClusters, ...shared];
+    return [...releases, ...workerClusters, ...nodesAndTags];
   });
-  const worst = clusters.toSorted(
+  const largestFirst = clusters.toSorted(
     (a, b) => sumOfTallies(b.rows).failed - sumOfTallies(a.rows).failed,
   );
-  const distinct = [...groupBy(worst, keyOf).values()].slice(0, CLUSTERS_MAX);
-  const found = await mapConcurrent(distinct, async ([first, ...others]) =>
-    first ? [await findingOf(scene, first, others)] : [],
+  const byLocation = [...groupBy(largestFirst, keyOf).values()].slice(0, CLUSTERS_MAX);
+  const found = await mapConcurrent(byLocation, async ([first, ...others]) =>
+    first ? [await findingOf(context, first, others)] : [],
   );
   return found.flat();
 }
@@ -92,27 +80,30 @@ export async function checkClusters(
 function releaseClusters(all: readonly OutcomeRow[], deploy: Deploy | undefined): FailureCluster[] {
   return [...groupBy(all, ({ worker }) => worker.release ?? "")].flatMap(([release, rows]) => {
     if (release === "" || rows.some(isHealthy)) return [];
-    if (rows.length < all.length) return clusterOf("release", release, rows, peersOf(rows, all));
-    if (deploy?.release !== release) return [];
-    const tallyOf = (kinds: readonly KindStatistics[]) =>
-      sumOfTallies(
-        kinds
-          .filter(({ name }) => name === rows[0]?.name)
-          .map((kind) => ({
-            succeeded: kind.ended.succeeded ?? 0,
-            failed: FAILURES.reduce((sum, ending) => sum + alertingCount(kind, ending), 0),
-          })),
-      );
-    if (isHealthy(tallyOf(deploy.own))) return [];
-    return clusterOf("release", release, rows, tallyOf(deploy.others));
+    const isOnlyRelease = rows.length === all.length;
+    if (!isOnlyRelease) return clusterOf("release", release, rows, peersOf(rows, all));
+    // A release that was healthy when it was deployed has not begun the failures.
+    const type = rows[0]?.name;
+    if (deploy?.release !== release || isHealthy(tallyOf(deploy.ofRelease, type))) return [];
+    return clusterOf("release", release, rows, tallyOf(deploy.ofOthers, type));
   });
+}
+
+function tallyOf(statistics: readonly KindStatistics[], type: string | undefined): OutcomeTally {
+  const tallies = statistics
+    .filter(({ name }) => name === type)
+    .map((kind) => ({
+      succeeded: kind.ended.succeeded ?? 0,
+      failed: FAILURES.reduce((sum, ending) => sum + alertingCount(kind, ending), 0),
+    }));
+  return sumOfTallies(tallies);
 }
 
 /** The statistics around the start of a release. */
 interface Deploy {
   readonly release: string;
-  readonly own: readonly KindStatistics[];
-  readonly others: readonly KindStatistics[];
+  readonly ofRelease: readonly KindStatistics[];
+  readonly ofOthers: readonly KindStatistics[];
 }
 
 /** The latest deploy of a release that fails. */
@@ -126,8 +117,8 @@ async function readDeploy(
   if (!change) return undefined;
   const { release, at } = change;
   const all = await readEachRelease(store, at - AROUND_MS, at + AROUND_MS);
-  const others = [...all].flatMap(([each, kinds]) => (each === release ? [] : kinds));
-  return { release, own: all.get(release) ?? [], others };
+  const ofOthers = [...all].flatMap(([each, kinds]) => (each === release ? [] : kinds));
+  return { release, ofRelease: all.get(release) ?? [], ofOthers };
 }
 
 /** The attempts of the other workers that have had a success since these failures began. */
@@ -137,28 +128,31 @@ function peersOf(rows: readonly OutcomeRow[], all: readonly OutcomeRow[]): Outco
 }
 
 function isHealthy(tally: OutcomeTally): boolean {
-  return tally.succeeded >= 5 && failedShare(tally) < 0.25;
+  return tally.succeeded >= HEALTHY.successesMin && failedShare(tally) < HEALTHY.failedShareMax;
 }
 
 function keyOf({ kind, subject }: FailureCluster): string {
   return `failures ${kind} ${subject}`;
 }
 
-/** A cluster explains failures at its location that have one of its types, or its error code. */
-function factsOf(
+/**
+ * What links a cluster to other findings. It explains the failures at its location that have one of
+ * its types, or its error code. An unreachable node, in turn, explains a cluster on that node.
+ */
+function linksOf(
   cluster: FailureCluster,
-  alike: readonly FailureCluster[],
+  ofOtherTypes: readonly FailureCluster[],
   task: TaskView | undefined,
-): FindingFacts {
+) {
   const { kind, subject, rows } = cluster;
-  const location = `${kind} ${subject}`;
-  const types = [cluster, ...alike].map((each) => each.rows[0]?.name);
-  const explains = types.map((name) => ["failing", location, `type ${name}`]);
+  const location: Trait = `${kind} ${subject}`;
+  const types = [cluster, ...ofOtherTypes].map((each) => each.rows[0]?.name);
+  const explains = types.map((name): Trait[] => ["failing", location, `type ${name}`]);
   const error = task && failureIn(task, cluster);
   if (error && codesOf(error).length > 0) explains.push([location, errorTrait(error)]);
   if (kind === "release")
-    explains.push(...rows.map(({ worker }) => ["code replay-failed", `worker ${worker.id}`]));
-  const traits = kind === "node" && isUnreached(error) ? [location, "unreached"] : [];
+    for (const { worker } of rows) explains.push(["code replay-failed", `worker ${worker.id}`]);
+  const traits: Trait[] = kind === "node" && isUnreached(error) ? [location, "unreached"] : [];
   return { explains, traits, failure: error };
 }
 
@@ -172,33 +166,32 @@ function failureIn({ attempts, error }: TaskView, { kind, subject, rows }: Failu
 }
 
 async function findingOf(
-  scene: Scene,
+  context: Scene,
   cluster: FailureCluster,
-  alike: readonly FailureCluster[],
+  ofOtherTypes: readonly FailureCluster[],
 ): Promise<Finding> {
   const { kind, rows, others } = cluster;
-  const worst = rows.reduce((a, b) => (b.failed > a.failed ? b : a));
-  const stored = (await readOutlines(scene.store, worst.tasks)).find(Boolean);
+  const worstRow = rows.reduce((a, b) => (b.failed > a.failed ? b : a));
+  const stored = (await readOutlines(context.store, worstRow.tasks)).find(Boolean);
   const view = stored && viewOf(stored);
-  const task = stored && scene.see(viewOf(stored));
-  const [location, advice] = await describeLocation(scene, cluster, worst, task);
+  const task = stored && context.see(viewOf(stored));
+  const [location, advice] = await describeLocation(context, cluster, worstRow, task);
   const share = ({ failed, succeeded }: OutcomeTally) =>
     `${failed.toLocaleString("en")} of ${(failed + succeeded).toLocaleString("en")}`;
   const failure = task && failureIn(task, cluster);
   const isLocation = kind === "node" || kind === "worker";
   const statement: ProblemStatement = {
-    headline: `attempts of ${worst.name} are failing ${location}`,
+    headline: `attempts of ${worstRow.name} are failing ${location}`,
     cause:
       `Recently ${share(sumOfTallies(rows))} have failed, ` +
       `against ${share(others)} others${failure ? `: ${failureText(failure)}` : ""}`,
-    subject: isLocation ? { kind, name: cluster.subject } : { kind: "type", name: worst.name },
+    subject: isLocation ? { kind, name: cluster.subject } : { kind: "type", name: worstRow.name },
   };
-  const example = view && { task: view.id, queue: view.queue };
   return {
     ...warning(`failures-on-${kind}`, statement, advice),
     key: keyOf(cluster),
-    ...example,
-    [FACTS]: factsOf(cluster, alike, view),
+    ...(view && { task: view.id, queue: view.queue }),
+    [FACTS]: linksOf(cluster, ofOtherTypes, view),
   };
 }
 
@@ -229,7 +222,7 @@ async function describeLocation(
       const tag = task?.tags.find((each) => digestOf(each) === subject);
       const words = ["Check the data and accounts that these tasks share", ":"] as const;
       if (tag === undefined) return ["with one tag", advise(words, `etask tasks get ${tasks[0]}`)];
-      const command: Look = `etask tasks list ${shellOption("--tag", tag)}`;
+      const command = `etask tasks list ${shellOption("--tag", tag)}` as const;
       return [`with the tag ${tag}`, advise(words, command)];
     }
   }

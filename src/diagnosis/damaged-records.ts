@@ -1,7 +1,7 @@
 /**
  * Reports damaged records for `etask doctor`. Code that cannot decode a record skips it, and
  * publishes an event. The doctor listens for these events while its other checks read the store,
- * and then turns them into one result (a `Finding`).
+ * and then turns them into one result.
  */
 
 import { subscribe, unsubscribe } from "node:diagnostics_channel";

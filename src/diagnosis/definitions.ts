@@ -1,11 +1,8 @@
 /**
  * A health check for schedules and limits that are declared in code. Each live worker or Beat (a
  * "declarer") publishes what its code declares, but the store holds only one version of each
- * schedule or limit. The check warns if a declarer's version is not the stored one, and says why
- * (the "obstacle").
- *
- * Such differences are normal during a rolling deploy, so their alerts are delayed. A finding is
- * one result of the health checks behind `etask doctor`, the dashboard and alerts.
+ * schedule or limit. The check warns if a declarer's version is not the stored one, and says what
+ * keeps it from being stored (a `Difference`; see `broker/declarations/rule.ts`).
  */
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { differenceText } from "../broker/declarations/difference-text.ts";
@@ -29,18 +26,16 @@ import type { DeclaredHistory } from "../task/records/declarations.ts";
 import { FACTS, type Finding, firstFindings, ok, warning } from "./finding.ts";
 
 const RECORDS_MAX = 1_000;
-/**
- * The differences that a rolling deploy causes for a while. Their alerts wait for the time below.
- */
+/** The differences that a rolling deploy causes for a while. Their alerts are delayed. */
 const NORMAL_DURING_DEPLOY: readonly Difference["is"][] = [
   "disagreement",
-  "overtaken",
-  "next-check",
+  "overtaken", // A newer definition has arrived, which no worker runs yet.
+  "next-check", // The declarer is about to store it.
 ];
 const DEPLOY_GRACE_MS = 10 * 60_000;
 
 /** One record, with the processes that declare it. */
-interface Subject {
+interface DeclaredRecord {
   readonly store: Store;
   readonly name: string;
   readonly declarers: readonly Declarer[];
@@ -48,15 +43,13 @@ interface Subject {
   readonly workers: () => Promise<readonly LiveWorker[]>;
 }
 
-/**
- * Whether a process agrees with the store. `undefined` is a process that does not declare the
- * record.
- */
+/** Whether a process agrees with the store. `undefined`: it does not declare the record. */
 type Agrees = (declarer: Declarer | undefined) => boolean;
 
 /** At most one finding for each of the first 1,000 declared schedules and limits. */
 export async function checkDefinitions(store: Store): Promise<Finding[]> {
   const live = await readDeclarers(store);
+  // The family `definition` has the task types, which are not checked.
   const declared = [...live].filter(([key]) => familyOfKey(key) !== "definition");
   if (declared.length === 0) return [];
   let read: Promise<LiveWorker[]> | undefined;
@@ -65,9 +58,9 @@ export async function checkDefinitions(store: Store): Promise<Finding[]> {
     return read;
   };
   const found = await mapConcurrent(declared.slice(0, RECORDS_MAX), async ([key, declarers]) => {
-    const subject = { store, name: nameOfKey(key), declarers, workers };
-    if (familyOfKey(key) === "schedule") return checkSchedule(subject);
-    return familyOfKey(key) === "limit" ? checkLimit(subject) : [];
+    const record = { store, name: nameOfKey(key), declarers, workers };
+    if (familyOfKey(key) === "schedule") return checkSchedule(record);
+    return familyOfKey(key) === "limit" ? checkLimit(record) : [];
   });
   const findings = found.flat();
   const problems = findings.filter(({ level }) => level !== "ok");
@@ -75,32 +68,31 @@ export async function checkDefinitions(store: Store): Promise<Finding[]> {
   return [...firstFindings(problems, "definition"), ...notes];
 }
 
-async function checkSchedule(subject: Subject): Promise<Finding[]> {
-  const { store, name } = subject;
-  const { declared, byOperator } = await readDeclared(store, name);
-  if (declared) return differences(`schedule ${name}`, declared, subject);
-  if (!byOperator) return [];
-  const agrees: Agrees = (declarer) => !declarer;
-  return judgeDeclarers(`schedule ${name}`, subject, agrees, () => byOperator);
+async function checkSchedule(record: DeclaredRecord): Promise<Finding[]> {
+  const { store, name } = record;
+  const { declared, byOperator: operatorChange } = await readDeclared(store, name);
+  if (declared) return compareWithStored(`schedule ${name}`, declared, record);
+  if (!operatorChange) return [];
+  // An operator has removed the schedule or created it by hand, so all that declare it disagree.
+  const declaresNothing: Agrees = (declarer) => declarer === undefined;
+  return judgeDeclarers(`schedule ${name}`, record, declaresNothing, () => operatorChange);
 }
 
-async function checkLimit(subject: Subject): Promise<Finding[]> {
-  const { store, name } = subject;
+async function checkLimit(record: DeclaredRecord): Promise<Finding[]> {
+  const { store, name } = record;
   const { settings } = await readLimit(store, name);
   // Without a record, tasks use the number in their code.
   if (!settings?.declared) return [];
-  const found = await differences(`limit ${name}`, settings.declared, subject);
+  const found = await compareWithStored(`limit ${name}`, settings.declared, record);
   if (found.length > 0 || !isSetByHand(settings)) return found;
   return [ok("definitions", `limit ${name} was set by hand to ${numberText(settings)}`)];
 }
 
-function differences(what: string, stored: DeclaredHistory, subject: Subject): Promise<Finding[]> {
-  return judgeDeclarers(
-    what,
-    subject,
-    (declarer) => declarer !== undefined && isStored(declarer, stored),
-    (declarer) => obstacleToReturn(declarer, stored, subject.declarers) ?? { is: "next-check" },
-  );
+function compareWithStored(what: string, stored: DeclaredHistory, record: DeclaredRecord) {
+  const agrees: Agrees = (declarer) => declarer !== undefined && isStored(declarer, stored);
+  const obstacleOf = (declarer: Declarer): Difference =>
+    obstacleToReturn(declarer, stored, record.declarers) ?? { is: "next-check" };
+  return judgeDeclarers(what, record, agrees, obstacleOf);
 }
 
 /**
@@ -109,7 +101,7 @@ function differences(what: string, stored: DeclaredHistory, subject: Subject): P
  */
 async function judgeDeclarers(
   what: string,
-  { declarers, workers }: Subject,
+  { declarers, workers }: DeclaredRecord,
   agrees: Agrees,
   obstacleOf: (declarer: Declarer) => Difference,
 ): Promise<Finding[]> {
@@ -119,9 +111,9 @@ async function judgeDeclarers(
   const live = await workers();
   const byProcess = new Map(declarers.map((each) => [each.process, each]));
   const agreeing = live.filter((worker) => agrees(byProcess.get(processOf(worker))));
-  const sideBySide = live.filter((worker) => agreeing.some((other) => runsBeside(worker, other)));
-  const sideBySideProcesses = new Set(sideBySide.map(processOf));
-  const conflicting = differing.find(({ process }) => !sideBySideProcesses.has(process));
+  const excused = live.filter((worker) => agreeing.some((other) => runsBeside(worker, other)));
+  const excusedProcesses = new Set(excused.map(processOf));
+  const conflicting = differing.find(({ process }) => !excusedProcesses.has(process));
   if (conflicting) {
     const obstacle = obstacleOf(conflicting);
     const isNewerRunning = obstacle.is === "lower-version" && differing.length < declarers.length;

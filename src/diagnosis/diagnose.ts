@@ -1,10 +1,7 @@
 /**
  * Runs the health checks of workers, tasks, nodes and schedules, for the dashboard's overview,
- * `etask doctor` and the Beat's log. Each check lives in its own file, and returns findings:
- * results with the level `ok`, `warning` or `error`. `checkWork` collects them, and `firstFindings`
- * shortens each long list.
- *
- * A `Scene` holds the store, the time of the check, and `see`, which redacts a task for the reader.
+ * `etask doctor` and the Beat's log. Each check lives in its own file, and returns findings.
+ * `checkWork` collects them, and `firstFindings` shortens each long list.
  */
 
 import { isEtaskError } from "../base/errors.ts";
@@ -83,65 +80,71 @@ function errorsFirst(findings: readonly Finding[]): Finding[] {
 }
 
 /**
- * Checks workers, tasks, agents, schedules and clocks, and also returns findings for the checks
- * that pass.
+ * Checks workers, tasks, agents, schedules and clocks, in the order in which they are shown. A new
+ * check goes into `problems` if its findings must hide an `ok` of the same check, else `statuses`.
  */
 export async function checkWork(
   store: Store,
   now: () => number,
-  { see = (task) => task, work: given, at = now() }: DiagnoseOptions = {},
+  { see = (task) => task, work: callersWork, at = now() }: DiagnoseOptions = {},
 ): Promise<Finding[]> {
-  const scene = { store, now: at, see };
+  const context = { store, now: at, see };
   // Run concurrently, so that the store's driver can combine their reads.
-  const [work, ofSchedules, lost, nodes, beat, unread, ofSql, stuck] = await Promise.all([
-    given ?? viewHeldWork(store, scene.now),
-    checkSchedules(scene),
-    checkLostWorkers(scene),
-    listNodes(store),
-    checkBeat(store, now),
-    checkUnreadSignals(scene),
-    checkSqlCalls(scene),
-    checkStuckRequests(scene),
-  ]);
+  const [work, schedules, lostWorkers, nodes, beat, signals, sqlCalls, requests] =
+    await Promise.all([
+      callersWork ?? viewHeldWork(store, context.now),
+      checkSchedules(context),
+      checkLostWorkers(context),
+      listNodes(store),
+      checkBeat(store, now),
+      checkUnreadSignals(context),
+      checkSqlCalls(context),
+      checkStuckRequests(context),
+    ]);
   const { workers, running, queues } = work;
-  const { outages, others } = withNodeOutages(await checkTasks(scene, work), nodes, scene.now);
-  const tasks = firstFindings(errorsFirst(others), "group");
-  const pauses = queues.flatMap((queue) => forgottenPause(queue, scene.now));
-  const schedules = firstFindings(ofSchedules, "schedule");
-  const down = nodes.length > 0 ? [...outages, ...(await checkDownNodes(store))] : [];
-  if (nodes.length > 0) down.push(...(await checkRestarts(scene, nodes)));
-  const [restored, lasting, blocked, clusters, definitions] = await Promise.all([
-    checkLostWrites(scene),
-    checkLasting(scene),
-    checkBlockedWorkers(scene, work),
-    checkClusters(scene, workers),
+  const { outages, others } = withNodeOutages(await checkTasks(context, work), nodes, context.now);
+  const hasNodes = nodes.length > 0;
+  const downNodes = hasNodes ? [...outages, ...(await checkDownNodes(store))] : [];
+  const restarts = hasNodes ? await checkRestarts(context, nodes) : [];
+  const [lostWrites, lasting, blockedWorkers, clusters, definitions] = await Promise.all([
+    checkLostWrites(context),
+    checkLasting(context),
+    checkBlockedWorkers(context, work),
+    checkClusters(context, workers),
     checkDefinitions(store),
   ]);
-  const keys = await checkKeyWaits(scene, workers);
-  const causes = [...down, ...keys, ...lasting, ...firstFindings(blocked, "worker"), ...clusters];
-  const problems = [...causes, ...tasks, ...firstFindings(pauses, "queue"), ...schedules];
+  const pauses = queues.flatMap((queue) => forgottenPause(queue, context.now));
+  const problems = [
+    ...downNodes,
+    ...restarts,
+    ...(await checkKeyWaits(context, workers)),
+    ...lasting,
+    ...firstFindings(blockedWorkers, "worker"),
+    ...clusters,
+    ...firstFindings(errorsFirst(others), "group"),
+    ...firstFindings(pauses, "queue"),
+    ...firstFindings(schedules, "schedule"),
+  ];
   const waiting = queues.reduce((sum, queue) => sum + queue.waiting, 0);
   const more = running.complete ? "" : " (more are running)";
-  const all = [
+  const spansMachines = /^(etcd|postgres|pg:)/i.test(store.url ?? "");
+  const statuses = [
     workerFinding(workers),
-    ...lost,
-    ...firstFindings([...unread, ...ofSql], "task type"),
-    ...stuck,
+    ...lostWorkers,
+    ...firstFindings([...signals, ...sqlCalls], "task type"),
+    ...requests,
     ...definitions,
     ok("queues", `${counted(waiting, "waiting task")}, no queue without a worker`),
     ok("kinds", "the first tasks of each queue have types that its workers know"),
     ok("running", `${counted(running.tasks.length, "running task")}, none without a worker${more}`),
-    ...(await checkNodes(store, nodes, scene.now)),
-    ...(await checkAbandonedCalls(store, scene.now)),
+    ...(await checkNodes(store, nodes, context.now)),
+    ...(await checkAbandonedCalls(store, context.now)),
     ...beat,
     ok("schedules", "no schedule skips runs, or is left over from older code"),
-    // Only etcd and PostgreSQL are shared between machines, whose clocks can differ.
-    ...(/^(etcd|postgres|pg:)/i.test(store.url ?? "")
-      ? clockFindings(workers, running.tasks, now())
-      : []),
+    ...(spansMachines ? clockFindings(workers, running.tasks, now()) : []),
   ];
   // The `ok` findings above are defaults. Drop those whose check has reported a problem.
   const isContradicted = ({ level, check }: Finding) =>
     level === "ok" && problems.some((problem) => problem.check === check);
-  return [...restored, ...problems, ...all.filter((finding) => !isContradicted(finding))];
+  return [...lostWrites, ...problems, ...statuses.filter((finding) => !isContradicted(finding))];
 }

@@ -3,18 +3,11 @@
  *
  * It samples running, scheduled and waiting tasks, and computes each task's `Allowance`: the time
  * (`until`) after which it counts as late, and a `code` for the way in which it is late. Late tasks
- * are grouped by type and code, and each group becomes a warning (a `Finding`).
- *
- * A `Scene` holds the store, the time of the check, and `see`, which redacts a task for the reader.
- * Sizes come in pairs: `full` for a check on request, and `small` for the periodic background
- * check. Under `[FACTS]`, a finding has `traits` (strings that describe its tasks, such as
- * `node n1`) and `explains` (lists of traits). Another finding that has all traits of one such list
- * is shown as a consequence.
+ * are grouped by type and code, and each group becomes a warning.
  */
 
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { groupBy } from "../base/collections/group-by.ts";
-import { counted } from "../base/text/counted.ts";
 import { ageText } from "../base/time/duration.ts";
 import { cancelAdvice } from "../broker/why/cancel-advice.ts";
 import { CHANGES, type CheckedRemedy } from "../broker/why/changes.ts";
@@ -31,12 +24,12 @@ import { sampleScheduled } from "../task/read/scheduled-sample.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 import { readTimesByType } from "../task/read/usual-times.ts";
 import { viewOf } from "../task/read/view.ts";
-import { locationTraits } from "./causes.ts";
-import { advise, FACTS, type Finding, type Scene, warning } from "./finding.ts";
+import { advise, countedWithVerb, FACTS, type Finding, type Scene, warning } from "./finding.ts";
 import { checkHeldCalls } from "./held-calls.ts";
-import { readExisting, readFirst } from "./light-reads.ts";
+import { readExisting, readWithinBudget } from "./light-reads.ts";
 import { sampleRunning } from "./running-sample.ts";
 import { slowdowns } from "./slowdowns.ts";
+import { locationTraits, type Trait } from "./traits.ts";
 import { checkUnknownTypes } from "./unknown-types.ts";
 
 /** Most scheduled tasks that are read, and most waiting ones. */
@@ -48,114 +41,113 @@ const CANCELS_MAX = 10;
 /** A task that has run for less than the shortest allowed `warnAfter` cannot be late. */
 const WARN_AFTER_MS_MIN = 1_000;
 
-type Late = Allowance & { readonly task: StoredTask };
+type LateTask = Allowance & { readonly task: StoredTask };
 
 /** At most one finding for each task type and way of being late, and the tasks that were read. */
 export async function checkDurations(
-  scene: Scene,
+  context: Scene,
   work: HeldWork,
 ): Promise<{ readonly findings: Finding[]; readonly tasks: readonly StoredTask[] }> {
-  const { store, now } = scene;
-  const [types, { due, more }] = await Promise.all([
+  const { store, now } = context;
+  const [timesByType, { due, more }] = await Promise.all([
     readTimesByType(store, now),
     sampleScheduled(store, now, sampleSize(store, PAGE)),
   ]);
-  const most = sampleSize(store, READS_MAX);
+  const readsMax = sampleSize(store, READS_MAX);
   const live = new Set(work.workers.map(({ id }) => id));
   const running = work.running.tasks
     .filter(({ worker, takenAt }) => live.has(worker) && now - Number(takenAt) >= WARN_AFTER_MS_MIN)
     .sort((a, b) => Number(a.takenAt) - Number(b.takenAt));
-  const started = due.filter(({ spec }) => !spec);
-  const waiting = work.queues.flatMap(({ held }) => held.map(({ first }) => ({ id: first })));
-  const idsOf = (list: readonly { id: string }[]) => list.slice(0, most).map(({ id }) => id);
+  // An entry that carries the spec belongs to a delayed task that has never run, so it is skipped.
+  const maybeStarted = due.filter(({ spec }) => !spec);
+  const queueHeads = work.queues.flatMap(({ held }) => held.map(({ first }) => ({ id: first })));
+  const idsOf = (list: readonly { id: string }[]) => list.slice(0, readsMax).map(({ id }) => id);
+  const readScheduled = more ? readWithinBudget : readExisting;
   const [ofRunning, scheduled, heads] = await Promise.all([
-    sampleRunning(scene, running, types),
-    (more ? readFirst : readExisting)(store, idsOf(started)),
-    readExisting(store, idsOf(waiting)),
+    sampleRunning(context, running, timesByType),
+    readScheduled(store, idsOf(maybeStarted)),
+    readExisting(store, idsOf(queueHeads)),
   ]);
   const followed = followedTasks(store).filter(({ state }) => state?.state !== "running");
   const read = [...ofRunning.read, ...scheduled, ...heads, ...followed];
   const tasks = [...new Map(read.map((task) => [task.id, task])).values()];
   const late = tasks
     .flatMap((task) => {
-      const allowance = allowanceOf(task, types);
+      const allowance = allowanceOf(task, timesByType);
       return allowance && allowance.until <= now ? { ...allowance, task } : [];
     })
     .sort((a, b) => a.since - b.since);
   // Whether unread tasks may be late in the same way, so that the count is a lower bound.
-  const isSampled = ({ code }: Late) =>
+  const isSampled = ({ code }: LateTask) =>
     code === "running"
       ? ofRunning.more || !work.running.complete
-      : more || (code === "late" && waiting.length > 0);
+      : more || (code === "late" && queueHeads.length > 0);
   const groups = [...groupBy(late, ({ code, task }) => `${code} ${task.spec.name}`).values()];
   const found = await mapConcurrent(groups, (lateTasks) =>
-    lateFinding(scene, lateTasks, lateTasks.some(isSampled)),
+    lateFinding(context, lateTasks, lateTasks.some(isSampled)),
   );
-  const unknown = await checkUnknownTypes(scene, work.workers, { due, more }, tasks);
-  const held = await checkHeldCalls(scene, [...tasks, ...ofRunning.inTime], work.running.tasks);
-  return { findings: [...found.flat(), ...held, ...unknown, ...slowdowns(types, now)], tasks };
+  const unknown = await checkUnknownTypes(context, work.workers, { due, more }, tasks);
+  const held = await checkHeldCalls(context, [...tasks, ...ofRunning.inTime], work.running.tasks);
+  const findings = [...found, ...held, ...unknown, ...slowdowns(timesByType, now)];
+  return { findings: findings.filter((finding) => finding !== undefined), tasks };
 }
 
 /** The warning for one group of late tasks, oldest first. `more` means that there may be others. */
 async function lateFinding(
   { store, now, see }: Scene,
-  lateTasks: readonly Late[],
+  lateTasks: readonly LateTask[],
   more: boolean,
-): Promise<Finding[]> {
-  if (!lateTasks[0]) return [];
+): Promise<Finding | undefined> {
+  if (!lateTasks[0]) return undefined;
   const { code, task, since, basis } = lateTasks[0];
   const { id, spec } = task;
   const [reason] = await reasonsOf(store, now, task, see);
-  if (!reason) return [];
+  if (!reason) return undefined;
   const rule = OWN_TIME[code];
   const isSilent = reason.code === "worker-silent";
   const cancel = rule.cancels && !isSilent ? await cancelAdvice(store, task) : undefined;
-  const all = cancel && lateTasks.length > 1 ? await cancelOfAll(store, lateTasks) : undefined;
-  const oldest = `${lateTasks.length > 1 ? "the oldest " : ""}for ${ageText(now - since)}`;
+  const isSeveral = lateTasks.length > 1;
+  const bulkCancel = cancel && isSeveral ? await cancelOfAll(store, lateTasks) : undefined;
+  const oldest = `${isSeveral ? "the oldest " : ""}for ${ageText(now - since)}`;
+  const tasksAre = countedWithVerb(lateTasks.length, `${spec.name} task`);
   const statement: ProblemStatement = {
-    headline: `${subjectOf(lateTasks.length, spec.name, more)} ${rule.says}, ${oldest}`,
+    headline: `${more ? "at least " : ""}${tasksAre} ${rule.says}, ${oldest}`,
     cause: basis,
     details: [
       ...(spec.unique === undefined ? [] : ["Calls with the same unique key start no new task"]),
+      // "It is running" becomes "Task t1 is running". Any other text follows "Task t1: ".
       reason.text.replace(/^(It )?/, (it) => `Task ${id}${it ? "" : ":"} `),
       ...(cancel?.cautions ?? []),
     ],
     subject: { kind: "type", name: spec.name, count: lateTasks.length },
   };
-  const usual = reason.remedy ? reason : (`etask tasks why ${id}` as const);
-  const advised = withRemedy(reason, cancel?.remedy ?? usual);
-  const advice = advise(isSilent ? "Check its worker:" : rule.advice, all ?? advised);
-  const explains =
-    code === "running" ? lateTasks.map((each) => [`stalled behind ${each.task.id}`]) : [];
+  const defaultRemedy = reason.remedy ? reason : (`etask tasks why ${id}` as const);
+  const advisedReason = withRemedy(reason, cancel?.remedy ?? defaultRemedy);
+  const advice = advise(isSilent ? "Check its worker:" : rule.advice, bulkCancel ?? advisedReason);
+  const runningTasks = code === "running" ? lateTasks : [];
+  const explains = runningTasks.map((each): Trait[] => [`stalled behind ${each.task.id}`]);
   // A wait for a signal or a snooze does not end when other tasks of its type move again.
   const traits = code === "late" || code === "running" ? locationTraits(viewOf(task)) : [];
-  return [
-    {
-      ...warning(rule.code, statement, advice),
-      key: `${rule.code} ${spec.name}`,
-      since: new Date(since),
-      task: id,
-      queue: viewOf(task).queue,
-      reason: advised,
-      [FACTS]: { traits, explains },
-    },
-  ];
+  return {
+    ...warning(rule.code, statement, advice),
+    key: `${rule.code} ${spec.name}`,
+    since: new Date(since),
+    task: id,
+    queue: viewOf(task).queue,
+    reason: advisedReason,
+    [FACTS]: { traits, explains },
+  };
 }
 
 /** One command for the oldest tasks, if several of them can be cancelled without hitting others. */
 async function cancelOfAll(
   store: Store,
-  lateTasks: readonly Late[],
+  lateTasks: readonly LateTask[],
 ): Promise<CheckedRemedy | undefined> {
   const harmless = await mapConcurrent(lateTasks.slice(0, CANCELS_MAX), async ({ task }) =>
     (await cancelAdvice(store, task)).cautions.length === 0 ? [task.id] : [],
   );
   const ids = harmless.flat();
-  return ids.length > 1 && ids[0] === lateTasks[0]?.task.id
-    ? CHANGES.cancelAllOverdue(ids)
-    : undefined;
-}
-
-function subjectOf(count: number, name: string, more: boolean): string {
-  return `${more ? "at least " : ""}${counted(count, `${name} task`)} ${count === 1 ? "is" : "are"}`;
+  const includesOldest = ids[0] === lateTasks[0]?.task.id;
+  return ids.length > 1 && includesOldest ? CHANGES.cancelAllOverdue(ids) : undefined;
 }

@@ -11,7 +11,7 @@ import { NEEDS_CHECK, type WhyReason } from "../broker/why/reason.ts";
 import { type Advice, type AdviceWords, advise, type Incident } from "./finding.ts";
 
 /** What is known of the group. */
-interface EndedFacts {
+interface EndedGroup {
   readonly filter: EndedSelection;
   /** Its tasks have ended in different ways. */
   readonly isMixed: boolean;
@@ -33,14 +33,11 @@ const CHECK_STEP_FIRST =
  * even if only one task has ended so far, so that it also covers later failures.
  */
 export function endedAdvice(
-  { filter, isMixed, needsCheck, hasSteps }: EndedFacts,
+  { filter, isMixed, needsCheck, hasSteps }: EndedGroup,
   examples: readonly WhyReason[],
 ): { readonly advice: Advice; readonly incident: Incident } {
-  const adviseInspection = (
-    words: AdviceWords,
-    command: Look | WhyReason = listCommand(filter),
-  ) => ({
-    advice: advise(words, command),
+  const adviseInspection = (words: AdviceWords, example?: WhyReason) => ({
+    advice: advise(words, example ?? listCommand(filter)),
     incident: { filter, mayRetry: false },
   });
   if (needsCheck || examples.some((why) => why[NEEDS_CHECK])) {

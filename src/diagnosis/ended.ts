@@ -2,10 +2,7 @@
  * A health check for tasks that have recently failed or expired. It reads their index entries (each
  * an `End`), and groups them by `subject`: task type, reason and error. For each group, it asks
  * `why` about the newest task, builds a filter that selects the group's tasks, and chooses advice.
- * The rarest errors of a type share one group without a subject.
- *
- * A `Scene` holds the store, the time of the check, and `see`, which redacts a task for the reader.
- * "Routine" failures are those with `noAlert`, which are not reported.
+ * The rarest errors of a type share one catch-all group, which has no subject.
  */
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { groupBy } from "../base/collections/group-by.ts";
@@ -26,29 +23,24 @@ import { GROUPS_MAX, type Group, withReason } from "./task-groups.ts";
 const STEPS_MAX = 4;
 
 /** The groups by type, reason and error. */
-export async function ended(scene: Scene): Promise<Group[]> {
-  const { store, now } = scene;
+export async function ended(context: Scene): Promise<Group[]> {
+  const { store, now } = context;
   const from = now - LATELY_MS;
   const ends = (await readEnds(store, { from, now })).sort((a, b) => a.at - b.at);
   const alike = [...groupBy(ends, ({ name }) => name).values()]
     .flatMap(groupsOfType)
     .sort((a, b) => b.items.length - a.items.length)
     .slice(0, GROUPS_MAX);
-  const earlier = await readBeginnings(store, from, ends);
-  const firstOfEachFormerSubject = new Set(
-    [...groupBy(ends, formerSubjectOf).values()].map(([first]) => first),
-  );
+  const beginnings = await readBeginnings(store, from, ends);
+  const formerSubjects = formerSubjectsOf(ends);
   const groups = await mapConcurrent(alike, async ({ subject, items }) => {
     const [oldest] = items;
     if (!oldest) return [];
-    const beganAt = items.reduce(
-      (at, end) => Math.min(at, earlier.get(end.subject) ?? at),
-      oldest.at,
-    );
-    const former =
-      subject !== undefined && firstOfEachFormerSubject.has(oldest) && formerSubjectOf(oldest);
-    const found = await describeGroup(scene, { subject, items }, beganAt);
-    return found.map((group) => ({ ...group, ...(former && { formerSubject: former }) }));
+    const earlierStarts = items.flatMap((end) => beginnings.get(end.subject) ?? []);
+    const beganAt = earlierStarts.reduce((a, b) => Math.min(a, b), oldest.at);
+    const formerSubject = subject === undefined ? undefined : formerSubjects.get(oldest);
+    const described = await describeGroup(context, { subject, items }, beganAt);
+    return described.map((group) => ({ ...group, ...(formerSubject && { formerSubject }) }));
   });
   return groups.flat();
 }
@@ -64,59 +56,69 @@ function groupsOfType(ends: readonly End[]): AlikeFailures<End>[] {
   return [...expired, ...groupsOf("failed", ERROR_GROUPS_MAX - expired.length)];
 }
 
-/** compat(data): the subject under which 0.7.0 has stored its open alerts. */
-function formerSubjectOf({ name, isUnknown, reason, code }: End): string {
-  return `${name} ${isUnknown ? "unknown" : (reason ?? code)}`;
+/**
+ * compat(data): the subjects under which 0.7.0 has stored its open alerts, by their oldest ends.
+ * They ignore the error, so only the group with that end continues the alert.
+ */
+function formerSubjectsOf(ends: readonly End[]): Map<End | undefined, string> {
+  const subjectOf = ({ name, isUnknown, reason, code }: End) =>
+    `${name} ${isUnknown ? "unknown" : (reason ?? code)}`;
+  return new Map([...groupBy(ends, subjectOf)].map(([subject, [oldest]]) => [oldest, subject]));
 }
 
+/** Explains a group by its newest task, and adds advice. Empty if no reason fits that task. */
 async function describeGroup(
-  scene: Scene,
+  context: Scene,
   { subject, items }: AlikeFailures<End>,
   beganAt: number,
 ): Promise<Group[]> {
   const [oldest, newest] = [items[0], items.at(-1)];
   if (!oldest || !newest) return [];
-  const { id: first, name, code } = newest;
-  const failing = code === "failed" ? await sampleOf(scene.store, items) : undefined;
+  const { name, code } = newest;
+  const failing = code === "failed" ? await sampleOf(context.store, items) : undefined;
   const counts = { count: items.length, atLeast: items.some(({ more }) => more) };
-  const about = { names: [name], subject: subject ?? `${name} others`, first, failing };
+  const about = { names: [name], subject: subject ?? `${name} others`, first: newest.id, failing };
   const group = { ...counts, ...about, since: new Date(oldest.at) };
   const ifRemoved = because(code, "It has been removed since");
-  const found = await withReason(scene, "failures", group, ifRemoved);
+  const explained = await withReason(context, "failures", group, ifRemoved);
   const since = new Date(beganAt).toISOString();
-  const filter = subject === undefined ? { name, since } : await selectionOf(scene, newest, since);
-  const isMixed = subject === undefined || selectsRoutine(filter, newest);
+  const filter =
+    subject === undefined ? { name, since } : await selectionOf(context, newest, since);
+  // A bulk retry is not advised if the filter selects other failures too (`isMixed`), or if a task
+  // may have done its work (`needsCheck`). Otherwise it must suit every failed step.
+  const isMixed = subject === undefined || selectsNoAlertToo(filter, newest);
   const needsCheck = items.some(({ isUnknown, hasBegun }) => isUnknown || hasBegun);
-  const others = await mapConcurrent(isMixed || needsCheck ? [] : atOtherSteps(items), ({ id }) =>
-    withReason(scene, "failures", { ...group, first: id }),
+  const otherExamples = isMixed || needsCheck ? [] : atOtherSteps(items);
+  const others = await mapConcurrent(otherExamples, ({ id }) =>
+    withReason(context, "failures", { ...group, first: id }),
   );
-  const examples = [...found, ...others.flat()].map(({ reason }) => reason);
+  const examples = [...explained, ...others.flat()].map(({ reason }) => reason);
   const hasSteps = items.some(({ failure }) => failure?.step !== undefined);
   const advice = endedAdvice({ filter, isMixed, needsCheck, hasSteps }, examples);
-  return found.map((each) => ({ ...each, ...advice }));
+  return explained.map((each) => ({ ...each, ...advice }));
 }
 
 /** One example for each other step at which these workflows failed: their retries may differ. */
 function atOtherSteps(ends: readonly End[]): End[] {
   const byStep = groupBy(ends.toReversed(), ({ failure }) => failure?.step ?? "");
-  return [...byStep.values()].slice(1, STEPS_MAX).flatMap((own) => own.slice(0, 1));
+  return [...byStep.values()].slice(1, STEPS_MAX).flatMap((atStep) => atStep.slice(0, 1));
 }
 
 /** A filter without an error also selects the failures of its type that have `noAlert`. */
-function selectsRoutine({ reason, error }: EndedSelection, { isBesideRoutine }: End): boolean {
-  return Boolean(isBesideRoutine && reason && !error);
+function selectsNoAlertToo({ reason, error }: EndedSelection, { isAmongNoAlert }: End): boolean {
+  return Boolean(isAmongNoAlert && reason && !error);
 }
 
 /**
  * A filter for the tasks that ended like `end`, including future ones. It names the error only if
  * the reader may see it.
  */
-async function selectionOf(scene: Scene, end: End, since: string): Promise<EndedSelection> {
+async function selectionOf(context: Scene, end: End, since: string): Promise<EndedSelection> {
   const { name, reason, error } = end;
   if (!reason) return { name, state: "expired", since };
   if (end.isUnknown) return { name, error: "OUTCOME_UNKNOWN", since };
-  if (!error || !(await maySeeError(scene, end))) return { name, reason, since };
-  return { name, reason, error: end.isBesideRoutine ? withoutRoutine(error) : error, since };
+  if (!error || !(await maySeeError(context, end))) return { name, reason, since };
+  return { name, reason, error: end.isAmongNoAlert ? withoutRoutine(error) : error, since };
 }
 
 /** Whether the reader may see the code or name that tells this end from others. */
@@ -126,8 +128,8 @@ async function maySeeError(
 ): Promise<boolean> {
   const task = await readOutline(store, id);
   const word = wordOfKind(error);
-  const shows = (seen: TaskFailure | undefined): boolean =>
-    seen !== undefined &&
-    (seen.code === word || seen.name === word || plainKindOf(seen) === error || shows(seen.cause));
+  const shows = (each: TaskFailure | undefined): boolean =>
+    each !== undefined &&
+    (each.code === word || each.name === word || plainKindOf(each) === error || shows(each.cause));
   return task !== undefined && shows(see({ ...viewOf(task), error: failure }).error);
 }

@@ -3,9 +3,7 @@
  * the tasks. Each queue has an index of failed tasks, and there is one index of all expired tasks;
  * all are ordered by time. One entry becomes an `End`.
  *
- * Reads are bounded, so a long index is sampled. "Routine" failures are those with `noAlert`, which
- * are skipped. Sizes come in pairs: `full` for a check on request, and `small` for the periodic
- * background check.
+ * Reads are bounded, so a long index is sampled. Failures with `noAlert` ("routine") are skipped.
  */
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { groupBy } from "../base/collections/group-by.ts";
@@ -48,7 +46,7 @@ export interface End {
   readonly queue?: string;
   readonly reason: FailReason | undefined;
   readonly failure: TaskFailure | undefined;
-  /** See {@link filteredKindOf}. */
+  /** The kind of the failure, such as its code, as a value for the filter `error`. */
   readonly error: string | undefined;
   /** The error is `OUTCOME_UNKNOWN`: the task may have done its work. */
   readonly isUnknown: boolean;
@@ -59,7 +57,7 @@ export interface End {
   /** The index has more entries than were read. */
   readonly more: boolean;
   /** The same read skipped some failures with `noAlert`. */
-  readonly isBesideRoutine?: boolean;
+  readonly isAmongNoAlert?: boolean;
 }
 
 interface Period {
@@ -80,34 +78,33 @@ export async function readEnds(
   most: { readonly oldest: number; readonly newest: number } = ENDS_MAX,
 ): Promise<End[]> {
   const firstOfEachQueue = await firstOfEach(new PageReader(store), failedRange(), QUEUES_MAX);
-  const failed = firstOfEachQueue.flatMap(({ key }): RangeFromTime[] => {
-    const { queue } = parseFailedKey(key) ?? {};
-    return queue ? [indexOf(queue)] : [];
-  });
-  let isBesideRoutine = false;
-  const ends = await mapConcurrent([indexOf(undefined), ...failed], async (index) => {
+  const queues = firstOfEachQueue.flatMap(({ key }) => parseFailedKey(key)?.queue || []);
+  let isAmongNoAlert = false;
+  const ends = await mapConcurrent([expiredIndex, ...queues.map(failedIndex)], async (index) => {
     const range = index(period.from);
     const { entries, more, hasRoutine } = await readAlerting(store, range, most.oldest);
-    isBesideRoutine ||= hasRoutine;
+    isAmongNoAlert ||= hasRoutine;
     const newest = more ? await readNewest(store, index, period, most.newest) : [];
     const later = newest.filter(({ key }) => key > (entries.at(-1)?.key ?? ""));
     const alerting = [...entries, ...later.filter((entry) => !isRoutineEntry(entry))];
     return alerting.flatMap((entry) => endOf(entry, more) ?? []);
   });
-  return ends.flat().map((end) => (isBesideRoutine ? { ...end, isBesideRoutine } : end));
+  return ends.flat().map((end) => (isAmongNoAlert ? { ...end, isAmongNoAlert } : end));
 }
 
-/** The index of a queue's failed tasks, or that of all expired ones. */
-function indexOf(queue: string | undefined): RangeFromTime {
-  if (!queue) return (from) => troubleRange("expired", from, INSTANT_MS_MAX);
+const expiredIndex: RangeFromTime = (from) => troubleRange("expired", from, INSTANT_MS_MAX);
+
+function failedIndex(queue: string): RangeFromTime {
   return (from) => ({ start: failedKey(queue, from, ""), end: failedRange(queue).end });
 }
 
 /**
  * Finds when each series of failures began, by subject, for those that began before `from`. A
- * series begins after a gap of {@link LATELY_MS} without such a failure. The search goes back in
- * doubling steps, and reads one page per step; if other failures fill that page and hide the gap,
- * the result is too early.
+ * series begins after a gap of {@link LATELY_MS} without such a failure.
+ *
+ * The search goes back in doubling steps: 0 to 15 minutes before `from`, then 15 to 30, 30 to 60,
+ * and so on. It reads the first page of each period; if other failures fill that page and hide the
+ * gap, the result is too early.
  */
 export async function readBeginnings(
   store: Store,
@@ -116,22 +113,20 @@ export async function readBeginnings(
 ): Promise<ReadonlyMap<string, number>> {
   const beginnings = new Map<string, number>();
   const limit = sampleSize(store, BACK_PAGE);
-  await mapConcurrent([...groupBy(ends, ({ queue = "" }) => queue)], async ([queue, own]) => {
-    const index = indexOf(queue);
-    const unfinished = new Set(own.map(({ subject }) => subject));
-    // Each step reads the first ends of a period that is as long as all later ones together.
-    for (
-      let backMs = LATELY_MS, until = from;
-      unfinished.size > 0 && backMs <= BACK_MS_MAX;
-      backMs *= 2
-    ) {
+  await mapConcurrent([...groupBy(ends, ({ queue = "" }) => queue)], async ([queue, group]) => {
+    const index = queue ? failedIndex(queue) : expiredIndex;
+    const unfinished = new Set(group.map(({ subject }) => subject));
+    let until = from;
+    for (let backMs = LATELY_MS; unfinished.size > 0 && backMs <= BACK_MS_MAX; backMs *= 2) {
       const since = Math.max(0, from - backMs);
       const range = { start: index(since).start, end: index(until).start };
       const { entries, more } = await store.range(range, { limit });
       const earlier = entries.flatMap((entry) => endOf(entry, more) ?? []);
+      // A subject that is not on a full page may follow right after it.
+      const lastBeforeUnread = more ? earlier.at(-1) : undefined;
       for (const subject of unfinished) {
         const first = earlier.find((end) => end.subject === subject && !end.failure?.noAlert);
-        const at = (first ?? (more ? earlier.at(-1) : undefined))?.at;
+        const at = (first ?? lastBeforeUnread)?.at;
         if (at !== undefined) beginnings.set(subject, Math.min(at, beginnings.get(subject) ?? at));
         if (!first || first.at - since >= LATELY_MS) unfinished.delete(subject);
       }
@@ -160,16 +155,17 @@ async function readNewest(
 
 function endOf(entry: Entry, more: boolean): End | undefined {
   const failed = parseFailedKey(entry.key);
-  const letter = failed && readOr(entry, decodeFailed);
-  const { name } = (failed ? letter : readOr(entry, decodeDue)) ?? {};
+  const failedRecord = failed && readOr(entry, decodeFailed);
+  const record = failed ? failedRecord : readOr(entry, decodeDue);
   const parsed = failed ?? parseTroubleKey(entry.key);
-  if (!parsed || name === undefined) return undefined;
-  const code = failed ? ("failed" as const) : ("expired" as const);
-  const { reason, error: failure } = letter ?? {};
+  if (!parsed || record?.name === undefined) return undefined;
+  const { name } = record;
+  const code = failed ? "failed" : "expired";
+  const { reason, error: failure } = failedRecord ?? {};
   const error = failure && filteredKindOf(failure, reason);
   const isUnknown = error === "OUTCOME_UNKNOWN";
   const kind = error && !isUnknown ? ` ${digestOf(error)}` : "";
   const subject = `${name} ${isUnknown ? "unknown" : (reason ?? code)}${kind}`;
-  const hasBegun = letter?.began !== undefined;
+  const hasBegun = failedRecord?.began !== undefined;
   return { ...parsed, name, code, reason, failure, error, isUnknown, hasBegun, subject, more };
 }

@@ -17,7 +17,7 @@ export function errorGroups<Item>(
   most: number = ERROR_GROUPS_MAX,
 ): AlikeFailures<Item>[] {
   const groups = [...groupBy(items, subjectOf)]
-    .map(([subject, own]) => ({ subject, items: own }))
+    .map(([subject, alike]) => ({ subject, items: alike }))
     .sort((a, b) => b.items.length - a.items.length);
   if (groups.length <= most) return groups;
   const named = groups.slice(0, most - 1);

@@ -1,7 +1,7 @@
 /**
- * The health checks of an etcd cluster. They turn the status that each member reports into findings
- * (results with the level `ok`, `warning` or `error`): unreachable members, a missing leader,
- * alarms, a database near its quota, and known hazards of the member's version.
+ * The health checks of an etcd cluster. They turn the status that each member reports into
+ * findings: unreachable members, a missing leader, alarms, a database near its quota, and known
+ * hazards of the member's version.
  *
  * `ownBytes` is the size of etask's own keys, which shows whether removing tasks would help.
  * `[FACTS]: NO_WRITES` marks a finding as the cause of the problems that follow when writes fail.
@@ -98,17 +98,12 @@ function serverFindings(server: Answered): Finding[] {
   const size = `${mebibytes(dbSizeBytes)} on disk, ${mebibytes(dbSizeInUseBytes)} in use`;
   const limit = quotaText(server.quota);
   const unexplained = alarms.some((alarm) => alarm !== "NONE") ? [] : errors;
-  return [
-    ok("etcd", `${endpoint} runs ${version}, ${role}, ${size}, ${limit}`),
-    ...unexplained.map((text) => ({
-      ...error(
-        "etcd-alarm",
-        about(endpoint, `${endpoint} reports: ${text}`),
-        "Check the etcd log on that server.",
-      ),
-      key: `${endpoint} reports ${text}`,
-    })),
-  ];
+  const reports = unexplained.map((text) => {
+    const statement = about(endpoint, `${endpoint} reports: ${text}`);
+    const alarm = error("etcd-alarm", statement, "Check the etcd log on that server.");
+    return { ...alarm, key: `${endpoint} reports ${text}` };
+  });
+  return [ok("etcd", `${endpoint} runs ${version}, ${role}, ${size}, ${limit}`), ...reports];
 }
 
 function quotaText({ bytes, source }: Answered["quota"]): string {
@@ -168,11 +163,9 @@ function nearQuota(server: Answered, quotaBytes: number, ownBytes: number | unde
     "Much of the file is free space that etcd will reuse. Run `etcdctl defrag` to shrink it.";
   const advice = isFree ? shrink : others ? OTHERS_ADVICE : storeLess;
   const unsure = "If its quota is different, set it in the store URL: ?quota=8GiB.";
-  return warning(
-    "etcd-near-quota",
-    { ...about(endpoint, headline), ...others },
-    quota.source === "assumed" ? `${advice} ${unsure}` : advice,
-  );
+  const statement = { ...about(endpoint, headline), ...others };
+  const fullAdvice = quota.source === "assumed" ? `${advice} ${unsure}` : advice;
+  return warning("etcd-near-quota", statement, fullAdvice);
 }
 
 /** A statement about one member. */

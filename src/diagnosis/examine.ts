@@ -1,8 +1,7 @@
 /**
  * The full health examination of `etask doctor` and the dashboard's health page. `examineStore`
  * checks the store's servers, space and latency. `examineWork` checks tasks and workers, including
- * checks that are too expensive to run periodically. Both yield findings: results with the level
- * `ok`, `warning` or `error`.
+ * checks that are too expensive to run periodically.
  */
 
 import type { Runtime } from "../base/async/loop.ts";
@@ -140,12 +139,10 @@ async function checkStranded(store: Store, now: number): Promise<Finding[]> {
   };
   // An orphan is a running task without a live worker. `checkWork` reports those that are listed.
   const unlisted = orphans.filter(({ isListed }) => !isListed);
+  const unlistedFindings = report(unlisted, "in the state running, but on no worker's list");
   const findings = [
     ...report(tasks, "cannot start because of a missing index entry"),
-    ...report(unlisted, "in the state running, but on no worker's list").map((finding) => ({
-      ...finding,
-      check: "running",
-    })),
+    ...unlistedFindings.map((finding) => ({ ...finding, check: "running" })),
   ];
   if (findings.length > 0 || complete) return findings;
   const note = `none in the first ${KEYS_MAX} records; check all: etask store repair --dry-run`;

@@ -21,6 +21,7 @@ import type { Store } from "../store/store.ts";
 import type { TaskFailure } from "../task/failure.ts";
 import { CHECK_OF, type FindingCode } from "./codes.ts";
 import { findingSeverity } from "./severity.ts";
+import type { Trait } from "./traits.ts";
 
 /**
  * The property that holds a finding's internal data. It is a symbol so that JSON omits it, because
@@ -30,16 +31,16 @@ export const FACTS: unique symbol = Symbol("facts");
 
 /** Internal data of a finding, mainly to link it to its cause (`causes.ts`) and for alerts. */
 export interface FindingFacts {
-  /** Strings that describe most of its tasks, such as `node n1` or `type send-email`. */
-  readonly traits?: readonly string[];
-  /** A finding that has all traits of one of these lists follows from this one. */
-  readonly explains?: readonly (readonly string[])[];
+  /** What most of its tasks have in common, such as `node n1`. */
+  readonly traits?: readonly Trait[];
+  /** Another finding that has all traits of one of these lists is a consequence of this one. */
+  readonly explains?: readonly (readonly Trait[])[];
   /** Like `explains`, but only while this finding has no cause itself. */
-  readonly resembles?: readonly (readonly string[])[];
+  readonly explainsIfRoot?: readonly (readonly Trait[])[];
   /** The finding is a reason why the store accepts no writes. */
   readonly stopsWrites?: true;
-  /** The text to show instead if the finding is caused by a store that accepts no writes. */
-  readonly ifUnwritten?: string;
+  /** Replaces its headline and message if its cause is a finding that `stopsWrites`. */
+  readonly headlineIfNoWrites?: string;
   /** The start of the message that names an error, and the error that the message quotes later. */
   readonly quotes?: { readonly prefix: string; readonly error: TaskFailure };
   /** The error behind it as it is stored, whatever the reader may see. */
@@ -55,13 +56,19 @@ export interface FindingFacts {
   readonly formerKey?: string | undefined;
 }
 
-/** Tasks that have failed or expired the same way. They remain so after the finding has ended. */
+/** Tasks that have failed or expired the same way, and still need attention once that stops. */
 export interface Incident {
   readonly filter: EndedSelection;
   readonly mayRetry: boolean;
 }
 
-/** The result of one check. */
+/**
+ * The result of one check. Its advice comes in several forms, for different displays:
+ *
+ *     advice:  "Start a worker, or run: etask beat"
+ *     hint:    "Start a worker."
+ *     command: "etask beat"
+ */
 export interface Finding extends Partial<ProblemStatement> {
   /** `error`: somebody has to act; `warning`: somebody should know. */
   readonly level: "ok" | "warning" | "error";
@@ -102,10 +109,10 @@ export function withKeys(findings: readonly Finding[]): Finding[] {
   return findings.map((finding) => {
     const { key, level, check, code = check, subject } = finding;
     if (key !== undefined || level === "ok") return finding;
-    const own = subject?.name === undefined ? code : `${code} ${subject.name}`;
-    const count = (counts.get(own) ?? 0) + 1;
-    counts.set(own, count);
-    return { ...finding, key: count === 1 ? own : `${own} #${count}` };
+    const baseKey = subject?.name === undefined ? code : `${code} ${subject.name}`;
+    const count = (counts.get(baseKey) ?? 0) + 1;
+    counts.set(baseKey, count);
+    return { ...finding, key: count === 1 ? baseKey : `${baseKey} #${count}` };
   });
 }
 
@@ -134,30 +141,35 @@ export type AdviceFields = Pick<Finding, "advice" | "command" | "fix" | "hint">;
  * also shown alone as a sentence, and the text that joins it to the command:
  * `["Start a worker", ", or run:"]`.
  */
-export type AdviceWords = string | readonly [hint: string, joint: string];
+export type AdviceWords = string | readonly [hint: string, connector: string];
 
 /**
- * Builds advice from words and a command. `given` is a read-only command (`Look`), or an object
- * with a remedy. Quote free text in a command with `shellWord`.
+ * Builds advice from words and a command. A plain string must be a read-only command; one that
+ * changes something comes in an object, as its `remedy`. Quote free text in it with `shellWord`.
  */
 export function advise(
   words: AdviceWords | undefined,
-  given: Look | CheckedRemedy | WhyReason,
+  action: Look | CheckedRemedy | WhyReason,
 ): AdviceFields {
-  if (typeof given === "string") return { ...wordsBefore(words ?? "", given), command: given };
-  const { remedy, command, fix } = given;
-  return { ...wordsBefore(words ?? "", remedy), ...(command && { command }), ...(fix && { fix }) };
+  if (typeof action === "string") return { ...adviceTexts(words, action), command: action };
+  const { remedy, command, fix } = action;
+  return { ...adviceTexts(words, remedy), ...(command && { command }), ...(fix && { fix }) };
 }
 
-function wordsBefore(words: AdviceWords, command = ""): AdviceFields {
-  const alone = typeof words === "string" ? "" : `${words[0]}.`;
-  const advice = command ? `${[words].flat().join("")} ${command}`.trim() : alone;
-  return { ...(advice && { advice }), ...(typeof words !== "string" && { hint: `${words[0]}.` }) };
+function adviceTexts(words: AdviceWords = "", command = ""): AdviceFields {
+  if (typeof words === "string") return command ? { advice: `${words} ${command}`.trim() } : {};
+  const hint = `${words[0]}.`;
+  return { advice: command ? `${words.join("")} ${command}`.trim() : hint, hint };
 }
 
 /** The advice as one text, with its command. */
 export function adviceOf({ advice = "", command = "" }: Finding): string {
   return advice.includes(command) ? advice : `${advice} Run: ${command}`.trimStart();
+}
+
+/** As in "1 task is" and "2 tasks are". */
+export function countedWithVerb(count: number, noun: string): string {
+  return `${counted(count, noun)} ${count === 1 ? "is" : "are"}`;
 }
 
 /** The finding of a check that has passed. */
@@ -166,27 +178,27 @@ export function ok(check: string, message: string): Finding {
 }
 
 /** A statement; or a headline alone, if there is nothing more to say. */
-type Stated = ProblemStatement | string;
+type Report = ProblemStatement | string;
 
 /** A finding that somebody should know of. */
-export function warning(code: keyof typeof CHECK_OF, stated: Stated, advice: Advice): Finding {
-  return problem({ level: "warning", check: CHECK_OF[code], code }, stated, advice);
+export function warning(code: keyof typeof CHECK_OF, report: Report, advice: Advice): Finding {
+  return problem({ level: "warning", check: CHECK_OF[code], code }, report, advice);
 }
 
 /** A finding on which somebody has to act. */
-export function error(code: keyof typeof CHECK_OF, stated: Stated, advice: Advice): Finding {
-  return problem({ level: "error", check: CHECK_OF[code], code }, stated, advice);
+export function error(code: keyof typeof CHECK_OF, report: Report, advice: Advice): Finding {
+  return problem({ level: "error", check: CHECK_OF[code], code }, report, advice);
 }
 
 /** A warning or an error of any check. */
 export function problem(
   kind: { readonly level: "warning" | "error"; readonly check: string; readonly code: FindingCode },
-  stated: Stated,
+  report: Report,
   advice: Advice,
 ): Finding {
   const statement: ProblemStatement = {
     ...(STORE_CHECKS.includes(kind.check) && { subject: { kind: "store" } }),
-    ...(typeof stated === "string" ? { headline: stated } : stated),
+    ...(typeof report === "string" ? { headline: report } : report),
   };
   const severity = findingSeverity(kind.level, kind.code, statement.subject);
   const message = statementText(statement);
@@ -209,7 +221,7 @@ export function firstFindings(findings: readonly Finding[], noun: string): Findi
   const advice = advise(["Fix the ones above", ", then list the rest:"], "etask doctor");
   const { check, code, severity } = next;
   const rest = { check, ...(code && { code }), ...(severity && { severity }), message, ...advice };
-  const facts = { [FACTS]: { counts: withKeys(others).flatMap(({ key }) => key ?? []) } };
-  const first = findings.filter((finding) => listed.has(finding));
-  return [...first, { level: "warning", ...rest, key: `more ${noun}`, ...facts }];
+  const otherKeys = withKeys(others).flatMap(({ key }) => key ?? []);
+  const summary = { ...rest, key: `more ${noun}`, [FACTS]: { counts: otherKeys } };
+  return [...findings.filter((finding) => listed.has(finding)), { level: "warning", ...summary }];
 }

@@ -1,10 +1,9 @@
 /**
  * Summarizes a task's error without revealing user data, for alerts and for comparing errors.
  *
- * The summary (the "gist") has the error's class and codes, as in `TypeError (ECONNREFUSED)`. A
- * class or code is used only if it is "plain": it looks like one from a library rather than like
- * user data. The codes also include "clues", safe details such as an HTTP status or an exit code,
- * which may be recognized in the message.
+ * The summary has the error's class and codes, as in `TypeError (ECONNREFUSED)`. A class or code is
+ * used only if it is "plain": it looks like one from a library rather than like user data. Safe
+ * details, such as an HTTP status or an exit code, count as codes too.
  */
 
 import { ERROR_CODES } from "../base/errors.ts";
@@ -34,11 +33,11 @@ export function gistOf(failure: TaskFailure): string {
 
 /** The plain codes of an error and its causes. */
 export function codesOf(failure: TaskFailure): string[] {
-  const own = [plainCode(failure) ?? [], cluesIn(failure)].flat();
+  const outer = [plainCode(failure) ?? [], safeDetailsOf(failure)].flat();
   const inner = failure.cause ? codesOf(failure.cause) : [];
   // The number of a gRPC status adds nothing to the code that etask has given it.
   const isRedundant = (code: string) => failure.code?.startsWith("RPC_") && /^\d{1,2}$/.test(code);
-  return [...new Set([...own, ...inner.filter((code) => !isRedundant(code))])];
+  return [...new Set([...outer, ...inner.filter((code) => !isRedundant(code))])];
 }
 
 /**
@@ -52,15 +51,19 @@ export function failurePrefix(failure: TaskFailure, node: string | undefined): s
   return what === "Error" ? "" : `${what}: `;
 }
 
-/** Removes a failure from a text if the `prefix` before that text already says all of it. */
+/**
+ * Removes a failure from a text if the `prefix` before that text already says all of it. After the
+ * prefix `Error "boom": `, the text "It has failed once: Error: boom" loses its ": Error: boom".
+ */
 export function withoutRepeat(text: string, failure: TaskFailure, prefix: string): string {
   const { message } = failure;
   const codes = codesOf(failure);
   const isQuoted = prefix.includes(`"${message.replace(/\.$/, "")}"`);
   const isOnlyCodes = message === "" || message.split(", ").every((part) => codes.includes(part));
-  const hasOwnCode = failure.code !== plainCode(failure);
+  // The prefix omits a code that is not plain.
+  const hasUnlistedCode = failure.code !== plainCode(failure);
   const isRedundant =
-    prefix.startsWith(gistOf(failure)) && (isQuoted || isOnlyCodes) && !hasOwnCode;
+    prefix.startsWith(gistOf(failure)) && (isQuoted || isOnlyCodes) && !hasUnlistedCode;
   return isRedundant ? text.replace(`: ${failureText(failure)}`, "") : text;
 }
 
@@ -93,14 +96,15 @@ export function isUnreached(failure: TaskFailure | undefined): boolean {
 
 /** A task as an alert may describe it: without users' data, but with its nodes and error codes. */
 export function forAlerts(task: TaskView): TaskView {
-  const plain = (error: TaskFailure | undefined) => error && withoutUserData(error);
+  const redacted = (error: TaskFailure | undefined) => error && withoutUserData(error);
   return {
     ...withoutPayloads(task),
     agent: task.agent ?? nodeOf(task),
-    // An empty reason of a snooze still lets `why` name the agent that the task waits for.
+    // The reason of a snooze is user data. It is emptied, not removed, because `why` names the
+    // agent that a task waits for only if the reader may see `waitsFor`.
     waitsFor: task.asleep ? task.waitsFor : task.waitsFor && "",
-    error: plain(task.error),
-    attempts: task.attempts.map((attempt) => ({ ...attempt, error: plain(attempt.error) })),
+    error: redacted(task.error),
+    attempts: task.attempts.map((attempt) => ({ ...attempt, error: redacted(attempt.error) })),
   };
 }
 
@@ -113,22 +117,22 @@ export function failedStepIn({ step, code, message }: TaskFailure): string | und
 }
 
 /** The failed step, and the steps within it that failed it, from the outermost on. */
-function failedStepsIn(failure: TaskFailure): string[] {
+function failedStepPath(failure: TaskFailure): string[] {
   const step = failedStepIn(failure);
-  const inner = failure.cause ? failedStepsIn(failure.cause) : [];
+  const inner = failure.cause ? failedStepPath(failure.cause) : [];
   // Any other error only repeats the step of its cause.
-  const isOwn = failure.code === "STEP_FAILED" || step !== inner[0];
-  return step !== undefined && isOwn ? [step, ...inner] : inner;
+  const addsStep = failure.code === "STEP_FAILED" || step !== inner[0];
+  return step !== undefined && addsStep ? [step, ...inner] : inner;
 }
 
 function withoutUserData(failure: TaskFailure): TaskFailure {
   const { name, cause } = failure;
   const code = plainCode(failure);
   const step = failedStepIn(failure);
-  const steps = failedStepsIn(failure);
+  const steps = failedStepPath(failure);
   return {
     name: isPlainClass(name) ? name : "Error",
-    message: [...(step ? [`step ${steps.join("/")}`] : []), ...cluesIn(failure)].join(", "),
+    message: [...(step ? [`step ${steps.join("/")}`] : []), ...safeDetailsOf(failure)].join(", "),
     ...(code && { code }),
     ...factsIn({ ...programEndOf(failure), node: failure.node, step, status: failure.status }),
     ...(cause && { cause: withoutUserData(cause) }),
@@ -155,7 +159,7 @@ function programEndOf(failure: TaskFailure): FailureFacts {
  * The safe details of an error: how a program ended, an HTTP or gRPC status, a system error or a
  * TLS fault. They are numbers or match fixed patterns, so they reveal nothing else of the message.
  */
-function cluesIn(failure: TaskFailure): string[] {
+function safeDetailsOf(failure: TaskFailure): string[] {
   const { message, code } = failure;
   const { exitCode, signal } = programEndOf(failure);
   const system = systemErrorIn(message);
@@ -171,5 +175,5 @@ function cluesIn(failure: TaskFailure): string[] {
     ofRpc,
     code === "RPC_DENIED" && TLS_FAULTS.exec(message)?.[0],
     isExpiredCertificate(message) && `certificate ${validity}`,
-  ].filter((clue) => typeof clue === "string");
+  ].filter((detail) => typeof detail === "string");
 }

@@ -1,11 +1,7 @@
 /**
- * Describes a group of failing or waiting tasks, so that the health warning (finding) about it can
- * be linked to its cause and its consequences.
- *
- * The description is a `FindingFacts`. `traits` are strings that describe the tasks, such as
- * `node n1`. `explains` has lists of traits: another finding with all traits of one list is a
- * consequence of this one. `resembles` works the same way, but only while this finding has no cause
- * itself.
+ * Describes a group of failing or waiting tasks by its traits, and by the traits that it explains,
+ * so that `causes.ts` can link its finding to others. For example, "no worker serves queue mail"
+ * explains `["queue mail", "state expired"]`, which are traits of "tasks of queue mail expired".
  */
 
 import { groupBy } from "../base/collections/group-by.ts";
@@ -18,9 +14,9 @@ import { decodeSelector } from "../task/nodes/node-selector.ts";
 import { readOutline } from "../task/read/outline.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
-import { errorTrait, failureTraits, nodesAway } from "./causes.ts";
 import type { FindingFacts } from "./finding.ts";
 import { codesOf, failedStepIn, failurePrefix, isGeneric, nodeOf } from "./gist.ts";
+import { errorTrait, failureTraits, nodesAway, type Trait } from "./traits.ts";
 
 /** Most failed tasks of a group that are compared, and most levels of steps that are followed. */
 const COMPARED_MAX = 5;
@@ -58,12 +54,12 @@ export function errorPrefix(failing: readonly TaskView[], see: See): string {
     const node = isOneNode && failing[0] && nodeOf(see(failing[0]));
     return node ? `Different errors on node ${node}: ` : "";
   }
-  const seen = see(task);
-  return seen.error ? failurePrefix(seen.error, isOneNode ? nodeOf(seen) : undefined) : "";
+  const shown = see(task);
+  return shown.error ? failurePrefix(shown.error, isOneNode ? nodeOf(shown) : undefined) : "";
 }
 
-/** The facts of tasks that fail. `workflow` is the type of the one that they are steps of. */
-export function failingFacts(
+/** Describes tasks that fail. `workflow` is the type of the one that they are steps of. */
+export function failingLinks(
   tasks: readonly TaskView[],
   workflow: string | undefined,
 ): FindingFacts {
@@ -71,22 +67,19 @@ export function failingFacts(
   const { name, error } =
     tasks.find((each) => each.error && traits.includes(errorTrait(each.error))) ?? {};
   if (!error) return { traits, failure: tasks[0]?.error };
-  const sameErrorTrait = errorTrait(error);
-  const node = traits.filter((trait) => trait.startsWith("node "));
-  // A class alone is too common to connect task types; so is a generic code, except on one node.
-  const linksTaskTypes = codesOf(error).some((code) => node.length > 0 || !isGeneric(code));
-  const shared = linksTaskTypes ? [sameErrorTrait] : [sameErrorTrait, `type ${name}`];
-  const waiting = tasks.some(({ state }) => state !== "failed") ? [name, workflow] : [];
-  return {
-    traits,
-    failure: error,
-    explains: waiting.map((type) => [`type ${type}`, "state scheduled"]),
-    resembles: [[...shared, ...node]],
-  };
+  const nodeTraits = traits.filter((trait) => trait.startsWith("node "));
+  const sameFailure = [errorTrait(error)];
+  // Two task types that both throw `TypeError` hardly share a cause; with `ECONNREFUSED` they do.
+  // A generic code, such as an exit code, is enough only if they fail on the same node.
+  const linksTaskTypes = codesOf(error).some((code) => nodeTraits.length > 0 || !isGeneric(code));
+  if (!linksTaskTypes) sameFailure.push(`type ${name}`);
+  const delayedTypes = tasks.some(({ state }) => state !== "failed") ? [name, workflow] : [];
+  const explains = delayedTypes.map((type): Trait[] => [`type ${type}`, "state scheduled"]);
+  return { traits, failure: error, explains, explainsIfRoot: [[...sameFailure, ...nodeTraits]] };
 }
 
-/** The facts of tasks that wait, given the first of them. */
-export function waitingFacts(
+/** Describes tasks that wait, given the first of them. */
+export function waitingLinks(
   { code, limit, stalled, subject }: WhyReason,
   task: StoredTask | undefined,
   workflow: string | undefined,
@@ -97,24 +90,20 @@ export function waitingFacts(
   const { calls } = task.state ?? {};
   const nodes = typeof calls === "string" ? [calls] : [];
   const labels = typeof calls === "object" ? decodeSelector(calls.labels).labels : {};
-  const scopeTrait = RULES[code]?.isOfQueue ? `queue ${queue}` : `type ${name}`;
-  const traits = [
-    ...nodes.map((node) => `waits for node ${node}`),
-    ...Object.entries(labels).map((pair) => `waits for label ${pair.join("=")}`),
-    ...(limit ? [`limit ${limit.name}`] : []),
-    ...(stalled && subject?.kind === "task" ? [`stalled behind ${subject.name}`] : []),
-    ...(code === "key-missing" ? [`key for ${queue}`] : []),
-    ...(code === "places-taken" ? [`slots of ${queue}`] : []),
-    ...(code === "replay-failed" ? ["failing", `type ${name}`, `worker ${worker}`] : []),
-  ];
-  const explains = [
-    [scopeTrait, `state ${state}`],
-    [scopeTrait, "state expired"],
-    ...(workflow ? [[`type ${workflow}`, "state scheduled"]] : []),
-    ...(code === "agent-away" || code === "agent-unreachable" ? nodesAway(nodes) : []),
-    ...(code === "key-missing" ? [[`key for ${queue}`]] : []),
-    ...(code === "unknown-kind" ? [["code cannot-resume", scopeTrait]] : []),
-    ...(code === "no-worker" ? [["code workers-missing"]] : []),
-  ];
+  const traits = nodes.map((node): Trait => `waits for node ${node}`);
+  for (const pair of Object.entries(labels)) traits.push(`waits for label ${pair.join("=")}`);
+  if (limit) traits.push(`limit ${limit.name}`);
+  if (stalled && subject?.kind === "task") traits.push(`stalled behind ${subject.name}`);
+  if (code === "key-missing") traits.push(`key for ${queue}`);
+  if (code === "places-taken") traits.push(`slots of ${queue}`);
+  if (code === "replay-failed") traits.push("failing", `type ${name}`, `worker ${worker}`);
+
+  const scope: Trait = RULES[code]?.isOfQueue ? `queue ${queue}` : `type ${name}`;
+  const explains = [state, "expired"].map((each): Trait[] => [scope, `state ${each}`]);
+  if (workflow) explains.push([`type ${workflow}`, "state scheduled"]);
+  if (code === "agent-away" || code === "agent-unreachable") explains.push(...nodesAway(nodes));
+  if (code === "key-missing") explains.push([`key for ${queue}`]);
+  if (code === "unknown-kind") explains.push(["code cannot-resume", scope]);
+  if (code === "no-worker") explains.push(["code workers-missing"]);
   return { traits, explains };
 }

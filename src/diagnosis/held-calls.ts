@@ -2,15 +2,9 @@
  * A health check for stalled rollouts: tasks whose `beforeCall` hook keeps postponing their calls
  * while some node has long been down or drained. Nothing records what a hook waits for, so the
  * warning states both observations, and does not claim that one causes the other.
- *
- * A finding is one result of the health checks behind `etask doctor`, the dashboard and alerts.
- * Under `[FACTS]`, a finding has `traits` (strings that describe its tasks, such as `node n1`) and
- * `explains` (lists of traits). Another finding that has all traits of one such list is shown as a
- * consequence.
  */
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { groupBy } from "../base/collections/group-by.ts";
-import { counted } from "../base/text/counted.ts";
 import { isNodeDown, listNodes } from "../broker/nodes/list.ts";
 import { isHeldOften, lastingAbsences, outText } from "../broker/why/why-held-call.ts";
 import { readOutlines } from "../task/read/outline.ts";
@@ -18,18 +12,20 @@ import type { RunningTask } from "../task/read/running-view.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 import { viewOf } from "../task/read/view.ts";
 import { tasksAbove } from "../task/steps/above.ts";
-import { advise, FACTS, type Finding, type Scene, warning } from "./finding.ts";
+import { advise, countedWithVerb, FACTS, type Finding, type Scene, warning } from "./finding.ts";
+import type { Trait } from "./traits.ts";
 
 /** Most task types that are reported. */
 const TYPES_MAX = 10;
 /** Most tasks that are read because they have just been taken. */
 const JUST_TAKEN_MAX = 20;
 
-const IF_DOWN = [
+/** A hint, and the words that join it to the command. */
+const ADVICE_IF_DOWN = [
   "If their beforeCall waits for a node, bring that back, or forget it if it is gone for good",
   ". For what forgetting would cancel, run:",
 ] as const;
-const IF_DRAINED = [
+const ADVICE_IF_DRAINED = [
   "If their beforeCall waits for a node, resume that when its maintenance is done",
   ". To see who drained it and why, run:",
 ] as const;
@@ -40,8 +36,9 @@ export async function checkHeldCalls(
   tasks: readonly StoredTask[],
   running: readonly RunningTask[],
 ): Promise<Finding[]> {
-  const known = new Set(tasks.map(({ id }) => id));
-  const unread = running.filter(({ id }) => !known.has(id));
+  const readIds = new Set(tasks.map(({ id }) => id));
+  const unread = running.filter(({ id }) => !readIds.has(id));
+  // `refused` counts the hook's postponements. An unread task may be running to ask it again.
   if (unread.length === 0 && !tasks.some(({ state }) => state?.refused)) return [];
   const absentNodes = lastingAbsences(await listNodes(store), now);
   if (!absentNodes[0]) return [];
@@ -53,24 +50,28 @@ export async function checkHeldCalls(
   );
   const types = [...groupBy(postponed.flat(), ({ spec }) => spec.name)];
   const advice = advise(
-    isNodeDown(absentNodes[0]) ? IF_DOWN : IF_DRAINED,
+    isNodeDown(absentNodes[0]) ? ADVICE_IF_DOWN : ADVICE_IF_DRAINED,
     `etask agents get ${absentNodes[0].name}`,
   );
-  return mapConcurrent(types.slice(0, TYPES_MAX), async ([name, own]) => {
-    const first = own[0] as StoredTask;
+  return mapConcurrent(types.slice(0, TYPES_MAX), async ([name, ofType]) => {
+    const first = ofType[0] as StoredTask;
     const read = await readOutlines(store, tasksAbove(first.spec));
     const ancestors = read.flatMap((task) => task?.spec ?? []);
     const blocked = ancestors[0] ? `, so ${ancestors[0].name} is blocked` : "";
-    const held = `${counted(own.length, `${name} task`)} ${own.length === 1 ? "is" : "are"}`;
+    const held = countedWithVerb(ofType.length, `${name} task`);
     const statement = {
       headline: `${held} held back by beforeCall${blocked}`,
       details: [`Meanwhile ${outText(absentNodes, now)}`],
-      subject: { kind: "type", name, count: own.length },
+      subject: { kind: "type", name, count: ofType.length },
     } as const;
     const limits = ancestors.flatMap((spec) => spec.limits ?? []);
-    const explains = [
-      ...[first.spec, ...ancestors].map((spec) => [`type ${spec.name}`, "state scheduled"]),
-      ...limits.map((limit) => ["code limit", `limit ${limit.name}`]),
+    // It explains why these tasks and their workflows wait, and why those keep their permits.
+    const explains: Trait[][] = [
+      ...[first.spec, ...ancestors].map((spec): Trait[] => [
+        `type ${spec.name}`,
+        "state scheduled",
+      ]),
+      ...limits.map((limit): Trait[] => ["code limit", `limit ${limit.name}`]),
     ];
     return {
       ...warning("calls-held-back", statement, advice),

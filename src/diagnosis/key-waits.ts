@@ -2,12 +2,6 @@
  * A health check for missing encryption keys. When the codec keeps failing for a running task, the
  * worker keeps the task in its slot, and lists it under `keyWaits` in its own record. This check
  * combines those lists into one error.
- *
- * A finding is one result of the health checks behind `etask doctor`, the dashboard and alerts. A
- * `Scene` holds the store, the time of the check, and `see`, which redacts a task for the reader.
- * Under `[FACTS]`, a finding has `traits` (strings that describe its tasks, such as `node n1`) and
- * `explains` (lists of traits). Another finding that has all traits of one such list is shown as a
- * consequence.
  */
 
 import { counted } from "../base/text/counted.ts";
@@ -18,8 +12,8 @@ import { locationText } from "../task/keys/worker-name.ts";
 import type { LiveWorker } from "../task/read/live-workers.ts";
 import { readOutlines } from "../task/read/outline.ts";
 import { viewOf } from "../task/read/view.ts";
-import { locationTraits } from "./causes.ts";
 import { advise, error, FACTS, type Finding, type Scene } from "./finding.ts";
+import { locationTraits, type Trait } from "./traits.ts";
 
 const READS_MAX = 20;
 
@@ -55,7 +49,8 @@ export async function checkKeyWaits(
     ],
     `etask tasks why ${shellWord(id)}`,
   );
-  const explains = tasks.flatMap((task) => [locationTraits(task), [`slots of ${task.queue}`]]);
-  const facts = { key: "key waits", since: new Date(workerWaits[0].at), [FACTS]: { explains } };
-  return [{ ...error("key-holds-slots", statement, advice), ...facts, task: id, queue }];
+  const explains: Trait[][] = [];
+  for (const task of tasks) explains.push(locationTraits(task), [`slots of ${task.queue}`]);
+  const fields = { key: "key waits", since: new Date(workerWaits[0].at), [FACTS]: { explains } };
+  return [{ ...error("key-holds-slots", statement, advice), ...fields, task: id, queue }];
 }

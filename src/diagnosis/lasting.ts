@@ -2,8 +2,6 @@
  * Reports "lasting" findings: problems with one task that a person must deal with, such as a failed
  * undo or an unknown outcome. Unlike other results of the health checks, they are stored when they
  * occur, so they are reported however old they are, even after the task has been removed.
- *
- * A `Scene` holds the store, the time of the check, and `see`, which redacts a task for the reader.
  */
 
 import { counted } from "../base/text/counted.ts";
@@ -59,23 +57,18 @@ const TEXTS_BY_CODE = {
   },
 } as const;
 
-/**
- * For each code, returns one finding for each of the newest cases, and one that counts the rest.
- */
-export async function checkLasting(scene: Scene): Promise<Finding[]> {
-  const { entries, more } = await scene.store.range(findingRange(), { limit: READS_MAX });
-  const found = await findingsIn(scene.store, entries);
+/** For each code: one finding for each of the newest cases, and one that counts the rest. */
+export async function checkLasting(context: Scene): Promise<Finding[]> {
+  const { entries, more } = await context.store.range(findingRange(), { limit: READS_MAX });
+  const found = await findingsIn(context.store, entries);
   return (Object.keys(TEXTS_BY_CODE) as (keyof typeof TEXTS_BY_CODE)[]).flatMap((code) => {
     const withCode = found.filter((each) => each.code === code);
     const newest = withCode.toSorted((a, b) => b.at - a.at).slice(0, LISTED_PER_CODE_MAX);
-    const named = newest.map((each) => findingOf(scene, each));
+    const named = newest.map((each) => findingOf(context, each));
     if (withCode.length === named.length) return named;
     const tasks = `${more ? "at least " : ""}${counted(withCode.length - named.length, "more task")}`;
-    const rest = error(
-      code,
-      `${tasks} ${TEXTS_BY_CODE[code].what}`,
-      advise("", "etask findings list"),
-    );
+    const advice = advise("", "etask findings list");
+    const rest = error(code, `${tasks} ${TEXTS_BY_CODE[code].what}`, advice);
     return [...named, { ...rest, key: code }];
   });
 }
@@ -85,9 +78,9 @@ function findingOf({ now, see }: Scene, found: StoredFinding): Finding {
   const { what, ifRemoved } = TEXTS_BY_CODE[code];
   const { advice, remedy } =
     TEXTS_BY_CODE[isOutcomeUnknown(task?.state?.error) ? "outcome-unknown" : code];
-  const seen = task && see(viewOf(task));
-  const failure = seen?.error;
-  const node = seen && nodeOf(seen);
+  const redacted = task && see(viewOf(task));
+  const failure = redacted?.error;
+  const node = redacted && nodeOf(redacted);
   const when = `${ageText(now - at)} ago${node === undefined ? "" : ` on node ${node}`}`;
   const detail = (textOf: typeof failureText) =>
     task ? (failure ? `: ${textOf(failure)}` : "") : ", and has been removed since";

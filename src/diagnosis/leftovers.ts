@@ -1,12 +1,9 @@
 /**
- * Used before an alert is resolved. When a problem is no longer among the findings (the results of
- * the health checks), `stillHit` verifies that it has really ended. `leftOf` then lists the tasks
- * that it left failed, expired, paused or waiting, for the alert's last message.
- *
- * `affectedBy` notes beforehand which tasks to look at. A `Scene` holds the store, the time of the
- * check, and `see`, which redacts a task for the reader.
+ * Used before an alert is resolved. When a problem is no longer among the findings, `stillHit`
+ * verifies that it has really ended. `leftOf` then lists the tasks that it left failed, expired,
+ * paused or waiting, for the alert's last message. `affectedBy` notes beforehand which tasks to
+ * look at.
  */
-import { counted } from "../base/text/counted.ts";
 import { firstFew } from "../base/text/first-few.ts";
 import { shellOption } from "../base/text/shell-word.ts";
 import type { WhyCode } from "../broker/why/reason.ts";
@@ -17,7 +14,7 @@ import { readyRange } from "../task/keys/ready-keys.ts";
 import { readOutline } from "../task/read/outline.ts";
 import { viewOf } from "../task/read/view.ts";
 import { readEnds } from "./ends.ts";
-import { FACTS, type Finding, type Scene } from "./finding.ts";
+import { countedWithVerb, FACTS, type Finding, type Scene } from "./finding.ts";
 import { readRetryingOf } from "./retries.ts";
 import { type IndexedRetry, type RetrySample, surveyIndex } from "./retry-index.ts";
 import { checkRetries } from "./tasks.ts";
@@ -26,10 +23,10 @@ import { checkRetries } from "./tasks.ts";
 export const TYPES_MAX = 5;
 /** The checks whose problems keep tasks waiting in a queue. */
 const QUEUE_CHECKS = ["queues", "kinds", "limits"];
-/** The checks whose problems can hit tasks of any type. */
+/** The checks whose problems can affect tasks of any type. */
 const GLOBAL_CHECKS = ["workers", "agents", "beat", "restore", "space", "disk", "postgres", "etcd"];
 
-/** The tasks that a problem may have hit. Alerts store it, so it has only ids and names. */
+/** The tasks that a problem may have affected. Alerts store it, so it has only ids and names. */
 export interface Affected {
   /** Absent if they may be of any type. */
   readonly types?: readonly string[];
@@ -40,16 +37,14 @@ export interface Affected {
   readonly since: string;
 }
 
-/** One thing that is left, and the command that shows it. */
+/** Tasks that still need attention for one reason, and the command that shows them. */
 export interface Leftover {
   readonly kind: "paused" | "retrying" | "failed" | "expired" | "waiting" | "task";
   readonly text: string;
   readonly command: string;
 }
 
-/**
- * Describes the tasks that a finding affects; `undefined` if its problem leaves no tasks behind.
- */
+/** The tasks that a finding affects; `undefined` if its problem leaves no tasks behind. */
 export function affectedBy(finding: Finding, now: number): Affected | undefined {
   const { check, subject, task, queue } = finding;
   const named = subject?.kind === "type" && subject.name ? [subject.name] : undefined;
@@ -63,15 +58,13 @@ export function affectedBy(finding: Finding, now: number): Affected | undefined 
   };
 }
 
-/**
- * Examines all problems that seem to have ended at one moment, and shares index reads among them.
- */
+/** Examines all problems that seem to have ended at one moment, and shares their index reads. */
 export class LeftoverSearch {
-  readonly #scene: Scene;
+  readonly #context: Scene;
   readonly #surveys = new Map<string, Promise<RetrySample>>();
 
-  constructor(scene: Scene) {
-    this.#scene = scene;
+  constructor(context: Scene) {
+    this.#context = context;
   }
 
   /**
@@ -84,27 +77,26 @@ export class LeftoverSearch {
     affected: Affected,
     isSame: (finding: Finding) => boolean,
   ): Promise<string | undefined> {
-    const { store, now, see } = this.#scene;
-    if (code === "retry-later" || code === "replay-failed") {
-      const index = code === "retry-later" ? "retry" : "paused";
-      const page = await readRetryingOf(
-        store,
-        now,
-        (await this.#indexEntries(index, affected)).entries,
-      );
-      // A few retries among many successes are no problem any more.
-      if (index === "retry") return (await checkRetries(this.#scene, page)).find(isSame)?.task;
-      if (page.paused[0]) return page.paused[0].view.id;
+    const { store, now, see } = this.#context;
+    if (code === "retry-later") {
+      // Judge them anew, because a few retries among many successes are no problem any more.
+      const retrying = await this.#readIndexed("retry", affected);
+      return (await checkRetries(this.#context, retrying)).find(isSame)?.task;
     }
+    if (code === "replay-failed") {
+      const [paused] = (await this.#readIndexed("paused", affected)).paused;
+      if (paused) return paused.view.id;
+    }
+    // The example task is checked only for a wait that soon is a problem, as for a missing worker.
+    // Any other wait, as for a slot, is normal unless it is long or stalled.
     const rule = RULES[code as WhyCode];
-    // Other reasons are a problem only after a long time, or if they are stalled.
     if (!rule?.waitFor || rule.afterMs > GRACE_MS) return undefined;
     const task = await this.#taskOf(affected);
     const reasons = task ? await reasonsOf(store, now, task, see) : [];
     return reasons.some((reason) => reason.code === code) ? task?.id : undefined;
   }
 
-  /** What is left of these tasks, the worst first. */
+  /** The affected tasks that still need attention, by their state, the worst first. */
   async leftOf(affected: Affected): Promise<Leftover[]> {
     const found = [
       ...(await this.#failedOrExpired(affected)),
@@ -119,7 +111,7 @@ export class LeftoverSearch {
   }
 
   async #failedOrExpired({ types, since }: Affected): Promise<Leftover[]> {
-    const { store, now } = this.#scene;
+    const { store, now } = this.#context;
     const ends = await readEnds(store, { from: Date.parse(since), now });
     return (["failed", "expired"] as const).flatMap((kind) => {
       const ofKind = ends.filter(({ code }) => code === kind);
@@ -141,22 +133,27 @@ export class LeftoverSearch {
   }
 
   async #waiting({ queue }: Affected): Promise<Leftover[]> {
-    const count = queue === undefined ? 0 : await countIn(this.#scene.store, readyRange(queue));
+    const count = queue === undefined ? 0 : await countIn(this.#context.store, readyRange(queue));
     if (count === 0) return [];
-    const text = `${tasksAre(count, "task")} still waiting in queue ${queue}`;
+    const text = `${countedWithVerb(count, "task")} still waiting in queue ${queue}`;
     return [{ kind: "waiting", text, command: `etask queues get ${queue}` }];
+  }
+
+  async #readIndexed(index: "retry" | "paused", affected: Affected) {
+    const { entries } = await this.#indexEntries(index, affected);
+    return readRetryingOf(this.#context.store, this.#context.now, entries);
   }
 
   /** The affected types' entries in the index of retries or of paused tasks. */
   async #indexEntries(index: "retry" | "paused", { types }: Affected): Promise<RetrySample> {
-    const survey = this.#surveys.get(index) ?? surveyIndex(this.#scene.store, index);
+    const survey = this.#surveys.get(index) ?? surveyIndex(this.#context.store, index);
     this.#surveys.set(index, survey);
     const { entries, more } = await survey;
     return { entries: entries.filter(({ name }) => types?.includes(name) ?? true), more };
   }
 
   async #taskOf({ task }: Affected) {
-    return task === undefined ? undefined : readOutline(this.#scene.store, task);
+    return task === undefined ? undefined : readOutline(this.#context.store, task);
   }
 }
 
@@ -168,13 +165,9 @@ function leftover(
 ): Leftover[] {
   const names = [...new Set(entries.map(({ name }) => name))];
   if (names.length === 0) return [];
-  const tasks = tasksAre(entries.length, names.length === 1 ? `${names[0]} task` : "task");
-  const of = names.length === 1 ? "" : ` (${firstFew(names, 3)})`;
+  const tasks = countedWithVerb(entries.length, names.length === 1 ? `${names[0]} task` : "task");
+  const typeList = names.length === 1 ? "" : ` (${firstFew(names, 3)})`;
   const options = names.length > TYPES_MAX ? [] : names.map((name) => shellOption("--name", name));
   const command = ["etask tasks list", ...options, filter].join(" ");
-  return [{ kind, text: `${more ? "At least " : ""}${tasks} ${state}${of}`, command }];
-}
-
-function tasksAre(count: number, noun: string): string {
-  return `${counted(count, noun)} ${count === 1 ? "is" : "are"}`;
+  return [{ kind, text: `${more ? "At least " : ""}${tasks} ${state}${typeList}`, command }];
 }

@@ -22,7 +22,7 @@ export async function readExisting(store: Store, ids: readonly string[]): Promis
  * samples, reads them all. `read` are tasks that the caller has already read, which count towards
  * the limit.
  */
-export async function readFirst(
+export async function readWithinBudget(
   store: Store,
   ids: readonly string[],
   read: readonly StoredTask[] = [],

@@ -3,24 +3,12 @@
  * of its reason has a threshold (`afterMs`). Tasks that wait for a limit, or for idle capacity, are
  * expected to wait, and get a longer time.
  */
-import type { WhyReason } from "../broker/why/reason.ts";
 import { IDLE_MS, LIMITED_MS, type Rule } from "../broker/why/rules.ts";
 import { readOutline } from "../task/read/outline.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 import { openLimits } from "../task/records/index-entries.ts";
 import type { Scene } from "./finding.ts";
-
-/**
- * Tasks that wait for the same reason. `first` is the id of the first one; `names` are their types.
- */
-interface Waiting {
-  readonly reason: WhyReason;
-  readonly first: string;
-  readonly names: readonly string[];
-  readonly since?: Date;
-  readonly idle?: boolean;
-  readonly isQueueLimited?: boolean;
-}
+import type { Group } from "./task-groups.ts";
 
 /**
  * A stalled group is always reported. A group held by a limit is reported after its first task's
@@ -29,24 +17,25 @@ interface Waiting {
 export async function hasWaitedTooLong(
   { store, now }: Scene,
   rule: Rule,
-  group: Waiting,
+  group: Group,
 ): Promise<boolean> {
   const { reason, since, first, idle } = group;
   if (reason.stalled || rule.afterMs === 0 || !since) return true;
   const waitedMs = now - since.getTime();
-  if (!rule.isLimit && waitedMs < (idle ? IDLE_MS : rule.afterMs)) return false;
+  const isWithinRule = waitedMs < (idle ? IDLE_MS : rule.afterMs);
+  if (isWithinRule && !rule.isLimit) return false;
   const task = await readOutline(store, first);
   const isLimited = rule.isLimit || (task && wasDelayedByLimit(task, group));
   return !isLimited || waitedMs >= (task?.spec.warnMs ?? LIMITED_MS);
 }
 
-/**
- * Whether a limit explains the age of a task, although the limit is not full at this moment: it has
- * just freed a permit, or a rate has let through more tasks than there are slots.
- */
-function wasDelayedByLimit({ spec, state }: StoredTask, group: Waiting): boolean {
+/** Whether a limit explains the age of a task, although the limit is not full at this moment. */
+function wasDelayedByLimit({ spec, state }: StoredTask, group: Group): boolean {
   const { reason, names, isQueueLimited = false } = group;
   const kinds = openLimits(spec, state).map(({ kind }) => kind);
+  // It is next in line because a permit has just been freed. A `ready` limit has no permits.
   if (reason.code === "next") return isQueueLimited || kinds.some((kind) => kind !== "ready");
+  // All slots are taken because a rate limit (`starts`) has let more tasks through than fit. Only
+  // in a group of one type does the first task stand for the others.
   return reason.code === "places-taken" && names.length === 1 && kinds.includes("starts");
 }

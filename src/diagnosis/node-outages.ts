@@ -3,11 +3,6 @@
  * (a "wave") and share a label, such as `rack=b`, are reported as one outage. Other missing nodes
  * are reported alone, after a grace period, unless a task took them down. Nodes that seem to be
  * retired are left out.
- *
- * A finding is one result of the health checks behind `etask doctor`, the dashboard and alerts.
- * Under `[FACTS]`, a finding has `traits` (strings that describe its tasks, such as `node n1`) and
- * `explains` (lists of traits). Another finding that has all traits of one such list is shown as a
- * consequence.
  */
 import { groupBy } from "../base/collections/group-by.ts";
 import { firstFew } from "../base/text/first-few.ts";
@@ -16,8 +11,8 @@ import { ageText } from "../base/time/duration.ts";
 import { judgeNode } from "../broker/nodes/judge-node.ts";
 import { type NodeView, signsOfNode } from "../broker/nodes/list.ts";
 import { GRACE_MS } from "../broker/why/rules.ts";
-import { nodesAway } from "./causes.ts";
 import { advise, FACTS, type Finding, firstFindings, LATELY_MS, warning } from "./finding.ts";
+import { nodesAway, type Trait } from "./traits.ts";
 
 /** Nodes went offline together if each followed the one before within this time. */
 const TOGETHER_MS = 30_000;
@@ -63,9 +58,7 @@ export function withNodeOutages(
   return { outages, others: taskFindings.filter((finding) => !replaced.has(finding)) };
 }
 
-/**
- * Whether these nodes were probably removed on purpose: long offline, and no task waits for them.
- */
+/** Nodes that are long offline, and that no task waits for, were probably removed on purpose. */
 function isRetired(off: readonly OffNode[], waiting: readonly Finding[], now: number): boolean {
   return waiting.length === 0 && off.every(({ since }) => now - since >= LATELY_MS);
 }
@@ -85,12 +78,12 @@ function outagesOf(off: readonly OffNode[], nodes: readonly NodeView[]): Map<str
   const outages = new Map<string, OffNode[]>();
   if (off.length < 2) return outages;
   const all = groupBy(nodes.flatMap(labelsOf), (label) => label);
-  for (let left of wavesOf(off)) {
-    for (const label of rankedLabels(left, all)) {
-      const own = left.filter(({ labels }) => labels.includes(label));
-      if (own.length < 2) continue;
-      outages.set(label, [...(outages.get(label) ?? []), ...own]);
-      left = left.filter(({ labels }) => !labels.includes(label));
+  for (let ungrouped of wavesOf(off)) {
+    for (const label of rankedLabels(ungrouped, all)) {
+      const labelled = ungrouped.filter(({ labels }) => labels.includes(label));
+      if (labelled.length < 2) continue;
+      outages.set(label, [...(outages.get(label) ?? []), ...labelled]);
+      ungrouped = ungrouped.filter(({ labels }) => !labels.includes(label));
     }
   }
   return outages;
@@ -160,7 +153,7 @@ function outageFinding({ label, off, all, waiting }: Outage, now: number): Findi
   );
   const explains = [
     ...nodesAway(names),
-    ...names.map((name) => [`not back ${name}`]),
+    ...names.map((name): Trait[] => [`not back ${name}`]),
     ...waiting.flatMap((finding) => finding[FACTS]?.explains ?? []),
   ];
   return {
@@ -171,9 +164,7 @@ function outageFinding({ label, off, all, waiting }: Outage, now: number): Findi
   };
 }
 
-/**
- * The finding for one offline node. Findings about tasks that wait for it become its consequences.
- */
+/** The finding for one offline node. It explains the findings about tasks that wait for it. */
 function singleFinding(node: OffNode, waiting: readonly Finding[], now: number): Finding {
   const { name, since } = node;
   const statement = {
@@ -188,7 +179,7 @@ function singleFinding(node: OffNode, waiting: readonly Finding[], now: number):
     ],
     `etask agents get ${name}`,
   );
-  const taskFindings = waiting.map((finding) => [
+  const taskFindings = waiting.map((finding): Trait[] => [
     "code agent-away",
     ...(finding[FACTS]?.traits ?? []),
   ]);

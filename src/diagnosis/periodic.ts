@@ -1,6 +1,5 @@
 /**
  * Runs the health checks in the background, once for an app's log, alerts and metrics together.
- * Their results are called findings.
  *
  * A "round" runs when one of these readers asks, at most once in {@link ROUND_MS}. Each reader is
  * identified by its `see` function, which redacts tasks for it.
@@ -42,7 +41,9 @@ const NEWEST_ENDS = { oldest: 16, newest: 16 };
 const SEE_ALL: See = (task) => task;
 
 /** The findings as each reader may see them. */
-type Found = ReadonlyMap<See, Finding[]>;
+type FindingsByReader = ReadonlyMap<See, Finding[]>;
+
+type FindingsByKey = Map<string | undefined, Finding>;
 
 /** The result of a round. */
 interface Round<Findings> {
@@ -51,13 +52,13 @@ interface Round<Findings> {
   readonly check: number;
 }
 
-const shared = new WeakMap<Store, WeakMap<Clock, PeriodicDiagnosis>>();
+const diagnoses = new WeakMap<Store, WeakMap<Clock, PeriodicDiagnosis>>();
 
 /** The one periodic diagnosis of an app's store. It has no timer, and needs no closing. */
 export function periodicDiagnosis(store: Store, clock: Clock): PeriodicDiagnosis {
-  const byClock = shared.get(store) ?? new WeakMap<Clock, PeriodicDiagnosis>();
+  const byClock = diagnoses.get(store) ?? new WeakMap<Clock, PeriodicDiagnosis>();
   const diagnosis = byClock.get(clock) ?? new PeriodicDiagnosis(store, clock);
-  shared.set(store, byClock.set(clock, diagnosis));
+  diagnoses.set(store, byClock.set(clock, diagnosis));
   return diagnosis;
 }
 
@@ -67,20 +68,17 @@ export class PeriodicDiagnosis {
   readonly #clock: Clock;
   readonly #cachedStore: RepeatedReads;
   readonly #readers = new Set<See>();
-  #round: { readonly found: Promise<Round<Found>>; staleAt: number } | undefined;
-  #lastFullFindings: Found = new Map();
-  /** When the budget allows the next check of everything. */
+  #round: { readonly found: Promise<Round<FindingsByReader>>; staleAt: number } | undefined;
+  #lastFullFindings: FindingsByReader = new Map();
+  /** When the budget allows the next full check. */
   #nextCheckAt = Number.NEGATIVE_INFINITY;
   #fullChecks = 0;
-  /** The keys of all problems in the last round, and of those of the servers. */
-  #keys = { all: new Set<string | undefined>(), ofServers: "" };
-  /**
-   * Set when a new problem appears. Its alert needs a second full check, which skips the budget.
-   */
+  /** The keys of the last round's problems. Those about the servers are also kept as one string. */
+  #lastProblemKeys = new Set<string | undefined>();
+  #lastServerKeys = "";
+  /** A new problem has appeared. Its alert needs a second full check, which skips the budget. */
   #mustConfirm = false;
-  /**
-   * A full check is due. Stays set if that check fails, because its trigger may not be seen again.
-   */
+  /** A full check is due. Stays set if that fails, because its trigger may not be seen again. */
   #mustCheck = false;
   /** When each kind of failure was last seen. */
   readonly #failures = new Map<string, number>();
@@ -139,7 +137,7 @@ export class PeriodicDiagnosis {
   /** Starts a round. Its result is reused until `staleAt`; a failed round is not reused. */
   #beginRound() {
     const beganAt = this.#clock.monotonic();
-    const found = whileAvailable(this.#store, this.#clock, this.#check());
+    const found = whileAvailable(this.#store, this.#clock, this.#runRound());
     const round = { found, staleAt: Number.POSITIVE_INFINITY };
     const keepFor = (ms: number) => () => {
       round.staleAt = beganAt + ms;
@@ -149,29 +147,29 @@ export class PeriodicDiagnosis {
     return round;
   }
 
-  async #check(): Promise<Round<Found>> {
+  async #runRound(): Promise<Round<FindingsByReader>> {
     const [store, clock] = [this.#store, this.#clock];
     const now = clock.now();
     const [servers, space] = [await checkServers(store, clock), await checkSpace(store, now)];
-    const ofServers = keysOf([...servers, ...space]).join();
-    const isDue =
-      this.#nextCheckAt <= clock.monotonic() || this.#lastFullFindings.size < this.#readers.size;
-    this.#mustCheck ||= isDue || this.#mustConfirm || ofServers !== this.#keys.ofServers;
-    this.#mustCheck ||= await this.#hasNewTrouble(now);
+    const serverKeys = keysOf(problemsIn([...servers, ...space])).join();
+    const haveServersChanged = serverKeys !== this.#lastServerKeys;
+    const isWithinBudget = this.#nextCheckAt <= clock.monotonic();
+    const hasNewReader = this.#lastFullFindings.size < this.#readers.size;
+    this.#mustCheck ||= isWithinBudget || hasNewReader || haveServersChanged || this.#mustConfirm;
+    this.#mustCheck ||= await this.#detectNewTrouble(now);
     if (this.#mustCheck) await this.#runFullCheck();
     this.#mustCheck = false;
     this.#lastRoundAt = now;
-    const findings = new Map(
-      [...this.#lastFullFindings].map(([see, work]) => [
-        see,
-        problemsIn([...servers, ...work, ...space]),
-      ]),
-    );
+    const findings = new Map<See, Finding[]>();
+    for (const [see, work] of this.#lastFullFindings)
+      findings.set(see, problemsIn([...servers, ...work, ...space]));
     // Keys are the same for all readers.
-    const [first = []] = findings.values();
-    const all = new Set(first.map(({ key }) => key));
-    this.#mustConfirm = !this.#mustConfirm && [...all].some((key) => !this.#keys.all.has(key));
-    this.#keys = { all, ofServers };
+    const [ofFirstReader = []] = findings.values();
+    const hasNewProblem = ofFirstReader.some(({ key }) => !this.#lastProblemKeys.has(key));
+    // A round that confirms never asks for another, or changing problems would void the budget.
+    this.#mustConfirm = hasNewProblem && !this.#mustConfirm;
+    this.#lastProblemKeys = new Set(keysOf(ofFirstReader));
+    this.#lastServerKeys = serverKeys;
     return { findings, check: this.#fullChecks };
   }
 
@@ -179,13 +177,12 @@ export class PeriodicDiagnosis {
     const now = () => this.#clock.now();
     const at = now();
     this.#cachedStore.beginRound();
+    // All checks that read through this store now take small samples, which include these tasks.
     useSmallSamples(this.#cachedStore);
-    const [found = []] = this.#lastFullFindings.values();
-    await readFollowed(this.#cachedStore, [
-      ...found.flatMap(taskToFollow),
-      ...this.#alertedTaskIds,
-    ]);
-    // The readers make the same reads at the same moments, so the view makes each only once.
+    const [lastFindings = []] = this.#lastFullFindings.values();
+    const followedIds = [...lastFindings.flatMap(taskToFollow), ...this.#alertedTaskIds];
+    await readFollowed(this.#cachedStore, followedIds);
+    // The readers make the same reads at the same moments, so the cache makes each only once.
     const checks = [...this.#readers].map(
       async (see) => [see, await checkWork(this.#cachedStore, now, { see, at })] as const,
     );
@@ -198,8 +195,8 @@ export class PeriodicDiagnosis {
     this.#nextCheckAt = Math.min(from + costMs, endedAt + PAUSE_MS_MAX);
   }
 
-  /** Whether the Beat's state has changed, or tasks have failed in a new way. */
-  async #hasNewTrouble(now: number): Promise<boolean> {
+  /** Whether the Beat's state has changed, or tasks have failed in a new way, which it notes. */
+  async #detectNewTrouble(now: number): Promise<boolean> {
     // Overlap with the last round: a failure is stored after its timestamp, from another clock.
     const from = Math.min(now, this.#lastRoundAt) - ROUND_MS;
     const [beat, ends] = await Promise.all([
@@ -209,11 +206,11 @@ export class PeriodicDiagnosis {
     const failures = this.#failures;
     for (const [subject, at] of failures) if (now - at >= LATELY_MS) failures.delete(subject);
     const [reported = []] = this.#lastFullFindings.values();
-    const isDirty =
+    const hasNewTrouble =
       beatStateIn(beat) !== beatStateIn(reported) ||
       ends.some(({ subject }) => !failures.has(subject));
     for (const { subject } of ends) failures.set(subject, now);
-    return isDirty;
+    return hasNewTrouble;
   }
 }
 
@@ -226,7 +223,7 @@ function taskToFollow({ task, dismiss, [FACTS]: facts }: Finding): string[] {
 }
 
 function keysOf(findings: readonly Finding[]): (string | undefined)[] {
-  return problemsIn(findings).map(({ key }) => key);
+  return findings.map(({ key }) => key);
 }
 
 /** Publishes each finding when it appears and when it is gone, until `signal` aborts. */
@@ -235,33 +232,36 @@ export async function logFindings(
   beat: BeatDeps,
   signal: AbortSignal,
 ): Promise<void> {
-  let known = new Map<string | undefined, Finding>();
+  let logged: FindingsByKey = new Map();
   const handover = await beat.handover?.();
   // If leaders change often, continue the previous leader's interval. Otherwise each new leader
   // would begin by logging all findings again.
   const passedMs = handover?.mayBeShort ? handover.ledMs % LOG_EVERY_MS : 0;
-  for (await pause(beat, LOG_EVERY_MS - passedMs, signal); !signal.aborted; ) {
-    if (hasListeners("etask:beat:finding")) {
-      const findings = await diagnosis.findings();
-      const found = new Map(findings.map((finding) => [finding.key, finding]));
-      // An outage is logged by the store's driver, and says nothing about the other findings.
-      if (!found.has("store")) {
-        for (const { cause, consequences } of byCause(findings, ({ key }) => key)) {
-          if (!known.has(cause.key)) publishFinding(cause, false);
-          for (const each of consequences)
-            if (!known.has(each.key)) publishFinding(each, false, cause.code);
-        }
-        const counted = new Set(findings.flatMap((finding) => finding[FACTS]?.counts ?? []));
-        for (const [key, finding] of known) {
-          if (found.has(key)) continue;
-          if (counted.has(key ?? "")) found.set(key, finding);
-          else publishFinding(finding, true);
-        }
-        known = found;
-      }
-    }
+  await pause(beat, LOG_EVERY_MS - passedMs, signal);
+  while (!signal.aborted) {
+    if (hasListeners("etask:beat:finding")) logged = logChanges(logged, await diagnosis.findings());
     await pause(beat, LOG_EVERY_MS, signal);
   }
+}
+
+/** Publishes the new findings and the resolved ones, and returns those that are open now. */
+function logChanges(logged: FindingsByKey, findings: readonly Finding[]): FindingsByKey {
+  const open = new Map(findings.map((finding) => [finding.key, finding]));
+  // An outage is logged by the store's driver, and says nothing about the other findings.
+  if (open.has("store")) return logged;
+  for (const { cause, consequences } of byCause(findings, ({ key }) => key)) {
+    if (!logged.has(cause.key)) publishFinding(cause, false);
+    for (const each of consequences)
+      if (!logged.has(each.key)) publishFinding(each, false, cause.code);
+  }
+  // A finding that has only moved into an "N more" summary is still open.
+  const summarized = new Set(findings.flatMap((finding) => finding[FACTS]?.counts ?? []));
+  for (const [key, finding] of logged) {
+    if (open.has(key)) continue;
+    if (summarized.has(key ?? "")) open.set(key, finding);
+    else publishFinding(finding, true);
+  }
+  return open;
 }
 
 function publishFinding(finding: Finding, resolved: boolean, cause?: string): void {

@@ -1,8 +1,7 @@
 /**
- * The health checks of a PostgreSQL store. They turn a report about the server into findings
- * (results with the level `ok`, `warning` or `error`). `checkPostgres` is the full check of
- * `etask doctor`, including advice on the setup; `postgresProblems` is the subset that also runs
- * periodically.
+ * The health checks of a PostgreSQL store. They turn a report about the server into findings.
+ * `checkPostgres` is the full check of `etask doctor`, including advice on the setup;
+ * `postgresProblems` is the subset that also runs periodically.
  *
  * `[FACTS]: NO_WRITES` marks a finding as the cause of the problems that follow when writes fail.
  */
@@ -37,14 +36,13 @@ export async function checkPostgres(location: PostgresLocation): Promise<Finding
 
 function postgresFindings({ schema }: PostgresLocation, report: PostgresReport): Finding[] {
   const { version, bytes } = report;
-  const used = connectionsText(report);
   const size = bytes === null ? "" : `schema ${schema} has ${mebibytes(bytes)}; `;
   const outdated = outdatedText(schema, report);
   // Opening the store reports a schema that it cannot create.
   const hasTables = bytes !== null || report.lockedBy !== null;
   const warnings = hasTables ? schemaWarnings(schema, report) : [];
   const found = [
-    ok(CHECK, `PostgreSQL ${version}; ${size}${used}`),
+    ok(CHECK, `PostgreSQL ${version}; ${size}${connectionsText(report)}`),
     ...roleTexts(schema, report).map((text) => ok(CHECK, text)),
     ...(outdated ? [ok(CHECK, outdated)] : []),
     ...postgresProblems(report),
@@ -58,9 +56,8 @@ function postgresFindings({ schema }: PostgresLocation, report: PostgresReport):
   }
   if (report.replicas > 0 && !report.synchronous) {
     const message = "replication is asynchronous: a failover can lose the last accepted tasks";
-    found.push(
-      warning("postgres-setup", message, "To prevent that, set synchronous_standby_names."),
-    );
+    const advice = "To prevent that, set synchronous_standby_names.";
+    found.push(warning("postgres-setup", message, advice));
   }
   return found;
 }

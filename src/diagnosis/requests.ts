@@ -40,9 +40,9 @@ export async function checkStuckRequests({ store, now }: Scene): Promise<Finding
     headline: `${count} from committed transactions made no progress`,
     details: [`The first, ${op} for task ${task}, was made ${ageText(now - at)} ago`],
   };
-  const cure = leader ? "Check the workers' logs, and the keys of their codec" : "Start a worker";
+  const remedy = leader ? "Check the workers' logs, and the keys of their codec" : "Start a worker";
   const name = REQUEST_PREFIX + parseRequestKey(key).position;
   // Its transaction has committed, so no command offers to give it up.
-  const advice = advise([`${cure}. That request is named ${name}`, ":"], "etask workers list");
+  const advice = advise([`${remedy}. That request is named ${name}`, ":"], "etask workers list");
   return [{ ...error("request-stuck", statement, advice), key: "requests", since: new Date(at) }];
 }

@@ -1,18 +1,11 @@
-/**
- * A health check for agents that keep restarting.
- *
- * A finding is one result of the health checks behind `etask doctor`, the dashboard and alerts.
- * Under `[FACTS]`, a finding has `traits` (strings that describe its tasks, such as `node n1`) and
- * `explains` (lists of traits). Another finding that has all traits of one such list is shown as a
- * consequence.
- */
+/** A health check for agents that keep restarting. */
 
 import { ageText } from "../base/time/duration.ts";
 import { readRestartingAgents } from "../broker/nodes/faults.ts";
 import type { NodeView } from "../broker/nodes/list.ts";
-import { nodesAway } from "./causes.ts";
 import { adviseDrain } from "./drain-advice.ts";
 import { FACTS, type Finding, firstFindings, type Scene, warning } from "./finding.ts";
+import { nodesAway, type Trait } from "./traits.ts";
 
 const LOST_CALL_CODES = ["AGENT_GONE", "AGENT_RESTARTED"];
 
@@ -31,9 +24,9 @@ export async function checkRestarts(
     const advice = adviseDrain(words, name, nodes, { isRestarting: true });
     const subject = { kind: "node", name } as const;
     const finding = warning("agent-restarting", { headline, subject }, advice);
-    const lost = LOST_CALL_CODES.map((code) => [`node ${name}`, `error code ${code}`]);
-    const facts = { [FACTS]: { explains: [...nodesAway([name]), ...lost] } };
-    return { ...finding, ...facts, key: `restarting ${name}`, since: new Date(first) };
+    const lost = LOST_CALL_CODES.map((code): Trait[] => [`node ${name}`, `error code ${code}`]);
+    const links = { [FACTS]: { explains: [...nodesAway([name]), ...lost] } };
+    return { ...finding, ...links, key: `restarting ${name}`, since: new Date(first) };
   });
   return firstFindings(findings, "restarting agent");
 }

@@ -6,9 +6,6 @@
  * read. Otherwise a "survey" reads only index entries to learn which task types occur, and some
  * tasks of each type are read, so that one failing type does not hide another. "Followed" tasks,
  * the examples of earlier warnings, are then read too.
- *
- * Sizes come in pairs: `full` for a check on request, and `small` for the periodic background
- * check.
  */
 
 import { interleave, spreadOver } from "../base/collections/fair-share.ts";
@@ -28,7 +25,7 @@ import { isRetry } from "../task/records/index-entries.ts";
 import type { OutcomeCounts } from "../task/records/member-records.ts";
 import { isFinal } from "../task/records/state.ts";
 import { isPaused } from "../task/steps/paused.ts";
-import { readExisting, readFirst } from "./light-reads.ts";
+import { readExisting, readWithinBudget } from "./light-reads.ts";
 import { type IndexedRetry, readFront, recentSurvey } from "./retry-index.ts";
 
 /**
@@ -65,7 +62,7 @@ export interface RetryingPage {
   readonly paused: readonly (Pick<Retrying, "view" | "since"> & { readonly task: StoredTask })[];
   readonly more: boolean;
   /** By type: how many of its tasks in the index were read, and how many were not. */
-  readonly shares: ReadonlyMap<string, { readonly read: number; readonly unread: number }>;
+  readonly coverage: ReadonlyMap<string, { readonly read: number; readonly unread: number }>;
 }
 
 /** Where to look besides the index. */
@@ -82,36 +79,45 @@ export async function readRetrying(
   now: number,
   { running = [], outcomes = [] }: RetryHints = {},
 ): Promise<RetryingPage> {
-  const most = sampleSize(store, READS_MAX);
-  const front = await readFront(store, "retry", most);
-  const first = front.entries.map(({ id }) => id);
-  const runningIds = running.slice(0, most);
-  if (!front.more) {
-    const tasks = await readExisting(store, [...first, ...runningIds]);
-    return { ...retryingAndPaused(tasks), more: running.length > most, shares: new Map() };
-  }
+  const readsMax = sampleSize(store, READS_MAX);
+  const front = await readFront(store, "retry", readsMax);
+  const frontIds = front.entries.map(({ id }) => id);
+  const runningIds = running.slice(0, readsMax);
+  if (front.more) return sampleLongIndex(store, now, outcomes, interleave([frontIds, runningIds]));
+  const tasks = await readExisting(store, [...frontIds, ...runningIds]);
+  return { ...retryingAndPaused(tasks), more: running.length > readsMax, coverage: new Map() };
+}
+
+/** Reads some tasks of each type, and then as many of `extraIds` as the budget allows. */
+async function sampleLongIndex(
+  store: Store,
+  now: number,
+  outcomes: readonly OutcomeCounts[],
+  extraIds: readonly string[],
+): Promise<RetryingPage> {
+  const readsMax = sampleSize(store, READS_MAX);
   const failing = outcomes.filter(({ failed, tag, node }) => failed > 0 && !tag && !node);
+  const failingByType = groupBy(failing, ({ name }) => name);
   const [survey, paused] = await Promise.all([
-    recentSurvey(store, now, [...new Set(failing.map(({ name }) => name))]),
+    recentSurvey(store, now, [...failingByType.keys()]),
     readFront(store, "paused", sampleSize(store, PAUSED_PAGE)),
   ]);
-  const examples = [...groupBy(failing, ({ name }) => name).values()].map((rows) =>
-    rows.flatMap(({ tasks }) => tasks).slice(0, 1),
-  );
+  // Each list has ids of one type. The ids are taken from the lists in turn.
   const lists = [
     ...sampleIdsByType(store, paused.entries),
     ...sampleIdsByType(store, survey.entries),
+    ...[...failingByType.values()].map((rows) => rows.flatMap(({ tasks }) => tasks).slice(0, 1)),
   ];
-  const chosen = spreadOver([...lists, ...examples], most, sampleIteration(store));
-  const ids = interleave(chosen).slice(0, most);
+  const ids = interleave(spreadOver(lists, readsMax, sampleIteration(store))).slice(0, readsMax);
   const followed = followedTasks(store).filter(({ id }) => !ids.includes(id));
-  const others = [...followed, ...(await readExisting(store, ids))];
-  const sampled = new Set([...ids, ...followed.map(({ id }) => id)]);
-  const unsampled = interleave([first, runningIds]).filter((id) => !sampled.has(id));
-  const due = await readFirst(store, [...new Set(unsampled)], others);
-  for (const { id } of due) sampled.add(id);
-  const tasks = [...others.filter((task) => stillFails(task, now)), ...due];
-  return { ...retryingAndPaused(tasks), more: true, shares: sharesOf(survey.entries, sampled) };
+  const byType = [...followed, ...(await readExisting(store, ids))];
+
+  const readIds = new Set([...ids, ...followed.map(({ id }) => id)]);
+  const unreadIds = [...new Set(extraIds)].filter((id) => !readIds.has(id));
+  const extra = await readWithinBudget(store, unreadIds, byType);
+  for (const { id } of extra) readIds.add(id);
+  const tasks = [...byType.filter((task) => stillFails(task, now)), ...extra];
+  return { ...retryingAndPaused(tasks), more: true, coverage: coverageOf(survey.entries, readIds) };
 }
 
 /** A sample of the retries of one type, given its entries in the index. */
@@ -122,16 +128,16 @@ export async function readRetryingOf(
 ): Promise<RetryingPage> {
   const ids = sampleIdsByType(store, entries).flat();
   const tasks = (await readExisting(store, ids)).filter((task) => stillFails(task, now));
-  const shares = sharesOf(entries, new Set(ids));
-  return { ...retryingAndPaused(tasks), more: ids.length < entries.length, shares };
+  const coverage = coverageOf(entries, new Set(ids));
+  return { ...retryingAndPaused(tasks), more: ids.length < entries.length, coverage };
 }
 
 /**
  * Estimates the real size of a group of `length` sampled tasks. If the group has all sampled tasks
  * of its type, the unread tasks of that type are assumed to belong to it too.
  */
-export function sizeOfGroup({ shares }: RetryingPage, name: string, length: number): number {
-  const { read = 0, unread = 0 } = shares.get(name) ?? {};
+export function sizeOfGroup({ coverage }: RetryingPage, name: string, length: number): number {
+  const { read = 0, unread = 0 } = coverage.get(name) ?? {};
   return read > 0 && length >= read ? Math.max(length, read + unread) : length;
 }
 
@@ -140,19 +146,20 @@ export function sizeOfGroup({ shares }: RetryingPage, name: string, length: numb
  * age. The oldest stay the same between checks, so they are cheap to read again.
  */
 function sampleIdsByType(store: Store, entries: readonly IndexedRetry[]): string[][] {
-  const most = sampleSize(store, OLDEST_OF_TYPE);
-  return [...groupBy(entries, ({ name }) => name).values()].map((own) => {
-    const ids = own.map(({ id }) => id).sort();
-    const newestFirst = ids.slice(most).reverse();
-    return interleave([ids.slice(0, most), spreadOver(newestFirst, most, sampleIteration(store))]);
+  const oldestMax = sampleSize(store, OLDEST_OF_TYPE);
+  return [...groupBy(entries, ({ name }) => name).values()].map((ofType) => {
+    const ids = ofType.map(({ id }) => id).sort();
+    const newestFirst = ids.slice(oldestMax).reverse();
+    const others = spreadOver(newestFirst, oldestMax, sampleIteration(store));
+    return interleave([ids.slice(0, oldestMax), others]);
   });
 }
 
-function sharesOf(entries: readonly IndexedRetry[], sampled: ReadonlySet<string>) {
+function coverageOf(entries: readonly IndexedRetry[], sampled: ReadonlySet<string>) {
   return new Map(
-    [...groupBy(entries, ({ name }) => name)].map(([name, own]) => {
-      const read = own.filter(({ id }) => sampled.has(id)).length;
-      return [name, { read, unread: own.length - read }];
+    [...groupBy(entries, ({ name }) => name)].map(([name, ofType]) => {
+      const read = ofType.filter(({ id }) => sampled.has(id)).length;
+      return [name, { read, unread: ofType.length - read }];
     }),
   );
 }
@@ -197,13 +204,16 @@ export async function readBlocked(
 function retryingOf(task: StoredTask): Retrying | undefined {
   if (isPaused(task.state)) return undefined;
   const view = viewOf(task);
+  // No worker could start it.
   if (task.state && pauseCauseOf(task.state) === "worker") {
     return { view, failures: 0, since: task.state.pausedAt ?? 0, at: task.state.at };
   }
+  // A workflow sleeps until the next try of a step. `blocked` is 1 if that waits for its database.
   const { tries, at, blocked, error } = task.state?.asleep?.failing ?? {};
   if ((error ?? task.attempts.findLast((each) => each.error)?.error)?.noAlert) return undefined;
   if (tries !== undefined && at !== undefined)
     return { view, failures: tries, since: at, at, isBlocked: blocked === 1 };
+  // Otherwise whole attempts have failed.
   const failed = task.attempts.filter((each) => each.error && !each.error.noAlert);
   const [first, last] = [failed[0], failed.at(-1)];
   if (!first || !last || isFinal(view.state)) return undefined;

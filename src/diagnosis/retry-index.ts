@@ -4,9 +4,6 @@
  * Both are ordered by time, so one task type can fill the first pages and hide the others. A
  * "survey" therefore reads many entries, which are small and name the type, and then probes the
  * rest of the index at doubling time intervals. The periodic check reuses a survey for a while.
- *
- * Sizes come in pairs: `full` for a check on request, and `small` for the periodic background
- * check.
  */
 import { INSTANT_MS_MAX } from "../base/time/date.ts";
 import { PageReader } from "../store/page-reader.ts";
@@ -23,9 +20,9 @@ const SURVEYED_MAX = { full: 2_000, small: 1_250 };
 const PAGE_SIZE = 250;
 const PROBE_SIZE = 20;
 /**
- * How long a survey is reused: `perEntry` for each of its entries, up to `max`. That keeps surveys
- * to half of the periodic check's read budget. A complete survey is reused for up to `unchanged` if
- * the index still has the same size.
+ * How long a survey is reused: `perEntry` for each of its entries, up to `max`. The time grows with
+ * the cost, so that surveys do not use up the periodic check's read budget. A complete survey is
+ * reused for up to `unchanged` if the index still has the same size.
  */
 const REUSE_MS = { perEntry: 60, max: 70_000, unchanged: 300_000 };
 
@@ -49,6 +46,7 @@ interface Survey extends RetrySample {
   readonly failing: readonly string[];
 }
 
+/** Passes a survey from one periodic check to the next. For other callers it is always empty. */
 const LAST_SURVEY = new SampleNote<Survey>();
 
 /** The entries that are due first. */
@@ -57,23 +55,25 @@ export async function readFront(store: Store, index: Index, limit: number): Prom
   return { entries: retriesIn(entries), more };
 }
 
-/** All entries of a short index. Of a long one the first, and a few at ever later times. */
+/** Reads a short index entirely. Of a long one, it reads the front and then probes the rest. */
 export async function surveyIndex(store: Store, index: Index): Promise<RetrySample> {
   const found: Entry[] = [];
   const reader = new PageReader(store);
   let rest: KeyRange | undefined = RANGES[index];
-  const read = async (range: KeyRange, limit: number) => {
+  const readPage = async (range: KeyRange, limit: number) => {
     const { entries, more } = await reader.range(range, { limit });
     const last = entries.at(-1);
     found.push(...entries);
     return more && last ? { start: afterKey(last.key), end: range.end } : undefined;
   };
-  while (rest && found.length < sampleSize(store, SURVEYED_MAX)) rest = await read(rest, PAGE_SIZE);
+  while (rest && found.length < sampleSize(store, SURVEYED_MAX))
+    rest = await readPage(rest, PAGE_SIZE);
   const more = rest !== undefined;
+  // Skip 1 s from the last entry and read a few, then skip 2 s, then 4 s, and so on.
   for (let gapMs = 1_000; rest; gapMs *= 2) {
-    const from = (parseTroubleKey(found.at(-1)?.key ?? "")?.at ?? INSTANT_MS_MAX) + gapMs;
-    if (from >= INSTANT_MS_MAX) break;
-    rest = await read(troubleRange(index, from, INSTANT_MS_MAX), PROBE_SIZE);
+    const lastAt = parseTroubleKey(found.at(-1)?.key ?? "")?.at ?? INSTANT_MS_MAX;
+    if (lastAt + gapMs >= INSTANT_MS_MAX) break;
+    rest = await readPage(troubleRange(index, lastAt + gapMs, INSTANT_MS_MAX), PROBE_SIZE);
   }
   return { entries: retriesIn(found), more };
 }
@@ -108,9 +108,7 @@ async function isReusable(
   return (await countIn(store, RETRY_RANGE)) === entries.length;
 }
 
-/**
- * Decodes entries, without duplicates: a task that is retried between two pages appears in both.
- */
+/** Decodes entries, without duplicates: a task that is retried between two pages is in both. */
 function retriesIn(entries: readonly Entry[]): IndexedRetry[] {
   const records = entries.flatMap((entry) =>
     parseTroubleKey(entry.key) ? (readOr(entry, decodeDue) ?? []) : [],

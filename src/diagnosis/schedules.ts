@@ -2,9 +2,6 @@
  * The health check of schedules. It reports a schedule that is `late` (a due run has not started),
  * `skips` runs, is `behind` (runs pile up in its buffer), or was `dropped` from the code but still
  * runs.
- *
- * A finding is one result of the health checks behind `etask doctor`, the dashboard and alerts. Its
- * `traits`, such as `queue emails`, let it be linked to the finding about its cause.
  */
 
 import { byWhom } from "../base/text/by-whom.ts";
@@ -20,7 +17,6 @@ import { readBounded } from "../store/bounded-reads.ts";
 import { scheduleKey } from "../task/keys/keyspace.ts";
 import { readOutline } from "../task/read/outline.ts";
 import { viewOf } from "../task/read/view.ts";
-import { locationTraits } from "./causes.ts";
 import {
   type Advice,
   advise,
@@ -30,6 +26,7 @@ import {
   type Scene,
   warning,
 } from "./finding.ts";
+import { locationTraits } from "./traits.ts";
 
 /** What keeps the runs of a schedule from taking place. */
 const CAUSES = {
@@ -63,27 +60,24 @@ interface ScheduleProblem {
 /** At most one finding for each of the first 1,000 schedules. */
 export async function checkSchedules({ store, now }: Scene): Promise<Finding[]> {
   const isDeclared = declaredIn(store);
-  const found = await readBounded(
-    store,
-    await readSchedules(store),
-    async ({ name, record }, store) => {
-      const problem = problemOf(name, record, now);
-      if (!problem) return [];
-      const { kind, since, what, cause, advice } = problem;
-      if (kind === "dropped" && (await isDeclared(scheduleKey(name)))) return [];
-      const statement: ProblemStatement = {
-        headline: `schedule ${name} ${what}`,
-        ...(cause && { cause: `${CAUSES[cause]}${byWhom(record.paused ?? {})}` }),
-        subject: { kind: "schedule", name },
-      };
-      const finding = warning(`schedule-${kind}`, statement, advice);
-      const last = cause === "overlap" ? record.runs.at(-1) : undefined;
-      const run = last && (await readOutline(store, last.id));
-      const traits = run ? locationTraits(viewOf(run)) : [];
-      if (cause === "unhandled") traits.push("due");
-      return [{ ...finding, key: `schedule ${name}`, since: new Date(since), [FACTS]: { traits } }];
-    },
-  );
+  const schedules = await readSchedules(store);
+  const found = await readBounded(store, schedules, async ({ name, record }, store) => {
+    const problem = problemOf(name, record, now);
+    if (!problem) return [];
+    const { kind, since, what, cause, advice } = problem;
+    if (kind === "dropped" && (await isDeclared(scheduleKey(name)))) return [];
+    const statement: ProblemStatement = {
+      headline: `schedule ${name} ${what}`,
+      ...(cause && { cause: `${CAUSES[cause]}${byWhom(record.paused ?? {})}` }),
+      subject: { kind: "schedule", name },
+    };
+    const finding = warning(`schedule-${kind}`, statement, advice);
+    const last = cause === "overlap" ? record.runs.at(-1) : undefined;
+    const run = last && (await readOutline(store, last.id));
+    const traits = run ? locationTraits(viewOf(run)) : [];
+    if (cause === "unhandled") traits.push("due");
+    return [{ ...finding, key: `schedule ${name}`, since: new Date(since), [FACTS]: { traits } }];
+  });
   return found.flat();
 }
 

@@ -1,7 +1,6 @@
 /**
  * A quick health check of what the store runs on: the PostgreSQL server, the etcd members, or the
- * disk of an embedded store. It is cheap enough to run periodically, and to explain an outage. A
- * finding is one result of the health checks behind `etask doctor`, the dashboard and alerts.
+ * disk of an embedded store. It is cheap enough to run periodically, and to explain an outage.
  */
 
 import { statfs } from "node:fs/promises";
@@ -79,6 +78,6 @@ export async function checkDisk(directory: string): Promise<Finding> {
   const message = `${free} free on the disk that holds ${directory}`;
   if (freeBytes >= FREE_BYTES_MIN) return ok("disk", message);
   const advice = "Free up disk space: tasks cannot be stored on a full disk.";
-  const facts = freeBytes < FULL_BYTES ? NO_WRITES : {};
-  return { ...error("disk-full", message, advice), key: "disk", [FACTS]: facts };
+  const links = freeBytes < FULL_BYTES ? NO_WRITES : {};
+  return { ...error("disk-full", message, advice), key: "disk", [FACTS]: links };
 }

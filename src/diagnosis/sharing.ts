@@ -2,9 +2,6 @@
  * The checks of `etask doctor` for an etcd that etask shares with others: whether two etask
  * namespaces (key prefixes) overlap, and whether the Beat's compaction deletes history that other
  * programs may need. Compaction always applies to the whole etcd.
- *
- * As a `guest`, the Beat spares other programs' history until space runs short. The note `chosen`
- * means that the operator has configured compaction explicitly.
  */
 import { readHistoryPolicy } from "../beat/shared-history.ts";
 import type { Store } from "../store/store.ts";
@@ -14,14 +11,12 @@ import { META_KEY } from "../task/keys/keyspace.ts";
 import { findMixedNamespace } from "../task/records/mixed-namespaces.ts";
 import { error, type Finding, ok, warning } from "./finding.ts";
 
-const CHOICES =
+const ADVICE =
   'To compact after 3 minutes, set beat: { compaction: "3m" }. To keep their history, set ' +
   "beat: { compaction: false } and start etcd with --auto-compaction-retention.";
 
-/**
- * Only a note: the Beat may run as another user, and itself detects whether anybody else compacts.
- */
-const DENIED =
+/** This is no warning, because the Beat may run as another user than this process. */
+const MAY_NOT_COMPACT =
   "this user may not compact, so etcd needs auto-compaction (--auto-compaction-retention=5m), or " +
   "the Beat a user with the root role";
 
@@ -47,19 +42,23 @@ async function checkMixing(store: Store, { prefix }: StoreSharing): Promise<Find
 }
 
 async function checkHistory(store: Store, sharing: StoreSharing): Promise<Finding[]> {
-  const { guest, note } = await readHistoryPolicy(store);
-  if (note === "chosen" || !(await store.get(META_KEY))) return [];
-  // The Beat may not compact, which `checkSpace` reports.
+  const { guest: sparesOthersHistory, note } = await readHistoryPolicy(store);
+  const isCompactionConfigured = note === "chosen";
+  if (isCompactionConfigured || !(await store.get(META_KEY))) return [];
+  // This key exists only while the Beat may not compact, which `checkSpace` reports.
   if (await store.get(COMPACTION_KEY)) return [];
-  const others = await sharing.otherKeys();
-  if (others === "none") return [];
+  const otherKeys = await sharing.otherKeys();
+  if (otherKeys === "none") return [];
   const cause =
-    others === "some"
+    otherKeys === "some"
       ? `etcd has keys outside of ${sharing.prefix}`
       : `this user may not read outside of ${sharing.prefix}`;
-  if (guest && (await store.upkeep?.mayCompact?.()) === false) return [ok("sharing", DENIED)];
-  if (guest) return [ok("sharing", `${cause}, so the Beat compacts only above half the quota`)];
-  if (others === "hidden") return [];
+  if (sparesOthersHistory) {
+    if ((await store.upkeep?.mayCompact?.()) === false) return [ok("sharing", MAY_NOT_COMPACT)];
+    return [ok("sharing", `${cause}, so the Beat compacts only above half the quota`)];
+  }
+  // Without a look at the other keys, nothing shows that another program exists.
+  if (otherKeys === "hidden") return [];
   const headline = "by default, the Beat removes the history of other programs after 3 minutes";
-  return [warning("history-shared", { headline, cause, subject: { kind: "store" } }, CHOICES)];
+  return [warning("history-shared", { headline, cause, subject: { kind: "store" } }, ADVICE)];
 }

@@ -20,19 +20,17 @@ export async function checkUnreadSignals({ store }: Scene): Promise<Finding[]> {
     const task = await readOutline(store, key.slice(UNREAD_RANGE.start.length));
     return task ? (await whyUnread(store, task)).map((reason) => ({ task, reason })) : [];
   });
-  return [...groupBy(found.flat(), ({ task }) => task.spec.name)].flatMap(([name, own]) => {
-    if (!own[0]) return [];
-    const { task, reason } = own[0];
-    const tasks = `${more ? "at least " : ""}${counted(own.length, `${name} task`)}`;
+  return [...groupBy(found.flat(), ({ task }) => task.spec.name)].flatMap(([name, ofType]) => {
+    if (!ofType[0]) return [];
+    const { task, reason } = ofType[0];
+    const tasks = `${more ? "at least " : ""}${counted(ofType.length, `${name} task`)}`;
     const statement = {
       headline: `${tasks} left signals unread`,
       details: [aboutTask(task.id, reason.text)],
-      subject: { kind: "type", name, count: own.length },
+      subject: { kind: "type", name, count: ofType.length },
     } as const;
-    const advice = advise(
-      ["Check why the handler did not wait for them", ":"],
-      `etask tasks why ${task.id}`,
-    );
+    const words = ["Check why the handler did not wait for them", ":"] as const;
+    const advice = advise(words, `etask tasks why ${task.id}`);
     const finding = warning("signals-unread", statement, advice);
     return { ...finding, key: `signals ${name}`, task: task.id, reason };
   });

@@ -9,7 +9,7 @@ const ADVICE =
 
 /** One finding for each such worker. */
 export async function checkSilentWorkers(store: Store, now: number): Promise<Finding[]> {
-  const findings = (await listSilent(store)).map((worker) => {
+  const findings = (await listSilent(store)).map((worker): Finding => {
     const statement = {
       headline: `the ${silenceText(worker)}`,
       details: [releaseText(worker)],

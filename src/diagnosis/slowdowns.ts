@@ -17,7 +17,7 @@ import {
 import { OTHERS, TimeCounter } from "../task/records/statistics.ts";
 import { advise, type Finding, warning } from "./finding.ts";
 
-const FACTOR = 10;
+const SLOWDOWN_MIN = 10;
 /** Shorter attempts are never slow. */
 const SLOW_MS = 1_000;
 /** If a larger share of earlier attempts was as slow, that is normal for the type. */
@@ -29,14 +29,16 @@ const CHANCE_MAX = 1e-6;
 export function slowdowns(types: TimesByType, now: number): Finding[] {
   return [...types].flatMap(([name, periods]) => {
     const last = periods.at(-1);
+    // `OTHERS` lumps several types together. Without a recent period, nothing is slow now.
     if (!last || name === OTHERS || now - last.at > PRESENT_MS) return [];
-    const ms = meanOf(last);
+    const ms = meanRunMs(last);
     // The slow periods begin after the last one that was more than three times as fast.
-    const from = periods.findLastIndex((period) => meanOf(period) < ms / 3) + 1;
+    const from = periods.findLastIndex((period) => meanRunMs(period) < ms / 3) + 1;
     // Attempts that only failed, however fast, are no baseline.
     const before = periods.slice(0, from).filter(({ succeeded }) => succeeded > 0);
-    const usualMs = before.map(meanOf).sort((a, b) => a - b)[(before.length - 1) >> 1];
-    if (usualMs === undefined || ms < Math.max(SLOW_MS, FACTOR * usualMs)) return [];
+    const earlierMeans = before.map(meanRunMs).sort((a, b) => a - b);
+    const usualMs = earlierMeans[Math.floor((before.length - 1) / 2)];
+    if (usualMs === undefined || ms < Math.max(SLOW_MS, SLOWDOWN_MIN * usualMs)) return [];
     if (!isUnusual(sumOf(periods.slice(from)), sumOf(before))) return [];
     const usual = usualMs < 1_000 ? `${Math.ceil(usualMs)}ms` : ageText(usualMs);
     const headline = `${name} tasks have become slower: they take ${ageText(ms)} instead of ${usual}`;
@@ -50,7 +52,7 @@ export function slowdowns(types: TimesByType, now: number): Finding[] {
   });
 }
 
-function meanOf({ ran }: TimesOfPeriod): number {
+function meanRunMs({ ran }: TimesOfPeriod): number {
   return ran.sumMs / timesCounted(ran);
 }
 
@@ -61,16 +63,18 @@ function sumOf(periods: readonly TimesOfPeriod[]): TimeCounter {
 }
 
 /**
- * Whether the recent attempts are too slow to be chance. An attempt counts as slow if it reaches
- * the median of `recent`, and `share` is how often that happened before. The Chernoff bound limits
- * the probability of seeing this many slow attempts at that rate.
+ * Whether the recent attempts are too slow to be chance. An attempt counts as slow if it is in the
+ * histogram bucket of the recent median, or in a higher one.
  */
 function isUnusual(recent: TimeCounter, before: TimeCounter): boolean {
   const count = timesCounted(recent);
-  const median = topBucket(recent, count / 2);
-  const slow = timesCounted(recent, median);
-  const share = (timesCounted(before, median) + 1) / (timesCounted(before) + 1);
-  const term = (seen: number, chance: number) => seen && seen * Math.log((chance * count) / seen);
-  const logChance = term(slow, share) + term(count - slow, 1 - share);
-  return share <= SHARE_MAX && logChance < Math.log(CHANCE_MAX);
+  const medianBucket = topBucket(recent, count / 2);
+  const slowCount = timesCounted(recent, medianBucket);
+  const usualShare = (timesCounted(before, medianBucket) + 1) / (timesCounted(before) + 1);
+  // The Chernoff bound: at the usual share, the log of the chance of so many slow ones is at most
+  // the sum of `observed * ln(expected / observed)` over the slow attempts and the fast ones.
+  const term = (observed: number, share: number) =>
+    observed === 0 ? 0 : observed * Math.log((share * count) / observed);
+  const logChance = term(slowCount, usualShare) + term(count - slowCount, 1 - usualShare);
+  return usualShare <= SHARE_MAX && logChance < Math.log(CHANCE_MAX);
 }

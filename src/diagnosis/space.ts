@@ -1,7 +1,7 @@
 /**
  * The health check of a store with a size quota, such as etcd. It warns when half of the quota is
- * used, and reports an error once new tasks are refused (`closed`). If the Beat lacks permission to
- * compact the store's history (`denied`), it also checks that something else does so.
+ * used, and reports an error once new tasks are refused. If the Beat lacks permission to compact
+ * the store's history, it also checks that something else does so.
  */
 
 import { isOverdue, readDenied } from "../beat/denied-compaction.ts";
@@ -14,11 +14,12 @@ const FILLING_SHARE = 0.5;
 /** Below this share of the used space, removing all tasks would not help. */
 const MINOR_SHARE = 0.1;
 
-const FREED =
+const WAIT_ADVICE =
   "Space is freed automatically as finished tasks are removed and history is compacted. To speed " +
   "this up, raise the quota.";
-const NOT_FREED = "The Beat's user may not compact, so compact etcd as root, or raise the quota.";
-const ADVICE =
+const COMPACT_ADVICE =
+  "The Beat's user may not compact, so compact etcd as root, or raise the quota.";
+const CLEANUP_ADVICE =
   "If tasks take the space, remove finished ones, shorten retention or set keep limits on " +
   "queues, which deletes results, and failed tasks that could be retried. If the database file " +
   "itself is at the quota, defragment each member.";
@@ -32,26 +33,25 @@ export const OTHERS_ADVICE: string =
  * not. Empty for a store that manages its own space.
  */
 export async function checkSpace(store: Store, now: number): Promise<Finding[]> {
-  const closed = await store.get(ADMISSION_KEY);
+  const isRefusing = (await store.get(ADMISSION_KEY)) !== undefined;
   const usage = await store.upkeep?.usage();
-  const hurried = usage !== undefined && usage.usedBytes > FILLING_SHARE * usage.quotaBytes;
-  const ownBytes = hurried || closed ? await store.upkeep?.sharing?.ownBytes() : undefined;
+  const isFilling = usage !== undefined && usage.usedBytes > FILLING_SHARE * usage.quotaBytes;
+  const ownBytes = isFilling || isRefusing ? await store.upkeep?.sharing?.ownBytes() : undefined;
   const denied = await readDenied(store);
-  const space = spaceFindings(usage, closed !== undefined, ownBytes, denied !== undefined);
+  const space = spaceFindings(usage, isRefusing, ownBytes, denied !== undefined);
   if (!denied) return space;
-  const neglected = denied.kept && (denied.by !== "others" || isOverdue(denied, { now, hurried }));
-  return [...space, compactionFinding(neglected, denied.at, now)];
+  // The record names a revision that the Beat could not compact; `kept` says that it still exists.
+  // If others have compacted before, they get some time to do so again.
+  const isAwaited = denied.by === "others" && !isOverdue(denied, { now, hurried: isFilling });
+  return [...space, compactionFinding(denied.kept && !isAwaited, denied.at, now)];
 }
 
-function compactionFinding(neglected: boolean, since: number, now: number): Finding {
-  if (!neglected)
-    return ok(
-      "history",
-      "the Beat's user lacks permission to compact the store, but something else compacts it",
-    );
+function compactionFinding(isNeglected: boolean, since: number, now: number): Finding {
+  const lacksPermission = "the Beat's user lacks permission to compact the store";
+  if (!isNeglected) return ok("history", `${lacksPermission}, but something else compacts it`);
   const age = Math.max(0, now - since);
   const headline =
-    "the Beat's user lacks permission to compact the store, and nothing has compacted it for " +
+    `${lacksPermission}, and nothing has compacted it for ` +
     `${Math.floor(age / 60_000)} min: the store will fill up`;
   return warning(
     "not-compacted",
@@ -67,26 +67,26 @@ function compactionFinding(neglected: boolean, since: number, now: number): Find
  */
 export function spaceFindings(
   usage: StoreUsage | undefined,
-  closed: boolean,
+  isRefusing: boolean,
   ownBytes?: number,
   isDenied = false,
 ): Finding[] {
   const used = usage && `${mebibytes(usage.usedBytes)} of ${mebibytes(usage.quotaBytes)} in use`;
-  const others = usage && takenByOthers(usage.usedBytes, ownBytes);
-  if (closed) {
+  const otherCause = usage && takenByOthers(usage.usedBytes, ownBytes);
+  if (isRefusing) {
     const headline = `nearly full: new tasks are refused${used ? ` (${used})` : ""}`;
-    const advice = others
+    const advice = otherCause
       ? `${OTHERS_ADVICE} Then defragment each member.`
-      : `Running tasks can finish. ${isDenied ? NOT_FREED : FREED} ${ADVICE}`;
-    return [error("store-full", { headline, ...others }, advice)];
+      : `Running tasks can finish. ${isDenied ? COMPACT_ADVICE : WAIT_ADVICE} ${CLEANUP_ADVICE}`;
+    return [error("store-full", { headline, ...otherCause }, advice)];
   }
   if (!usage || !used) return [];
   if (usage.usedBytes < FILLING_SHARE * usage.quotaBytes) return [ok("space", used)];
   const advice =
     (isDenied ? "" : "History is now compacted after 30 s. ") +
     "At 80%, new tasks are refused. " +
-    (others ? OTHERS_ADVICE : "If tasks take the space, check your retention settings.");
-  return [warning("store-filling", { headline: used, ...others }, advice)];
+    (otherCause ? OTHERS_ADVICE : "If tasks take the space, check your retention settings.");
+  return [warning("store-filling", { headline: used, ...otherCause }, advice)];
 }
 
 /** The cause of a full etcd, if the namespace is known to be a minor part of it. */

@@ -7,9 +7,6 @@
  *
  * 2. A task that replaces another is deferred until the old handler stops, and that handler hangs
  * (a "zombie").
- *
- * A `Scene` holds the store, the time of the check, and `see`, which redacts a task for the reader.
- * Traits are strings, such as `queue emails`, that link a warning to the warning about its cause.
  */
 import { awaitedZombie } from "../broker/moves/zombie-markers.ts";
 import { HoldUpSearch } from "../broker/why/hold-up.ts";
@@ -24,44 +21,47 @@ import type { StoredTask } from "../task/read/task-reader.ts";
 import { viewOf } from "../task/read/view.ts";
 import { isDeferred } from "../task/records/current.ts";
 import { openLimits } from "../task/records/index-entries.ts";
-import { locationTraits } from "./causes.ts";
 import type { Scene } from "./finding.ts";
+import { locationTraits, type Trait } from "./traits.ts";
 
 /** Most deferred tasks that are explained. */
 const DEFERRED_MAX = 20;
 
 /** Waiting tasks, and the traits that lead to the finding about what holds them up. */
-export type TracedTasks = HeldTasks & { readonly traits?: readonly string[] };
+export type TracedTasks = HeldTasks & { readonly traits?: readonly Trait[] };
 
 /**
- * Case 1. Unless the group's own reason gets it reported, examines its candidates: tasks that
- * earlier checks reported, its first task, and suspects from other subqueues. If one is stalled,
- * returns the group with that task and its reason; otherwise returns it unchanged.
+ * Case 1. Unless the group's own reason soon gets it reported, examines tasks that earlier checks
+ * reported, its first task, and suspects from other subqueues. If one is stalled, returns the
+ * group with that task and its reason; otherwise returns it unchanged.
  */
 export async function withStalledSubqueue(
   { store, now, see }: Scene,
   work: HeldWork,
   queue: string,
-  held: HeldTasks,
+  group: HeldTasks,
 ): Promise<TracedTasks> {
-  const others = held[SUSPECTS];
-  const followed = followedTasks(store).filter((task) => waitsLike(task, held, queue));
-  const isReported = held.reason.stalled || (ruleOf(held.reason)?.afterMs ?? Infinity) <= GRACE_MS;
-  if (isReported || (!others && followed.every(({ id }) => id === held.first))) return held;
-  for (const first of new Set([...followed.map(({ id }) => id), held.first, ...(others ?? [])])) {
+  const suspectIds = group[SUSPECTS];
+  const reportedIds = followedTasks(store)
+    .filter((task) => waitsLike(task, group, queue))
+    .map(({ id }) => id);
+  const reportsAfterMs = ruleOf(group.reason)?.afterMs ?? Infinity;
+  if (group.reason.stalled || reportsAfterMs <= GRACE_MS) return group;
+  if (!suspectIds && reportedIds.every((id) => id === group.first)) return group;
+  for (const id of new Set([...reportedIds, group.first, ...(suspectIds ?? [])])) {
     const search = new HoldUpSearch(store, now, see, work);
-    const task = await readOutline(store, first);
+    const task = await readOutline(store, id);
     if (!task || viewOf(task).state !== "pending") continue;
     for (const reason of await search.obstaclesTo(task)) {
       const waitFor = ruleOf(reason)?.waitFor?.(viewOf(task).queue, reason) ?? "";
-      if (reason.stalled) return { ...held, first, reason, waitFor };
-      const holdUp = await search.behindLimit(task, reason);
-      if (!holdUp?.blocks) continue;
-      const traits = traitsOf(holdUp.task, holdUp.reason);
-      return { ...held, first, reason: heldUpBy(reason, holdUp), waitFor, traits };
+      if (reason.stalled) return { ...group, first: id, reason, waitFor };
+      const blocker = await search.behindLimit(task, reason);
+      if (!blocker?.blocks) continue;
+      const traits = traitsOf(blocker.task, blocker.reason);
+      return { ...group, first: id, reason: heldUpBy(reason, blocker), waitFor, traits };
     }
   }
-  return held;
+  return group;
 }
 
 /** Whether a task waits in this queue, under the limit of these tasks. */
@@ -71,7 +71,7 @@ function waitsLike(task: StoredTask, { reason }: HeldTasks, queue: string): bool
 }
 
 /** The traits that link waiting tasks to the warning about `task`, which holds them up. */
-function traitsOf(task: StoredTask, { code, subject }: WhyReason): string[] {
+function traitsOf(task: StoredTask, { code, subject }: WhyReason): Trait[] {
   const view = viewOf(task);
   // A task that retries or snoozes is reported as scheduled, even if it is running right now.
   const state = code === "retry-later" || code === "put-off" ? "scheduled" : view.state;
@@ -79,7 +79,7 @@ function traitsOf(task: StoredTask, { code, subject }: WhyReason): string[] {
   return [
     ...locationTraits({ ...view, state }),
     `stalled behind ${subject?.kind === "task" ? subject.name : task.id}`,
-    ...(typeof calls === "string" ? [`waits for node ${calls}`] : []),
+    ...(typeof calls === "string" ? [`waits for node ${calls}` as const] : []),
   ];
 }
 

@@ -1,6 +1,4 @@
-/**
- * The check of `etask doctor` that times a few writes and reads, and warns if the store is slow.
- */
+/** The check of `etask doctor` that times a few writes and reads, and warns of a slow store. */
 import type { Clock } from "../base/time/clock.ts";
 import type { Random } from "../base/values/random.ts";
 import { keyAbsent, put } from "../store/part.ts";
@@ -26,8 +24,6 @@ export async function probeStore(
   for (let round = 0; round < ROUNDS; round += 1) {
     const key = probeKey(random.hex(8));
     const value = Buffer.from(JSON.stringify({ at: clock.now() }));
-    // A `part` is one conditional transaction. Its `witness` is the key that shows, after a lost
-    // response, whether it was applied.
     const part = { guards: [keyAbsent(key)], writes: [put(key, value, lease.id)], witness: key };
     writes.push(await timed(clock, () => store.commit([part])));
     reads.push(await timed(clock, () => store.get(key)));

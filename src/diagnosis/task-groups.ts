@@ -1,9 +1,8 @@
 /**
- * The diagnosis (`etask doctor` and alerts) reports stuck tasks in groups, such as "120 tasks are
- * waiting for a worker". A {@link Group} is a candidate for such a report, which is called a
- * finding. It has a count, one example task (`first`), and a `reason`: the explanation that `etask
- * tasks why` gives for that task. The reason's *rule* supplies the finding's wording and decides
- * how long such a wait is normal.
+ * The diagnosis reports stuck tasks in groups, such as "120 tasks are waiting for a worker". A
+ * {@link Group} is a candidate for such a finding. It has a count, one example task (`first`), and
+ * the `reason` that `etask tasks why` gives for that task. The reason's `Rule` supplies the
+ * finding's wording and decides how long such a wait is normal.
  */
 import type { HeldTasks, WhyReason } from "../broker/why/reason.ts";
 import { RULES } from "../broker/why/rules.ts";
@@ -12,19 +11,16 @@ import { withRetryAdvice } from "../broker/why/why-retry.ts";
 import { readTask } from "../task/read/task-reader.ts";
 import type { TaskView } from "../task/read/view.ts";
 import type { Advice, Incident, Scene } from "./finding.ts";
+import type { Trait } from "./traits.ts";
 
 /** Most groups that are examined from one source, such as the tasks that have ended. */
 export const GROUPS_MAX = 200;
 
 /** Tasks with the same reason. */
 export interface Group extends Omit<HeldTasks, "waitFor" | "idle" | "since"> {
-  /**
-   * Distinguishes this group from others that wait for the same thing. Part of the finding's key.
-   */
+  /** Tells this group from others that wait for the same thing. Part of the finding's key. */
   readonly subject: string;
-  /**
-   * The subject from which the finding's `formerKey` is built, so that an open alert is matched.
-   */
+  /** The subject from which the finding's `formerKey` is built, to match an open alert. */
   readonly formerSubject?: string;
   /** Since when the oldest task has waited. Absent if the store does not record that. */
   readonly since?: Date;
@@ -40,7 +36,7 @@ export interface Group extends Omit<HeldTasks, "waitFor" | "idle" | "since"> {
   /** Their queue has a concurrency limit. */
   readonly isQueueLimited?: boolean;
   /** Labels for what holds the tasks up, by which findings with a common cause are linked. */
-  readonly traits?: readonly string[];
+  readonly traits?: readonly Trait[];
   /** Like `waitFor`, but only for the message: it names things that not every reader may see. */
   readonly shownWait?: string;
   /** Some of the tasks, if they have errors. */
@@ -51,7 +47,7 @@ export interface Group extends Omit<HeldTasks, "waitFor" | "idle" | "since"> {
  * Completes a group with a reason. It explains the group's first task as `why` does, and takes the
  * first reason that is marked as stalled or whose rule belongs to the named `check`. Returns the
  * group in a list, or an empty list if no reason fits. `ifRemoved` is the reason to use if the task
- * no longer exists. `see` hides what the reader may not see.
+ * no longer exists.
  */
 export async function withReason(
   { store, now, see }: Scene,

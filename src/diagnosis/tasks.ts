@@ -1,14 +1,11 @@
 /**
- * The part of the diagnosis (`etask doctor` and alerts) that finds tasks that are not getting done.
+ * The health check for tasks that are not getting done.
  *
- * Each *source* below reads a bounded sample of one kind of task: queued, waiting for an agent,
+ * Each source below reads a bounded sample of one kind of task: queued, waiting for an agent,
  * overdue, orphaned, retrying or ended. It puts similar tasks into a `Group`, and explains one of
- * them as `etask tasks why` would, which gives the group's `reason`. The reason's *rule*, if it has
- * one, says how long such a wait is normal. A group that has waited longer becomes a *finding*,
- * such as "12 tasks are waiting for a worker, the oldest for 5 min".
- *
- * A `Scene` holds the store, the current time, and `see`, which hides what the reader may not see.
- * `HeldWork` holds the queues, workers and running tasks that the caller has already read.
+ * them as `etask tasks why` would, which gives the group's `reason`. The reason's rule, if it has
+ * one, says how long such a wait is normal. A group that has waited longer becomes a finding, such
+ * as "12 tasks are waiting for a worker, the oldest for 5 min".
  */
 
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
@@ -49,7 +46,7 @@ import { ended } from "./ended.ts";
 import { errorGroups } from "./error-groups.ts";
 import { advise, FACTS, type Finding, problem, type Scene } from "./finding.ts";
 import { gistOf, withoutRepeat } from "./gist.ts";
-import { errorPrefix, failingFacts, waitingFacts } from "./group-facts.ts";
+import { errorPrefix, failingLinks, waitingLinks } from "./group-facts.ts";
 import { hasWaitedTooLong } from "./long-waits.ts";
 import {
   type Retrying,
@@ -65,6 +62,12 @@ import { GROUPS_MAX, type Group, withReason } from "./task-groups.ts";
 const RECENT_MS = 180_000;
 /** A running task's steps are checked for blocked ones once it has run for this long. */
 const BUSY_MS = 3_000;
+/** A task or step that has failed this often is not failing by chance. */
+const PERSISTENT_FAILURES = 3;
+/** With this many recent failures, and fewer successes than failures, a type has an outage. */
+const OUTAGE_FAILURES_MIN = 10;
+/** Retries are rare if a type has more than this many recent successes for each. */
+const SUCCESSES_PER_RARE_RETRY = 10;
 
 const AGENT_STATES: Partial<Record<WhyReason["code"], string>> = {
   "agent-away": ", which is offline",
@@ -72,81 +75,74 @@ const AGENT_STATES: Partial<Record<WhyReason["code"], string>> = {
   "agent-unreachable": ", which is unreachable",
 };
 
-type Source = (scene: Scene, work: HeldWork) => Promise<readonly Group[]>;
+type Source = (context: Scene, work: HeldWork) => Promise<readonly Group[]>;
 
 /** The findings about tasks. Their cost does not grow with the number of tasks. */
-export async function checkTasks(scene: Scene, work: HeldWork): Promise<Finding[]> {
+export async function checkTasks(context: Scene, work: HeldWork): Promise<Finding[]> {
   const sources: readonly Source[] = [queued, waitingForAgents, overdue, orphaned, retried, ended];
   const [groups, late] = await Promise.all([
-    mapConcurrent(sources, (source) => source(scene, work)),
-    checkDurations(scene, work),
+    mapConcurrent(sources, (source) => source(context, work)),
+    checkDurations(context, work),
   ]);
-  const deferred = mergeHeld(await stalledDeferrals(scene, late.tasks), scene.now);
+  const deferred = mergeHeld(await stalledDeferrals(context, late.tasks), context.now);
   const all = [...groups.flat(), ...deferred.map((each) => ({ ...each, subject: "deferred" }))];
-  return [
-    ...(await mapConcurrent(all, (group) => findingOf(scene, group))).flat(),
-    ...late.findings,
-  ];
+  return [...(await findingsOf(context, all)), ...late.findings];
 }
 
 /** The findings about failing attempts, for a sample of retrying tasks that the caller has read. */
-export async function checkRetries(scene: Scene, page: RetryingPage): Promise<Finding[]> {
-  const groups = await failingGroups(scene, page);
-  return (await mapConcurrent(groups, (group) => findingOf(scene, group))).flat();
+export async function checkRetries(context: Scene, page: RetryingPage): Promise<Finding[]> {
+  return findingsOf(context, await failingGroups(context, page));
 }
 
-/** Turns a group into one finding, or into none if its wait is still normal. */
-async function findingOf(scene: Scene, group: Group): Promise<Finding[]> {
-  const { store, now } = scene;
+async function findingsOf(context: Scene, groups: readonly Group[]): Promise<Finding[]> {
+  const findings = await mapConcurrent(groups, (group) => findingOf(context, group));
+  return findings.filter((finding) => finding !== undefined);
+}
+
+/** Turns a group into a finding, unless its wait is still normal. */
+async function findingOf(context: Scene, group: Group): Promise<Finding | undefined> {
+  const { store, now } = context;
   const { reason, first, since, subject } = group;
   const rule = ruleOf(reason);
-  if (!rule || !(await hasWaitedTooLong(scene, rule, group))) return [];
+  if (!rule || !(await hasWaitedTooLong(context, rule, group))) return undefined;
   const waitFor = group.waitFor ?? rule.waitFor?.("", reason);
   const { failing, shownWait = waitFor } = group;
   const task = await readTask(store, first);
   // If the task is a waiting step, the headline names the workflow that it delays.
   const [top] = task && waitFor ? tasksAbove(task.spec) : [];
   const workflow = top === undefined ? undefined : (await readTask(store, top))?.spec.name;
-  const late = workflow ? `, so ${workflow} is late` : "";
-  const prefix = errorPrefix(failing ?? [], scene.see);
-  const error = task && failing && scene.see(viewOf(task)).error;
+  const consequence = workflow ? `, so ${workflow} is late` : "";
+  const prefix = errorPrefix(failing ?? [], context.see);
+  const error = task && failing && context.see(viewOf(task)).error;
   const text = error ? withoutRepeat(reason.text, error, prefix) : reason.text;
-  const headline = `${groupText(group, shownWait, now)}${late}`;
+  const headline = `${groupText(group, shownWait, now)}${consequence}`;
   const level = rule.isError || group.isError ? "error" : "warning";
   const kind = { level, check: rule.check, code: reason.code } as const;
-  const ofRule = rule.command
-    ? advise(rule.advice ?? "", rule.command)
-    : advise(rule.advice, reason);
-  // A finding's key identifies it from one check to the next. For a paused limit it includes the
-  // limit's key, because "Resume" acts on one key.
-  const keyOf = (about: string) =>
-    JSON.stringify([
-      waitFor ?? reason.code,
-      about,
-      reason.code === "limit-paused" && reason.limit?.key,
-    ]);
-  const facts = failing ? failingFacts(failing, workflow) : waitingFacts(reason, task, workflow);
-  return [
-    {
-      ...problem(kind, statementOf(group, headline, prefix, error), group.advice ?? ofRule),
-      // An alert may show only the start of a message, so that starts with the error.
-      message: `${prefix}${headline}. ${aboutTask(first, text)}`,
-      // Internal data by which related findings are linked. It is not part of the JSON output.
-      [FACTS]: {
-        ...facts,
-        ...(group.traits && { traits: [...(facts.traits ?? []), ...group.traits] }),
-        ...(error && { quotes: { prefix, error } }),
-        incident: group.incident,
-        types: group.names.length > 0 ? group.names : task && [task.spec.name],
-        formerKey: group.formerSubject && keyOf(group.formerSubject),
-      },
-      key: keyOf(subject),
-      reason,
-      task: first,
-      ...(since && { since }),
-      ...(task && { queue: viewOf(task).queue }),
+  const ruleAdvice = advise(rule.advice, rule.command || reason);
+  const links = failing ? failingLinks(failing, workflow) : waitingLinks(reason, task, workflow);
+  return {
+    ...problem(kind, statementOf(group, headline, prefix, error), group.advice ?? ruleAdvice),
+    // An alert may show only the start of a message, so that starts with the error.
+    message: `${prefix}${headline}. ${aboutTask(first, text)}`,
+    [FACTS]: {
+      ...links,
+      ...(group.traits && { traits: [...(links.traits ?? []), ...group.traits] }),
+      ...(error && { quotes: { prefix, error } }),
+      incident: group.incident,
+      types: group.names.length > 0 ? group.names : task && [task.spec.name],
+      formerKey: group.formerSubject && keyOf(reason, waitFor, group.formerSubject),
     },
-  ];
+    key: keyOf(reason, waitFor, subject),
+    reason,
+    task: first,
+    ...(since && { since }),
+    ...(task && { queue: viewOf(task).queue }),
+  };
+}
+
+/** A finding's key. For a paused limit it has the limit's key, because "Resume" acts on one key. */
+function keyOf({ code, limit }: WhyReason, waitFor: string | undefined, subject: string): string {
+  return JSON.stringify([waitFor ?? code, subject, code === "limit-paused" && limit?.key]);
 }
 
 /**
@@ -163,24 +159,25 @@ function statementOf(
   const { reason, first, count, atLeast, names, failing } = group;
   const { details = [] } = reason;
   const [name] = names.length === 1 ? names : [];
-  const isOne = count === 1 && !atLeast;
-  const subject: ProblemSubject = isOne
+  const isSingleTask = count === 1 && !atLeast;
+  const subject: ProblemSubject = isSingleTask
     ? { kind: "task", name: first, count }
     : { kind: "type", ...(name && { name }), count };
   const what = aboutTask(first, reason.headline ?? reason.text);
   const node = error?.node;
-  if (isOne && reason.cause) {
+  if (isSingleTask && reason.cause) {
     const cause = node === undefined ? reason.cause : `On node ${node}: ${reason.cause}`;
     return { headline, cause, details: [what, ...details], subject };
   }
-  if (error && reason.cause && prefix.startsWith(gistOf(error))) {
+  const hasMajorityError = error && prefix.startsWith(gistOf(error));
+  if (hasMajorityError && reason.cause) {
     const where = node === undefined ? "" : ` on node ${node}`;
     return { headline, cause: `Task ${first}${where}: ${reason.cause}`, details, subject };
   }
-  const ofFirst = reason.cause ? `${what}: ${reason.cause}` : what;
-  if (!failing) return { headline, cause: ofFirst, details, subject };
-  const cause = prefix.slice(0, -": ".length);
-  return { headline, ...(cause && { cause }), details: [ofFirst, ...details], subject };
+  const firstTaskText = reason.cause ? `${what}: ${reason.cause}` : what;
+  if (!failing) return { headline, cause: firstTaskText, details, subject };
+  const cause = prefix.replace(/: $/, "");
+  return { headline, ...(cause && { cause }), details: [firstTaskText, ...details], subject };
 }
 
 /** The headline, such as "3 resize tasks are waiting for a worker, the oldest for 5 min". */
@@ -201,31 +198,32 @@ function groupText(group: Group, waitFor: string | undefined, now: number): stri
  * Tasks that are ready but do not start. Tasks of different queues that wait for the same thing are
  * merged into one group, as are all queues that have no worker.
  */
-async function queued(scene: Scene, work: HeldWork): Promise<Group[]> {
-  const { now } = scene;
+async function queued(context: Scene, work: HeldWork): Promise<Group[]> {
+  const { now } = context;
   const ofQueues = work.queues.flatMap((view) => view.held.map((held) => ({ view, held })));
   const all = await mapConcurrent(ofQueues, async ({ view, held }) => ({
-    ...(await withStalledSubqueue(scene, work, view.queue, held)),
+    ...(await withStalledSubqueue(context, work, view.queue, held)),
     queue: view.queue,
+    // Idle tasks get a finding of their own: the subject is "true" or "false".
     subject: `${held.idle}`,
     isQueueLimited: view.settings.concurrency !== undefined,
   }));
-  const left = all.filter(({ reason }) => reason.code === "no-worker");
-  const names = [...new Set(left.map(({ queue }) => queue))];
+  const unserved = all.filter(({ reason }) => reason.code === "no-worker");
+  const names = [...new Set(unserved.map(({ queue }) => queue))];
   if (names.length < 2) return mergeHeld(all, now);
   const text = `No live worker serves these queues: ${firstFew(names, 5)}`;
   const remedy = template(`etask worker --app FILE --queue ${names.join(" ")}`);
   const reason = because("no-worker", text, remedy);
-  const together = (each: (typeof all)[number]) =>
-    left.includes(each)
+  const withCommonReason = (each: (typeof all)[number]) =>
+    unserved.includes(each)
       ? { ...each, reason, waitFor: "a worker", idle: false, subject: "false" }
       : each;
-  return mergeHeld(all.map(together), now);
+  return mergeHeld(all.map(withCommonReason), now);
 }
 
 /** Tasks that wait for an agent: one group for each agent name or label selector (`callee`). */
-async function waitingForAgents(scene: Scene): Promise<Group[]> {
-  const { store, see } = scene;
+async function waitingForAgents(context: Scene): Promise<Group[]> {
+  const { store, see } = context;
   const firsts = await firstOfEach(new PageReader(store), CALLS_RANGE, GROUPS_MAX);
   const groups = await readBounded(store, firsts, async ({ key }, store) => {
     const { id, callee = "" } = parseCallKey(key) ?? {};
@@ -243,8 +241,8 @@ async function waitingForAgents(scene: Scene): Promise<Group[]> {
     const view = viewOf(task);
     const { when } = view;
     const isShown = isNamed && see(view).waitsFor !== undefined;
-    const facts = { count, names: [], first: task.id, since: new Date(at), idle: when === "idle" };
-    const found = await withReason(scene, "agents", { ...facts, subject: digestOf(callee) });
+    const tasks = { count, names: [], first: task.id, since: new Date(at), idle: when === "idle" };
+    const found = await withReason(context, "agents", { ...tasks, subject: digestOf(callee) });
     return found.map((group) => {
       const shownWait = `agent ${calls}${AGENT_STATES[group.reason.code] ?? ""}`;
       return isShown ? { ...group, shownWait } : group;
@@ -254,51 +252,52 @@ async function waitingForAgents(scene: Scene): Promise<Group[]> {
 }
 
 /** Tasks whose time has come, and that no Beat has queued. */
-async function overdue(scene: Scene): Promise<Group[]> {
-  const range = dueRange(scene.now - GRACE_MS);
-  const { entries, count = 1 } = await scene.store.range(range, { limit: 1, count: true });
+async function overdue(context: Scene): Promise<Group[]> {
+  const range = dueRange(context.now - GRACE_MS);
+  const { entries, count = 1 } = await context.store.range(range, { limit: 1, count: true });
   const key = entries[0]?.key ?? "";
   const first = idOfDueKey(key);
   if (first === undefined) return [];
   const since = new Date(dueTime(key) ?? 0);
-  return withReason(scene, "beat", { count, names: [], first, since, subject: "" });
+  return withReason(context, "beat", { count, names: [], first, since, subject: "" });
 }
 
 /**
  * Running tasks whose workers are gone. The workers were read after the tasks, so a worker that has
  * only just started cannot be missing from the list.
  */
-async function orphaned(scene: Scene, { running, workers }: HeldWork): Promise<Group[]> {
+async function orphaned(context: Scene, { running, workers }: HeldWork): Promise<Group[]> {
   const live = new Set(workers.map(({ id }) => id));
   const unleased = running.tasks.filter(({ worker }) => !live.has(worker));
   if (unleased.length === 0) return [];
   // A worker that has reclaimed its tasks is alive, although it has lost its lease.
-  const claims = await listAll(scene.store, RECLAIMED_RANGE);
+  const claims = await listAll(context.store, RECLAIMED_RANGE);
   const reclaiming = new Set(claims.entries.map(({ key }) => nameOfKey(key)));
-  const left = unleased.filter(({ worker }) => !reclaiming.has(worker));
-  if (!left[0]) return [];
+  const orphans = unleased.filter(({ worker }) => !reclaiming.has(worker));
+  if (!orphans[0]) return [];
   const isError = workers.every(({ concurrency }) => concurrency === 0);
-  const counts = { count: left.length, atLeast: !running.complete };
-  const group = { ...counts, names: [], subject: "", first: left[0].id, isError };
-  return withReason(scene, "running", group);
+  const counts = { count: orphans.length, atLeast: !running.complete };
+  const group = { ...counts, names: [], subject: "", first: orphans[0].id, isError };
+  return withReason(context, "running", group);
 }
 
 /** Tasks that run again after an error. */
-async function retried(scene: Scene, { running, workers }: HeldWork): Promise<Group[]> {
-  const { store, now } = scene;
+async function retried(context: Scene, { running, workers }: HeldWork): Promise<Group[]> {
+  const { store, now } = context;
   // A task that is retried without a pause is never scheduled, so look among the running ones too.
-  const again = running.tasks
+  const retriedIds = running.tasks
     .filter(({ attempt, takenAt }) => attempt > 2 && now - (takenAt?.getTime() ?? 0) < GRACE_MS)
     .map(({ id }) => id);
-  const page = await readRetrying(store, now, { running: again, outcomes: outcomeRows(workers) });
+  const outcomes = outcomeRows(workers);
+  const page = await readRetrying(store, now, { running: retriedIds, outcomes });
   // A workflow with a blocked step normally sleeps. While another step runs, it is only found here.
   const busy = running.tasks
-    .filter(({ id, takenAt }) => now - Number(takenAt) >= BUSY_MS && !again.includes(id))
+    .filter(({ id, takenAt }) => now - Number(takenAt) >= BUSY_MS && !retriedIds.includes(id))
     .sort((a, b) => Number(a.takenAt) - Number(b.takenAt))
     .map(({ id }) => id);
   const tasks = [...page.tasks, ...(await readBlocked(store, now, busy))];
-  const paused = await pausedGroups(scene, page);
-  return [...paused, ...(await failingGroups(scene, { ...page, tasks }))];
+  const paused = await pausedGroups(context, page);
+  return [...paused, ...(await failingGroups(context, { ...page, tasks }))];
 }
 
 /** Tasks that wait for a fix of their code or for a key, by type. */
@@ -306,11 +305,11 @@ function pausedGroups({ store, now, see }: Scene, page: RetryingPage): Promise<G
   const { paused, more } = page;
   const lasting = paused.filter(({ view, since }) => !isRoutinePause(view.error, now - since));
   const alike = groupBy(lasting, ({ view }) => `${pausedForKey(view)} ${view.name}`);
-  return mapConcurrent([...alike.values()], async (own) => {
-    const { task, view, since } = own.reduce((a, b) => (b.since < a.since ? b : a));
+  return mapConcurrent([...alike.values()], async (ofType) => {
+    const { task, view, since } = ofType.reduce((a, b) => (b.since < a.since ? b : a));
     const { name } = view;
     const reason = await whyPaused(store, now, task, see(view));
-    const count = sizeOfGroup(page, name, own.length);
+    const count = sizeOfGroup(page, name, ofType.length);
     const group = { count, atLeast: more, names: [name], subject: name };
     return { ...group, first: view.id, since: new Date(since), reason };
   });
@@ -322,22 +321,23 @@ function pausedGroups({ store, now, see }: Scene, page: RetryingPage): Promise<G
  * successes, and no task has failed three times.
  */
 async function failingGroups({ store, now, see }: Scene, page: RetryingPage): Promise<Group[]> {
-  const { tasks, more, shares } = page;
+  const { tasks, more, coverage } = page;
   if (tasks.length === 0) return [];
   const { kinds } = await readMinutes(store, now - RECENT_MS, now);
-  return [...groupBy(tasks, ({ view }) => view.name)].flatMap(([name, own]) => {
+  return [...groupBy(tasks, ({ view }) => view.name)].flatMap(([name, ofType]) => {
     const ends = kinds.filter((kind) => kind.name === name);
     const countOf = (ending: AttemptEnding) =>
       ends.reduce((sum, kind) => sum + alertingCount(kind, ending), 0);
     const [successes, failures] = [countOf("succeeded"), countOf("retry") + countOf("timeout")];
+    const persistent = ofType.filter((task) => task.failures >= PERSISTENT_FAILURES);
     // Steps are not in the statistics, and record only their last failure.
-    const isStepOutage = own.some((task) => task.view.asleep && task.failures >= 3);
-    const hasBlocked = own.some(({ isBlocked }) => isBlocked);
-    const isOutage = hasBlocked || isStepOutage || (failures >= 10 && failures > successes);
-    const count = own.length + (shares.get(name)?.unread ?? 0);
-    const isRare = 10 * count < successes && own.every((task) => task.failures < 3);
+    const isStepOutage = persistent.some(({ view }) => view.asleep);
+    const mostlyFails = failures >= OUTAGE_FAILURES_MIN && failures > successes;
+    const isOutage = mostlyFails || isStepOutage || ofType.some(({ isBlocked }) => isBlocked);
+    const count = ofType.length + (coverage.get(name)?.unread ?? 0);
+    const isRare = SUCCESSES_PER_RARE_RETRY * count < successes && persistent.length === 0;
     if (isRare && !isOutage) return [];
-    const inOrder = own.toSorted((a, b) => a.since - b.since);
+    const inOrder = ofType.toSorted((a, b) => a.since - b.since);
     const kindOf = ({ view: { error } }: Retrying) => digestOf((error && plainKindOf(error)) ?? "");
     return errorGroups(inOrder, kindOf).flatMap(({ subject = "others", items }) => {
       const oldest = items.find(({ isBlocked }) => isBlocked) ?? items[0];

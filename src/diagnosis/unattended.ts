@@ -1,6 +1,6 @@
 /**
  * A check of `etask doctor` for schedules and limits that are in the store, but that no live worker
- * or Beat *declares* (has in its code).
+ * or Beat declares.
  *
  * It warns if the stored definition differs from the code that last opened the app, whose
  * definition the store `refused` as an earlier one. It also warns if a schedule starts a task type
@@ -10,7 +10,6 @@
 
 import { readDeclarers } from "../broker/declarations/live-declarers.ts";
 import { isSetByHand } from "../broker/limits/declare-limits.ts";
-import type { ProblemStatement } from "../broker/why/statement.ts";
 import type { StoredSchedule } from "../schedule/change-schedule.ts";
 import { readRunning, withoutWorker } from "../schedule/dropped-schedules.ts";
 import { PageReader } from "../store/page-reader.ts";
@@ -34,13 +33,9 @@ export async function checkUnattended(store: Store): Promise<Finding[]> {
     readWorkers(store),
   ]);
   const undeclared = schedules.filter(({ name }) => !declarers.has(scheduleKey(name)));
-  const refused = firstFindings(
-    [
-      ...undeclared.flatMap(refusedSchedule),
-      ...limits.entries.filter(({ key }) => !declarers.has(key)).flatMap(refusedLimit),
-    ],
-    "definition",
-  );
+  const orphanLimits = limits.entries.filter(({ key }) => !declarers.has(key));
+  const refusals = [...undeclared.flatMap(refusedSchedule), ...orphanLimits.flatMap(refusedLimit)];
+  const refused = firstFindings(refusals, "definition");
   // With no worker at all, another check reports that, and every schedule would be listed here.
   if (workers.length === 0) return refused;
   const unknown = firstFindings(withoutWorker(schedules, workers).map(unknownTask), "schedule");
@@ -50,25 +45,23 @@ export async function checkUnattended(store: Store): Promise<Finding[]> {
 function refusedSchedule({ name, record: { declared } }: StoredSchedule): Finding[] {
   if (!declared?.refused) return [];
   const advice = `To apply that code, raise the schedule's version to ${declared.version + 1}.`;
-  const finding = warning("definition-differs", refusal("schedule", name), advice);
-  return [{ ...finding, key: `definition of schedule ${name}` }];
-}
-
-function refusal(kind: "schedule" | "limit", name: string): ProblemStatement {
-  return {
-    headline: `${kind} ${name} is not stored as the last program that opened its app declares it`,
-    cause: "That program has an earlier definition, which returns only through a worker or Beat",
-    subject: { kind, name },
-  };
+  return [refusalFinding("schedule", name, advice)];
 }
 
 function refusedLimit(entry: Entry): Finding[] {
   const settings = readOr(entry, decodeLimit);
   if (!settings?.declared?.refused || isSetByHand(settings)) return [];
-  const name = nameOfKey(entry.key);
   const advice = `To replace ${numberText(settings)}, start a worker that has that code.`;
-  const finding = warning("definition-differs", refusal("limit", name), advice);
-  return [{ ...finding, key: `definition of limit ${name}` }];
+  return [refusalFinding("limit", nameOfKey(entry.key), advice)];
+}
+
+function refusalFinding(kind: "schedule" | "limit", name: string, advice: string): Finding {
+  const headline = `${kind} ${name} is not stored as the last program that opened its app declares it`;
+  const cause =
+    "That program has an earlier definition, which returns only through a worker or Beat";
+  const statement = { headline, cause, subject: { kind, name } };
+  const finding = warning("definition-differs", statement, advice);
+  return { ...finding, key: `definition of ${kind} ${name}` };
 }
 
 function unknownTask({ name, record: { definition } }: StoredSchedule): Finding {
@@ -81,10 +74,8 @@ function unknownTask({ name, record: { definition } }: StoredSchedule): Finding 
     ],
     `etask schedules get ${name}`,
   );
-  return {
-    ...warning("schedule-task-unknown", statement, advice),
-    key: `task of schedule ${name}`,
-  };
+  const finding = warning("schedule-task-unknown", statement, advice);
+  return { ...finding, key: `task of schedule ${name}` };
 }
 
 /**

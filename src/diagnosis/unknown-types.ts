@@ -1,10 +1,10 @@
 /**
- * A check of the diagnosis that warns of sleeping and delayed tasks that no live worker could run
- * when they become due, for example because a deploy has removed their task type.
+ * A health check for sleeping and delayed tasks that no live worker could run when they become due,
+ * for example because a deploy has removed their task type.
  *
  * It looks at a sample of the index of scheduled tasks, reads the tasks whose type no worker on
- * their queue lists, and reports one warning (a *finding*) for each type. It keeps quiet while a
- * deploy may be in progress.
+ * their queue lists, and reports one warning for each type. It keeps quiet while a deploy may be in
+ * progress.
  */
 
 import { groupBy } from "../base/collections/group-by.ts";
@@ -33,46 +33,51 @@ const FIXES = {
   "no-worker": "Start a worker for that queue",
 };
 
-/** One finding for each task type. `read` are tasks that the caller has read already. */
+type Unrunnable = { task: StoredTask; missing: NonNullable<ReturnType<typeof missingWhenDue>> };
+
+/** One finding for each task type. It also judges the tasks that the caller has read. */
 export async function checkUnknownTypes(
   { store, now }: Scene,
   workers: readonly LiveWorker[],
   sample: ScheduledSample,
-  read: readonly StoredTask[],
+  readTasks: readonly StoredTask[],
 ): Promise<Finding[]> {
   if (workers.every(({ queues }) => queues.length === 0)) return [];
   const due = await widenSample(store, now, sample);
   const suspects = due.filter((record) => mayBeUnknown(workers, record));
-  const tasks = new Map<string, StoredTask | undefined>(read.map((task) => [task.id, task]));
+  const tasks = new Map<string, StoredTask | undefined>(readTasks.map((task) => [task.id, task]));
   const unread = suspects.slice(0, sampleSize(store, READS_MAX)).filter(({ id }) => !tasks.has(id));
   await readBounded(store, unread, async ({ id }, store) =>
     tasks.set(id, await readOutline(store, id)),
   );
-  const left = [...tasks.values()].flatMap((task) => {
+  const unrunnable = [...tasks.values()].flatMap((task) => {
     const missing = task && missingWhenDue(workers, task);
     return missing && !mayBeDeploying(workers, task, now) ? { task, missing } : [];
   });
-  const more = sample.more ? "at least " : "";
-  return [...groupBy(left, ({ task }) => task.spec.name)].flatMap(([name, own]) => {
-    if (!own[0]) return [];
-    const { task, missing } = own[0];
-    const { queue } = positionOf(task.spec, task.state);
-    const noun = own.every((each) => each.task.state?.asleep) ? "sleeping task" : "scheduled task";
-    const isUnknown = missing.code === "unknown-kind";
-    const cause = isUnknown ? undefined : { cause: `Task ${task.id}: ${missing.text}` };
-    const subject = { kind: "type", name, count: own.length } as const;
-    const headline =
-      `no worker on queue ${queue} ${isUnknown ? "knows" : "can run"} the task type ${name}, so ` +
-      `${more}${counted(own.length, noun)} will not run when due`;
-    const advice = advise(
-      [`${FIXES[missing.code]}, or cancel them`, ". To list them, run:"],
-      `etask tasks list ${shellOption("--name", name)} --state scheduled`,
-    );
-    const finding = warning("cannot-resume", { headline, ...cause, subject }, advice);
-    // `traits` let the diagnosis link this finding with others about the same task type.
-    const facts = { [FACTS]: { traits: [`type ${name}`] } };
-    return { ...finding, ...facts, key: `cannot-resume ${name}`, task: task.id, queue };
-  });
+  const byType = groupBy(unrunnable, ({ task }) => task.spec.name);
+  return [...byType.values()].flatMap((ofType) => findingOf(ofType, sample.more) ?? []);
+}
+
+/** The warning about the tasks of one type. `more` means that there may be others. */
+function findingOf(ofType: readonly Unrunnable[], more: boolean): Finding | undefined {
+  if (!ofType[0]) return undefined;
+  const { task, missing } = ofType[0];
+  const { name } = task.spec;
+  const { queue } = positionOf(task.spec, task.state);
+  const noun = ofType.every((each) => each.task.state?.asleep) ? "sleeping task" : "scheduled task";
+  const isUnknown = missing.code === "unknown-kind";
+  const cause = isUnknown ? undefined : { cause: `Task ${task.id}: ${missing.text}` };
+  const subject = { kind: "type", name, count: ofType.length } as const;
+  const headline =
+    `no worker on queue ${queue} ${isUnknown ? "knows" : "can run"} the task type ${name}, so ` +
+    `${more ? "at least " : ""}${counted(ofType.length, noun)} will not run when due`;
+  const advice = advise(
+    [`${FIXES[missing.code]}, or cancel them`, ". To list them, run:"],
+    `etask tasks list ${shellOption("--name", name)} --state scheduled`,
+  );
+  const finding = warning("cannot-resume", { headline, ...cause, subject }, advice);
+  const key = `cannot-resume ${name}`;
+  return { ...finding, [FACTS]: { traits: [`type ${name}`] }, key, task: task.id, queue };
 }
 
 /** Judges by the index entry alone. compat(data): an older release's entry names no queue. */
@@ -82,16 +87,15 @@ function mayBeUnknown(workers: readonly LiveWorker[], record: DueRecord): boolea
   return serving.length > 0 && !serving.some(({ kinds }) => canRun(kinds, record.name));
 }
 
-/**
- * Whether a suitable worker may be about to start, so that a warning would be premature: the task
- * was only just created and has never run, or all relevant workers have only just started.
- */
+/** Whether a suitable worker may be about to start, so that a warning would be premature. */
 function mayBeDeploying(workers: readonly LiveWorker[], task: StoredTask, now: number): boolean {
   const { spec, state } = task;
   const isNew = ({ startedAt }: LiveWorker) => now - startedAt < GRACE_MS;
   const serving = workersOf(workers, positionOf(spec, state).queue);
-  if (serving.length === 0) return workers.every((worker) => !worker.queues[0] || isNew(worker));
+  const servesAnyQueue = ({ queues }: LiveWorker) => Boolean(queues[0]);
+  if (serving.length === 0) return workers.filter(servesAnyQueue).every(isNew);
+  // The worker of this workflow would have woken it if it had stopped for a deploy.
   if (state?.asleep && now - state.at < WOKEN_MS) return false;
-  if (!state?.worker && now - spec.createdAt < GRACE_MS) return true;
-  return serving.every(isNew);
+  const isNewTask = !state?.worker && now - spec.createdAt < GRACE_MS;
+  return isNewTask || serving.every(isNew);
 }

@@ -2,9 +2,6 @@
  * The checks of the diagnosis (`etask doctor` and alerts) that concern workers: none is running,
  * handlers hang, an event loop is blocked, or a worker has died. One more check finds a queue that
  * has been paused for very long.
- *
- * Each check returns *findings*: an `ok` or a `warning` with advice. A finding's `key` identifies
- * it from one run of the checks to the next.
  */
 import { counted } from "../base/text/counted.ts";
 import { firstFew } from "../base/text/first-few.ts";
@@ -83,11 +80,10 @@ export async function checkLostWorkers({ store, now }: Scene): Promise<Finding[]
       ? `worker ${last.name} was lost ${ago} ago with ${tasks}`
       : `${lost.length} workers were lost with ${tasks}, most recently ${last.name}, ${ago} ago`;
   const statement = { headline, subject: { kind: "worker", count: lost.length } } as const;
-  const look: Look = last.tasks[0] ? `etask tasks why ${last.tasks[0]}` : "etask workers lost";
-  const advice = advise(["Check its log and its host's memory", ". For its tasks, run:"], look);
-  return [
-    { ...warning("worker-lost", statement, advice), key: "lost", since: (lost.at(-1) ?? last).at },
-  ];
+  const command: Look = last.tasks[0] ? `etask tasks why ${last.tasks[0]}` : "etask workers lost";
+  const advice = advise(["Check its log and its host's memory", ". For its tasks, run:"], command);
+  const since = (lost.at(-1) ?? last).at;
+  return [{ ...warning("worker-lost", statement, advice), key: "lost", since }];
 }
 
 /** Warns of a queue that has been paused for a day or more although no task waits in it yet. */

@@ -2,7 +2,6 @@
  * A check of the diagnosis for damage by a wrong clock. A process whose clock is ahead stores times
  * that are too late: a delay of a minute, written by a clock that is a day ahead, lasts a day. This
  * file reports the affected tasks, schedules and pauses of limits, with a command to correct each.
- * `firstFindings` keeps each list short.
  */
 
 import { shellWord } from "../base/text/shell-word.ts";
@@ -16,6 +15,9 @@ import { advise, type Finding, firstFindings, warning } from "./finding.ts";
 
 /** Precedes each fix. If this machine's clock is behind instead, the fix would start work early. */
 const IF_CLOCK_IS_RIGHT = "If this machine's clock is correct,";
+const SLEEP_HINT =
+  "A workflow's sleep cannot be rescheduled, so let it wake late. Cancelling it and enqueuing it " +
+  "again runs its undos and repeats its steps";
 
 /** No findings if nothing seems to come from a clock that was ahead. */
 export async function checkWrittenAhead(
@@ -31,33 +33,24 @@ export async function checkWrittenAhead(
 }
 
 async function taskFindings(store: Store, now: number): Promise<Finding[]> {
-  return (await tasksFromAhead(store, now)).map(({ id, aheadMs, delayMs }) =>
-    warning(
-      "written-ahead",
+  return (await tasksFromAhead(store, now)).map(({ id, aheadMs, delayMs }) => {
+    const headline =
       `task ${id} seems to have been delayed by a clock that was ahead: it will be at least ` +
-        `${ageText(aheadMs)} late`,
+      `${ageText(aheadMs)} late`;
+    const advice =
       delayMs === undefined
-        ? advise(
-            [
-              "A workflow's sleep cannot be rescheduled, so let it wake late. Cancelling it and " +
-                "enqueuing it again runs its undos and repeats its steps",
-              ". For its steps, run:",
-            ],
-            `etask tasks tree ${id}`,
-          )
-        : advise(`${IF_CLOCK_IS_RIGHT} reschedule it:`, CHANGES.correctDelay(id, delayMs)),
-    ),
-  );
+        ? advise([SLEEP_HINT, ". For its steps, run:"], `etask tasks tree ${id}`)
+        : advise(`${IF_CLOCK_IS_RIGHT} reschedule it:`, CHANGES.correctDelay(id, delayMs));
+    return warning("written-ahead", headline, advice);
+  });
 }
 
 async function scheduleFindings(store: Store, now: number): Promise<Finding[]> {
-  return (await schedulesFromAhead(store, now)).map((name) =>
-    warning(
-      "written-ahead",
-      `the next run of schedule ${name} seems to have been postponed by a clock that was ahead`,
-      advise(`${IF_CLOCK_IS_RIGHT} recalculate it:`, CHANGES.correctSchedule(name)),
-    ),
-  );
+  return (await schedulesFromAhead(store, now)).map((name) => {
+    const headline = `the next run of schedule ${name} seems to have been postponed by a clock that was ahead`;
+    const advice = advise(`${IF_CLOCK_IS_RIGHT} recalculate it:`, CHANGES.correctSchedule(name));
+    return warning("written-ahead", headline, advice);
+  });
 }
 
 function pauseFindings(limits: readonly LimitView[], now: number): Finding[] {
