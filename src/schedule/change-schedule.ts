@@ -1,7 +1,7 @@
 /**
  * Reads and writes the stored records of schedules, for `app.schedules` and for the schedules that
  * an app declares in code. A change is a compare-and-swap: read the record, compute the new one,
- * and commit it if the record is unchanged. `untilHeld` repeats that while it returns `AGAIN`.
+ * and commit it if the record is unchanged.
  *
  * The Beat also rewrites the record with every run. To tell edits from runs, each `changeSchedule`
  * stores a new random `nonce`, which runs leave as it is.
@@ -59,7 +59,7 @@ export async function changeSchedule(
   { random }: Pick<Runtime, "random">,
   name: string,
   change: ScheduleChanger,
-  seen: IfRevision = {},
+  expected: IfRevision = {},
 ): Promise<StoredSchedule> {
   const nonce = random.hex(8);
   const attempt = async () => {
@@ -67,7 +67,7 @@ export async function changeSchedule(
     // Our own nonce means that an earlier try was applied although it seemed to fail. That happens
     // if the store's response was lost and a run has rewritten the record since.
     if (stored?.record.nonce === nonce) return stored;
-    if (stored) await requireNotEditedSince(store, seen, stored);
+    if (stored) await requireNotEditedSince(store, expected, stored);
     const changed = await change(stored);
     if (changed === undefined) {
       if (stored) return stored;
@@ -77,7 +77,6 @@ export async function changeSchedule(
     const key = scheduleKey(name);
     const guards = [keyUnchanged(key, stored?.revision ?? 0)];
     const writes = [put(key, encodeSchedule(record))];
-    // `witness` names the key that shows, after a lost response, whether the commit applied.
     const [result] = await store.commit([{ guards, writes, witness: key }]);
     return result?.applied ? { name, record, revision: result.revision } : AGAIN;
   };
@@ -120,16 +119,16 @@ function contentionError(name: string): ScheduleConflictError {
  */
 async function requireNotEditedSince(
   store: Store,
-  seen: IfRevision,
+  expected: IfRevision,
   stored: StoredSchedule,
 ): Promise<void> {
   const { name, record, revision } = stored;
   try {
     const now = record.paused ? "it has been paused" : "it has had its current settings";
-    requireUnchanged(seen, `The schedule ${name}`, revision, now);
+    requireUnchanged(expected, `The schedule ${name}`, revision, now);
   } catch (error) {
     if (!(error instanceof ChangedSinceError)) throw error;
-    if ((await nonceAt(store, name, seen.ifRevision)) !== record.nonce) throw error;
+    if ((await nonceAt(store, name, expected.ifRevision)) !== record.nonce) throw error;
   }
 }
 

@@ -1,11 +1,11 @@
 import { expect, test } from "vitest";
 import { parseCron } from "./cron.ts";
-import { resolveRhythm } from "./resolve-schedule.ts";
+import { resolveTiming } from "./resolve-schedule.ts";
 import { nextTicks } from "./rhythm.ts";
 
 /** The first three runs after Tuesday, 1 January 2030, as `MM-DD hh:mm:ss`. */
 function runsOf(cron: string, timeZone = "UTC", after = "2030-01-01T00:00:00Z"): string {
-  return nextTicks(resolveRhythm({ cron, timeZone }), Date.parse(after), 3)
+  return nextTicks(resolveTiming({ cron, timeZone }), Date.parse(after), 3)
     .map((tick) => new Date(tick).toISOString().slice(5, 19).replace("T", " "))
     .join(", ");
 }
@@ -42,7 +42,7 @@ test.each([
   ["0 0 ? * FRI/2", "0 0 * * FRI-7/2", "01-04 00:00:00, 01-06 00:00:00, 01-11 00:00:00"],
   ["0 0 1 feb/5 ?", "0 0 1 feb-12/5 *", "02-01 00:00:00, 07-01 00:00:00, 12-01 00:00:00"],
 ])("cron: %j is stored as %j, and runs as in BullMQ", (cron, stored, runs) => {
-  expect(resolveRhythm({ cron })).toMatchObject({ cron: stored });
+  expect(resolveTiming({ cron })).toMatchObject({ cron: stored });
   expect(runsOf(cron)).toBe(runs);
   expect(parseCron(stored).standard).toBe(stored);
 });
@@ -62,7 +62,7 @@ test.each([
   "0 8-18/5,23 * * mon-FRI/2",
   "0 0 L * +5",
 ])("cron: %j is stored as it is", (cron) =>
-  expect(resolveRhythm({ cron })).toMatchObject({ cron }),
+  expect(resolveTiming({ cron })).toMatchObject({ cron }),
 );
 
 test("cron: days that BullMQ and cron combine differently must be spelled out", () => {

@@ -3,23 +3,16 @@
  * `resolveDeclared` to validate them, `requireStorable` to check for conflicts, and
  * `declareSchedules` to write them. Other versions of the app may be running at the same time.
  *
- * `broker/declarations/rule.ts` says whose definition is stored. When one replaces another, the
- * instants handled so far, the pause, the runs and the counts stay.
- *
- * A schedule belongs to an app, which may be several programs: a web server that gives the app's
- * name, and `etask worker`, which loads the same module without a name. So a program without a name
- * belongs to the app that has one, as long as both declare the same task. Two apps with names, or
- * two tasks, are a conflict.
+ * `inCode` is always this process's schedule, and `declared` the field of the stored record that
+ * has the owning app, the definition's hash and version, and the hashes that it has replaced. A
+ * higher version wins. At the same version, a definition wins at once only if it has not been
+ * replaced before (`broker/declarations/rule.ts`). The handled ticks, the pause, the runs and the
+ * counts stay.
  *
  * Everything is checked before the first schedule is written. Each is written by compare-and-swap,
  * so any number of processes may open at once. If one dies in between, the missing schedules are
  * stored when the app opens again. A schedule that is no longer declared stays, and is reported
  * (`dropped-schedules.ts`).
- *
- * A record's `declared` field holds the owning app, the definition's hash and version, and the
- * hashes of the definitions that it has replaced (its *history*). In short, a higher version wins,
- * and at the same version a definition wins at once only if the history does not have it yet. A
- * *rhythm* is the part of a definition that says when it runs, and an *instant* is one due time.
  */
 
 import type { Runtime } from "../base/async/loop.ts";
@@ -54,7 +47,7 @@ import {
   type StoredSchedule,
 } from "./change-schedule.ts";
 import { type DeclaredSchedule, requireDeclared } from "./define-schedule.ts";
-import { followsClock } from "./moving-start.ts";
+import { isStartMoving } from "./moving-start.ts";
 import { withNextTick } from "./reckoning.ts";
 import { resolveSchedule } from "./resolve-schedule.ts";
 import { ScheduleConflictError } from "./schedule-errors.ts";
@@ -83,16 +76,16 @@ export interface ScheduleInCode {
  */
 export async function requireStorable(
   store: PlainStore,
-  declarations: readonly ScheduleInCode[],
+  allInCode: readonly ScheduleInCode[],
   budgets: Pick<Store, "get"> = store,
 ): Promise<void> {
   await Promise.all(
-    declarations.map(async (each) => {
-      const stored = await readSchedule(store, each.name);
-      if (stored) requireOwn(each, stored);
+    allInCode.map(async (inCode) => {
+      const stored = await readSchedule(store, inCode.name);
+      if (stored) requireOwn(inCode, stored);
       // A budget that was lowered since must not keep the app from opening.
-      if (stored?.record.declared?.hash === each.hash) return;
-      await new BudgetCheck().require(budgets, each.definition.limits);
+      if (stored?.record.declared?.hash === inCode.hash) return;
+      await new BudgetCheck().require(budgets, inCode.definition.limits);
     }),
   );
 }
@@ -108,41 +101,42 @@ export async function requireStorable(
 export async function declareSchedules(
   store: PlainStore,
   runtime: Runtime,
-  declarations: readonly ScheduleInCode[],
+  allInCode: readonly ScheduleInCode[],
   isNewest = false,
   undecoded: Store = store,
 ): Promise<Compare> {
   await Promise.all(
-    declarations.map(async (each) => {
-      const declared = await declare(store, runtime, each, isNewest);
+    allInCode.map(async (inCode) => {
+      const declared = await declare(store, runtime, inCode, isNewest);
       // Record whether this process had to leave a different definition in the store.
-      const flags = { refused: Number(declared?.hash !== each.hash) };
-      if (!declared || !withFlags(declared, flags)) return;
-      await updateDeclaredFlags(undecoded, each.name, declared, flags).catch(
+      const flags = { refused: Number(declared?.hash !== inCode.hash) };
+      const changesFlags = declared && withFlags(declared, flags) !== undefined;
+      if (!changesFlags) return;
+      await updateDeclaredFlags(undecoded, inCode.name, declared, flags).catch(
         reportDeclarationFailure,
       );
     }),
   );
   return () =>
-    mapConcurrent(declarations, async (each) => ({
-      ...comparisonOf(store, runtime, each, await readDeclared(undecoded, each.name)),
-      markRun: (judged: DeclaredHistory) =>
-        updateDeclaredFlags(undecoded, each.name, judged, { ran: 1 }),
+    mapConcurrent(allInCode, async (inCode) => ({
+      ...comparisonOf(store, runtime, inCode, await readDeclared(undecoded, inCode.name)),
+      markRun: (historyAsRead: DeclaredHistory) =>
+        updateDeclaredFlags(undecoded, inCode.name, historyAsRead, { ran: 1 }),
     }));
 }
 
 /**
  * Sets flags on the stored declaration: `ran` (a worker or Beat has run with it) or `refused`. Does
- * nothing if the declaration's history has changed since the caller read it as `judged`.
+ * nothing if the declaration's history has changed since the caller read it.
  */
 function updateDeclaredFlags(
   store: Store,
   name: string,
-  judged: DeclaredHistory,
+  historyAsRead: DeclaredHistory,
   flags: DefinitionFlags,
 ): Promise<void> {
   return amendDeclared(store, name, (declared) =>
-    isSameHistory(judged, declared) ? withFlags(declared, flags) : undefined,
+    isSameHistory(historyAsRead, declared) ? withFlags(declared, flags) : undefined,
   );
 }
 
@@ -174,48 +168,51 @@ export async function resolveDeclared(
   schedules: readonly DeclaredSchedule[],
   find: (task: string) => RegisteredTask | undefined,
 ): Promise<ScheduleInCode[]> {
-  const seen = new Set<string>();
-  const declarations: ScheduleInCode[] = [];
+  const names = new Set<string>();
+  const allInCode: ScheduleInCode[] = [];
   for (const { name, version, options } of requireDeclared(schedules)) {
-    if (seen.has(name)) {
+    if (names.has(name)) {
       throw new ScheduleConflictError(`The schedule ${name} is declared twice by the app ${app}.`);
     }
-    seen.add(name);
+    names.add(name);
     const definition = await resolveSchedule(options, find);
     // compat(data): the hash leaves out two fields, so that programs that declare the same schedule
     // agree whether or not they list its task (`byName`), and also agree with 0.3.0, which does not
     // record where the limits came from (`limitsGiven`).
     const { byName: _unlisted, limitsGiven: _source, ...declared } = definition;
-    declarations.push({ app, name, version, hash: digestOf(declared), definition });
+    allInCode.push({ app, name, version, hash: digestOf(declared), definition });
   }
-  return declarations;
+  return allInCode;
 }
 
 /**
  * Creates or replaces one schedule, and returns the declaration that is stored afterwards. If an
- * *obstacle*, such as a higher stored version, prevents the replacement, that is reported.
+ * obstacle, such as a higher stored version, prevents the replacement, that is reported.
  */
 async function declare(
   store: Store,
   runtime: Runtime,
-  declaration: ScheduleInCode,
+  inCode: ScheduleInCode,
   isNewest: boolean,
 ): Promise<DeclaredRecord | undefined> {
   const now = runtime.clock.now();
-  reportAbbreviation(declaration.name, declaration.definition.rhythm);
+  reportAbbreviation(inCode.name, inCode.definition.rhythm);
   const obstacleIn = (declared: DeclaredRecord) =>
-    isNewest ? undefined : obstacleAtOpening(declaration, declared);
-  let startMoves = false;
-  const { record } = await changeSchedule(store, runtime, declaration.name, (stored) => {
-    if (!stored) return created(declaration, now);
-    const declared = requireOwn(declaration, stored);
-    startMoves = followsClock(declaration.definition.rhythm, stored.record, now);
-    return obstacleIn(declared) ? undefined : replaced(declaration, stored, declared, now);
+    isNewest ? undefined : obstacleAtOpening(inCode, declared);
+  let hasMovingStart = false;
+  const { record } = await changeSchedule(store, runtime, inCode.name, (stored) => {
+    if (!stored) {
+      const { app, hash, version, definition } = inCode;
+      return newRecord({ definition, declared: { app, hash, version, superseded: [] } }, now);
+    }
+    const declared = requireOwn(inCode, stored);
+    hasMovingStart = isStartMoving(inCode.definition.rhythm, stored.record, now);
+    return obstacleIn(declared) ? undefined : replacedRecord(inCode, stored, declared, now);
   });
-  if (startMoves) publish("etask:schedule:start-moves", { schedule: declaration.name });
+  if (hasMovingStart) publish("etask:schedule:start-moves", { schedule: inCode.name });
   const { declared } = record;
-  const obstacle = declared && declared.hash !== declaration.hash && obstacleIn(declared);
-  if (obstacle) reportDifference(declaration, declared, differenceText(obstacle));
+  const obstacle = declared && declared.hash !== inCode.hash && obstacleIn(declared);
+  if (obstacle) reportDifference(inCode, declared, differenceText(obstacle));
   return declared;
 }
 
@@ -223,23 +220,23 @@ async function declare(
 function comparisonOf(
   store: Store,
   runtime: Runtime,
-  declaration: ScheduleInCode,
+  inCode: ScheduleInCode,
   { declared, byOperator }: FoundSchedule,
 ): Comparison {
-  const { name, hash, version } = declaration;
+  const { name, hash, version } = inCode;
   return {
     key: scheduleKey(name),
     hash,
     version,
     stored: declared,
     byOperator,
-    restore: async (judged) => {
+    restore: async (historyAsRead) => {
       await changeSchedule(store, runtime, name, (stored) => {
-        if (!stored || !isSameHistory(judged, stored.record.declared)) return undefined;
-        return replaced(declaration, stored, requireOwn(declaration, stored), runtime.clock.now());
+        if (!stored || !isSameHistory(historyAsRead, stored.record.declared)) return undefined;
+        return replacedRecord(inCode, stored, requireOwn(inCode, stored), runtime.clock.now());
       });
     },
-    report: (text) => reportDifference(declaration, declared, text),
+    report: (text) => reportDifference(inCode, declared, text),
   };
 }
 
@@ -253,14 +250,18 @@ function reportDifference(
 }
 
 /** Returns the stored declaration with its future owner. Throws if it is not this app's. */
-function requireOwn(declaration: ScheduleInCode, stored: StoredSchedule): DeclaredRecord {
+function requireOwn(inCode: ScheduleInCode, stored: StoredSchedule): DeclaredRecord {
   const { declared, definition } = stored.record;
-  const app = declared && ownerOf(declaration, declared, definition);
+  const app = declared && ownerOf(inCode, declared, definition);
   if (declared && app !== undefined) return { ...declared, app };
-  throw new ScheduleConflictError(conflictText(declaration, stored));
+  throw new ScheduleConflictError(conflictText(inCode, stored));
 }
 
-/** The app that owns the schedule from now on; `undefined` if it belongs to another app. */
+/**
+ * The app that owns the schedule from now on; `undefined` if it belongs to another app. A web
+ * server may name its app "shop", while `etask worker` loads the same module without a name. If
+ * both declare the same task, they count as one app, and "shop" is the owner.
+ */
 function ownerOf(
   { app, definition }: ScheduleInCode,
   declared: DeclaredRecord,
@@ -299,30 +300,25 @@ function appText(app: string): string {
   return app === NAMELESS ? "an unnamed app" : `the app ${app}`;
 }
 
-function created({ app, hash, version, definition }: ScheduleInCode, now: number): ScheduleChange {
-  const record: ScheduleChange = {
-    definition,
-    declared: { app, hash, version, superseded: [] },
-    createdAt: now,
-    updatedAt: now,
-    fired: 0,
-    skipped: 0,
-    buffered: [],
-    runs: [],
-  };
-  return withNextTick(record, now);
+/** The record of a new schedule. */
+export function newRecord(
+  fields: Pick<ScheduleChange, "definition" | "declared">,
+  now: number,
+): ScheduleChange {
+  const progress = { fired: 0, skipped: 0, buffered: [], runs: [] };
+  return withNextTick({ ...fields, createdAt: now, updatedAt: now, ...progress }, now);
 }
 
 /** The record with the code's definition in place of the stored one; `undefined` if up to date. */
-function replaced(
+function replacedRecord(
   { hash, version, definition }: ScheduleInCode,
   { record }: StoredSchedule,
   declared: DeclaredRecord,
   now: number,
 ): ScheduleChange | undefined {
   const { app } = declared;
-  const known = declared.hash === hash && declared.version === version;
-  if (known && record.declared?.app === app && !declared.droppedAt) return undefined;
+  const isSame = declared.hash === hash && declared.version === version;
+  if (isSame && record.declared?.app === app && !declared.droppedAt) return undefined;
   const { superseded } = historyWith(hash, declared);
   const next = {
     ...record,
@@ -334,8 +330,8 @@ function replaced(
 }
 
 /**
- * Adapts a record to its changed definition: with the same rhythm, what is due stays due; a new
- * rhythm begins now.
+ * Adapts a record to its changed definition: with the same timing, what is due stays due; a new
+ * timing begins now.
  */
 export function withDefinition(
   record: ScheduleChange,

@@ -4,7 +4,8 @@
  * other fields stay as stored, so a process without the task's code loses none of the defaults that
  * came from that code.
  *
- * A *rhythm* is the part of a definition that says when it runs: `cron`, `every` or `at`.
+ * A definition has `byName` if it was made without the task's code. That field lists the task
+ * options which the caller has set.
  */
 
 import { InvalidOptionsError } from "../base/errors.ts";
@@ -16,8 +17,8 @@ import { DecodeFailedError } from "../task/codec/codec.ts";
 import { OPTION_TABLE } from "../task/define/enqueue-options.ts";
 import { changedRetry } from "../task/define/retry-policy.ts";
 import type { RegisteredTask } from "../task/define/task.ts";
-import { RHYTHM_MEMBERS, requireExpiryAfterJitter, resolveSchedule } from "./resolve-schedule.ts";
-import type { RhythmRecord } from "./rhythm.ts";
+import { requireExpiryAfterJitter, resolveSchedule, TIMING_OPTIONS } from "./resolve-schedule.ts";
+import type { TimingRecord } from "./rhythm.ts";
 import type { ScheduleEdit, ScheduleOptions, ScheduleSettings } from "./schedule-options.ts";
 import { claimOfRuns, type DefinitionRecord } from "./schedule-record.ts";
 
@@ -33,7 +34,7 @@ const TASK_FIELDS = {
   expiresIn: "expiresInMs",
 } as const;
 
-/** Maps every editable option, apart from those of the rhythm, to its stored field. */
+/** Maps every editable option, apart from those of the timing, to its stored field. */
 const FIELDS = {
   ...TASK_FIELDS,
   input: "input",
@@ -50,12 +51,12 @@ export const EDITED_TASK_OPTIONS: readonly string[] = Object.keys(TASK_FIELDS);
  *
  * @throws InvalidOptionsError for an unknown option, or if there is nothing to change.
  */
-export function namedChanges(given: ScheduleEdit): ScheduleEdit {
-  requireKnownKeys("edit", given, [...RHYTHM_MEMBERS, ...Object.keys(FIELDS), "ifRevision"]);
-  const named = Object.entries(given).filter(
+export function namedChanges(options: ScheduleEdit): ScheduleEdit {
+  requireKnownKeys("edit", options, [...TIMING_OPTIONS, ...Object.keys(FIELDS), "ifRevision"]);
+  const changed = Object.entries(options).filter(
     ([name, value]) => name !== "ifRevision" && value !== undefined,
   );
-  if (named.length > 0) return Object.fromEntries(named);
+  if (changed.length > 0) return Object.fromEntries(changed);
   throw new InvalidOptionsError("edit needs at least one field to change, such as cron or input.");
 }
 
@@ -70,28 +71,28 @@ export async function editedDefinition(
   changes: ScheduleEdit,
   task: RegisteredTask | undefined,
 ): Promise<DefinitionRecord> {
-  const named = Object.entries(FIELDS).filter(([option]) => option in changes);
+  const changed = Object.entries(FIELDS).filter(([option]) => option in changes);
   // A canvas is a composition of several tasks, so it has no single input or task options to edit.
   const [taskOptionName] =
-    named.find(([option]) => option === "input" || option in TASK_FIELDS) ?? [];
+    changed.find(([option]) => option === "input" || option in TASK_FIELDS) ?? [];
   if (stored.task === CANVAS && taskOptionName)
     throw needsReplace(taskOptionName, "it runs a canvas");
   if ("input" in changes) requireDecoded(stored);
   const options = {
     ...changes,
-    ...rhythmAfter(stored.rhythm, changes),
+    ...timingAfter(stored.rhythm, changes),
     ...(changes.retry && { retry: retryAfter(stored, changes.retry) }),
     task: stored.task,
   } as ScheduleOptions<never>;
   // Resolve without the task's code, so that only the changed options are checked, and `byName`
   // lists exactly the task options that this edit sets.
-  const fresh = await resolveSchedule(options, () => undefined);
+  const resolved = await resolveSchedule(options, () => undefined);
   if ("input" in changes) await requireSameKeys(stored, options, task);
-  const byName = stored.byName && [...new Set([...stored.byName, ...(fresh.byName ?? [])])];
+  const byName = stored.byName && [...new Set([...stored.byName, ...(resolved.byName ?? [])])];
   const fields = Object.entries({
     ...stored,
-    ...Object.fromEntries(named.map(([, field]) => [field, fresh[field]])),
-    rhythm: fresh.rhythm,
+    ...Object.fromEntries(changed.map(([, field]) => [field, resolved[field]])),
+    rhythm: resolved.rhythm,
     byName,
   });
   const edited = Object.fromEntries(fields.filter(([, value]) => value !== undefined));
@@ -110,20 +111,19 @@ function requireDecoded({ input }: DefinitionRecord): void {
 }
 
 /**
- * Merges the stored rhythm with the changes, as options. When the kind of rhythm changes, the
- * settings that still apply are kept: from `cron` to `every`, `start` and `end` stay, and the time
- * zone goes.
+ * Merges the stored timing with the changes, as options. Between `cron` and `every`, `start` and
+ * `end` stay. `timeZone` and `dst` stay only from `cron` to `cron`. To or from `at`, nothing stays.
  */
-function rhythmAfter(stored: RhythmRecord, changes: ScheduleEdit): ScheduleSettings {
-  const hasKind = "cron" in changes || "every" in changes || "at" in changes;
+function timingAfter(stored: TimingRecord, changes: ScheduleEdit): ScheduleSettings {
+  const setsKind = "cron" in changes || "every" in changes || "at" in changes;
   if ("at" in changes) return changes;
-  if ("at" in stored) return hasKind ? changes : { at: new Date(stored.at), ...changes };
+  if ("at" in stored) return setsKind ? changes : { at: new Date(stored.at), ...changes };
   const bounds = {
     ...(stored.startAt !== undefined && { start: new Date(stored.startAt) }),
     ...(stored.endAt !== undefined && { end: new Date(stored.endAt) }),
   };
   if ("everyMs" in stored) {
-    return { ...(!hasKind && { every: stored.everyMs }), ...bounds, ...changes };
+    return { ...(!setsKind && { every: stored.everyMs }), ...bounds, ...changes };
   }
   if ("every" in changes) return { ...bounds, ...changes };
   const { cron, timeZone, dst } = stored;
@@ -149,12 +149,15 @@ async function requireSameKeys(
   options: ScheduleOptions<never>,
   task: RegisteredTask | undefined,
 ): Promise<void> {
-  const keysOf = (definition: DefinitionRecord) => [
+  const derivedFromInput = (definition: DefinitionRecord) => [
     claimOfRuns(definition)?.key,
+    // Limits that the schedule's own options have set do not depend on the input.
     stored.limitsGiven ? undefined : definition.limits,
+    // `inputTags` says that the task computes tags from its input.
     definition.inputTags ? definition.definedTags : undefined,
   ];
-  const old = keysOf(stored);
+  // With `byName`, nothing was derived from the old input, so there is nothing to compare.
+  const old = derivedFromInput(stored);
   if (!task) {
     if (stored.byName || old.every((keys) => keys === undefined)) return;
     throw new InvalidOptionsError(
@@ -162,10 +165,10 @@ async function requireSameKeys(
         "not have the task. Edit the input in an app that lists it, or with --app.",
     );
   }
-  const fresh = keysOf(await resolveSchedule(options, () => task));
+  const resolved = derivedFromInput(await resolveSchedule(options, () => task));
   const isSame = (keys: unknown, index: number) =>
     keys === undefined || digestOf(keys) === digestOf(old[index] ?? null);
-  if (stored.byName || fresh.every(isSame)) return;
+  if (stored.byName || resolved.every(isSame)) return;
   throw needsReplace("input", "its keys, limits or tags would change too");
 }
 

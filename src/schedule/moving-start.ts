@@ -3,7 +3,7 @@
  * time, such as `start: new Date()`. Every process then declares a different schedule, and each
  * process start postpones the next run. The caller publishes a warning.
  */
-import type { RhythmRecord } from "./rhythm.ts";
+import type { TimingRecord } from "./rhythm.ts";
 import type { ScheduleRecord } from "./schedule-record.ts";
 
 /** How much the time from loading the code to opening the app may differ between processes. */
@@ -15,8 +15,8 @@ const WHOLE_SLACK_MS = 2_000;
  * Whether the declared `startAt` differs from the stored one by about the time that has passed
  * since the record was stored.
  */
-export function followsClock(
-  { startAt }: RhythmRecord,
+export function isStartMoving(
+  { startAt }: TimingRecord,
   { definition, updatedAt }: ScheduleRecord,
   now: number,
 ): boolean {

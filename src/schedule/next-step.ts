@@ -3,12 +3,12 @@
  * record, the states of its last runs and the time. The Beat commits the step, and asks again until
  * none is left.
  *
- * An *instant*, or *tick*, is a time at which the schedule is due, and a *run* is the task created
- * for it. Normally the step creates the run of the due tick and advances `nextTick`. A tick that is
+ * A tick is a time at which the schedule is due, and a run is the task that is created for that
+ * tick. Normally the step creates the run of the due tick and advances `nextTick`. A tick that is
  * too late is skipped as missed, according to `catchUp`. If an earlier run has not ended, `overlap`
- * decides whether the tick runs anyway, is skipped, or is *buffered* to run after that end.
+ * decides whether the tick runs anyway, is skipped, or is buffered to run after that end.
  */
-import { nextInstant, reckonedAtOf } from "./reckoning.ts";
+import { computedAtOf, nextUnhandledTick } from "./reckoning.ts";
 import { lastTickUpTo, ticksFrom } from "./rhythm.ts";
 import { tickId, withRun } from "./run-part.ts";
 import { type RunNow, runRecord } from "./runs.ts";
@@ -32,12 +32,12 @@ export type ScheduleStep =
   | {
       readonly kind: "advance";
       readonly next: ScheduleRecord;
-      /** Instants that create no task. */
+      /** Ticks that create no task. */
       readonly skipped: readonly number[];
       readonly why: SkipReason;
     };
 
-/** Whether an instant is due. For runs that wait for an earlier one, see {@link hasBuffered}. */
+/** Whether a tick is due. For runs that wait for an earlier one, see {@link hasBuffered}. */
 export function isDue(record: ScheduleRecord, now: number): boolean {
   return !record.paused && record.nextTick !== undefined && record.nextTick <= now;
 }
@@ -69,8 +69,8 @@ export function nextStep(
   if (record.paused) return undefined;
   const refreshed = { ...record, runs: runs.map(runRecord) };
   const [first, ...others] = record.buffered;
-  const free = runsInTheWay(record, runs).length === 0;
-  if (first !== undefined && free) {
+  const isUnblocked = runsInTheWay(record, runs).length === 0;
+  if (first !== undefined && isUnblocked) {
     return runStep(name, { ...refreshed, buffered: others }, first);
   }
   const tick = record.nextTick;
@@ -78,15 +78,15 @@ export function nextStep(
   const from = catchUpCutoff(record, tick, now);
   if (tick < from) return skipMissed(refreshed, tick, from);
   const after = advanced(refreshed, tick);
-  return free ? runStep(name, after, tick) : overlapStep(after, tick);
+  return isUnblocked ? runStep(name, after, tick) : overlapStep(after, tick);
 }
 
 /** The cutoff set by `catchUp`: ticks from this time on still run, and earlier ones are missed. */
 function catchUpCutoff({ definition }: ScheduleRecord, tick: number, now: number): number {
   const onTime = now - ON_TIME_MS;
-  const { catchUp, rhythm } = definition;
+  const { catchUp, rhythm: timing } = definition;
   if (tick >= onTime || catchUp === "none") return onTime;
-  if (catchUp === "last") return Math.min(onTime, lastTickUpTo(rhythm, tick, now));
+  if (catchUp === "last") return Math.min(onTime, lastTickUpTo(timing, tick, now));
   return Math.min(onTime, now - catchUp);
 }
 
@@ -122,7 +122,7 @@ function buffer(
   return skip({ ...record, buffered }, replaced, "replaced");
 }
 
-/** Counts instants that create no task, and records why. */
+/** Counts ticks that create no task, and records why. */
 function skip(
   record: ScheduleRecord,
   skipped: readonly number[],
@@ -145,7 +145,7 @@ function skip(
  * Turns a `"run"` step into a skip, because another task holds the run's `unique`, `throttle` or
  * `debounce` key. The first argument is the record from before the step.
  */
-export function leftOut(
+export function skipForTakenKey(
   { runs, fired, skipped }: ScheduleRecord,
   { next, run }: ScheduleStep & { kind: "run" },
 ): ScheduleStep & { kind: "advance" } {
@@ -158,12 +158,12 @@ function runStep(name: string, record: ScheduleRecord, tick: number): ScheduleSt
   return { kind: "run", next: withRun(record, run), run };
 }
 
-/** The record after every instant up to `tick` was handled. */
+/** The record after every tick up to `tick` was handled. */
 function advanced({ nextTick: _done, ...record }: ScheduleRecord, tick: number): ScheduleRecord {
-  const next = nextInstant(record, tick);
+  const next = nextUnhandledTick(record, tick);
   return {
     ...record,
-    reckonedAt: reckonedAtOf(record),
+    reckonedAt: computedAtOf(record),
     lastTick: tick,
     ...(next === undefined ? undefined : { nextTick: next }),
   };

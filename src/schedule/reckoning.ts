@@ -1,34 +1,34 @@
 /**
  * Computes a schedule's `nextTick` when it is created, changed or resumed, and repairs the record
- * after a clock was wrong. An *instant*, or *tick*, is a time at which the schedule is due.
+ * after a clock was wrong.
  *
- * The record's `lastTick` says up to when all instants were handled, so a clock that goes back
- * repeats nothing. But suppose that a clock jumps from 12:00 to 13:00 for a moment. The Beat skips
- * that hour's instants as missed, and the schedule would stay silent until the real 13:00.
+ * `lastTick` says up to when all ticks were handled, so a clock that goes back repeats nothing.
+ * `reckonedAt` says when `nextTick` was last computed from the clock, and not from the previous
+ * tick. So the ticks between those two times were handled one by one.
  *
- * To detect this, `reckonedAt` records when the next instant was last computed from the clock
- * instead of from the previous instant. If that time is in the future, the instants before it were
- * never handled, and resuming or changing the schedule moves it back to the present (`setBack`).
- * The Beat never does that, because correct records look the same to a Beat whose clock is behind.
+ * Suppose that a clock jumps from 12:00 to 13:00 for five minutes. The Beat skips the missed hour
+ * (`reckonedAt` is about 13:00) and runs the ticks up to 13:05 (`lastTick`). The schedule would now
+ * be silent until the real 13:05. Resuming it or changing its timing at 12:10 repairs that
+ * (`setBack`): both fields become 12:10, and `early` gets the range from 13:00 to 13:05, whose
+ * ticks are passed over when their real time comes.
  *
- * Instants that were handled while the clock was ahead are remembered as ranges in `early`, and are
- * passed over when their real time comes. So none of them creates a second task.
+ * The Beat never repairs, because correct records look the same to a Beat whose clock is behind.
  */
 import { CLOCKS_APART_MS } from "../base/time/clock.ts";
 import { nextTick } from "./rhythm.ts";
 import type { ScheduleRecord } from "./schedule-record.ts";
 
-/** Most ranges of early instants that are remembered. */
+/** Most ranges of early ticks that are remembered. */
 const EARLY_MAX = 10;
 
 type Change = Omit<ScheduleRecord, "nonce">;
-type WithRhythm = Pick<ScheduleRecord, "definition"> & {
+type WithTiming = Pick<ScheduleRecord, "definition"> & {
   readonly early?: ScheduleRecord["early"] | undefined;
 };
 
-/** The first instant after `after` that was not handled early. */
-export function nextInstant(
-  { definition, early = [] }: WithRhythm,
+/** The first tick after `after` that was not handled early. */
+export function nextUnhandledTick(
+  { definition, early = [] }: WithTiming,
   after: number,
 ): number | undefined {
   for (let last = after; ; ) {
@@ -39,47 +39,42 @@ export function nextInstant(
   }
 }
 
-/** Computes the next instant again, from `now` or from the last handled one, if that is later. */
+/** Computes the next tick again, from `now` or from the last handled one, if that is later. */
 export function withNextTick<Schedule extends Change>(record: Schedule, now: number): Schedule {
   const { nextTick: _old, early = [], ...rest } = setBack(record, now) ?? record;
   const { lastTick = 0 } = rest;
-  const from = reckonedAtOf(record);
-  // Remember the instants handled since `reckonedAt`, which is overwritten below. If `now` itself
-  // turns out to be ahead, only this range shows that they must not run again.
-  const handled = lastTick > from ? [...early, [from + 1, lastTick] as const] : early;
+  const computedAt = computedAtOf(record);
+  // `reckonedAt` is overwritten below, so keep the range of the ticks that were handled since then.
+  // A later `setBack` needs it if this process's clock is ahead.
+  const handled = lastTick > computedAt ? [...early, [computedAt + 1, lastTick] as const] : early;
   const next = {
     ...rest,
     reckonedAt: now,
     ...(handled.length === 0 ? {} : { early: handled.slice(-EARLY_MAX) }),
   };
-  const tick = nextInstant(next, Math.max(now, lastTick));
+  const tick = nextUnhandledTick(next, Math.max(now, lastTick));
   return { ...next, ...(tick === undefined ? {} : { nextTick: tick }) } as unknown as Schedule;
 }
 
-/** Whether the record has a time further in the future than healthy clocks can differ. */
-function isAhead(record: Change, now: number): boolean {
-  const { lastTick = 0, updatedAt } = record;
-  return Math.max(lastTick, updatedAt, reckonedAtOf(record)) > now + CLOCKS_APART_MS;
-}
-
 /**
- * Corrects a record whose next instant was put off by a clock that was ahead; `undefined` if the
- * next instant is right.
+ * Corrects a record whose next tick was put off by a clock that was ahead; `undefined` if the
+ * next tick is right.
  */
 export function setBack<Schedule extends Change>(
   record: Schedule,
   now: number,
 ): Schedule | undefined {
-  if (!isAhead(record, now)) return undefined;
   const { nextTick: old, ...rest } = record;
   const { lastTick = 0, updatedAt, early = [] } = rest;
-  const reckonedAt = reckonedAtOf(record);
-  const clockHadJumped = reckonedAt > now + CLOCKS_APART_MS;
+  const computedAt = computedAtOf(record);
+  // Further in the future than healthy clocks can differ.
+  const isAhead = (time: number) => time > now + CLOCKS_APART_MS;
+  if (![lastTick, updatedAt, computedAt].some(isAhead)) return undefined;
+  // Only this proves that ticks were skipped by a wrong clock. An `updatedAt` ahead does not.
+  const clockHadJumped = isAhead(computedAt);
   const earlyRanges = early.filter(([, to]) => to > now);
-  if (clockHadJumped && lastTick > reckonedAt) earlyRanges.push([reckonedAt + 1, lastTick]);
-  // `lastTick` goes back only if `reckonedAt` is in the future too. An `updatedAt` in the future
-  // does not prove that a wrong clock handled the instants before it.
-  const goesBack = clockHadJumped && lastTick > now + CLOCKS_APART_MS;
+  if (clockHadJumped && lastTick > computedAt) earlyRanges.push([computedAt + 1, lastTick]);
+  const goesBack = clockHadJumped && isAhead(lastTick);
   const next = {
     ...rest,
     updatedAt: Math.min(updatedAt, now),
@@ -87,7 +82,7 @@ export function setBack<Schedule extends Change>(
     reckonedAt: now,
     early: earlyRanges.slice(-EARLY_MAX),
   };
-  const tick = nextInstant(next, next.lastTick);
+  const tick = nextUnhandledTick(next, next.lastTick);
   if (tick === undefined || (old !== undefined && old <= tick)) return undefined;
   return { ...next, nextTick: tick } as unknown as Schedule;
 }
@@ -96,7 +91,7 @@ export function setBack<Schedule extends Change>(
  * Returns the record's `reckonedAt`. compat(data): older records lack the field, so it is estimated
  * as just before the first listed run that was not triggered by hand.
  */
-export function reckonedAtOf({ reckonedAt, lastTick, updatedAt, runs }: Change): number {
+export function computedAtOf({ reckonedAt, lastTick, updatedAt, runs }: Change): number {
   if (reckonedAt !== undefined) return reckonedAt;
   const first = runs.find(({ triggered }) => !triggered);
   return lastTick === undefined ? updatedAt : Math.min(lastTick, (first?.tick ?? lastTick + 1) - 1);

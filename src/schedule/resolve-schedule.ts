@@ -2,9 +2,6 @@
  * Validates the options of a schedule and turns them into the definition that is stored. It is used
  * whenever a schedule is created, edited or declared in code. The definition includes the defaults
  * of the task, so that the Beat can create runs without the task's code.
- *
- * A *rhythm* is the part that says when the schedule runs: `every`, `cron` or `at`, with their
- * bounds. A *claim* is the key that a task holds for `unique`, `throttle` or `debounce`.
  */
 
 import { InvalidOptionsError } from "../base/errors.ts";
@@ -28,7 +25,7 @@ import type { ClaimKind } from "../task/keys/claim-keys.ts";
 import { requireTaskName } from "../task/keys/names.ts";
 import { tagsOfDefinition, withTags } from "../task/tags.ts";
 import { parseCron } from "./cron.ts";
-import { nextTick, type RhythmRecord } from "./rhythm.ts";
+import { nextTick, type TimingRecord } from "./rhythm.ts";
 import { InvalidScheduleError } from "./schedule-errors.ts";
 import type { ScheduleOptions, ScheduleSettings } from "./schedule-options.ts";
 import { claimOfRuns, type DefinitionRecord, OVERLAPS } from "./schedule-record.ts";
@@ -44,7 +41,7 @@ const SECOND_MS = 1_000;
 const DAY_MS = 86_400_000;
 
 /** The options that say when a schedule runs. */
-export const RHYTHM_MEMBERS: readonly string[] = [
+export const TIMING_OPTIONS: readonly string[] = [
   "every",
   "cron",
   "at",
@@ -58,7 +55,7 @@ export const RHYTHM_MEMBERS: readonly string[] = [
 export const SCHEDULE_OPTIONS: readonly string[] = [
   "task",
   "input",
-  ...RHYTHM_MEMBERS,
+  ...TIMING_OPTIONS,
   "jitter",
   "overlap",
   "catchUp",
@@ -92,37 +89,42 @@ export function requireScheduleName(name: unknown): string {
  *   field that is not allowed.
  */
 export async function resolveSchedule(
-  given: ScheduleOptions<never>,
+  options: ScheduleOptions<never>,
   find: (task: string) => RegisteredTask | undefined,
 ): Promise<DefinitionRecord> {
-  requireKnownKeys("schedule", given, SCHEDULE_OPTIONS);
-  const task = taskOf(given.task, find);
+  requireKnownKeys("schedule", options, SCHEDULE_OPTIONS);
+  const task = taskOf(options.task, find);
   // Serialized now, because the caller may change the input during the steps below.
-  const raw = (given as { input?: unknown }).input;
-  const input = payloadOf(raw, INPUT_RULES);
-  const parsed = task.input ? await parseWith(task.input, `input of ${task.name}`, input) : raw;
-  const stored = task.wrap ? task.wrap(input, given as DelayOptions) : input;
-  const rhythm = resolveRhythm(given);
-  const { overlap = "skip" } = given;
-  const jitterMs = durationMs("jitter", given.jitter ?? 0, 0, DAY_MS);
-  const claims = resolveClaims(task, given, parsed);
+  const rawInput = (options as { input?: unknown }).input;
+  const jsonInput = payloadOf(rawInput, INPUT_RULES);
+  const parsedInput = task.input
+    ? await parseWith(task.input, `input of ${task.name}`, jsonInput)
+    : rawInput;
+  // The parsed input only yields keys, limits and tags. The JSON is stored, in the form that the
+  // kind of task needs (`wrap`).
+  const input = task.wrap ? task.wrap(jsonInput, options as DelayOptions) : jsonInput;
+  const timing = resolveTiming(options);
+  const { overlap = "skip" } = options;
+  const jitterMs = durationMs("jitter", options.jitter ?? 0, 0, DAY_MS);
+  const claims = resolveClaims(task, options, parsedInput);
   // Some claims need an extra limit, which makes a new task wait until the running one has ended.
   const limits = withOnceMore(
     task.name,
     claimOfRuns(claims),
-    resolveLimits(task.name, task.limit, given.limit, parsed),
+    resolveLimits(task.name, task.limit, options.limit, parsedInput),
   );
   return {
     task: task.name,
-    ...(stored === undefined ? undefined : { input: stored }),
-    rhythm,
+    ...(input === undefined ? undefined : { input }),
+    rhythm: timing,
     ...(jitterMs === 0 ? undefined : { jitterMs }),
     overlap: requireOneOf("overlap", overlap, OVERLAPS),
-    catchUp: resolveCatchUp(given.catchUp),
-    ...withTags(resolveTaskOptions(task, given, jitterMs), tagsOfDefinition(task, parsed)),
+    catchUp: resolveCatchUp(options.catchUp),
+    ...withTags(resolveTaskOptions(task, options, jitterMs), tagsOfDefinition(task, parsedInput)),
     ...claims,
     ...(limits && { limits }),
-    ...(given.limit === undefined ? undefined : { limitsGiven: 1 }),
+    // Tells an edit that the limits do not depend on the input.
+    ...(options.limit === undefined ? undefined : { limitsGiven: 1 }),
   };
 }
 
@@ -140,12 +142,12 @@ function taskOf(
 /** The schedule's own `unique`, or else the claim that the task's definition sets for all calls. */
 function resolveClaims(
   { unique, throttle, debounce }: ClaimOptions,
-  given: ScheduleSettings,
+  options: ScheduleSettings,
   input: unknown,
 ): Pick<DefinitionRecord, ClaimKind> {
-  const own = given.unique === undefined ? {} : { unique: given.unique };
+  const overrides = options.unique === undefined ? {} : { unique: options.unique };
   const definition = { unique, throttle, debounce } as ClaimOptions;
-  const claim = resolveClaim(definition, own, input);
+  const claim = resolveClaim(definition, overrides, input);
   if (!claim) return {};
   if (cancelsHolder(claim)) {
     throw new InvalidOptionsError(
@@ -157,13 +159,13 @@ function resolveClaims(
 }
 
 /**
- * Validates the rhythm of a schedule.
+ * Validates the timing of a schedule.
  *
  * @throws InvalidScheduleError (`INVALID_SCHEDULE`) when there is not exactly one, or when it is
  *   impossible.
  */
-export function resolveRhythm(given: ScheduleSettings): RhythmRecord {
-  const kinds = (["every", "cron", "at"] as const).filter((kind) => given[kind] !== undefined);
+export function resolveTiming(options: ScheduleSettings): TimingRecord {
+  const kinds = (["every", "cron", "at"] as const).filter((kind) => options[kind] !== undefined);
   if (kinds.length !== 1) {
     const got = kinds.length === 0 ? "none of them" : kinds.join(" and ");
     throw new InvalidScheduleError(
@@ -171,24 +173,29 @@ export function resolveRhythm(given: ScheduleSettings): RhythmRecord {
       `A schedule needs exactly one of every, cron and at; got ${got}.`,
     );
   }
-  const [kind] = kinds;
-  const { every, cron, at, start, end } = given;
-  refuseWithout(given, "timeZone", "cron");
-  refuseWithout(given, "dst", "cron");
-  if (kind === "at" && at !== undefined) {
-    for (const member of ["start", "end"] as const) refuseWith(given, member, "at");
+  const { every, cron, at, start, end } = options;
+  const cronOption = (["timeZone", "dst"] as const).find((name) => options[name] !== undefined);
+  if (cronOption && cron === undefined) {
+    throw new InvalidScheduleError(cronOption, `${cronOption} must be used only with cron.`);
+  }
+  if (at !== undefined) {
+    const bound = (["start", "end"] as const).find((name) => options[name] !== undefined);
+    if (bound) {
+      const message = `${bound} cannot be combined with at, which runs only once.`;
+      throw new InvalidScheduleError(bound, message);
+    }
     return { at: instantMs("at", at) };
   }
   const bounds = {
     ...(start === undefined ? undefined : { startAt: instantMs("start", start) }),
     ...(end === undefined ? undefined : { endAt: instantMs("end", end) }),
   };
-  const rhythm =
+  const timing =
     cron === undefined
       ? { everyMs: durationMs("every", every ?? 0, SECOND_MS, TEN_YEARS_MS), ...bounds }
-      : { ...resolveCron(cron, given), ...bounds };
-  requireRun(rhythm);
-  return rhythm;
+      : { ...resolveCron(cron, options), ...bounds };
+  requireRun(timing);
+  return timing;
 }
 
 function resolveCron(cron: string, { timeZone = "UTC", dst = {} }: ScheduleSettings) {
@@ -200,9 +207,9 @@ function resolveCron(cron: string, { timeZone = "UTC", dst = {} }: ScheduleSetti
   return { cron: standard, timeZone, dst: { missing, repeated } };
 }
 
-/** Throws if no run is due between the rhythm's start and end. */
-function requireRun(rhythm: RhythmRecord): void {
-  const { startAt = 0, endAt } = rhythm;
+/** Throws if no run is due between the timing's start and end. */
+function requireRun(timing: TimingRecord): void {
+  const { startAt = 0, endAt } = timing;
   if (endAt === undefined) return;
   if (endAt < startAt) {
     throw new InvalidScheduleError(
@@ -210,7 +217,7 @@ function requireRun(rhythm: RhythmRecord): void {
       `end must not be before start; got start ${isoText(startAt)} and end ${isoText(endAt)}.`,
     );
   }
-  if (nextTick(rhythm, startAt - 1) !== undefined) return;
+  if (nextTick(timing, startAt - 1) !== undefined) return;
   throw new InvalidScheduleError(
     "end",
     `The schedule would never run: no run is due between ${isoText(startAt)} and ` +
@@ -218,26 +225,13 @@ function requireRun(rhythm: RhythmRecord): void {
   );
 }
 
-function refuseWithout(given: ScheduleSettings, member: "timeZone" | "dst", kind: "cron"): void {
-  if (given[member] === undefined || given[kind] !== undefined) return;
-  throw new InvalidScheduleError(member, `${member} must be used only with ${kind}.`);
-}
-
-function refuseWith(given: ScheduleSettings, member: "start" | "end", kind: string): void {
-  if (given[member] === undefined) return;
-  throw new InvalidScheduleError(
-    member,
-    `${member} cannot be combined with ${kind}, which runs only once.`,
-  );
-}
-
-function resolveCatchUp(given: ScheduleSettings["catchUp"] = "last"): DefinitionRecord["catchUp"] {
-  if (given === "none" || given === "last") return given;
+function resolveCatchUp(value: ScheduleSettings["catchUp"] = "last"): DefinitionRecord["catchUp"] {
+  if (value === "none" || value === "last") return value;
   try {
-    return durationMs("catchUp", given, SECOND_MS, TEN_YEARS_MS);
+    return durationMs("catchUp", value, SECOND_MS, TEN_YEARS_MS);
   } catch (error) {
     throw new InvalidOptionsError(
-      `catchUp must be "none", "last" or a duration from 1 s to 10 years; got ${shown(given)}.`,
+      `catchUp must be "none", "last" or a duration from 1 s to 10 years; got ${shown(value)}.`,
       { cause: error },
     );
   }
@@ -246,12 +240,12 @@ function resolveCatchUp(given: ScheduleSettings["catchUp"] = "last"): Definition
 /** Resolves the settings of the runs, such as queue and retry, with the task's own as defaults. */
 function resolveTaskOptions(
   task: Pick<RegisteredTask, "name"> & TaskOptions,
-  given: ScheduleSettings,
+  options: ScheduleSettings,
   jitterMs: number,
 ) {
-  const own = Object.entries(given).filter(([name]) => SCHEDULED_TASK_OPTIONS.includes(name));
-  const options = withChanges(task, Object.fromEntries(own));
-  const { settings, expiresInMs } = resolveDelayOptions("run" in task ? task : undefined, options);
+  const pairs = Object.entries(options).filter(([name]) => SCHEDULED_TASK_OPTIONS.includes(name));
+  const merged = withChanges(task, Object.fromEntries(pairs));
+  const { settings, expiresInMs } = resolveDelayOptions("run" in task ? task : undefined, merged);
   requireExpiryAfterJitter(expiresInMs, jitterMs);
   return expiresInMs === undefined ? settings : { ...settings, expiresInMs };
 }

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { lastTickUpTo, nextTick, nextTicks, type RhythmRecord, ticksFrom } from "./rhythm.ts";
+import { lastTickUpTo, nextTick, nextTicks, type TimingRecord, ticksFrom } from "./rhythm.ts";
 
 const UTC = { timeZone: "UTC", dst: { missing: "shift", repeated: "first" } } as const;
 
@@ -12,7 +12,7 @@ test("rhythm: an interval is anchored at the epoch and does not drift", () => {
 });
 
 test("rhythm: with a start, an interval is anchored there, and its first instant is the start", () => {
-  const rhythm: RhythmRecord = { everyMs: 10_000, startAt: 5_123, endAt: 25_123 };
+  const rhythm: TimingRecord = { everyMs: 10_000, startAt: 5_123, endAt: 25_123 };
   expect(nextTicks(rhythm, 0, 9)).toEqual([5_123, 15_123, 25_123]);
   expect(nextTick(rhythm, 25_123)).toBeUndefined();
 });
@@ -24,7 +24,7 @@ test("rhythm: a one-off comes once", () => {
 
 test("rhythm: cron stays within start and end, both included", () => {
   const [startAt, endAt] = [Date.UTC(2030, 0, 1), Date.UTC(2030, 0, 3)];
-  const rhythm: RhythmRecord = { cron: "@daily", ...UTC, startAt, endAt };
+  const rhythm: TimingRecord = { cron: "@daily", ...UTC, startAt, endAt };
   expect(nextTicks(rhythm, 0, 9)).toEqual([startAt, startAt + 86_400_000, endAt]);
 });
 
@@ -40,9 +40,9 @@ test("rhythm: ticksFrom lists what lies in between, with the first and without t
 
 test("rhythm: the last instant up to now is the one that counting would find", () => {
   const rhythm = fc.oneof(
-    fc.integer({ min: 1_000, max: 10_000_000 }).map((everyMs): RhythmRecord => ({ everyMs })),
+    fc.integer({ min: 1_000, max: 10_000_000 }).map((everyMs): TimingRecord => ({ everyMs })),
     fc.constantFrom("* * * * *", "0 */3 * * *", "30 2 * * *", "*/10 1-4 * * MON", "0 0 L * *").map(
-      (cron): RhythmRecord => ({
+      (cron): TimingRecord => ({
         cron,
         timeZone: "America/New_York",
         dst: { missing: "shift", repeated: "both" },

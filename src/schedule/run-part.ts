@@ -1,11 +1,7 @@
 /**
- * Builds the store writes that create a *run*, the task for one due time (*tick* or *instant*) of a
- * schedule. The Beat and `schedules.trigger` commit them. Each is a `Part`: a conditional
- * transaction whose writes apply only if all of its guards hold, and which otherwise returns the
- * entries of the keys in `otherwise`. The schedule's record and the new task are written in one
- * part, so either both change or neither does.
- *
- * A *claim* is the key that a task holds for `unique`, `throttle` or `debounce`.
+ * Builds the parts that create a run, the task for one due time (tick) of a schedule. The Beat and
+ * `schedules.trigger` commit them. The schedule's record and the new task are written in one part,
+ * so either both change or neither does.
  */
 
 import { hash } from "../base/values/hash.ts";
@@ -30,18 +26,18 @@ import {
   settingsOfRuns,
 } from "./schedule-record.ts";
 
-/** `{schedule}@{instant in ISO 8601}`: the same for every Beat, so an instant has only one task. */
+/** `{schedule}@{tick in ISO 8601}`: the same for every Beat, so a tick has only one task. */
 export function tickId(schedule: string, tick: number): string {
   return `${schedule}@${new Date(tick).toISOString()}`;
 }
 
-/** Delay of a run after its instant; the same for every Beat. */
+/** Delay of a run after its tick; the same for every Beat. */
 export function jitterOf(schedule: string, tick: number, jitterMs = 0): number {
   return jitterMs === 0 ? 0 : hash(`${schedule}@${tick}`) % (jitterMs + 1);
 }
 
 /** The values of a new task that do not come from its schedule. */
-export interface RunFacts {
+export interface RunContext {
   /** A fresh ULID. */
   readonly sequence: string;
   readonly now: number;
@@ -66,14 +62,14 @@ export function runPart(
   { name, record, revision }: StoredSchedule,
   next: ScheduleRecord,
   run: RunRecord,
-  facts: RunFacts,
+  context: RunContext,
   added: Additions = {},
 ): Part {
   const { definition } = record;
   const jitterMs = run.triggered ? 0 : jitterOf(name, run.tick, definition.jitterMs);
   const startAt = run.tick + jitterMs + (definition.debounce?.waitMs ?? 0);
   const request = withAdditions(requestOf(name, definition, run, startAt), added);
-  const { sequence, now: createdAt, salt } = facts;
+  const { sequence, now: createdAt, salt } = context;
   const seed = salt === undefined ? undefined : seedOfTick(salt, run.id, definition.task);
   const { spec, bytes } = encodeSpec(request, { sequence, createdAt }, seed);
   const enqueue = enqueuePart(spec, bytes);
@@ -89,7 +85,7 @@ export function runPart(
 
 /**
  * Replaces the schedule with `next` without creating a task; with `id`, only if the task with that
- * id exists.
+ * id exists. A refused part returns only the schedule.
  */
 export function advancePart(
   { name, revision }: StoredSchedule,
@@ -129,6 +125,7 @@ export async function joinPart(
  */
 export function withRun(record: ScheduleRecord, run: RunRecord): ScheduleRecord {
   const runs = [...record.runs, run];
+  const isTriggered = ({ triggered }: RunRecord) => triggered === true;
   const mayOverlap = record.definition.overlap === "allow";
   while (runs.length > RUNS_KEPT) {
     const ended = runs.findIndex(({ end }) => end !== undefined);
@@ -137,10 +134,6 @@ export function withRun(record: ScheduleRecord, run: RunRecord): ScheduleRecord 
     else runs.splice(Math.max(runs.slice(0, -1).findIndex(isTriggered), 0), 1);
   }
   return { ...record, fired: record.fired + 1, runs };
-}
-
-function isTriggered({ triggered }: RunRecord): boolean {
-  return triggered === true;
 }
 
 function requestOf(schedule: string, definition: DefinitionRecord, run: RunRecord, at: number) {

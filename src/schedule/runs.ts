@@ -1,9 +1,9 @@
 /**
- * Looks up the current state of a schedule's recent *runs*, the tasks that it has created. The
+ * Looks up the current state of a schedule's recent runs, the tasks that it has created. The
  * schedule's record lists them, but has a state only once it was seen to be final. The Beat needs
  * the states to apply the `overlap` policy, and `app.schedules` shows them.
  *
- * An *orphan* is a run that may wait forever: the schedule was changed to another task type, and no
+ * An orphan is a run that may wait forever: the schedule was changed to another task type, and no
  * live worker has the old one. Orphans do not block new runs.
  */
 
@@ -51,10 +51,10 @@ export async function withOrphans(
 ): Promise<readonly RunNow[]> {
   if (record.definition.overlap === "allow") return runs;
   if (!runs.some((run) => waitsAsFormerTask(record, run))) return runs;
-  const known: ReadonlySet<string | undefined> = kindsKnownTo(await readWorkers(store));
+  const liveKinds: ReadonlySet<string | undefined> = kindsKnownTo(await readWorkers(store));
   return runs.map((run) => ({
     ...run,
-    isOrphan: waitsAsFormerTask(record, run) && !known.has(run.task),
+    isOrphan: waitsAsFormerTask(record, run) && !liveKinds.has(run.task),
   }));
 }
 

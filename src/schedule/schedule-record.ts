@@ -1,12 +1,12 @@
 /**
- * The record of a schedule, stored at `schedule/{name}`: its types, encoding and validation. The
- * record holds the user's definition and the Beat's progress through it. An *instant*, or *tick*,
- * is a time at which the schedule is due, and a *run* is the task created for it. A *claim* is the
- * key that a task holds for `unique`, `throttle` or `debounce`.
+ * The record of a schedule, stored at `schedule/{name}`: the user's definition, and the Beat's
+ * progress through it. A tick is a time at which the schedule is due, and a run is the task created
+ * for it.
  *
- * Each shape is written once, as a table from field name to *kind*, such as
- * `{ tick: "whole", end: "end?" }`, where `?` means optional. `RecordOf` derives the TypeScript
- * type from a table, and `fitting` and `decoder` derive the runtime check.
+ * Each shape is a table from field name to kind, such as `{ tick: "whole", end: "end?" }`, where
+ * `?` means optional. `RecordOf` derives the type from a table, and `fitting` and `decoder` derive
+ * the runtime check. A new field needs only a line in its table. A new kind also needs its type in
+ * `ScheduleKinds`, and its check in `KIND_CHECKS`.
  */
 import type { ResolvedClaim, ResolvedDebounce } from "../task/define/claim.ts";
 import type { ClaimKind } from "../task/keys/claim-keys.ts";
@@ -27,7 +27,7 @@ import {
 import type { TaskSettings } from "../task/records/records.ts";
 import { TASK_STATES, type TaskState } from "../task/records/state.ts";
 import { formatOf } from "../task/records/task-format.ts";
-import type { RhythmRecord } from "./rhythm.ts";
+import type { TimingRecord } from "./rhythm.ts";
 
 /** Most runs that wait for an earlier one to end. */
 export const BUFFERED_MAX = 100;
@@ -46,11 +46,11 @@ export const OVERLAPS: readonly Overlap[] = [
   "allow",
 ];
 
-/** Why an instant creates no task. */
+/** Why a tick creates no task. */
 export type SkipReason = "missed" | "overlap" | "buffer-full" | "replaced" | ClaimKind;
 
 /**
- * The latest streak of instants that created no task: the last reason, the first and last instant,
+ * The latest streak of ticks that created no task: the last reason, the first and last tick,
  * and their number. `fired` is the schedule's count of runs then, so a new run ends the streak.
  */
 const SKIPS = {
@@ -65,7 +65,7 @@ const SKIPS = {
 interface ScheduleKinds extends Kinds {
   readonly skips: RecordOf<typeof SKIPS> & { readonly why: SkipReason };
   readonly definition: DefinitionRecord;
-  readonly rhythm: RhythmRecord;
+  readonly timing: TimingRecord;
   readonly overlap: Overlap;
   readonly catchUp: "none" | "last" | number;
   readonly limits: readonly LimitRecord[];
@@ -76,7 +76,7 @@ interface ScheduleKinds extends Kinds {
   readonly runs: readonly RunRecord[];
   readonly end: TaskState | "removed";
   readonly ticks: readonly number[];
-  readonly stretches: readonly (readonly [number, number])[];
+  readonly tickRanges: readonly (readonly [number, number])[];
 }
 
 const DEFINITION = {
@@ -86,7 +86,7 @@ const DEFINITION = {
   totalMs: "number?",
   warnMs: "number?",
   limits: "limits?",
-  rhythm: "rhythm",
+  rhythm: "timing",
   jitterMs: "number?",
   overlap: "overlap",
   /** A number: all runs that were missed within that many milliseconds. */
@@ -119,7 +119,7 @@ export function settingsOfRuns(definition: DefinitionRecord): TaskSettings {
 }
 
 const RUN = {
-  /** The instant of the run. */
+  /** The tick of the run. */
   tick: "whole",
   id: "text",
   /** How its task ended, once that was seen; `"removed"` if it was removed before. */
@@ -157,19 +157,19 @@ const SCHEDULE_RECORD = {
   paused: "pause?",
   createdAt: "number",
   updatedAt: "number",
-  /** Every instant up to this one was handled. */
+  /** Every tick up to this one was handled. */
   lastTick: "number?",
-  /** The next instant to handle; absent if there is none. */
+  /** The next tick to handle; absent if there is none. */
   nextTick: "number?",
   /** When `nextTick` was last computed from the clock, which reveals a clock that was ahead. */
   reckonedAt: "number?",
-  /** Ranges of instants, as first and last, that were handled early by a clock that was ahead. */
-  early: "stretches?",
-  /** Number of instants that created a task, and of those that did not. */
+  /** Ranges of ticks, as first and last, that were handled early by a clock that was ahead. */
+  early: "tickRanges?",
+  /** Number of ticks that created a task, and of those that did not. */
   fired: "number",
   skipped: "number",
   skips: "skips?",
-  /** Instants whose runs wait for an earlier one to end, in order. */
+  /** Ticks whose runs wait for an earlier one to end, in order. */
   buffered: "ticks",
   /** The last runs, in order. */
   runs: "runs",
@@ -188,11 +188,10 @@ export function encodeSchedule(record: ScheduleRecord): Uint8Array {
   return formatOf(record.definition).encode(record);
 }
 
-/** The runtime check for each kind in `ScheduleKinds`. */
-const GUARDS: Guards<ScheduleKinds> = {
+const KIND_CHECKS: Guards<ScheduleKinds> = {
   ...COMMON,
   definition: (value) => isDefinition(value),
-  rhythm: (value) => isRhythm(value),
+  timing: isTiming,
   overlap: (value) => OVERLAPS.some((known) => known === value),
   catchUp: (value) => value === "none" || value === "last" || typeof value === "number",
   limits: isLimitRecords,
@@ -204,24 +203,24 @@ const GUARDS: Guards<ScheduleKinds> = {
   runs: (value) => isListOf(value, isRun),
   end: (value) => value === "removed" || TASK_STATES.some((state) => state === value),
   ticks: (value) => isListOf(value, COMMON.whole),
-  stretches: (value) => isListOf(value, isInstantRange),
+  tickRanges: (value) => isListOf(value, isTickRange),
 };
 
-const RHYTHM = { startAt: "number?", endAt: "number?", everyMs: "number?", at: "number?" } as const;
-const isBounded = fitting(COMMON, RHYTHM);
+const TIMING = { startAt: "number?", endAt: "number?", everyMs: "number?", at: "number?" } as const;
+const hasTimingNumbers = fitting(COMMON, TIMING);
 const isCron = fitting(COMMON, { cron: "text", timeZone: "text" });
-const isDefinition = fitting(GUARDS, DEFINITION);
-const isRun = fitting(GUARDS, RUN);
+const isDefinition = fitting(KIND_CHECKS, DEFINITION);
+const isRun = fitting(KIND_CHECKS, RUN);
 
 /** Reads a schedule. */
-export const decodeSchedule: Decoder<ScheduleRecord> = decoder(GUARDS, SCHEDULE_RECORD);
+export const decodeSchedule: Decoder<ScheduleRecord> = decoder(KIND_CHECKS, SCHEDULE_RECORD);
 
-function isRhythm(value: unknown): boolean {
-  if (!isBounded(value)) return false;
+function isTiming(value: unknown): boolean {
+  if (!hasTimingNumbers(value)) return false;
   const { at, everyMs = 0 } = value;
   return at !== undefined || everyMs >= 1 || (isCron(value) && isObject(Object(value).dst));
 }
 
-function isInstantRange(value: unknown): boolean {
+function isTickRange(value: unknown): boolean {
   return isListOf(value, COMMON.whole) && (value as unknown[]).length === 2;
 }

@@ -2,9 +2,6 @@
  * Implements `app.schedules`, the API for managing schedules. Most methods validate their options
  * and then change the schedule's record by compare-and-swap (`#change`). The leading Beat creates
  * the tasks when they are due; only `trigger` creates one here.
- *
- * A *rhythm* says when a schedule runs (`every`, `cron` or `at`), an *instant* or *tick* is one due
- * time, and a *run* is the task created for it. A `Part` is one conditional transaction.
  */
 import type { Runtime } from "../base/async/loop.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
@@ -26,7 +23,7 @@ import { readBounded } from "../store/bounded-reads.ts";
 import { commitWith, type Extras } from "../store/extras.ts";
 import { PageReader } from "../store/page-reader.ts";
 import { afterKey, inRange } from "../store/range.ts";
-import type { Store } from "../store/store.ts";
+import type { Entry, Revision, Store } from "../store/store.ts";
 import type { PlainStore } from "../store/views.ts";
 import type { IfRevision } from "../task/changes/if-revision.ts";
 import type { TaskHandle } from "../task/define/handle.ts";
@@ -45,21 +42,21 @@ import {
   type StoredSchedule,
   schedulesIn,
 } from "./change-schedule.ts";
-import { withDefinition } from "./declare-schedules.ts";
+import { newRecord, withDefinition } from "./declare-schedules.ts";
 import { isDropped } from "./dropped-schedules.ts";
 import { editedDefinition, namedChanges } from "./edit-schedule.ts";
 import { withNextTick } from "./reckoning.ts";
 import {
   isScheduleName,
-  RHYTHM_MEMBERS,
   requireScheduleName,
-  resolveRhythm,
   resolveSchedule,
+  resolveTiming,
   SCHEDULE_OPTIONS,
+  TIMING_OPTIONS,
 } from "./resolve-schedule.ts";
-import { nextTick, nextTicks, type RhythmRecord } from "./rhythm.ts";
+import { nextTick, nextTicks, type TimingRecord } from "./rhythm.ts";
 import { callOf, joinPart, runPart, withRun } from "./run-part.ts";
-import { type RunNow, readRuns, runRecord } from "./runs.ts";
+import { readRuns, runRecord } from "./runs.ts";
 import {
   InvalidScheduleError,
   ScheduleConflictError,
@@ -136,7 +133,7 @@ export class Schedules {
 
   /**
    * Creates a schedule, or replaces the definition of an existing one; its pause, runs and counts
-   * stay. The same rhythm goes on, a new one begins now.
+   * stay. The same timing goes on, a new one begins now.
    *
    * @throws ScheduleConflictError (`SCHEDULE_CONFLICT`) when it is declared by an app's code.
    * @throws what {@link Schedules.create} throws for invalid options.
@@ -157,7 +154,7 @@ export class Schedules {
 
   /**
    * Changes the named fields of a schedule, and keeps all others. Its existing tasks do not change.
-   * The same rhythm goes on, a new one begins now.
+   * The same timing goes on, a new one begins now.
    *
    * @throws ScheduleNotFoundError (`SCHEDULE_NOT_FOUND`)
    * @throws ScheduleConflictError (`SCHEDULE_CONFLICT`) when it is declared by an app's code.
@@ -177,7 +174,7 @@ export class Schedules {
       const { record } = stored;
       const task = this.#app.find(record.definition.task);
       const definition = await editedDefinition(record.definition, changes, task);
-      if (RHYTHM_MEMBERS.some((member) => member in changes)) this.#requireRun(definition);
+      if (TIMING_OPTIONS.some((member) => member in changes)) this.#requireRun(definition);
       return this.#redefined(name, record, definition);
     };
     return this.#change(requireScheduleName(name), change, options);
@@ -247,7 +244,7 @@ export class Schedules {
   }
 
   /**
-   * Runs the schedule once, now, even if it is paused or an earlier run has not ended; its rhythm
+   * Runs the schedule once, now, even if it is paused or an earlier run has not ended; its timing
    * stays. The task counts as one of its runs, so `overlap` applies to later ones. If the task is
    * unique and another one has its key, returns the handle of that one, with `created: false`.
    *
@@ -294,9 +291,9 @@ export class Schedules {
       if (!("revision" in schedule)) {
         requireKnownKeys("preview", schedule, ["name", "version", ...SCHEDULE_OPTIONS]);
       }
-      const rhythm = resolveRhythm(schedule);
-      refuseAbbreviation(rhythm);
-      return datesOf(rhythm, now, count);
+      const timing = resolveTiming(schedule);
+      refuseAbbreviation(timing);
+      return datesOf(timing, now, count);
     }
     const stored = await readSchedule(this.#store, requireScheduleName(schedule));
     if (!stored) throw new ScheduleNotFoundError(schedule);
@@ -304,20 +301,16 @@ export class Schedules {
     return datesOf(definition.rhythm, Math.max(now, lastTick), count);
   }
 
-  /**
-   * Creates a run now, in one transaction with the schedule's record. `seen` is the schedule as
-   * first read, and `added` is what middleware adds to the task. `untilHeld` repeats `attempt`
-   * while it returns `AGAIN`, which happens after a conflicting write.
-   */
-  async #trigger(seen: StoredSchedule, added: Additions): Promise<TaskHandle> {
-    const { name } = seen;
-    let known: StoredSchedule | undefined = seen;
+  /** Creates a run now, in one part with the schedule's record, and again after a conflict. */
+  async #trigger(firstRead: StoredSchedule, added: Additions): Promise<TaskHandle> {
+    const { name } = firstRead;
+    let tries = 0;
     const sequence = this.#nextSequence();
     const now = this.#runtime.clock.now();
     const run = { tick: now, id: `${name}@trigger-${sequence}`, triggered: true };
     const attempt = async () => {
-      const stored = known ?? (await readSchedule(this.#store, name));
-      known = undefined;
+      tries += 1;
+      const stored = tries === 1 ? firstRead : await readSchedule(this.#store, name);
       if (!stored) throw new ScheduleNotFoundError(name);
       // An earlier try may have applied although its response was lost. Its task may already be
       // removed, but the schedule still lists the run.
@@ -328,43 +321,46 @@ export class Schedules {
       const next = withRun({ ...stored.record, runs }, run);
       const part = runPart(stored, next, run, { sequence, now }, added);
       const [result] = await commitWith(this.#store, [part], this.#app.extras());
-      // A refused part returns `reads`: [0] the task if it exists, [1] the schedule, and [3] the
-      // claim, which is the key of the task's `unique`, `throttle` or `debounce`.
-      const changed = result?.reads[1]?.modRevision !== stored.revision;
-      if (!result || (!result.applied && changed && !result.reads[0])) return AGAIN;
-      const claim = result.reads[0] ? undefined : result.reads[3];
-      // The normal case: this try or an earlier one has created the task. `receiptOf` throws if the
-      // store refused it instead.
-      if (!claim) {
-        const { task, queue, ...settings } = stored.record.definition;
-        const own = { ...settings, id: run.id, name: task };
-        const receipt = { ...receiptOf(own, result), created: true };
-        if (result.reads[0]) await requireSameName(this.#store, own, result.reads[0]);
-        publish("etask:task:enqueued", { name: task, queue, how: "created", count: 1 });
-        return this.#app.handle(receipt);
+      if (!result) return AGAIN;
+      // Only a refused part has `reads`; see `runPart`.
+      const [existingTask, schedule, , claim] = result.reads;
+      if (!existingTask) {
+        if (!result.applied && schedule?.modRevision !== stored.revision) return AGAIN;
+        if (claim) return this.#joinHolder(stored.record, claim, result.revision, now);
       }
-      // Another task has the claim. Return that task, after merging into it for a debounce.
-      const holder = await holderOf(this.#store, claim, now);
-      if (holder) await requireJoinable(this.#store, holder, stored.record.definition);
-      const join = holder && (await joinPart(this.#store, stored.record, holder, now));
-      const [joined = result] = join ? await this.#store.commit([join]) : [];
-      if (join && !joined.applied) return AGAIN;
-      const { revision } = joined;
-      if (holder) return this.#app.handle({ id: holder.id, revision, created: false });
-      // No task holds the claim any more, so delete it and try again.
-      await this.#store.commit([dropClaimPart(claim)]);
-      return AGAIN;
+      // This try or an earlier one has created the task. `receiptOf` throws if it was refused.
+      const { task, queue, ...settings } = stored.record.definition;
+      const spec = { ...settings, id: run.id, name: task };
+      const receipt = { ...receiptOf(spec, result), created: true };
+      if (existingTask) await requireSameName(this.#store, spec, existingTask);
+      publish("etask:task:enqueued", { name: task, queue, how: "created", count: 1 });
+      return this.#app.handle(receipt);
     };
     const busy = `The schedule ${name} kept changing. Try again later.`;
     return untilHeld(attempt, () => new ScheduleConflictError(busy));
   }
 
+  /** Returns the task that holds the run's claim, after merging the run into it for a debounce. */
+  async #joinHolder(record: ScheduleRecord, claim: Entry, revision: Revision, now: number) {
+    const holder = await holderOf(this.#store, claim, now);
+    if (!holder) {
+      await this.#store.commit([dropClaimPart(claim)]);
+      return AGAIN;
+    }
+    await requireJoinable(this.#store, holder, record.definition);
+    const join = await joinPart(this.#store, record, holder, now);
+    if (!join) return this.#app.handle({ id: holder.id, revision, created: false });
+    const [joined] = await this.#store.commit([join]);
+    if (!joined?.applied) return AGAIN;
+    return this.#app.handle({ id: holder.id, revision: joined.revision, created: false });
+  }
+
   async #resolve<In>(name: string, options: ScheduleOptions<In>): Promise<DefinitionRecord> {
     requireScheduleName(name);
-    const given = options as unknown as ScheduleOptions<never>;
-    const definition = await resolveSchedule(given, (task) => this.#app.find(task));
+    const untyped = options as unknown as ScheduleOptions<never>;
+    const definition = await resolveSchedule(untyped, (task) => this.#app.find(task));
     await new BudgetCheck().require(this.#store, definition.limits);
-    if (definition.byName) await this.#app.checkByName?.(definition.task, given);
+    if (definition.byName) await this.#app.checkByName?.(definition.task, untyped);
     return definition;
   }
 
@@ -395,17 +391,15 @@ export class Schedules {
 
   #created(definition: DefinitionRecord): ScheduleChange {
     this.#requireRun(definition);
-    const now = this.#runtime.clock.now();
-    const record = { definition, createdAt: now, updatedAt: now, fired: 0, skipped: 0 };
-    return withNextTick({ ...record, buffered: [], runs: [] }, now);
+    return newRecord({ definition }, this.#runtime.clock.now());
   }
 
   async #change(
     name: string,
     change: ScheduleChanger,
-    seen: IfRevision = {},
+    ifRevision: IfRevision = {},
   ): Promise<ScheduleView> {
-    const stored = await changeSchedule(this.#store, this.#runtime, name, change, seen);
+    const stored = await changeSchedule(this.#store, this.#runtime, name, change, ifRevision);
     return readView(this.#store, stored);
   }
 }
@@ -419,18 +413,17 @@ async function readView(
   stored: StoredSchedule,
   isDeclared = declaredIn(store),
 ): Promise<ScheduleView> {
-  const runs: RunNow[] = await readRuns(store, stored.record.runs);
-  const view = scheduleView(stored, runs);
+  const view = scheduleView(stored, await readRuns(store, stored.record.runs));
   if (!view.declared?.droppedAt || (await isDropped(stored, isDeclared))) return view;
   return { ...view, declared: { ...view.declared, droppedAt: undefined } };
 }
 
-function isSameZone(one: RhythmRecord, other: RhythmRecord): boolean {
+function isSameZone(one: TimingRecord, other: TimingRecord): boolean {
   return "timeZone" in one && "timeZone" in other && one.timeZone === other.timeZone;
 }
 
-function datesOf(rhythm: RhythmRecord, after: number, count: number): Date[] {
-  return nextTicks(rhythm, after, count).map((tick) => new Date(tick));
+function datesOf(timing: TimingRecord, after: number, count: number): Date[] {
+  return nextTicks(timing, after, count).map((tick) => new Date(tick));
 }
 
 function keyOfCursor(cursor: unknown): string {

@@ -3,12 +3,11 @@
  * Standard Time to others. Node accepts them, each for one of the zones that may be meant.
  *
  * New schedules that are created through the API are refused with such an abbreviation. Stored and
- * declared ones keep working, with a warning. A `RhythmRecord` is the part of a schedule that says
- * when it runs, and has a `timeZone` if it is a cron expression.
+ * declared ones keep working, with a warning.
  */
 import { publish } from "../base/events/events.ts";
 import { shown } from "../base/values/options.ts";
-import type { RhythmRecord } from "./rhythm.ts";
+import type { TimingRecord } from "./rhythm.ts";
 import { InvalidScheduleError } from "./schedule-errors.ts";
 
 /**
@@ -44,28 +43,28 @@ const ZONES_BY_ABBREVIATION: Readonly<Record<string, readonly string[]>> = {
 };
 
 /**
- * Checks the zone of a new rhythm.
+ * Checks the zone of a new timing.
  *
  * @throws InvalidScheduleError (`INVALID_SCHEDULE`) when it is such an abbreviation.
  */
-export function refuseAbbreviation(rhythm: RhythmRecord): void {
-  const zones = zonesMeantBy(rhythm);
-  if (!zones || !("timeZone" in rhythm)) return;
+export function refuseAbbreviation(timing: TimingRecord): void {
+  const zones = zonesMeantBy(timing);
+  if (!zones || !("timeZone" in timing)) return;
   throw new InvalidScheduleError(
     "timeZone",
-    `timeZone must be an IANA time zone name, but ${shown(rhythm.timeZone)} is an ` +
+    `timeZone must be an IANA time zone name, but ${shown(timing.timeZone)} is an ` +
       `abbreviation; use ${zones.map((zone) => `"${zone}"`).join(" or ")}.`,
   );
 }
 
 /** Reports which zone is used for the abbreviation in a stored or declared schedule. */
-export function reportAbbreviation(schedule: string, rhythm: RhythmRecord): void {
-  const zones = zonesMeantBy(rhythm);
-  if (!zones?.[0] || !("timeZone" in rhythm)) return;
-  const { timeZone } = rhythm;
+export function reportAbbreviation(schedule: string, timing: TimingRecord): void {
+  const zones = zonesMeantBy(timing);
+  if (!zones?.[0] || !("timeZone" in timing)) return;
+  const { timeZone } = timing;
   publish("etask:schedule:zone-unclear", { schedule, timeZone, taken: zones[0], meant: zones });
 }
 
-function zonesMeantBy(rhythm: RhythmRecord): readonly string[] | undefined {
-  return "timeZone" in rhythm ? ZONES_BY_ABBREVIATION[rhythm.timeZone.toUpperCase()] : undefined;
+function zonesMeantBy(timing: TimingRecord): readonly string[] | undefined {
+  return "timeZone" in timing ? ZONES_BY_ABBREVIATION[timing.timeZone.toUpperCase()] : undefined;
 }
