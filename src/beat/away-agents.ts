@@ -46,20 +46,18 @@ class AwayAgents implements ActingSink {
     this.#beat = beat;
   }
 
-  /** Called with the keys of all live agents: at the start, and when the watch lists them again. */
   reset(entries: readonly Entry[]): void {
-    const seen = new Set(entries.map(({ key }) => nameOfKey(key)));
-    for (const name of [...this.#liveAgents.keys()]) if (!seen.has(name)) this.#noteGone(name);
-    for (const entry of entries) this.#noteAlive(entry);
+    const names = new Set(entries.map(({ key }) => nameOfKey(key)));
+    for (const name of [...this.#liveAgents.keys()]) if (!names.has(name)) this.#markGone(name);
+    for (const entry of entries) this.#markAlive(entry);
     this.#needsTidying = true;
     this.#wakeup.wake();
   }
 
-  /** Called with each batch of changes to the agents' keys. */
   apply({ events }: WatchBatch): void {
     for (const event of events) {
-      if (event.type === "put") this.#noteAlive(event.entry);
-      else this.#noteGone(nameOfKey(event.key));
+      if (event.type === "put") this.#markAlive(event.entry);
+      else this.#markGone(nameOfKey(event.key));
     }
     if (this.#changes.size > 0) this.#wakeup.wake();
   }
@@ -84,7 +82,7 @@ class AwayAgents implements ActingSink {
     }
   }
 
-  #noteAlive(entry: Entry): void {
+  #markAlive(entry: Entry): void {
     const name = nameOfKey(entry.key);
     // Only an agent that was not alive before can have an `away/` record to delete.
     if (!this.#liveAgents.has(name)) this.#changes.set(name, undefined);
@@ -92,7 +90,7 @@ class AwayAgents implements ActingSink {
     this.#liveAgents.set(name, { host, labels, ...(methods && { methods }) });
   }
 
-  #noteGone(name: string): void {
+  #markGone(name: string): void {
     const host = this.#liveAgents.get(name);
     this.#liveAgents.delete(name);
     if (host !== undefined) this.#changes.set(name, { since: this.#beat.clock.now(), ...host });

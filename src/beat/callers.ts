@@ -2,30 +2,18 @@
  * A loop of the leading Beat that releases tasks which wait for an agent, that is, puts them back
  * into their queues so that a worker calls the agent again.
  *
- * When an agent is absent or has no free slot, a worker puts the task on a *waitlist* under
- * `call/`. The waitlist's *callee* is the agent's name, or a selector of labels that several agents
- * may match. The worker does so only if the agent's key is unchanged since it read it, so this
- * loop, which watches those keys, sees every later change of the agent.
- *
- * When an agent's key changes, the loop releases as many tasks as the agent has free slots, in one
- * order across all its waitlists. While more are waiting and it still has capacity, another group
- * follows every {@link PACE_MS}. If the agent has few free slots, one is reserved for each task
- * with labels, so that a later task cannot take it meanwhile.
- *
- * If the agent's key has not changed after {@link STUCK_ROUNDS} groups, the released tasks must be
- * waiting for something else, such as a limit. Then the waitlists are emptied, so that the tasks
- * behind them can start.
- *
- * Workers report an agent that they cannot reach under `unreachable/`. That agent gets one task
- * every {@link PROBE_MS}, so that some worker tries again. If no worker repeats the report, it is
- * deleted, and the other tasks follow. A drained agent gets only tasks with `whileDrained`.
+ * When an agent is absent or has no free slot, a worker puts the task on a waitlist under `call/`.
+ * The waitlist's callee is the agent's name, or a selector of labels. The worker does so only if
+ * the agent's key is unchanged since it read it, so this loop, which watches those keys, sees every
+ * later change. It then releases a group of tasks (`groupFor`), and another every {@link PACE_MS}
+ * while more are waiting and the agent has capacity.
  *
  * For a task with labels, the worker can check the key of only one matching agent, so a change of
  * the others may be missed. They are therefore checked every {@link PROBE_MS}. Each task also wakes
  * by itself, rarely, in case something was lost.
  *
- * Each release commits only if the waitlist entry and the task are unchanged, so several of these
- * loops at once are harmless. If the process dies, the next leader checks all agents.
+ * A release is guarded by the waitlist entry and the task, so several of these loops at once are
+ * harmless. If the process dies, the next leader checks all agents.
  */
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { Wakeup } from "../base/async/wakeup.ts";
@@ -55,29 +43,29 @@ import { formatOf } from "../task/records/task-format.ts";
 import { DrainedWaitlist } from "./drained-waitlist.ts";
 import { type ActingSink, followAndAct } from "./follow-and-act.ts";
 import { handoverOf } from "./handover.ts";
-import type { LeaderWaits } from "./leader-waits.ts";
+import type { Stopwatches } from "./leader-waits.ts";
 import type { BeatDeps } from "./leadership.ts";
 
 /** Pause between two groups of tasks for an agent that still has capacity. */
 const PACE_MS = 1_000;
 /** Tasks released at once for an agent that has never been full. */
 const RELEASE_MAX = 1_000;
-const STUCK_ROUNDS = 5;
+const STUCK_GROUPS = 5;
 const READS_AT_ONCE = 32;
 const PROBE_MS = 2_000;
-/** How long the report that an agent is unreachable counts. */
+/** How long a report under `unreachable/` counts. Then it is deleted, unless it was repeated. */
 const REPORT_VALID_MS = 4_500;
 /** How often all agents are listed and checked afresh, in case an event was lost. */
 const RELIST_MS = 3_600_000;
 
 /** Releases tasks until `signal` aborts; throws what the store throws. */
 export async function runCallers(beat: BeatDeps, signal: AbortSignal): Promise<void> {
-  const callers = new Callers(beat, (await handoverOf(beat)).waitsOf("reports"));
+  const releaser = new WaitlistReleaser(beat, (await handoverOf(beat)).stopwatchesOf("reports"));
   while (!signal.aborted) {
     const round = new AbortController();
     const cancel = beat.clock.after(RELIST_MS, () => round.abort());
     const ends = AbortSignal.any([signal, round.signal]);
-    await followAndAct(beat, AGENTS_RANGE, callers, ends).finally(cancel);
+    await followAndAct(beat, AGENTS_RANGE, releaser, ends).finally(cancel);
   }
 }
 
@@ -87,41 +75,35 @@ interface LiveAgent {
   /** Set if the agent is drained. */
   readonly drained: DrainedWaitlist | undefined;
   /** How often in a row all its free slots were filled without a change of its key. */
-  rounds: number;
+  fullGroups: number;
 }
 
-/** A report that an agent is unreachable. `incarnation` identifies the agent's process. */
-interface Report {
-  readonly incarnation: string | undefined;
-}
-
-class Callers implements ActingSink {
+class WaitlistReleaser implements ActingSink {
   readonly #beat: BeatDeps;
   readonly #agents = new Map<string, LiveAgent>();
   /** The agents to check, and when, in monotonic time. */
   readonly #checkAt = new Map<string, number>();
   readonly #wakeup = new Wakeup();
-  /** By name, the agent processes (`incarnation`) that workers have reported as unreachable. */
-  #reports = new Map<string, Report>();
+  /** The agent processes (incarnations) that workers have reported as unreachable, by name. */
+  #reports = new Map<string, string | undefined>();
   #probeAt = 0;
   /** The ages of the reports, by their revisions. */
-  readonly #reportAges: LeaderWaits;
+  readonly #reportAges: Stopwatches;
 
-  constructor(beat: BeatDeps, waits: LeaderWaits) {
-    this.#reportAges = waits;
+  constructor(beat: BeatDeps, reportAges: Stopwatches) {
+    this.#reportAges = reportAges;
     this.#beat = beat;
   }
 
-  /** Called with the keys of all live agents, at the start and after each new listing. */
   reset(entries: readonly Entry[]): void {
     this.#agents.clear();
     this.#checkAt.clear();
-    for (const entry of entries) this.#noteAgent(entry);
+    for (const entry of entries) this.#updateAgent(entry);
   }
 
   apply({ events }: WatchBatch): void {
     for (const event of events) {
-      if (event.type === "put") this.#noteAgent(event.entry);
+      if (event.type === "put") this.#updateAgent(event.entry);
       else this.#forget(nameOfKey(event.key));
     }
   }
@@ -154,28 +136,28 @@ class Callers implements ActingSink {
     ]);
     const now = clock.monotonic();
     for (const [name, agent] of this.#agents) {
-      if (!this.#checkAt.has(name) && waitlistsOf(agent, waitlists).length > 0)
+      if (!this.#checkAt.has(name) && labelWaitlistsOf(agent, waitlists).length > 0)
         this.#checkAt.set(name, now);
     }
-    const reports = new Map<string, Report>();
+    const reports = new Map<string, string | undefined>();
     for (const entry of entries) {
       const { key, modRevision: revision } = entry;
       const name = nameOfKey(key);
       const incarnation = readOr(entry, decodeUnreachable)?.incarnation;
-      const gone = { guards: [keyUnchanged(key, revision)], writes: [del(key)] };
-      if (this.#reportAges.waitedMs(String(revision)) < REPORT_VALID_MS)
-        reports.set(name, { incarnation });
-      else await store.commit([gone]);
+      const deletion = { guards: [keyUnchanged(key, revision)], writes: [del(key)] };
+      if (this.#reportAges.measureMs(String(revision)) < REPORT_VALID_MS)
+        reports.set(name, incarnation);
+      else await store.commit([deletion]);
       this.#checkAt.set(name, now);
     }
     const revisions = new Set(entries.map(({ modRevision }) => String(modRevision)));
-    this.#reportAges.keep((revision) => revisions.has(revision));
+    this.#reportAges.keepOnly((revision) => revisions.has(revision));
     this.#reports = reports;
     this.#probeAt = now + PROBE_MS;
   }
 
   /** Schedules an immediate check of a new or changed agent, unless it accepts no calls. */
-  #noteAgent(entry: Entry): void {
+  #updateAgent(entry: Entry): void {
     const name = nameOfKey(entry.key);
     const record = readOr(entry, decodeAgent);
     if (!record || record.leaving || (record.free === 0 && !record.freeWhileDrained)) {
@@ -185,7 +167,7 @@ class Callers implements ActingSink {
     // Having free slots only for `whileDrained` tasks means that the agent is drained.
     const drained =
       record.free === 0 ? (this.#agents.get(name)?.drained ?? new DrainedWaitlist()) : undefined;
-    this.#agents.set(name, { name, record, drained, rounds: 0 });
+    this.#agents.set(name, { name, record, drained, fullGroups: 0 });
     this.#checkAt.set(name, this.#beat.clock.monotonic());
     this.#wakeup.wake();
   }
@@ -201,72 +183,78 @@ class Callers implements ActingSink {
     for (const name of names) {
       const agent = this.#agents.get(name);
       if (!agent) continue;
-      const { record, drained } = agent;
-      const isUnreachable = this.#reports.get(name)?.incarnation === record.incarnation;
-      const reported = drained ? record.freeWhileDrained : record.free;
-      const free = agent.rounds >= STUCK_ROUNDS ? RELEASE_MAX : (reported ?? RELEASE_MAX);
-      const most = isUnreachable ? 1 : Math.min(free, RELEASE_MAX);
-      const callees = [name, ...waitlistsOf(agent, waitlists).map(({ callee }) => callee)];
+      const { incarnation, room } = agent.record;
+      const isUnreachable = this.#reports.get(name) === incarnation;
+      const { size, reservedAt } = groupFor(agent, isUnreachable);
+      const callees = [name, ...labelWaitlistsOf(agent, waitlists).map(({ callee }) => callee)];
       // Idle tasks are left out if the agent's host reports no headroom (`room`) for them.
-      const ranges = callees.map((callee) => callRange(callee, record.room?.idle !== false));
-      const reserved = free < CONTESTED_SLOTS && !isUnreachable ? name : undefined;
-      const hasMore = (await this.#release(agent, ranges, most, reserved)) >= most;
-      agent.rounds = hasMore && !isUnreachable ? agent.rounds + 1 : 0;
+      const ranges = callees.map((callee) => callRange(callee, room?.idle !== false));
+      const hasMore = await this.#release(agent, ranges, size, reservedAt);
+      const needsNextGroup = hasMore && !isUnreachable;
+      agent.fullGroups = needsNextGroup ? agent.fullGroups + 1 : 0;
       // If the agent has changed meanwhile, it is checked again because of that.
-      if (
-        hasMore &&
-        !isUnreachable &&
-        this.#agents.get(name) === agent &&
-        !this.#checkAt.has(name)
-      ) {
+      const hasChanged = this.#agents.get(name) !== agent || this.#checkAt.has(name);
+      if (needsNextGroup && !hasChanged) {
         this.#checkAt.set(name, this.#beat.clock.monotonic() + PACE_MS);
       }
     }
   }
 
   /**
-   * Releases up to `most` tasks of these waitlists in their order. The first waitlist is the one
-   * under the agent's own name. `reserved` names the agent if it is to keep slots for the tasks.
-   *
-   * Returns how many entries were handled. If a commit met a conflict, it returns `most`, so that
-   * the caller schedules another group.
+   * Releases up to `most` tasks, in one order across the waitlists. The first waitlist is the one
+   * under the agent's own name. Returns whether more tasks may be waiting.
    */
   async #release(
     agent: LiveAgent,
     waitlists: readonly KeyRange[],
     most: number,
-    reserved: string | undefined,
-  ): Promise<number> {
+    reservedAt: string | undefined,
+  ): Promise<boolean> {
     const { drained } = agent;
     const { store, clock } = this.#beat;
     const heads = await mapConcurrent([...waitlists.entries()], async ([index, waitlist]) =>
       drained && index === 0
-        ? drained.firstExempt(store, waitlist, most)
+        ? drained.firstWhileDrained(store, waitlist, most)
         : (await store.range(waitlist, { limit: most })).entries,
     );
     const entries = heads.flat().sort(byOrder).slice(0, most);
-    let changed = false;
+    let hasConflict = false;
     let skipped = 0;
-    const decide = (entry: Entry, store: Store) => releasePart(store, entry, clock.now(), reserved);
+    const decide = (entry: Entry, store: Store) =>
+      releasePart(store, entry, clock.now(), reservedAt);
     for await (const parts of readInBatches(store, entries, decide, READS_AT_ONCE)) {
       const wanted = parts.filter((part) => part !== undefined);
       skipped += parts.length - wanted.length;
-      if ((await commitEach(store, wanted)).includes(false)) changed = true;
+      if ((await commitEach(store, wanted)).includes(false)) hasConflict = true;
     }
-    if (changed) return most;
-    const released = entries.length - skipped;
-    if (skipped === 0 || entries.length < most || drained) return released;
+    if (hasConflict) return true;
+    if (entries.length < most) return false;
+    if (skipped === 0) return true;
+    if (drained) return false;
     // Skipped entries stay on their waitlists, so continue behind them to fill the group.
     const rest = waitlists.map(({ start, end }) => {
       const last = entries.findLast(({ key }) => key >= start && key < end);
       return { start: last ? afterKey(last.key) : start, end };
     });
-    return released + (await this.#release(agent, rest, skipped, reserved));
+    return this.#release(agent, rest, skipped, reservedAt);
   }
 }
 
+/** How many tasks to release at once, and the agent that is to reserve slots for them, if any. */
+function groupFor({ name, record, drained, fullGroups }: LiveAgent, isUnreachable: boolean) {
+  // One task with each probe makes some worker try to reach the agent again.
+  if (isUnreachable) return { size: 1 };
+  // The released tasks have not reached the agent, so they wait for something else, such as a
+  // limit. The waitlists are emptied, so that the tasks behind them can start.
+  if (fullGroups >= STUCK_GROUPS) return { size: RELEASE_MAX };
+  const free = (drained ? record.freeWhileDrained : record.free) ?? RELEASE_MAX;
+  // Where slots are scarce, one is reserved for each task with labels, so no later task takes it.
+  const reservedAt = free < CONTESTED_SLOTS ? name : undefined;
+  return { size: Math.min(free, RELEASE_MAX), reservedAt };
+}
+
 /** The waitlists by labels from which an agent can get tasks now. */
-function waitlistsOf(
+function labelWaitlistsOf(
   { name, record, drained }: LiveAgent,
   waitlists: readonly LabelWaitlist[],
 ): LabelWaitlist[] {
@@ -282,15 +270,14 @@ function byOrder(one: Entry, other: Entry): number {
 }
 
 /**
- * Builds the conditional transaction (`Part`) for a waitlist entry: it releases the task, or
- * deletes the entry if the task no longer waits there. Returns `undefined` to leave the entry
- * alone, if its key or its task cannot be read.
+ * The part that releases a task, or deletes its entry if the task no longer waits there.
+ * `undefined` leaves the entry alone, because its key or its task cannot be read.
  */
 async function releasePart(
   store: Store,
   entry: Entry,
   now: number,
-  reserved: string | undefined,
+  reservedAt: string | undefined,
 ): Promise<Part | undefined> {
   const { id, callee } = parseCallKey(entry.key) ?? {};
   if (id === undefined) return undefined;
@@ -308,5 +295,5 @@ async function releasePart(
   // compat(data): labels that were stored beside a worker of 0.4.0 have no method, and reserve no
   // slot.
   const reserves = typeof state.calls !== "string" && decodeSelector(state.calls.labels).method;
-  return promotePart(entry, task, now, reserves ? reserved : undefined);
+  return promotePart(entry, task, now, reserves ? reservedAt : undefined);
 }

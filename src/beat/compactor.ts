@@ -13,8 +13,7 @@
  * poll.
  *
  * In an etcd that other programs may use, it compacts only under that pressure, unless `compaction`
- * is set; see `shared-history.ts`. Until then the leader only asks whether it may compact, so that
- * a missing right is reported long before the store is full.
+ * is set; see `shared-history.ts`.
  *
  * Compacting twice, or to an older revision, changes nothing, so two leaders and an operator's own
  * compaction do not disturb each other. A new leader continues with the sample that was taken at
@@ -28,14 +27,14 @@ import { publish } from "../base/events/events.ts";
 import type { Clock } from "../base/time/clock.ts";
 import type { Revision, Store } from "../store/store.ts";
 import { StoreDeniedError } from "../store/store-errors.ts";
-import { type StoreUpkeep, usedShare } from "../store/upkeep.ts";
+import { type OtherKeys, type StoreUpkeep, usedShare } from "../store/upkeep.ts";
 import { COMPACTION_KEY } from "../task/keys/diagnosis-keys.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
 import { type BeatOptions, type ResolvedBeatOptions, resolveBeatOptions } from "./beat-options.ts";
-import { noteAllowed, noteDenied } from "./denied-compaction.ts";
+import { deleteDenial, recordDenial } from "./denied-compaction.ts";
 import { type Handover, handoverOf } from "./handover.ts";
 import type { BeatDeps } from "./leadership.ts";
-import { noteChoice, noteKept, whyHistoryIsKept } from "./shared-history.ts";
+import { noteChoice, warnOfKeptHistory, whyHistoryIsKept } from "./shared-history.ts";
 
 const SAMPLE_MS = 10_000;
 const PRESSURE_KEEP_MS = 30_000;
@@ -65,32 +64,28 @@ export async function runCompactor(
   // delete the key now to end the warning. A full store may refuse that, and must still be
   // compacted.
   if (upkeep.mayCompact && (await store.get(COMPACTION_KEY)) && (await upkeep.mayCompact())) {
-    await noteAllowed(store).catch(() => {});
+    await deleteDenial(store).catch(() => {});
   }
   const handover = await handoverOf(beat);
   let samples = inheritedSamples(handover, clock);
   for (let compactedAt = samples[0]?.at ?? clock.monotonic(); !signal.aborted; ) {
     const revision = await currentRevision(store);
     const now = clock.monotonic();
-    // For the next leader. `ledMs` is a clock that runs on across leaders, and so gives the age.
-    const note = { revision, ledMs: handover.ledMs };
-    if (samples.length === 0) handover.notes.compactor = note;
+    // `ledMs` is a clock that runs on across leaders, so the next one can tell the sample's age.
+    const forNextLeader = { revision, ledMs: handover.ledMs };
+    if (samples.length === 0) handover.notes.compactor = forNextLeader;
     samples.push({ revision, at: now });
     const usage = await upkeep.usage();
-    const hurried = usage !== undefined && usedShare(usage) > PRESSURE_SHARE;
-    const keptMs = hurried ? Math.min(PRESSURE_KEEP_MS, compactionMs) : compactionMs;
+    const isHalfFull = usage !== undefined && usedShare(usage) > PRESSURE_SHARE;
+    const keptMs = isHalfFull ? Math.min(PRESSURE_KEEP_MS, compactionMs) : compactionMs;
     const target = samples.findLast(({ at }) => at <= now - keptMs);
-    if (target && (hurried || now - compactedAt >= compactionMs)) {
-      // Set if other programs may use this etcd; then its history is left alone.
-      const otherKeys = hurried || isCompactionSet ? undefined : await whyHistoryIsKept(store);
+    if (target && (isHalfFull || now - compactedAt >= compactionMs)) {
+      const ignoresSharing = isHalfFull || isCompactionSet;
+      const reasonToKeep = ignoresSharing ? undefined : await whyHistoryIsKept(store);
       // Before the attempt, so that one which fails is not repeated at each restart of the loop.
-      handover.notes.compactor = note;
-      if (!otherKeys) await compactTo(beat, upkeep, target, hurried);
-      else if ((await upkeep.mayCompact?.()) === false) await noteRefusal(beat, target, hurried);
-      else {
-        await noteAllowed(store);
-        await noteKept(store, otherKeys);
-      }
+      handover.notes.compactor = forNextLeader;
+      if (reasonToKeep) await reportKeptHistory(beat, target, reasonToKeep);
+      else await compactTo(beat, upkeep, target, isHalfFull);
       compactedAt = now;
       samples = samples.filter(({ at }) => at > target.at);
     }
@@ -125,32 +120,32 @@ async function compactTo(
   beat: BeatDeps,
   upkeep: StoreUpkeep,
   sample: Sample,
-  hurried: boolean,
+  isHalfFull: boolean,
 ): Promise<void> {
   const { revision } = sample;
-  if (await compact(upkeep, revision)) {
-    publish("etask:beat:compacted", { revision });
-    await noteAllowed(beat.store);
-  } else {
-    await noteRefusal(beat, sample, hurried);
+  try {
+    await upkeep.compact(revision);
+  } catch (error) {
+    if (error instanceof StoreDeniedError) return recordDenialOf(beat, sample, isHalfFull);
+    throw error;
   }
+  publish("etask:beat:compacted", { revision });
+  await deleteDenial(beat.store);
+}
+
+/** Leaves a shared etcd alone, but reports a missing right long before the store is full. */
+async function reportKeptHistory(beat: BeatDeps, sample: Sample, why: Exclude<OtherKeys, "none">) {
+  const { store } = beat;
+  if ((await store.upkeep?.mayCompact?.()) === false) return recordDenialOf(beat, sample, false);
+  await deleteDenial(store);
+  await warnOfKeptHistory(store, why);
 }
 
 /** Records that compacting to `sample` is not allowed, with the sample's wall-clock time. */
-function noteRefusal({ store, clock }: BeatDeps, sample: Sample, hurried: boolean): Promise<void> {
+function recordDenialOf({ store, clock }: BeatDeps, sample: Sample, isHalfFull: boolean) {
   const { revision, at } = sample;
   const now = clock.now();
   const ageMs = clock.monotonic() - at;
-  return noteDenied(store, { revision, at: Math.round(now - ageMs) }, { now, hurried });
-}
-
-/** Compacts; returns false if the user may not. */
-async function compact(upkeep: StoreUpkeep, revision: Revision): Promise<boolean> {
-  try {
-    await upkeep.compact(revision);
-    return true;
-  } catch (error) {
-    if (error instanceof StoreDeniedError) return false;
-    throw error;
-  }
+  const milestone = { revision, at: Math.round(now - ageMs) };
+  return recordDenial(store, milestone, { now, hurried: isHalfFull });
 }

@@ -1,15 +1,12 @@
 /**
- * A loop of the leading Beat that searches all tasks for two kinds of damage that no index shows,
- * and repairs them. An *orphan* is a running task that no worker lists as its own, so nobody would
- * rescue it; it is listed again. A sleeping workflow may have missed its wake-up; it is woken. The
- * scan reads keys and states, but never the input of a healthy task.
+ * A loop of the leading Beat that searches all tasks for two kinds of damage that no index shows.
+ * An orphan is a running task that is on no worker's in-flight list, so nobody would rescue it; it
+ * is put back on one. A sleeping workflow that has missed its wake-up is woken. The scan reads keys
+ * and states, but never the input of a healthy task.
  *
  * Normally the scan is very slow: at most 20 keys a minute. But a process that finds that the store
- * has lost writes, or may have, requests a fast (*prompt*) pass by writing `beat/scan`. The leader
- * makes that pass, and deletes the key unless it was written again meanwhile.
- *
- * Both passes save their progress in the *handover*, the record that a leader leaves for the next
- * one. Its clock `ledMs` runs on across leaders.
+ * has lost writes, or may have, requests a fast pass by writing `beat/scan`. The leader makes that
+ * pass, and deletes the key unless it was written again meanwhile.
  */
 import { pause, runLoop } from "../base/async/loop.ts";
 import type { Clock } from "../base/time/clock.ts";
@@ -36,9 +33,8 @@ const STEP_KEYS = 20;
 const STEP_BYTES = 2_000;
 /** The pause if a single step covers the whole store. */
 const SMALL_STORE_MS = 300_000;
-/** The keys per step of a fast pass. */
-const PROMPT_KEYS = 500;
-const PROMPT_PAUSE_MS = 50;
+const FAST_STEP_KEYS = 500;
+const FAST_PAUSE_MS = 50;
 const YEAR_MS = 365 * 86_400_000;
 
 /** One pass over all tasks. After an error of the store it continues where it was. */
@@ -67,17 +63,17 @@ export class DamagePass {
   }
 
   /** Checks the tasks of the next keys, and returns the bytes of the keys and states. */
-  async step(keys: number = PROMPT_KEYS): Promise<number> {
+  async step(keys: number = FAST_STEP_KEYS): Promise<number> {
     let bytes = 0;
     for (let limit = keys; limit > 0 && this.#ranges[0]; ) {
       const range = this.#ranges[0];
       const { entries, more } = await this.#reader.range(range, { limit, keysOnly: true });
-      const unlisted: string[] = [];
+      const orphanIds: string[] = [];
       const sizes = await readBounded(this.#store, entries, (entry, store) =>
-        this.#check(entry, store, unlisted),
+        this.#check(entry, store, orphanIds),
       );
       // One after the other, because they may belong on the same list.
-      for (const id of unlisted) if (await relist(this.#store, id)) this.orphans += 1;
+      for (const id of orphanIds) if (await relist(this.#store, id)) this.orphans += 1;
       bytes += sizes.reduce((sum, size) => sum + size, 0);
       limit -= entries.length;
       const last = entries.at(-1);
@@ -89,9 +85,9 @@ export class DamagePass {
 
   /**
    * Checks a task if this is its state key: wakes it if it has missed its wake-up, or adds its id
-   * to `unlisted` if it is an orphan. Returns the number of bytes that were read.
+   * to `orphanIds` if it is an orphan. Returns the number of bytes that were read.
    */
-  async #check({ key, value }: Entry, store: Store, unlisted: string[]): Promise<number> {
+  async #check({ key, value }: Entry, store: Store, orphanIds: string[]): Promise<number> {
     const keyBytes = key.length + value.byteLength;
     const { id = "", part } = parseTaskKey(key) ?? {};
     const entry = part === "state" ? await store.get(key) : undefined;
@@ -99,7 +95,7 @@ export class DamagePass {
     const state = readOr(entry, decodeState);
     if (state?.asleep) await wakeIfForgotten(store, id, state.asleep, this.#clock.now());
     if (state?.state === "running" && (await isUnlisted(store, id, state, entry.modRevision))) {
-      unlisted.push(id);
+      orphanIds.push(id);
     }
     return keyBytes + entry.value.byteLength;
   }
@@ -121,13 +117,14 @@ async function scanSlowly(beat: BeatDeps, signal: AbortSignal): Promise<void> {
   let pass = new DamagePass(store, clock, rangesIn(notes.scan?.rest) ?? []);
   let dueAt = typeof notes.scan?.dueAt === "number" ? notes.scan.dueAt : handover.ledMs + STEP_MS;
   while (!signal.aborted) {
+    // The heartbeat stores `notes` for the next leader. `ledMs` runs on across leaders.
     notes.scan = { dueAt, rest: pass.rest };
     await pause(beat, Math.max(0, dueAt - handover.ledMs), signal);
     if (signal.aborted) return;
-    const isFirst = pass.isDone;
-    if (isFirst) pass = new DamagePass(store, clock, withoutFutureIds(clock.now()));
+    const beginsPass = pass.isDone;
+    if (beginsPass) pass = new DamagePass(store, clock, withoutFutureIds(clock.now()));
     const bytes = await pass.step(STEP_KEYS);
-    const leastMs = isFirst && pass.isDone ? SMALL_STORE_MS : STEP_MS;
+    const leastMs = beginsPass && pass.isDone ? SMALL_STORE_MS : STEP_MS;
     dueAt = handover.ledMs + Math.max(leastMs, (STEP_MS * bytes) / STEP_BYTES);
   }
 }
@@ -144,9 +141,10 @@ function rangesIn(noted: unknown): KeyRange[] | undefined {
  * time, so new tasks would otherwise arrive faster than a slow pass gets past them.
  */
 function withoutFutureIds(now: number): KeyRange[] {
-  const [recent, older] = searchRanges(now);
+  const [fromRecentIds, olderIds] = searchRanges(now);
   const keyAt = (time: number) => tasksRange(idPrefixAt(time)).start;
-  return [{ ...recent, end: keyAt(now) }, { ...recent, start: keyAt(now + YEAR_MS) }, older];
+  const untilNow = { ...fromRecentIds, end: keyAt(now) };
+  return [untilNow, { ...fromRecentIds, start: keyAt(now + YEAR_MS) }, olderIds];
 }
 
 /** Waits for `beat/scan` to exist, and makes a fast pass each time. */
@@ -155,22 +153,21 @@ async function scanOnRequest(beat: BeatDeps, signal: AbortSignal): Promise<void>
   const range = keyRange(SCAN_KEY);
   while (!signal.aborted) {
     const { entries, revision: after } = await store.range(range);
-    const wait = { after, signal };
-    if (entries[0]) await scanPromptly(beat, entries[0], signal);
-    else await untilKeys(store, [range], wait, firstChange).catch(ignoreLostHistory);
+    if (entries[0]) await scanFast(beat, entries[0], signal);
+    else await untilKeys(store, [range], { after, signal }, firstChange).catch(ignoreLostHistory);
   }
 }
 
-async function scanPromptly(beat: BeatDeps, request: Entry, signal: AbortSignal): Promise<void> {
+async function scanFast(beat: BeatDeps, request: Entry, signal: AbortSignal): Promise<void> {
   const { notes } = await handoverOf(beat);
-  // Resume the previous leader's pass only if it served this same request.
+  // Resume the previous leader's fast pass (`promptScan`) only if it served this same request.
   const rest = notes.promptScan?.request === request.modRevision && notes.promptScan.rest;
   const pass = new DamagePass(beat.store, beat.clock, rangesIn(rest));
   return runLoop("damage scan", beat, signal, async () => {
     while (!pass.isDone) {
       await pass.step();
       notes.promptScan = { request: request.modRevision, rest: pass.rest };
-      await beat.clock.sleep(PROMPT_PAUSE_MS, signal);
+      await beat.clock.sleep(FAST_PAUSE_MS, signal);
     }
     const guards = [keyUnchanged(SCAN_KEY, request.modRevision)];
     await beat.store.commit([{ guards, writes: [del(SCAN_KEY)] }]);

@@ -8,18 +8,11 @@
  * Otherwise the entry is outdated and is dropped, so code that starts or ends a task need not know
  * of these entries.
  *
- * The index also schedules checks of a task's signals (its *mail*), and of expired *claims*. A
- * claim is the key that a task holds for `unique`, `throttle` or `debounce`. An entry whose check
- * is pointless until its task changes is *parked*: it stays in the index, and is checked again when
- * a watch shows a change of the task.
+ * Other entries schedule checks of a task's signals and of claims. If a check is pointless until
+ * the task changes, its entry is parked: the loop skips it until then (`parked-checks.ts`).
  *
  * Each commit applies only if the entry and the task are unchanged since they were read, so several
  * of these loops at once are harmless. Without a leader, the entries simply wait.
- *
- * compat(data): releases up to 0.6.0 wrote an entry with the time of a task's end if some of its
- * steps could still be active. It stays until `leftovers.ts` has cancelled them. The oldest
- * releases did not also write `over/{id}`, the key that keeps those steps from starting, so that
- * key is written here.
  */
 
 import { runLoop } from "../base/async/loop.ts";
@@ -31,7 +24,7 @@ import { readBounded } from "../store/bounded-reads.ts";
 import { del, keyAbsent, keyUnchanged, type Part } from "../store/part.ts";
 import type { Entry, Store } from "../store/store.ts";
 import { taskAsRead } from "../task/changes/change.ts";
-import { type FindPublished, publishedOnce } from "../task/enqueue/published-definition.ts";
+import { publishedOnce } from "../task/enqueue/published-definition.ts";
 import { deadlineAgain } from "../task/indexes/deadline-entries.ts";
 import { parseClaimDeadlineKey, parseClaimKey } from "../task/keys/claim-keys.ts";
 import { deadlineRange, mayHaveSteps, parseDeadlineKey } from "../task/keys/keyspace.ts";
@@ -51,8 +44,8 @@ import { isNewerRecord } from "../task/records/record-members.ts";
 import { isFinal } from "../task/records/state.ts";
 import { overWrite } from "../task/steps/over.ts";
 import type { BeatDeps } from "./leadership.ts";
-import { looksParked, type Park, ParkedChecks } from "./parked-checks.ts";
-import { judgeReplaced } from "./replaced-claims.ts";
+import { type DueCheck, looksParked, type Park, ParkedChecks } from "./parked-checks.ts";
+import { checkUniqueClaim } from "./replaced-claims.ts";
 import { runTimedIndex } from "./timed-index.ts";
 import { checkSignals } from "./unread-signals.ts";
 
@@ -71,7 +64,7 @@ export async function runDeadlines(beat: BeatDeps, signal: AbortSignal): Promise
       const unparked = entries.filter((entry) => !parked.has(entry));
       const handled = await readBounded(beat.store, unparked, (entry, store) => {
         const park: Park = (keys, after) => parked.park(entry, keys, after);
-        return checkEntry({ ...beat, store }, entry, now, findDefinition, park);
+        return checkEntry(beat, { store, entry, now, findDefinition, park });
       });
       return handled.every(Boolean);
     },
@@ -94,31 +87,27 @@ function checkWokenEntries(beat: BeatDeps, keys: readonly string[]): Promise<boo
   const findDefinition = publishedOnce(beat.store);
   return readBounded(beat.store, keys, async (key, store) => {
     const entry = await store.get(key);
-    return (
-      !entry || checkEntry({ ...beat, store }, entry, beat.clock.now(), findDefinition, () => false)
-    );
+    if (!entry) return true;
+    const now = beat.clock.now();
+    return checkEntry(beat, { store, entry, now, findDefinition, park: () => false });
   });
 }
 
-/**
- * Handles one due entry of any kind. Returns false if a concurrent change got in the way, so that
- * the entry must be tried again. `park` returns whether it has parked the entry.
- */
-async function checkEntry(
-  beat: BeatDeps,
-  entry: Entry,
-  now: number,
-  findDefinition: FindPublished,
-  park: Park,
-): Promise<boolean> {
-  const { store } = beat;
+/** Passes a due entry to the check for its kind. */
+function checkEntry(beat: BeatDeps, check: DueCheck): Promise<boolean> {
+  const { store, entry, park } = check;
   const claim = parseClaimDeadlineKey(entry.key);
-  if (claim && parseClaimKey(claim.claim)?.kind === "unique") {
-    return judgeReplaced(store, entry, claim, now, findDefinition, park);
+  if (claim) {
+    const isUnique = parseClaimKey(claim.claim)?.kind === "unique";
+    return isUnique ? checkUniqueClaim(check, claim) : checkTimedClaim(check, claim);
   }
-  if (claim) return checkClaim(store, entry, claim, now, park);
-  const signalled = idOfSignalCheckKey(entry.key);
-  if (signalled !== undefined) return checkSignals(beat, entry, signalled, park);
+  const signalledId = idOfSignalCheckKey(entry.key);
+  if (signalledId !== undefined) return checkSignals({ ...beat, store }, entry, signalledId, park);
+  return checkTask(check);
+}
+
+/** Ends the entry's task if it is overdue. Otherwise parks, postpones or drops the entry. */
+async function checkTask({ store, entry, now, findDefinition, park }: DueCheck): Promise<boolean> {
   const { id, at = 0 } = parseDeadlineKey(entry.key) ?? {};
   if (!isId(id)) return true;
   const read = await readRecords(store, id);
@@ -126,26 +115,26 @@ async function checkEntry(
   if (mustKeepEntries(read)) return true;
   const { task } = read;
   const overdue = task && overdueState(task, now);
-  // Date the end after this entry's time. An entry with exactly the time of the end would be
-  // mistaken for one of the old kind that the next lines handle.
+  // An entry with exactly the time of its task's end has another meaning (see `ensureOverKey`),
+  // so the end is dated after this entry.
   const endsAt = Math.max(now, at + 1);
   if (overdue) return endOverdue(store, task, overdue, endsAt, findDefinition, [del(entry.key)]);
-  const ended = hasSteps(task?.state) && isFinal(task.state.state) && task.state.at === at;
-  if (ended) return noteEnd(store, entry, read, at);
-  const mailAt = mayHaveSteps(entry.key) ? await wakeForMail(store, read, now) : undefined;
-  const onlyWaits = mailAt !== undefined && task?.state?.state !== "running";
-  if (onlyWaits && park([awaitedKeyOf(id)], read.readRevision)) return true;
-  const [result] = await store.commit([dropOrPostponePart(entry, read, now, mailAt)]);
+  const marksEnd = hasSteps(task?.state) && isFinal(task.state.state) && task.state.at === at;
+  if (marksEnd) return ensureOverKey(store, entry, read, at);
+  const signalCheckAt = mayHaveSteps(entry.key) ? await wakeForMail(store, read, now) : undefined;
+  const waitsForChange = signalCheckAt !== undefined && task?.state?.state !== "running";
+  if (waitsForChange && park([awaitedKeyOf(id)], read.readRevision)) return true;
+  const [result] = await store.commit([dropOrPostponePart(entry, read, now, signalCheckAt)]);
   return result?.applied === true;
 }
 
-/** Writes `over/{id}` for an ended task, unless it exists, so that its steps no longer start. */
-async function noteEnd(
-  store: Store,
-  { key, modRevision }: Entry,
-  read: TaskRecords,
-  at: number,
-): Promise<true> {
+/**
+ * compat(data): releases up to 0.6.0 wrote an entry with the time of a task's end if some of its
+ * steps could still be active. It stays until `leftovers.ts` has cancelled them. The oldest
+ * releases did not also write `over/{id}`, which keeps those steps from starting. This writes it.
+ */
+async function ensureOverKey(store: Store, entry: Entry, read: TaskRecords, at: number) {
+  const { key, modRevision } = entry;
   const { id } = read;
   if (await store.get(overKey(id))) return true;
   const guards = [keyUnchanged(key, modRevision), ...taskAsRead(read), keyAbsent(overKey(id))];
@@ -158,48 +147,44 @@ async function noteEnd(
  * more, it is deleted. If a debounced task still waits, the entry is parked, or else the claim is
  * extended. If the claim's time has changed, it has another entry, and this one is just dropped.
  */
-async function checkClaim(
-  store: Store,
-  entry: Entry,
+async function checkTimedClaim(
+  { store, entry, now, park }: DueCheck,
   { at, claim }: { readonly at: number; readonly claim: string },
-  now: number,
-  park: Park,
 ): Promise<boolean> {
-  const found = await store.get(claim);
-  const record = found && readOr(found, decodeClaim);
-  if (found && !record && isNewerRecord(found.value)) return true;
-  const asRead = [
+  const claimEntry = await store.get(claim);
+  const record = claimEntry && readOr(claimEntry, decodeClaim);
+  if (claimEntry && !record && isNewerRecord(claimEntry.value)) return true;
+  const guards = [
     keyUnchanged(entry.key, entry.modRevision),
-    keyUnchanged(claim, found?.modRevision ?? 0),
+    keyUnchanged(claim, claimEntry?.modRevision ?? 0),
   ];
   const writes = [del(entry.key)];
-  if (found && record && record.until === at) {
-    const holder = await holderOf(store, found, now);
+  if (claimEntry && record && record.until === at) {
+    const holder = await holderOf(store, claimEntry, now);
     if (holder?.task && park([awaitedKeyOf(holder.id)], holder.task.readRevision)) return true;
     if (!holder) writes.push(del(claim));
     else writes.push(...claimWrites(claim, { ...record, until: now + DEBOUNCE_POLL_MS }));
   }
-  const [result] = await store.commit([{ guards: asRead, writes }]);
+  const [result] = await store.commit([{ guards, writes }]);
   return result?.applied === true;
 }
 
 /**
- * Builds the conditional transaction (`Part`) that deletes an entry. It writes a later entry if the
- * task's worker still has time to end it (`forceAt`), or if its signals need another check at
- * `mailAt`.
+ * The part that deletes an entry. It writes a later one if the task's worker still has time to end
+ * the task, or if its signals need another check.
  */
 function dropOrPostponePart(
   entry: Entry,
   read: TaskRecords,
   now: number,
-  mailAt: number | undefined,
+  signalCheckAt: number | undefined,
 ): Part {
   const { task } = read;
-  const forced = task?.state?.state === "running" ? forceAt(task, now) : undefined;
-  const next = forced ?? mailAt;
-  const moved = task && next !== undefined ? [deadlineAgain(next, entry.key)] : [];
+  const endByForceAt = task?.state?.state === "running" ? forceAt(task, now) : undefined;
+  const next = endByForceAt ?? signalCheckAt;
+  const laterEntry = task && next !== undefined ? [deadlineAgain(next, entry.key)] : [];
   return {
     guards: [keyUnchanged(entry.key, entry.modRevision), ...taskAsRead(read)],
-    writes: [del(entry.key), ...moved],
+    writes: [del(entry.key), ...laterEntry],
   };
 }

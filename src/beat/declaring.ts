@@ -1,12 +1,11 @@
 /**
- * An app's code *declares* things such as schedules, and the store has its own copy of them, which
+ * An app's code declares things such as schedules, and the store has its own copy of them, which
  * may differ, for example during a deploy. Every Beat with declarations runs this loop, whether it
  * leads or not.
  *
- * The loop publishes what this process declares in a *session*, a leased key that exists while the
- * process is alive. While the session lasts, it compares the declarations with the stored ones:
- * once at the start, and then repeatedly. If the session is lost, or the store loses writes (which
- * ends its *epoch*), it opens a new session.
+ * The loop publishes what this process declares in a session. While that lasts, it compares the
+ * declarations with the stored ones: once at the start, and then repeatedly. If the session is
+ * lost, or the epoch ends, it opens a new session.
  */
 import { hostname } from "node:os";
 import { runLoop } from "../base/async/loop.ts";

@@ -1,5 +1,5 @@
 /**
- * Starts *deferred* runs for the Beat's loop in `leftovers.ts`. A new run, as after a retry, is
+ * Starts deferred runs for the Beat's loop in `leftovers.ts`. A new run, as after a retry, is
  * deferred while the tasks or `onFailed` hooks of an earlier run, or tasks that it replaces, have
  * not ended (`broker/retry/deferral.ts`). That loop calls `tryStart` for the workflow's entry under
  * `over/`, the key which records that the earlier run has ended.
@@ -17,28 +17,28 @@ import type { Entry, Store, WatchBatch } from "../store/store.ts";
 import { WORKERS_RANGE } from "../task/keys/keyspace.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 import type { Handover } from "./handover.ts";
-import type { LeaderWaits } from "./leader-waits.ts";
+import type { Stopwatches } from "./leader-waits.ts";
 import type { BeatDeps } from "./leadership.ts";
 
 /** The deferred runs of one loop, by their entries under `over/`. */
 export class DeferredStarter implements AsyncDisposable {
   readonly #beat: BeatDeps;
-  /** The same waits as they are passed on to the next leader, named `{entry key}\n{hook}`. */
-  readonly #hookWaits: LeaderWaits;
+  /** How long each hook has had no worker, also under earlier leaders. Named `{key}\n{hook}`. */
+  readonly #hookStopwatches: Stopwatches;
   readonly #onWorkersChanged: (key: string) => void;
   /**
    * For each run that was tried: since when each of its hooks has had no worker, and whether a
-   * change of the workers matters to it.
+   * change of the workers matters to it. A rewritten key is a new `Entry`, and counts as untried.
    */
   readonly #runs = new Map<Entry, { readonly missingSince: MissingSince; needsWorkers: boolean }>();
   readonly #ending = new AbortController();
   #following: Promise<void> | undefined;
 
-  /** When a worker comes or goes, `changed` gets the key of each run that waits for hooks. */
-  constructor(beat: BeatDeps, handover: Handover, changed: (key: string) => void) {
+  /** When a worker comes or goes, the callback gets the key of each run that waits for hooks. */
+  constructor(beat: BeatDeps, handover: Handover, onWorkersChanged: (key: string) => void) {
     this.#beat = beat;
-    this.#hookWaits = handover.waitsOf("hooks");
-    this.#onWorkersChanged = changed;
+    this.#hookStopwatches = handover.stopwatchesOf("hooks");
+    this.#onWorkersChanged = onWorkersChanged;
   }
 
   /**
@@ -59,9 +59,11 @@ export class DeferredStarter implements AsyncDisposable {
     const result: StillDeferred | "started" =
       steps.length > 0 ? { steps } : await startDeferred(store, clock, task, missingSince);
     if (result === "started") return result;
-    // Backdate each wait by what counts of its time under earlier leaders.
+    // `startDeferred` knows only this leader's time. If a hook's stopwatch shows 20 s because of
+    // earlier leaders, the next try must see the hook as missing since 20 s ago.
     for (const hook of missingSince.keys()) {
-      missingSince.set(hook, clock.monotonic() - this.#hookWaits.waitedMs(`${entry.key}\n${hook}`));
+      const name = `${entry.key}\n${hook}`;
+      missingSince.set(hook, clock.monotonic() - this.#hookStopwatches.measureMs(name));
     }
     run.needsWorkers = result.needsWorkers ?? false;
     if (run.needsWorkers) this.#following ??= this.#followWorkers();
@@ -72,11 +74,11 @@ export class DeferredStarter implements AsyncDisposable {
    * Discards the runs that are not among the loop's current `jobs`, and the waits for hooks that
    * are no longer missing.
    */
-  keep(jobs: ReadonlyMap<string, { readonly entry: Entry }>): void {
+  discardObsolete(jobs: ReadonlyMap<string, { readonly entry: Entry }>): void {
     for (const entry of this.#runs.keys()) {
       if (jobs.get(entry.key)?.entry !== entry) this.#runs.delete(entry);
     }
-    this.#hookWaits.keep((name) => {
+    this.#hookStopwatches.keepOnly((name) => {
       const [key = "", hook = ""] = name.split("\n");
       const job = jobs.get(key);
       // A run that has not been tried yet keeps the waits of earlier leaders.

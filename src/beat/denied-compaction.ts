@@ -57,7 +57,7 @@ export interface Situation {
  * others compact, and `old` is recorded in its place. Otherwise the first denial is recorded and
  * announced, and a later one publishes the warning once the record is overdue.
  */
-export async function noteDenied(
+export async function recordDenial(
   store: Store,
   old: Milestone,
   situation: Situation,
@@ -83,7 +83,7 @@ export function isOverdue({ by, at }: CompactionRecord, { now, hurried }: Situat
 }
 
 /** Removes the record, because the Beat may compact. */
-export async function noteAllowed(store: Store): Promise<void> {
+export async function deleteDenial(store: Store): Promise<void> {
   if (await store.get(COMPACTION_KEY)) {
     await store.commit([{ guards: [], writes: [del(COMPACTION_KEY)] }]);
   }
@@ -107,7 +107,6 @@ async function write(
   const key = COMPACTION_KEY;
   const guards = [before ? keyUnchanged(key, before.modRevision) : keyAbsent(key)];
   const writes = [put(key, encodeRecord(record))];
-  // If the response is lost, the value of the `witness` key shows whether the commit was applied.
   const [result] = await store.commit([{ guards, writes, witness: key }]);
   return result?.applied === true;
 }

@@ -1,6 +1,6 @@
 /**
  * A drained agent accepts only tasks with the option `whileDrained`. The Beat (`callers.ts`) must
- * find those in the agent's *waitlist*, the index of tasks that wait for it, where they may be
+ * find those in the agent's waitlist, the index of tasks that wait for it, where they may be
  * behind any number of other tasks.
  *
  * The index does not show the option, so each task has to be read. To avoid repeating that, a
@@ -18,7 +18,7 @@ export class DrainedWaitlist {
   #searched: { readonly range: KeyRange; readonly revision: Revision } | undefined;
 
   /** Returns the entries of the first `most` tasks in `range` that are exempt from the drain. */
-  async firstExempt(store: Store, range: KeyRange, most: number): Promise<Entry[]> {
+  async firstWhileDrained(store: Store, range: KeyRange, most: number): Promise<Entry[]> {
     // The range's end varies with whether idle tasks are included; another range is searched anew.
     const searchedUpTo = this.#searched?.range.end === range.end ? this.#searched.revision : 0;
     const found: Entry[] = [];

@@ -1,6 +1,6 @@
 /**
  * The shared shape of the Beat's loops that react to a range of keys. Two activities run side by
- * side: `follow` lists the range and then watches it, passing what it sees to a *sink* (`reset` and
+ * side: `follow` lists the range and then watches it, passing what it sees to a sink (`reset` and
  * `apply`), while the sink's `run` does the resulting asynchronous work.
  */
 

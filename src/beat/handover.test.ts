@@ -91,7 +91,7 @@ test("a wait counts half under later leaders, and not after one without a handov
   const loops: Loops = {
     runHeartbeat,
     wait: async (beat) =>
-      void waited.push((await handoverOf(beat)).waitsOf("agents").waitedMs("a")),
+      void waited.push((await handoverOf(beat)).stopwatchesOf("agents").measureMs("a")),
   };
   for (const each of [loops, loops, loops, HEARTBEAT_ONLY, loops]) await lead(41_000, each);
   expect(waited).toEqual([0, 20_000, 40_000, 0]);

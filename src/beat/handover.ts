@@ -19,7 +19,7 @@ import type { Entry, Revision, Store } from "../store/store.ts";
 import { PREFIX } from "../task/keys/families.ts";
 import { heartbeatKey } from "../task/keys/keyspace.ts";
 import { encodeRecord } from "../task/records/records.ts";
-import { LeaderWaits } from "./leader-waits.ts";
+import { Stopwatches } from "./leader-waits.ts";
 
 const HANDOVER_KEY = heartbeatKey(PREFIX.beat);
 /** A shorter leadership may end before each loop has had its first round. */
@@ -45,7 +45,7 @@ export class Handover {
   readonly #ledBeforeMs: number;
   /** How many leaderships in a row before this one were short; stored as `brief`. */
   readonly #shortTermsBefore: number;
-  readonly #waits = new Map<string, LeaderWaits>();
+  readonly #waits = new Map<string, Stopwatches>();
   /** The revision that created the record's key; stored as `created`, to detect a copied record. */
   #keyCreateRevision: Revision | undefined;
 
@@ -64,7 +64,7 @@ export class Handover {
     this.#shortTermsBefore = typeof stored.brief === "number" ? stored.brief : 0;
     this.#keyCreateRevision = entry?.createRevision;
     for (const [duty, waits] of Object.entries(keepsWaits ? Object(record.waits) : {})) {
-      this.#waits.set(duty, new LeaderWaits(clock, waits));
+      this.#waits.set(duty, new Stopwatches(clock, waits));
     }
   }
 
@@ -84,8 +84,8 @@ export class Handover {
   }
 
   /** Returns the running time measurements of a duty, including those of earlier leaders. */
-  waitsOf(duty: WaitingDuty): LeaderWaits {
-    const waits = this.#waits.get(duty) ?? new LeaderWaits(this.#clock);
+  stopwatchesOf(duty: WaitingDuty): Stopwatches {
+    const waits = this.#waits.get(duty) ?? new Stopwatches(this.#clock);
     this.#waits.set(duty, waits);
     return waits;
   }

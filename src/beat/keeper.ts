@@ -19,7 +19,7 @@
  */
 
 import { aborted } from "../base/async/aborted.ts";
-import { pause, type Runtime } from "../base/async/loop.ts";
+import { pause } from "../base/async/loop.ts";
 import { INSTANT_MS_MAX } from "../base/time/date.ts";
 import { minuteOf } from "../base/time/minute.ts";
 import { type FollowerSink, follow } from "../coordination/follower.ts";
@@ -42,24 +42,20 @@ const RECOUNT_MS = 10_000;
 
 /** Keeps queues within their limits until `signal` aborts; throws what the store throws. */
 export async function runKeeper(beat: BeatDeps, signal: AbortSignal): Promise<void> {
-  const { store } = beat;
   const limits = new QueueLimits();
   await runTogether(signal, [
-    (ends) => follow(store, QUEUES_RANGE, limits, ends),
+    (ends) => follow(beat.store, QUEUES_RANGE, limits, ends),
     async (ends) => {
       while (!ends.aborted) {
         const until = AbortSignal.any([ends, limits.unchanged]);
         if (limits.byQueue.size === 0) await aborted(until);
-        else await keepWithin(store, beat, limits.byQueue, until);
+        else await keepWithin(beat, limits.byQueue, until);
       }
     },
   ]);
 }
 
-/**
- * The current `keep` limits by queue. `follow` calls `reset` with the settings of all queues, and
- * `apply` with their changes.
- */
+/** The current `keep` limits by queue. */
 class QueueLimits implements FollowerSink {
   byQueue: ReadonlyMap<string, Keep> = new Map();
   #replaced = new AbortController();
@@ -104,26 +100,26 @@ function comparableText(limits: ReadonlyMap<string, Keep>): string {
 }
 
 /** Counts the ended tasks, and then keeps trimming the queues, for one fixed set of limits. */
-async function keepWithin(
-  store: Store,
-  runtime: Runtime,
-  limits: ReadonlyMap<string, Keep>,
-  signal: AbortSignal,
-): Promise<void> {
+async function keepWithin(beat: BeatDeps, limits: ReadonlyMap<string, Keep>, signal: AbortSignal) {
+  const { store, clock } = beat;
   const ledger = new KeepLedger(limits);
   const revision = await currentRevision(store);
   await runTogether(signal, [
     (ends) => watchEntries(store, ledger, revision, ends),
     async (ends) => {
-      await count(store, runtime, ledger, revision, ends);
-      const trimmer = new Trimmer(store, runtime, ledger);
+      // Counts the entries that existed at `revision`.
+      for await (const entries of scanExpire(store, minuteOf(clock.now()), INSTANT_MS_MAX)) {
+        if (ends.aborted) return;
+        for (const entry of entries) if (entry.modRevision <= revision) ledger.added(entry);
+      }
+      const trimmer = new Trimmer(store, beat, ledger);
       while (!ends.aborted) {
-        ledger.passed(minuteOf(runtime.clock.now()));
+        ledger.passed(minuteOf(clock.now()));
         let recounted = false;
         for (const queue of limits.keys()) {
           recounted = (await trimmer.trim(queue, ends)) || recounted;
         }
-        await pause(runtime, recounted ? RECOUNT_MS : TRIM_MS, ends);
+        await pause(beat, recounted ? RECOUNT_MS : TRIM_MS, ends);
       }
     },
   ]);
@@ -142,20 +138,6 @@ async function watchEntries(
       if (event.type === "put") ledger.added(event.entry);
       else ledger.removed(event.key, event.modRevision);
     }
-  }
-}
-
-/** Adds to the ledger the entries that existed at `revision`. */
-async function count(
-  store: Store,
-  { clock }: Runtime,
-  ledger: KeepLedger,
-  revision: Revision,
-  signal: AbortSignal,
-): Promise<void> {
-  for await (const entries of scanExpire(store, minuteOf(clock.now()), INSTANT_MS_MAX)) {
-    if (signal.aborted) return;
-    for (const entry of entries) if (entry.modRevision <= revision) ledger.added(entry);
   }
 }
 

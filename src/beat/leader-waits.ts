@@ -13,15 +13,15 @@ interface Wait {
 
 /**
  * Stopwatches for the Beat's loops that act once a condition has lasted long enough, such as an
- * agent's absence. A loop calls `waitedMs(name)` whenever it sees the condition, and `keep` to drop
- * the waits whose conditions have ended. The waits are passed on to the next leader, so that they
- * end even if leaders change often.
+ * agent's absence. A loop calls `measureMs(name)` whenever it sees the condition, and `keepOnly` to
+ * drop the waits whose conditions have ended. The waits are passed on to the next leader, so that
+ * they end even if leaders change often.
  *
  * A change of leader may be due to an outage, after which the agent needs the full time to come
  * back. So a timeout of 30 s is reached after 30 s under one leader, or after 60 s in total under
  * several. A single change of leader therefore never shortens a wait.
  */
-export class LeaderWaits {
+export class Stopwatches {
   readonly #clock: Clock;
   readonly #waits = new Map<string, Wait>();
 
@@ -38,7 +38,7 @@ export class LeaderWaits {
    * Starts or continues a wait. Returns its time under this leader, or half of its time under all
    * leaders, whichever is more.
    */
-  waitedMs(name: string): number {
+  measureMs(name: string): number {
     const now = this.#clock.monotonic();
     const wait: Wait = this.#waits.get(name) ?? { beforeMs: 0 };
     wait.seenAt ??= now;
@@ -48,7 +48,7 @@ export class LeaderWaits {
   }
 
   /** Ends all waits but those for which `goesOn` is true. */
-  keep(goesOn: (name: string) => boolean): void {
+  keepOnly(goesOn: (name: string) => boolean): void {
     for (const name of this.#waits.keys()) if (!goesOn(name)) this.#waits.delete(name);
   }
 

@@ -1,8 +1,7 @@
 /**
  * Lists the background loops that a Beat runs while it is the elected leader, and runs them side by
  * side. Each loop is described in its own file. `runLoop` restarts one that throws, without
- * affecting the others. The loops share a *handover*: the progress that the previous leader has
- * stored.
+ * affecting the others.
  */
 
 import { runLoop } from "../base/async/loop.ts";

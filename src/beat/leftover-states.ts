@@ -3,9 +3,9 @@
  * Beat calls `advanceLeftover` repeatedly for each such workflow (`leftovers.ts`); each call is a
  * "visit" and does a small amount of work.
  *
- * When the workflow ended, it got the key `over/{id}`, which prevents its steps from starting. So
- * there is no hurry. The visits cancel the steps chunk by chunk (`cancelling`), wait until the
- * running ones have stopped (`waiting`), and then delete the key.
+ * When the workflow ended, it got the key `over/{id}`, which prevents its steps from starting. The
+ * visits cancel the steps chunk by chunk (`cancelling`), wait until the running ones have stopped
+ * (`waiting`), and then delete the key.
  *
  *     new → cancelling → waiting → done      any state → removing → done
  *
@@ -78,9 +78,9 @@ interface Next {
   readonly state: LeftoverState;
   readonly pauseMs: number;
   /** If set, the next visit also waits until one of these keys changes. */
-  readonly awaits?: readonly string[];
-  /** A watch of `awaits` may not show every relevant change, so the caller must poll too. */
-  readonly polls?: boolean;
+  readonly awaitedKeys?: readonly string[];
+  /** A watch of `awaitedKeys` may not show every relevant change, so the caller must poll too. */
+  readonly mustPoll?: boolean;
 }
 
 /** Does the work of one visit. Returns `undefined` when nothing is left to do. */
@@ -96,16 +96,17 @@ export async function advanceLeftover(
   // Continue from the previous visit, unless the workflow's state has changed since.
   let state = "revision" in before && before.revision === revision ? before : undefined;
   if (!state) {
-    // After a cancel with `undo: false` (`marked`), all tasks below are first ended by force. If
-    // the key was written more than once, a retry may have overwritten that flag.
-    if (record.marked || entry.version > 1) await terminateBelow(store, beat.clock, id);
+    // `marked` stands for a cancel with `undo: false`. If the key was written more than once, a
+    // retry may have overwritten that flag.
+    const endsByForce = record.marked || entry.version > 1;
+    if (endsByForce) await terminateBelow(store, beat.clock, id);
     state = { is: "cancelling", revision, commits: cancelSteps(store, beat, ended) };
   }
+  // The steps that have not stopped yet; `undefined` while there are more chunks to cancel.
   const steps =
     state.is === "waiting"
       ? await cancelBelow(store, beat, ended, state.steps)
       : (await state.commits.next()).value;
-  // There are more chunks to cancel.
   if (!steps) return { state, pauseMs: 0 };
 
   // In `cancelling`, an earlier visit may have read these steps. They may have ended since, and a
@@ -114,35 +115,34 @@ export async function advanceLeftover(
   if (task && isDeferred(task.state)) return startDeferredRun(visit, task, steps, canWatch);
   if (steps.length > 0) {
     const next: Next = { state: { is: "waiting", revision, steps }, pauseMs: CHECK_MS };
-    const own = task ? [awaitedKeyOf(id)] : [];
-    return canWatch ? { ...next, awaits: [...own, ...keysOfSteps(id, steps)] } : next;
+    const workflowKeys = task ? [awaitedKeyOf(id)] : [];
+    return canWatch ? { ...next, awaitedKeys: [...workflowKeys, ...keysOfSteps(id, steps)] } : next;
   }
   const guards = [keyUnchanged(entry.key, entry.modRevision)];
   await store.commit([{ guards, writes: overDeletes(id, record) }]);
   return undefined;
 }
 
-/**
- * Starts a deferred workflow if it has nothing left to wait for; otherwise plans the next visit.
- */
+/** Starts a deferred workflow, or plans the next visit if it still has to wait. */
 async function startDeferredRun(
   { starter, store, entry }: Visit,
   task: StoredTask,
-  stopping: StepIds,
+  stoppingSteps: StepIds,
   canWatch: boolean,
 ): Promise<Next | undefined> {
-  const result = await starter.tryStart(store, entry, task, stopping);
+  const result = await starter.tryStart(store, entry, task, stoppingSteps);
   if (result === "started") return undefined;
   const { steps } = result;
-  const keys = stopping.length > 0 ? keysOfSteps(task.id, stopping) : result.keys;
-  // Further steps that the starter has found are cancelled only by the next visit, so that visit
-  // must come even if no watched key changes.
-  const hasWork = stopping.length > 0 ? !canWatch : steps.length > 0;
+  const isStopping = stoppingSteps.length > 0;
+  const keys = isStopping ? keysOfSteps(task.id, stoppingSteps) : result.keys;
+  const mayMissEnd = isStopping && !canWatch;
+  // Steps that only the starter has found are cancelled by the next visit, so that must come.
+  const hasNewSteps = !isStopping && steps.length > 0;
   return {
     state: { is: "waiting", revision: task.stateRevision, steps },
     pauseMs: Math.min(CHECK_MS_PER_STEP * steps.length, CHECK_MS),
-    awaits: [awaitedKeyOf(task.id), ...(keys ?? [])],
-    polls: hasWork || !keys,
+    awaitedKeys: [awaitedKeyOf(task.id), ...(keys ?? [])],
+    mustPoll: mayMissEnd || hasNewSteps || !keys,
   };
 }
 

@@ -29,6 +29,8 @@ import { advanceLeftover, type LeftoverDeps, type LeftoverState } from "./leftov
 const POLL_MS_MIN = 20;
 const POLL_MS_MAX = 1_000;
 const NEVER = Number.POSITIVE_INFINITY;
+/** The `dueAt` of a job during its visit, until a change of an awaited key overwrites it. */
+const VISITING = NEVER;
 const VISITS_AT_ONCE = 8;
 /** Pause after each round of visits, so that other work gets its share of the store. */
 const PAUSE_MS = 5;
@@ -51,33 +53,31 @@ interface Job {
   pollMs: number;
 }
 
-/** `followAndAct` reports the keys under `over/` to `reset` and `apply`, while `run` works. */
 class Leftovers implements ActingSink, AsyncDisposable {
   readonly #deps: LeftoverDeps;
   /** The jobs by their key, with the least recently visited first. */
   readonly #jobs = new Map<string, Job>();
   readonly #wakeup = new Wakeup();
-  /** Watches the keys that jobs wait for, and calls `#changed` with the job's key. */
+  /** Watches the keys that jobs wait for, and calls `#bringForward` with the job's key. */
   readonly #awaited: AwaitedKeys;
 
   constructor(beat: BeatDeps, handover: Handover) {
-    const changed = (key: string) => this.#changed(key);
-    this.#awaited = new AwaitedKeys(beat.store, beat, changed);
-    this.#deps = { beat, handover, starter: new DeferredStarter(beat, handover, changed) };
+    const onChange = (key: string) => this.#bringForward(key);
+    this.#awaited = new AwaitedKeys(beat.store, beat, onChange);
+    this.#deps = { beat, handover, starter: new DeferredStarter(beat, handover, onChange) };
   }
 
-  /** Replaces all jobs after the keys were listed anew. */
   reset(entries: readonly Entry[]): void {
     for (const key of this.#jobs.keys()) this.#delete(key);
     for (const entry of entries) this.#add(entry);
-    this.#deps.starter.keep(this.#jobs);
+    this.#deps.starter.discardObsolete(this.#jobs);
   }
 
   /** A written key gets a new job. A deleted key gets a visit, which finds what is left to do. */
   apply({ events }: WatchBatch): void {
     for (const event of events) {
       if (event.type === "put") this.#add(event.entry);
-      else this.#changed(event.key);
+      else this.#bringForward(event.key);
     }
   }
 
@@ -95,7 +95,7 @@ class Leftovers implements ActingSink, AsyncDisposable {
       const due = jobs.filter(({ dueAt }) => dueAt <= now).slice(0, VISITS_AT_ONCE);
       if (due.length > 0) {
         await readBounded(beat.store, due, (job, store) => this.#visit(job, store));
-        starter.keep(this.#jobs);
+        starter.discardObsolete(this.#jobs);
         await pause(beat, PAUSE_MS, signal);
       } else {
         const nextAt = jobs.reduce((at, { dueAt }) => Math.min(at, dueAt), NEVER);
@@ -116,7 +116,7 @@ class Leftovers implements ActingSink, AsyncDisposable {
     this.#jobs.delete(key);
   }
 
-  #changed(key: string): void {
+  #bringForward(key: string): void {
     const job = this.#jobs.get(key);
     if (!job) return;
     job.pollMs = POLL_MS_MIN;
@@ -129,8 +129,7 @@ class Leftovers implements ActingSink, AsyncDisposable {
     const { key } = entry;
     // Moves the job to the end of the map, which gives the round-robin order.
     if (this.#jobs.delete(key)) this.#jobs.set(key, job);
-    // If `#changed` is called during the awaits below, it overwrites this value.
-    job.dueAt = NEVER;
+    job.dueAt = VISITING;
     // `undefined` if the key was obsolete. A workflow whose records are unreadable is left alone.
     const ended = await endedBy(store, entry);
     const hasWork = ended && !mustKeepEntries(ended);
@@ -140,13 +139,13 @@ class Leftovers implements ActingSink, AsyncDisposable {
     if (!next) return this.#delete(key);
 
     const now = this.#deps.beat.clock.monotonic();
-    const hasChangedMeanwhile = job.dueAt !== NEVER;
-    const pollMs = next.polls ? job.pollMs : NEVER;
+    const hasChangedMeanwhile = job.dueAt !== VISITING;
+    const pollMs = next.mustPoll ? job.pollMs : NEVER;
     job.state = next.state;
     job.earliestAt = now + Math.min(next.pauseMs, pollMs);
     job.dueAt = job.earliestAt;
-    if (!next.awaits) return;
-    this.#awaited.set(key, next.awaits, ended.readRevision);
+    if (!next.awaitedKeys) return;
+    this.#awaited.set(key, next.awaitedKeys, ended.readRevision);
     if (hasChangedMeanwhile) return;
     // Without polling this is `NEVER`, so only a change of an awaited key makes the job due.
     job.dueAt = now + pollMs;

@@ -12,9 +12,8 @@
  *   lacks, that is copied to the task first.
  * - The record of a late reboot stays until its node is back, or an operator forgets the node.
  *
- * The loop also frees the permits of limits that were kept only for such calls (`releaseHolds`). An
- * agent's `incarnation` changes with each restart. Each write applies only if what was read is
- * unchanged, so any number of these loops is harmless.
+ * The loop also frees the permits of limits that were kept only for such calls (`releaseHolds`).
+ * Each write is guarded by what was read, so any number of these loops is harmless.
  */
 
 import { pause } from "../base/async/loop.ts";
@@ -43,6 +42,7 @@ import { mustKeepEntries, readRecords, type StoredTask } from "../task/read/task
 import { editionOf } from "../task/records/current.ts";
 import { isFinal } from "../task/records/state.ts";
 import { handoverOf } from "./handover.ts";
+import type { Stopwatches } from "./leader-waits.ts";
 import type { BeatDeps } from "./leadership.ts";
 
 /** Interval of the checks while there are records, and while there are none. */
@@ -54,50 +54,40 @@ const ABSENT_MS = 20_000;
 const LATE_MS = 86_400_000;
 const UNTIL_CHANGED = Number.POSITIVE_INFINITY;
 
+/** What has become of the agent process (`incarnation`) that accepted a call. */
+type AgentStatus = "live" | "absent" | "restarted";
+
 /** Checks until `signal` aborts; throws what the store throws. */
 export async function runLostCalls(beat: BeatDeps, signal: AbortSignal): Promise<void> {
   const { store, clock } = beat;
   const handover = await handoverOf(beat);
-  // Measures how long each incarnation has been absent, also across changes of the leader.
-  const waits = handover.waitsOf("agents");
+  const absences = handover.stopwatchesOf("agents");
   // If leaders have been changing quickly, this one may not outlast a first pause.
   let pauseMs = handover.mayBeShort ? 0 : QUIET_MS;
   // Resolves to how long further checks can be skipped, provided that no watched key changes.
   const check = async () => {
-    const all = await listAcceptances(store);
-    pauseMs = all.length > 0 ? POLL_MS : QUIET_MS;
-    const liveAgents = all.length > 0 ? await listLiveAgents(store) : undefined;
-    const gone = all.filter(
+    const calls = await listAcceptances(store);
+    pauseMs = calls.length > 0 ? POLL_MS : QUIET_MS;
+    const liveAgents = calls.length > 0 ? await listLiveAgents(store) : undefined;
+    const orphans = calls.filter(
       ({ agent, record }) => liveAgents?.get(agent)?.incarnation !== record.incarnation,
     );
-    const absent = new Set(gone.map(({ record }) => record.incarnation));
-    const open = gone.filter(({ record }) => !record.end);
-    const withOpenCalls = new Set(open.map(({ record }) => record.incarnation));
-    waits.keep((incarnation) => withOpenCalls.has(incarnation));
-    // For each call: how long until it needs another check.
-    const delaysMs = await readBounded(store, all, async (call, store) => {
-      const { end, incarnation, at } = call.record;
-      const isAbsent = absent.has(incarnation);
-      const isReplaced = isAbsent && liveAgents?.has(call.agent);
-      // The node is late from a reboot. Once its agent is back, `judgeCall` records the success.
-      if (isDown(call)) {
-        if (!isReplaced) return UNTIL_CHANGED;
-        await judgeCall(store, call, undefined, clock.now());
-      } else if (!end) {
-        if (!isAbsent) return UNTIL_CHANGED;
-        await markIfLost({ ...beat, store }, call, waits.waitedMs(incarnation) >= ABSENT_MS);
-      } else {
-        // An agent that was only cut off may still deliver the result of a lost call.
-        const mayReturnMs = end.is === "lost" && !isReplaced ? at + LATE_MS - clock.now() : 0;
-        if (mayReturnMs > 0) return mayReturnMs;
-        await deleteIfTaskEnded(store, call, clock.now());
-      }
-      return 0;
-    });
-    if (signal.aborted || (await releaseHolds(store)) === 0) {
+    const unregistered = new Set(orphans.map(({ record }) => record.incarnation));
+    const openOrphans = orphans.filter(({ record }) => !record.end);
+    const withOpenCalls = new Set(openOrphans.map(({ record }) => record.incarnation));
+    absences.keepOnly((incarnation) => withOpenCalls.has(incarnation));
+    const agentStatusOf = ({ agent, record }: Acceptance): AgentStatus => {
+      if (!unregistered.has(record.incarnation)) return "live";
+      return liveAgents?.has(agent) ? "restarted" : "absent";
+    };
+    const delaysMs = await readBounded(store, calls, (call, store) =>
+      checkCall({ ...beat, store }, call, agentStatusOf(call), absences),
+    );
+    const holdsWithoutCall = signal.aborted ? 0 : await releaseHolds(store);
+    if (holdsWithoutCall === 0) {
       return delaysMs.reduce((least, each) => Math.min(least, each), UNTIL_CHANGED);
     }
-    // Some permits had no call. They may be kept for reasons that the watches do not show.
+    // Such permits may be kept for reasons that the watches do not show.
     pauseMs = POLL_MS;
     return 0;
   };
@@ -109,26 +99,44 @@ export async function runLostCalls(beat: BeatDeps, signal: AbortSignal): Promise
   }
 }
 
+/** Handles the record of one call. Returns how long it needs no further check. */
+async function checkCall(
+  beat: BeatDeps,
+  call: Acceptance,
+  agent: AgentStatus,
+  absences: Stopwatches,
+) {
+  const { store, clock } = beat;
+  const { end, incarnation, at } = call.record;
+  if (isDown(call)) {
+    // The node is late from a reboot. Once its agent is back, `judgeCall` records the success.
+    if (agent !== "restarted") return UNTIL_CHANGED;
+    await judgeCall(store, call, undefined, clock.now());
+  } else if (!end) {
+    if (agent === "live") return UNTIL_CHANGED;
+    await markIfLost(beat, call, absences.measureMs(incarnation) >= ABSENT_MS);
+  } else {
+    // An agent that was only cut off may still deliver the result of a lost call.
+    const mayReturnMs = end.is === "lost" && agent !== "restarted" ? at + LATE_MS - clock.now() : 0;
+    if (mayReturnMs > 0) return mayReturnMs;
+    await deleteIfTaskEnded(store, call, clock.now());
+  }
+  return 0;
+}
+
 /**
- * Records an open call as lost if its agent has restarted, or has been absent too long (`isGone`).
+ * Records an open call as lost if its agent has restarted, or has been absent too long.
  * After an announced reboot, `judgeCall` instead records a success, or that the node is late.
  */
-async function markIfLost(
-  { store, clock }: BeatDeps,
-  call: Acceptance,
-  isGone: boolean,
-): Promise<void> {
+async function markIfLost({ store, clock }: BeatDeps, call: Acceptance, isAbsentTooLong: boolean) {
   const { state, unreadable } = await readRecords(store, call.id);
   if (unreadable && !state) return;
   // If the task runs in a live worker, that worker decides, because it can ask the agent.
   if (state?.state === "running" && (await store.get(workerKey(state.worker as string)))) return;
-  await judgeCall(store, call, isGone ? "AGENT_GONE" : undefined, clock.now());
+  await judgeCall(store, call, isAbsentTooLong ? "AGENT_GONE" : undefined, clock.now());
 }
 
-/**
- * Deletes the record of an ended call, unless the run of the task that made it is still active. An
- * "edition" identifies one run of a task; it changes with a manual retry, for example.
- */
+/** Deletes the record of an ended call, unless the task's run that made it is still active. */
 async function deleteIfTaskEnded(store: Store, call: Acceptance, now: number): Promise<void> {
   const read = await readRecords(store, call.id);
   if (mustKeepEntries(read)) return;

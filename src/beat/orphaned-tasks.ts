@@ -2,10 +2,8 @@
  * Finds and repairs orphaned tasks: tasks whose state is `running`, but which no live worker has.
  * `etask doctor` and `etask store repair` use this; the Beat has its own search, `damage-scan.ts`.
  *
- * A worker records the tasks that it takes in "in-flight lists" (under `hand/`). When it dies,
- * another process "rescues" the tasks on its lists: it requeues or ends them. So a task is orphaned
- * either because its worker is gone and nobody has rescued it yet, or because it is on no list. No
- * index has the unlisted ones, so the search has to read all tasks.
+ * A task is orphaned either because its worker is gone and nobody has rescued it yet, or because it
+ * is on no in-flight list. No index has the unlisted ones, so the search has to read all tasks.
  */
 
 import type { Runtime } from "../base/async/loop.ts";

@@ -14,7 +14,8 @@
 import { pause } from "../base/async/loop.ts";
 import { Wakeup } from "../base/async/wakeup.ts";
 import { afterKey } from "../store/range.ts";
-import type { Entry, Revision } from "../store/store.ts";
+import type { Entry, Revision, Store } from "../store/store.ts";
+import type { FindPublished } from "../task/enqueue/published-definition.ts";
 import { parseClaimDeadlineKey } from "../task/keys/claim-keys.ts";
 import { deadlineRange, parseDeadlineKey } from "../task/keys/keyspace.ts";
 import { idOfSignalCheckKey } from "../task/keys/signal-keys.ts";
@@ -46,9 +47,21 @@ const BUSY_MS = 600_000;
 export type Park = (keys: readonly string[], after: Revision) => boolean;
 
 /**
+ * One check of a due entry under `deadline/`. A check resolves to whether the entry is handled,
+ * which includes parking it and leaving it alone. False means that a concurrent change got in the
+ * way, so that the check must be repeated.
+ */
+export interface DueCheck {
+  readonly store: Store;
+  readonly entry: Entry;
+  readonly now: number;
+  readonly findDefinition: FindPublished;
+  readonly park: Park;
+}
+
+/**
  * Whether an entry is probably one that a leader has parked, so that other entries should be
- * checked first. That is a long overdue check of a task's unread signals, or of a claim (the key
- * that a task holds for `unique`, `throttle` or `debounce`).
+ * checked first. That is a long overdue check of a task's unread signals, or of a claim.
  */
 export function looksParked(key: string, now: number): boolean {
   const isOld = (parseDeadlineKey(key)?.at ?? now) < now - RECENT_MS;

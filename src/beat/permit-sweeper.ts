@@ -13,7 +13,7 @@
  * A process whose clock was ahead writes permits with a start time in the future, which would block
  * their limit until then. The Beat's own clock could be the wrong one instead, so the wall clock
  * cannot tell their age. But the start certainly happened before the sweeper first saw the permit.
- * So the age of such a permit is measured from that moment (`LeaderWaits`).
+ * So the age of such a permit is measured from that moment (`Stopwatches`).
  */
 
 import { pause } from "../base/async/loop.ts";
@@ -34,7 +34,7 @@ import { decodePermit } from "../task/records/decode-limit.ts";
 import { numberFor } from "../task/records/limit-record.ts";
 import { encodeRecord } from "../task/records/records.ts";
 import { handoverOf } from "./handover.ts";
-import type { LeaderWaits } from "./leader-waits.ts";
+import type { Stopwatches } from "./leader-waits.ts";
 import type { BeatDeps } from "./leadership.ts";
 
 const SWEEP_MS = 60_000;
@@ -42,25 +42,28 @@ const PERMITS_AT_ONCE = 1_000;
 /** Permits are removed this long after their period has ended, because clocks differ. */
 const LATE_MS = 60_000;
 
+/** The age of a start. `startId` stays the same between sweeps, and names its stopwatch. */
+type MeasureAge = (startId: string, at: number) => number;
+
 /** Sweeps until `signal` aborts; throws what the store throws. */
 export async function runPermitSweeper(beat: BeatDeps, signal: AbortSignal): Promise<void> {
   const { store, random } = beat;
-  const waits = (await handoverOf(beat)).waitsOf("permits");
+  const stopwatches = (await handoverOf(beat)).stopwatchesOf("permits");
   while (!signal.aborted) {
     const { entries, revision: after } = await listAll(store, PERMITS_RANGE);
     const permits = new Map(entries.map((entry) => [entry.key, entry]));
     // The list is reused for each sweep, and read again only after some permit has been written.
     const outdated = new AbortController();
-    const outdate = () => outdated.abort();
+    const endList = () => outdated.abort();
     const wait = { after, signal: outdated.signal };
-    const watching = untilKeys(store, [PERMITS_RANGE], wait, firstPut).then(outdate, outdate);
+    const watching = untilKeys(store, [PERMITS_RANGE], wait, firstPut).then(endList, endList);
     try {
       do {
-        await sweepPermits(beat, permits, waits, signal);
+        await sweepPermits(beat, permits, stopwatches, signal);
         await pause(beat, SWEEP_MS * (1 + random.next()), signal);
       } while (!signal.aborted && !outdated.signal.aborted);
     } finally {
-      outdate();
+      endList();
       await watching;
     }
   }
@@ -80,21 +83,14 @@ function periodMs({ settings, revision }: StoredLimit, key: string): number {
   return numberFor(settings, key).perMs ?? 0;
 }
 
-/**
- * Builds the conditional write (`Part`) that drops the expired slices of a budget, or deletes its
- * record if none is left. Returns none if no slice has expired.
- */
-function sweepBudget(
-  entry: Entry,
-  perMs: number,
-  ageMs: (start: string, at: number) => number,
-): Part[] {
+/** The part that drops a budget's expired slices, or its empty record; none if nothing expired. */
+function sweepBudget(entry: Entry, perMs: number, measureAgeMs: MeasureAge): Part[] {
   const { key, modRevision } = entry;
   const record = readOr(entry, decodeBudget);
   if (!record) return [];
   const countsMs = Math.max(record.perMs, perMs) + LATE_MS;
   // A slice is `[time of its first start, time of its last start, summed cost]`.
-  const slices = record.slices.filter(([, last]) => ageMs(`${key}@${last}`, last) < countsMs);
+  const slices = record.slices.filter(([, end]) => measureAgeMs(`${key}@${end}`, end) < countsMs);
   if (slices.length > 0 && slices.length === record.slices.length) return [];
   const rest = encodeRecord({ perMs: record.perMs, slices, next: record.next });
   const write = slices.length === 0 ? del(key) : put(key, rest);
@@ -105,7 +101,7 @@ function sweepBudget(
 async function sweepPermits(
   { store, clock }: BeatDeps,
   permits: Map<string, Entry>,
-  waits: LeaderWaits,
+  stopwatches: Stopwatches,
   signal: AbortSignal,
 ): Promise<void> {
   const limits = new Map<string, StoredLimit>();
@@ -116,33 +112,36 @@ async function sweepPermits(
     limits.set(name, limit);
     return periodMs(limit, semaphore.slice(name.length + 1));
   };
-  // The starts that are dated in the future, each under a name that stays the same between sweeps.
-  const ahead = new Set<string>();
-  const ageMs = (start: string, at: number) => {
+  const futureStartIds = new Set<string>();
+  const measureAgeMs: MeasureAge = (startId, at) => {
     if (!isFromAhead(at, clock.now())) return clock.now() - at;
-    ahead.add(start);
-    return waits.waitedMs(start);
+    futureStartIds.add(startId);
+    return stopwatches.measureMs(startId);
   };
-  for (const left = [...permits.values()]; left.length > 0; ) {
+  const isExpiredPermit = async (entry: Entry, semaphore: string) => {
+    const { at, perMs = 0 } = readOr(entry, decodePermit) ?? {};
+    // Only the permits of rate limits have a start time.
+    if (at === undefined) return false;
+    const countsMs = Math.max(perMs, await periodOf(semaphore)) + LATE_MS;
+    return measureAgeMs(String(entry.modRevision), at) >= countsMs;
+  };
+  for (const remaining = [...permits.values()]; remaining.length > 0; ) {
     const parts: Part[] = [];
-    for (const entry of left.splice(0, PERMITS_AT_ONCE)) {
-      const budget = budgetSemaphore(entry.key);
-      if (budget) parts.push(...sweepBudget(entry, await periodOf(budget), ageMs));
-      const isStale = entry.key.startsWith(ZOMBIE_MARKERS) && !(await zombieOf(store, entry));
-      if (isStale) parts.push({ guards: [], writes: [del(entry.key)] });
-      const { semaphore } = parsePermitKey(entry.key) ?? {};
-      const { at, perMs = 0 } = (semaphore && readOr(entry, decodePermit)) || {};
-      // Only the permits of rate limits have a start time.
-      if (semaphore === undefined || at === undefined) continue;
-      const countsMs = Math.max(perMs, await periodOf(semaphore));
-      if (ageMs(String(entry.modRevision), at) < countsMs + LATE_MS) continue;
-      const guards = [keyUnchanged(entry.key, entry.modRevision)];
-      parts.push({ guards, writes: [del(entry.key)] });
+    for (const entry of remaining.splice(0, PERMITS_AT_ONCE)) {
+      const { key, modRevision } = entry;
+      const budget = budgetSemaphore(key);
+      if (budget) parts.push(...sweepBudget(entry, await periodOf(budget), measureAgeMs));
+      if (key.startsWith(ZOMBIE_MARKERS) && !(await zombieOf(store, entry))) {
+        parts.push({ guards: [], writes: [del(key)] });
+      }
+      const { semaphore } = parsePermitKey(key) ?? {};
+      if (semaphore && (await isExpiredPermit(entry, semaphore))) {
+        parts.push({ guards: [keyUnchanged(key, modRevision)], writes: [del(key)] });
+      }
     }
     await commitEach(store, parts);
     for (const { key } of parts.flatMap(({ writes }) => writes)) permits.delete(key);
     if (signal.aborted) return;
   }
-  // Stops measuring the age of all other starts.
-  waits.keep((start) => ahead.has(start));
+  stopwatches.keepOnly((startId) => futureStartIds.has(startId));
 }

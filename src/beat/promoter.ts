@@ -3,11 +3,10 @@
  * come.
  *
  * Each scheduled task has an entry under `due/`, whose key contains its due time and its id. For
- * each entry that is due, the promoter commits a `Part` (one conditional transaction) that moves
- * the task into its queue. There are two paths:
+ * each entry that is due, the promoter moves the task into its queue. There are two paths:
  *
  * - A task that has not changed since its enqueue has no state record, and its entry usually
- *   contains a copy of its spec (the record of what was enqueued). It is promoted without a read.
+ *   contains a copy of its spec. It is promoted without a read.
  * - Any other task is read first, and so is one whose promotion by the first path was refused.
  *   `promotionPart` then decides what to do with it.
  *
@@ -63,8 +62,8 @@ async function promote(store: Store, entries: readonly Entry[], now: number): Pr
   const parts = copied.map(({ part }) => part);
   const applied = await commitEach(store, parts);
   const promoted = new Set(copied.filter((_, index) => applied[index]).map(({ due }) => due));
-  const left = ours.filter((due) => !promoted.has(due));
-  return promoteRead(store, left, now);
+  const remaining = ours.filter((due) => !promoted.has(due));
+  return promoteRead(store, remaining, now);
 }
 
 /**
@@ -80,15 +79,15 @@ function copyIn(due: Entry, now: number): SpecRecord | undefined {
 /** Reads the tasks of due entries and promotes them. Returns whether all entries were handled. */
 async function promoteRead(store: Store, dues: readonly Entry[], now: number): Promise<boolean> {
   const findPublished = publishedOnce(store);
-  let done = true;
+  let allHandled = true;
   const decide = (due: Entry, store: Store) => promotionPart(store, due, now, findPublished);
   for await (const found of readInBatches(store, dues, decide, READS_AT_ONCE)) {
     const parts = found.filter((part) => typeof part !== "boolean");
     // Several commits may be needed, because the errors of earlier attempts may be large.
     const applied = await commitEach(store, parts);
-    done &&= !applied.includes(false) && !found.includes(false);
+    allHandled &&= !applied.includes(false) && !found.includes(false);
   }
-  return done;
+  return allHandled;
 }
 
 /**
@@ -117,8 +116,7 @@ async function promotionPart(
     // A task that has missed a deadline, such as its latest start, is ended instead.
     const overdue = overdueState(task, now);
     if (overdue) return endOverdue(store, task, overdue, now, findPublished);
-    // A deferred task waits for other tasks to end. Its due time was only a check, which is put
-    // off.
+    // A deferred task waits for other tasks to end. Its due time is only a check.
     if (isDeferred(task.state)) return stayDeferredPart(store, task, now);
     // A workflow that waits for its steps is also only checked, and normally goes on waiting.
     return (await sleepOnPart(store, due, task, now)) ?? promotePart(due, task, now);

@@ -2,18 +2,16 @@
  * The Beat's check of a unique key that is used with `unique.replace`.
  *
  * With that option, a new task cancels the task that has its unique key, and takes the key over.
- * The store's record of who has the key is the "claim". It names the newest task, the replaced
- * tasks that have not stopped yet ("earlier holders"), and the time of the next check (`checkAt`).
- * An entry under `deadline/` triggers that check, which does one of these things:
+ * The claim then names the newest task, the replaced tasks that have not stopped yet (`earlier`),
+ * and the time of the next check (`checkAt`). That check does one of these things:
  *
- * - While earlier holders are still active, it plans another check.
- * - If an earlier holder may have done the work despite its cancel (a "doubt"), it fails the
- *   waiting new task now, and not days later when that is due. `replace: "always"` turns this off.
- * - Once no task needs the claim, it deletes the claim, and the keys under `replaced/` ("markers")
- *   that track the earlier holders.
+ * - While replaced tasks are still active, it plans another check.
+ * - If a replaced task may have done the work despite its cancel (`doubt`), it fails the waiting
+ *   new task now, and not days later when that is due. `replace: "always"` turns this off.
+ * - Once no task needs the claim, it deletes it, with its markers under `replaced/`.
  *
- * Where another check is pointless until some task changes, the check is "parked": the entry stays
- * as it is, and the Beat watches those tasks. `broker/moves/earlier-holders.ts` has the details.
+ * Where another check is pointless until some task changes, the Beat watches those tasks instead
+ * (`parked-checks.ts`). `broker/moves/earlier-holders.ts` explains how a doubt arises.
  */
 import { holderOf, restoredClaim } from "../broker/moves/claim-holder.ts";
 import { claimWrites, earlyCheck, nextCheck } from "../broker/moves/claim-part.ts";
@@ -29,7 +27,6 @@ import { keysOfOpenTree } from "../broker/retry/deferral.ts";
 import { del, keyUnchanged, lastWrites } from "../store/part.ts";
 import type { Entry, Store } from "../store/store.ts";
 import { claimOf } from "../task/define/claim.ts";
-import type { FindPublished } from "../task/enqueue/published-definition.ts";
 import { awaitedKeyOf } from "../task/read/awaited-keys.ts";
 import { readOr, readRecords, type StoredTask } from "../task/read/task-reader.ts";
 import { currentState, generationOf, hasBegun, ownDueAt } from "../task/records/current.ts";
@@ -37,36 +34,24 @@ import { decodeClaim } from "../task/records/decode.ts";
 import { isNewerRecord } from "../task/records/record-members.ts";
 import type { ClaimRecord } from "../task/records/records.ts";
 import { isFinal } from "../task/records/state.ts";
-import type { Park } from "./parked-checks.ts";
+import type { DueCheck } from "./parked-checks.ts";
 
-/**
- * Checks the claim that an entry under `deadline/` names, and deletes or replaces the entry.
- * Returns false if the claim has just changed, so that the check must be repeated.
- */
-export async function judgeReplaced(
-  store: Store,
-  entry: Entry,
+/** Checks the claim that an entry under `deadline/` names, and deletes or replaces the entry. */
+export async function checkUniqueClaim(
+  check: DueCheck,
   { at, claim }: { readonly at: number; readonly claim: string },
-  now: number,
-  findPublished: FindPublished,
-  park: Park,
 ): Promise<boolean> {
+  const { store, entry, now } = check;
   const claimEntry = await restoredClaim(store, claim, now);
   const record = claimEntry && readOr(claimEntry, decodeClaim);
   // A record of a newer etask is left alone.
   if (claimEntry && !record && isNewerRecord(claimEntry.value)) return true;
-  // If the claim has another check time by now, this entry is outdated, and the claim stays as it
-  // is.
+  // If the claim has another check time by now, this entry is outdated, and the claim stays.
   const isDue = claimEntry && record?.checkAt === at;
-  const next = isDue
-    ? await nextClaimRecord(store, claimEntry, record, now, findPublished, park)
-    : record;
+  const next = isDue ? await advanceClaim(check, claimEntry, record) : record;
   if (next === "parked") return true;
-  const writes = [
-    del(entry.key),
-    ...(await staleMarkerDeletes(store, claim, next)),
-    ...(isDue ? (next ? claimWrites(claim, next) : [del(claim)]) : []),
-  ];
+  const writes = [del(entry.key), ...(await staleMarkerDeletes(store, claim, next))];
+  if (isDue) writes.push(...(next ? claimWrites(claim, next) : [del(claim)]));
   const guards = [
     keyUnchanged(entry.key, entry.modRevision),
     keyUnchanged(claim, claimEntry?.modRevision ?? 0),
@@ -79,39 +64,30 @@ export async function judgeReplaced(
  * Fails the claim's newest task if it must not start. Returns the claim's next record, `"parked"`
  * if the check was parked, or `undefined` if the claim can be deleted.
  */
-async function nextClaimRecord(
-  store: Store,
+async function advanceClaim(
+  { store, now, findDefinition, park }: DueCheck,
   claimEntry: Entry,
   record: ClaimRecord,
-  now: number,
-  findPublished: FindPublished,
-  park: Park,
 ): Promise<ClaimRecord | "parked" | undefined> {
   const { id } = record;
   const { earlier, doubt } = await standingsOf(store, claimEntry.key, record.earlier ?? [], record);
   const read = await readRecords(store, id);
   const task = read.task && claimOf(read.task.spec) === claimEntry.key ? read.task : undefined;
   const next = { id, earlier, ...doubt };
-  // Parking writes nothing, so it is possible only if the stored list of earlier holders is
-  // current.
-  const isRecorded = earlier.length === (record.earlier?.length ?? 0);
+  // Parking writes nothing, so it is possible only if the stored list is still right.
+  const isListCurrent = earlier.length === (record.earlier?.length ?? 0);
   if (earlier.length > 0) {
-    const keys = isRecorded && (await keysOfHolders(store, earlier));
+    const keys = isListCurrent && (await keysOfHolders(store, earlier));
     if (keys && park(keys, read.readRevision)) return "parked";
     return { ...next, checkAt: earlyCheck(now, task?.spec.createdAt) };
   }
   if (task && refuses(doubt, task.spec) && awaitsFirstStart(task)) {
     const why = "a task that it replaces may have done the work";
-    const facts = tooLate(id, doubt.inDoubt);
-    const hasFailed = await endOverdue(
-      store,
-      task,
-      { to: "failed", why, facts },
-      now,
-      findPublished,
-    );
+    const end = { to: "failed", why, facts: tooLate(id, doubt.inDoubt) } as const;
+    const hasFailed = await endOverdue(store, task, end, now, findDefinition);
     // Further calls with this key inherit the doubt until the failed task would have been due. That
     // time is stored in the claim, because retention may remove the task long before.
+    // If `next` already has a `doubtUntil`, that one stays.
     const firstRefusal = hasFailed && { doubtUntil: task.spec.dueAt ?? 0 };
     return { ...firstRefusal, ...next, checkAt: earlyCheck(now) };
   }
@@ -121,14 +97,14 @@ async function nextClaimRecord(
   const dueAt = task && ownDueAt(currentState(task.spec, task.state));
   // The task is active and waits for no particular time, so nothing tells when to check again.
   const isOpenEnded =
-    task && !isFinal(task.state?.state ?? "pending") && isRecorded && dueAt === undefined;
+    task && !isFinal(task.state?.state ?? "pending") && isListCurrent && dueAt === undefined;
   if (isOpenEnded && park([awaitedKeyOf(id)], read.readRevision)) return "parked";
   return { ...next, checkAt: nextCheck(now, dueAt) };
 }
 
 /**
- * The keys to watch for changes of the earlier holders and their children; `undefined` if one of
- * the holders has just stopped.
+ * The keys to watch for changes of the replaced tasks and their children; `undefined` if one of
+ * them has just stopped.
  */
 async function keysOfHolders(store: Store, ids: readonly string[]) {
   const all: string[] = [];
@@ -142,7 +118,7 @@ async function keysOfHolders(store: Store, ids: readonly string[]) {
 
 /**
  * Whether a task waits and has never begun. Its generation is above 1 after a manual retry, and a
- * task that a person has retried runs whatever its earlier holders did.
+ * task that a person has retried runs whatever its replaced tasks did.
  */
 function awaitsFirstStart({ spec, state }: StoredTask): boolean {
   const current = currentState(spec, state);

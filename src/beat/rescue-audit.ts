@@ -28,13 +28,15 @@ export async function runRescueAudit(
   const { store } = beat;
   const electedAt = beat.clock.monotonic();
   const handover = await handoverOf(beat);
-  // Measures how long each worker has been missing, also across changes of the leader.
-  const waits = handover.waitsOf("workers");
+  const absences = handover.stopwatchesOf("workers");
   // After an outage of the store, `rescueWorker` spares some tasks for a while, because their
   // worker may only have lost its lease. This is how much of that time has passed for a worker.
   const msSinceOutage = (worker: string) => {
-    // An outage may be the reason for this election, so the election counts as the end of one.
-    const ms = Math.max(beat.clock.monotonic() - electedAt, waits.waitedMs(worker));
+    // An outage may be the reason for this election, so the election counts as the end of one. But
+    // if leaders change every few seconds, only the worker's stopwatch ever gets far enough.
+    const sinceElectionMs = beat.clock.monotonic() - electedAt;
+    const ms = Math.max(sinceElectionMs, absences.measureMs(worker));
+    // An outage that this process has seen since then starts the time again.
     return Math.min(ms, beat.sinceOutageMs?.() ?? Infinity);
   };
   // Rescues the workers that have been gone for `minGoneMs`. Resolves to how long further audits
@@ -45,14 +47,13 @@ export async function runRescueAudit(
     for await (const worker of workersWithTraces(store)) {
       if (await store.get(workerKey(worker))) continue;
       const who = { worker, by: beat.leader, sinceOutageMs: () => msSinceOutage(worker) };
-      const isTooRecent = minGoneMs > 0 && waits.waitedMs(worker) < minGoneMs;
-      // `rescueWorker` returns a finite delay if it has spared tasks until then.
-      if (isTooRecent || Number.isFinite(await rescueWorker(store, beat, who, signal))) {
-        spared.add(worker);
-      }
+      const isTooRecent = minGoneMs > 0 && absences.measureMs(worker) < minGoneMs;
+      // The time for which some of its tasks are spared; infinite if none is.
+      const sparedMs = isTooRecent ? 0 : await rescueWorker(store, beat, who, signal);
+      if (Number.isFinite(sparedMs)) spared.add(worker);
       nextAuditMs = 0;
     }
-    waits.keep((worker) => spared.has(worker));
+    absences.keepOnly((worker) => spared.has(worker));
     return nextAuditMs;
   };
   // If leaders have been changing quickly, this one may not outlast the pause below, so it audits

@@ -59,7 +59,10 @@ export async function whyHistoryIsKept(
 }
 
 /** Warns that the history is kept, once for the namespace. */
-export async function noteKept(store: Store, otherKeys: Exclude<OtherKeys, "none">): Promise<void> {
+export async function warnOfKeptHistory(
+  store: Store,
+  otherKeys: Exclude<OtherKeys, "none">,
+): Promise<void> {
   const policy = await readHistoryPolicy(store);
   if (policy.note !== "warned" && (await writeNote(store, policy, "warned"))) {
     publish("etask:beat:history-shared", { otherKeys });
@@ -82,7 +85,6 @@ async function writeNote(store: Store, before: HistoryPolicy, note: Note): Promi
   const guards = [keyUnchanged(HISTORY_KEY, before.modRevision)];
   const writes = [put(HISTORY_KEY, encodeRecord({ guest: before.guest, note }))];
   try {
-    // After a lost response, the value of the `witness` key shows whether the write was applied.
     const [result] = await store.commit([{ guards, writes, witness: HISTORY_KEY }]);
     return result?.applied === true;
   } catch (error) {

@@ -67,22 +67,22 @@ export class Trimmer {
     const range = expireBetween(minute, minute + MINUTE_MS);
     const cursor = this.#cursors.get(queue);
     const start = cursor?.minute === minute ? cursor.start : range.start;
-    let left: Held | undefined = excess;
+    let remaining: Held | undefined = excess;
     for await (const { entries } of pagesOf(new PageReader(this.#store), { ...range, start })) {
       if (entries.length === 0) break;
       const chosen: Entry[] = [];
       let last = "";
       for (const entry of entries) {
-        if (!left) break;
+        if (!remaining) break;
         last = entry.key;
         const record = readExpire(entry.value);
         if (record?.queue !== queue) continue;
         chosen.push(entry);
-        left = excessAfter(left, heldBy(record));
+        remaining = excessAfter(remaining, heldBy(record));
       }
       await this.#sweep(chosen, signal);
       this.#cursors.set(queue, { minute, start: afterKey(last) });
-      if (!left || signal.aborted) return false;
+      if (!remaining || signal.aborted) return false;
     }
     this.#cursors.delete(queue);
     return start === range.start;
@@ -108,6 +108,6 @@ export class Trimmer {
 
 /** The excess that remains after a removal; `undefined` if there is none. */
 function excessAfter(excess: Held, removed: Held): Held | undefined {
-  const left = { count: excess.count - removed.count, bytes: excess.bytes - removed.bytes };
-  return left.count > 0 || left.bytes > 0 ? left : undefined;
+  const remaining = { count: excess.count - removed.count, bytes: excess.bytes - removed.bytes };
+  return remaining.count > 0 || remaining.bytes > 0 ? remaining : undefined;
 }

@@ -28,11 +28,7 @@ const ACTIVE_MS = 2_000;
 const QUIET_MS = 60_000;
 const NOTHING = new Uint8Array();
 
-/**
- * Checks the task `id`, for which `entry` has come due. Returns false if the check must be
- * repeated, as when the entry has just been written again. `park` leaves the entry as it is, and
- * has the Beat repeat the check when the task changes.
- */
+/** Checks the task `id`. Returns false if the check must be repeated, and true otherwise. */
 export async function checkSignals(
   beat: BeatDeps,
   entry: Entry,
@@ -50,21 +46,25 @@ export async function checkSignals(
     const { state, at } = currentState(task.spec, task.state);
     const restarted = state === "succeeded" && (await restart(beat, task, signals));
     const isActive = state === "running" || clock.now() - at < QUIET_MS;
-    const onlyWaits = !isActive && (await needsNothing(store, task, signals));
-    if (onlyWaits && park([awaitedKeyOf(id)], readRevision)) return true;
+    const waitsForChange = !isActive && (await hasNoWork(store, task, signals));
+    if (waitsForChange && park([awaitedKeyOf(id)], readRevision)) return true;
     const next = signalCheckKey(id, clock.now(), isActive ? ACTIVE_MS : QUIET_MS);
     // The clock was set back, so that the next entry would have the key of the one being deleted.
     if (next === entry.key) return false;
     writes.push(put(next, NOTHING));
-    if (isFinal(state) && !restarted) writes.push(put(unreadKey(id), NOTHING));
-  } else writes.push(del(unreadKey(id)));
+    const hasEndedUnread = isFinal(state) && !restarted;
+    if (hasEndedUnread) writes.push(put(unreadKey(id), NOTHING));
+  } else {
+    // Nothing is unread, so no further check follows, and `etask doctor` has nothing to report.
+    writes.push(del(unreadKey(id)));
+  }
   const guards = [keyUnchanged(entry.key, entry.modRevision)];
   const [result] = await store.commit([{ guards, writes }]);
   return result?.applied === true;
 }
 
 /** Whether a check has nothing to restart or to record until the task changes. */
-async function needsNothing(store: Store, task: StoredTask, signals: StartSignals) {
+async function hasNoWork(store: Store, task: StoredTask, signals: StartSignals) {
   const { state } = currentState(task.spec, task.state);
   if (state === "succeeded" && startsAgain(task.spec, signals)) return false;
   return !isFinal(state) || (await store.get(unreadKey(task.id))) !== undefined;
@@ -77,17 +77,15 @@ async function needsNothing(store: Store, task: StoredTask, signals: StartSignal
 async function restart(beat: BeatDeps, task: StoredTask, signals: StartSignals): Promise<boolean> {
   if (!startsAgain(task.spec, signals)) return false;
   const { store, clock, random } = beat;
-  const facts = { clock, sequence: createIdSource(clock, random)() };
+  const context = { clock, sequence: createIdSource(clock, random)() };
   try {
-    const part = await beginRun(store, task, await restartFor(store, task.spec, signals), facts);
+    const part = await beginRun(store, task, await restartFor(store, task.spec, signals), context);
     if (!(await store.commit([part]))[0]?.applied) return false;
     publish("etask:task:restarted", { id: task.id, name: task.spec.name, by: "beat" });
     return true;
   } catch (error) {
-    // Another task has its unique key, in which case a later check tries again, or the task is
-    // gone.
-    const obstacles = [TaskNotUniqueError, TaskNotFoundError];
-    if (obstacles.some((obstacle) => error instanceof obstacle)) return false;
+    // The task is gone, or another one has its unique key and a later check tries again.
+    if (error instanceof TaskNotFoundError || error instanceof TaskNotUniqueError) return false;
     throw error;
   }
 }
