@@ -82,7 +82,7 @@ export class Attendance {
   begin(): void {
     if (this.#cancelCheck || !hasListeners(EVENT)) return;
     this.#cancelCheck = this.#runtime.clock.after(CHECK_INTERVAL_MS, async () => {
-      const awaited = new Set([...[...this.#awaited()].slice(0, TASKS_MAX), ...this.#noticed]);
+      const awaited = new Set([...first(TASKS_MAX, this.#awaited()), ...this.#noticed]);
       const stillAwaited = [...awaited].filter((id) => this.#awaitedBefore.has(id));
       for (const id of stillAwaited) this.#noticed.delete(id);
       this.#awaitedBefore = awaited;
@@ -122,6 +122,16 @@ export class Attendance {
       if (!this.#reported.has(subject)) publish(EVENT, { id, name, queue, why });
     }
     this.#reported = reported;
+  }
+}
+
+/** Replaces `Iterator.prototype.take`, which Node has from 22 on. */
+function* first<T>(count: number, all: Iterable<T>): Generator<T, void> {
+  let left = count;
+  for (const each of all) {
+    yield each;
+    left -= 1;
+    if (left === 0) return;
   }
 }
 

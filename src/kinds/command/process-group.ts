@@ -76,8 +76,6 @@ const SHELL = "/bin/sh";
  *   exits.
  * - 4 to 6: the pipes for the program's standard streams (`real-pipes.ts`).
  * - 7: the control socket, if there is one, which the program gets as 3.
- * go-ahead, and applies the limits in `$1` to `$4` (`-` for none). If a limit cannot be set, it
- * writes the limit's name to descriptor 3 and exits.
  *
  * `ETASK_WORD` is a name that no program's environment uses, so `read` overwrites nothing. The soft
  * CPU limit sends SIGXCPU; a program that ignores it is killed at the hard limit.
@@ -194,8 +192,7 @@ export class ProcessGroup implements AsyncDisposable {
    */
   async drain(takeSnapshot: () => void): Promise<LateOutput> {
     // 1. Read the program's own output. The session is checked first, so that a filter that has
-    //    gone
-    // by then has written all of its output.
+    //    gone by then has written all of its output.
     const hadMembers = this.#hasOpenStream && this.#session.seemsInUse();
     await readWhatIsReady();
     let closedInTime = this.#closedStreams;

@@ -339,7 +339,7 @@ export class Agent implements AsyncDisposable {
   }
 
   /**
-   * Writes the node's permanent record, which hasRunningMethods the lease. Returns `undefined` if
+   * Writes the node's permanent record, which outlasts the lease. Returns `undefined` if
    * the store denies the agent the permissions that it needs in order to record calls.
    */
   async #enrolNode(): Promise<Enrolment | undefined> {
