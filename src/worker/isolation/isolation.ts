@@ -76,7 +76,6 @@ interface IsolationDeps {
   readonly replaced: (error: PackageReplacedError) => void;
 }
 
-/** What the worker knows about one isolated task type. */
 interface IsolatedSetup {
   /** The kind of runner that the task needs: a thread or a process, and its memory limit. */
   readonly make: RunnerMake;
@@ -99,7 +98,6 @@ export class Isolation {
     this.#pool = new RunnerPool(deps.options, deps.sizeMax, deps.runtime);
   }
 
-  /** Whether the task runs in a runner. */
   isolates(task: RegisteredTask): boolean {
     return this.#setupOf(task) !== "inline";
   }

@@ -11,9 +11,7 @@ export const LIFELINE_FD = 4;
 /** A runner's memory use relative to its limit. Each message is this word and a byte count. */
 export type LifelineWord = "below" | "nearly" | "over";
 
-/**
- * From this fraction of the limit on, use is `nearly`: V8 may abort the process without a message.
- */
+/** From this fraction of the limit on, V8 may abort the process without a message (`nearly`). */
 export const NEARLY = 0.75;
 
 /** Part of the limit that is reserved for memory outside the JavaScript heap. */

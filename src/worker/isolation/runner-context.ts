@@ -57,9 +57,7 @@ export class RunnerContext {
   #latestProgress: Progress | undefined;
   #progressUnsent = false;
   readonly #lines: string[] = [];
-  /**
-   * The latest unsent `ctx.setCost` for each limit (`undefined`: all), in the order of the calls.
-   */
+  /** The latest unsent `ctx.setCost` of each limit (`undefined`: all), in the calls' order. */
   readonly #costs = new Map<string | undefined, RealCost>();
   #logLength = 0;
   #sentAt = Number.NEGATIVE_INFINITY;

@@ -24,7 +24,6 @@ const IDLE_SAMPLES_MAX = 20;
 
 /** The data that the guard gets at its start. */
 export interface GuardData {
-  /** The memory limit of the process. */
   readonly memoryBytes: number;
   /** The memory of the {@link GuardBoard}: the flags "main thread is busy" and "guard sleeps". */
   readonly shared: SharedArrayBuffer;
@@ -46,9 +45,7 @@ port.on("message", poll);
 port.postMessage("ready");
 poll();
 
-/**
- * Checks the memory if an attempt runs, and schedules the next check unless the guard may sleep.
- */
+/** Checks the memory if an attempt runs, and schedules the next check unless it may sleep. */
 function poll(): void {
   idleSamples = board.busy ? 0 : idleSamples + 1;
   if (board.busy) checkMemory();

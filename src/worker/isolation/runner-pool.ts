@@ -56,9 +56,7 @@ export class RunnerPool {
     return runner;
   }
 
-  /**
-   * Takes back a runner that has finished its request, and keeps it for reuse if it is still fit.
-   */
+  /** Takes back a runner that has finished its request, and keeps it if it is still fit. */
   giveBack(runner: Runner): void {
     if (!runner.alive) return;
     if (this.#closed) this.#end(runner, "stopped");

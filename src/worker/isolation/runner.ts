@@ -59,7 +59,6 @@ interface PendingRequest {
 /** One runner, as its worker sees it. */
 export class Runner {
   readonly make: RunnerMake;
-  /** Resolves when the thread or process has ended. */
   readonly ended: Promise<void>;
   /** The names of the tasks that it has loaded. */
   readonly loaded: Set<string> = new Set();

@@ -18,6 +18,6 @@ export function thrownThere(failure: TaskFailure, hints: FailureHints): Error {
 }
 
 /** Whether an error comes from a runner, which has already applied `noRetry` and `retryIf`. */
-export function wasJudgedThere(thrown: unknown): boolean {
+export function wasCheckedInRunner(thrown: unknown): boolean {
   return typeof thrown === "object" && thrown !== null && judgedThere.has(thrown);
 }

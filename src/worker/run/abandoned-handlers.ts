@@ -1,13 +1,13 @@
 /**
  * Wakes workflows that went to sleep while their handlers still had work to do.
  *
- * A workflow that waits for steps goes to *sleep*: its attempt ends, and its handler is abandoned
- * in memory. But the worker cannot see whether the handler has another branch that is doing I/O
+ * A workflow that waits for steps goes to sleep: its attempt ends, and its handler is abandoned in
+ * memory. But the worker cannot see whether the handler has another branch that is doing I/O
  * outside of any step. Such a branch later requests a step, which no longer starts. `wake` then
  * requeues the task, and its next call of the handler stays in memory for longer.
  *
  * A worker that stops will not see that request. So `wakeRecent` wakes all tasks that it has put to
- * sleep in the last minute (rule 9 in `worker/steps/engine/README.md`: a stop loses no branch).
+ * sleep in the last minute, so that a stop loses no branch.
  */
 
 import { pause, type Runtime } from "../../base/async/loop.ts";
@@ -71,7 +71,6 @@ export class AbandonedHandlers {
    * rejects.
    */
   async wake({ id, state }: Attempt, awakeMs: number): Promise<void> {
-    // The generation counts the task's manual retries.
     const generation = generationOf(state);
     const { store, runtime, giveUp } = this.#deps;
     const tryWake = () => wake(store, runtime.clock, id, { generation, awakeMs });

@@ -17,7 +17,7 @@ import { encodeState } from "../../broker/moves/move-writes.ts";
 import { outcomeUnknown } from "../../broker/moves/rescue.ts";
 import { commitHeld } from "../../coordination/commit-until-known.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
-import { put } from "../../store/part.ts";
+import { type Part, put } from "../../store/part.ts";
 import { StoreUnavailableError } from "../../store/store-errors.ts";
 import {
   type Attempt,
@@ -37,12 +37,11 @@ import type { AttemptRunDeps } from "./run-deps.ts";
 export interface OnceRun
   extends Pick<StepsRun, "attempt" | "spec" | "signal" | "aborted" | "tracksWrite" | "lose"> {
   readonly workflow: Workflow | undefined;
-  /** `facts` is set once an agent has accepted a call of this attempt. */
-  readonly agentCalls: { readonly facts: { readonly agent: string } | undefined } | undefined;
+  readonly acceptingAgent: string | undefined;
   /** Resolves when no write of the task's state is under way. */
   readonly stateWritten: Promise<void> | undefined;
   /** The task has `atMostOnce` and has begun, so it must not begin again. */
-  readonly isSpent: boolean;
+  readonly mustNotRepeat: boolean;
   hasBegun: boolean;
 }
 
@@ -67,7 +66,6 @@ async function writeBegun(
 ): Promise<Attempt | undefined> {
   // The value is the lease time, for which a rescuer waits for the worker to come back.
   const { state } = attemptWith(attempt, { began: leaseTtlMs });
-  // If the store's answer is lost, the *witness* key shows whether the write was applied.
   const witness = taskKey(attempt.id, "state");
   const writes = [put(witness, encodeState(indexedTask(attempt, spec), state))];
   const part = { guards: [attemptHolds(attempt)], writes, witness };
@@ -77,7 +75,7 @@ async function writeBegun(
 
 /** Replaces `released`, which would requeue the task, by a failure if the task has begun. */
 export function onlyOnce(run: OnceRun, outcome: Outcome): Outcome {
-  if (outcome.kind !== "released" || !run.isSpent) return outcome;
+  if (outcome.kind !== "released" || !run.mustNotRepeat) return outcome;
   // A workflow that only waits for steps may be requeued, because a replay repeats none of them.
   // The exception is a `ctx.step` that was stopped half-way.
   const loop = run.workflow?.loop;
@@ -87,14 +85,23 @@ export function onlyOnce(run: OnceRun, outcome: Outcome): Outcome {
 }
 
 /**
- * Checks that the attempt's end is stored. The error makes `untilAnswered` try again later.
- *
- * @throws StoreUnavailableError (`STORE_UNAVAILABLE`) while the task's state is unchanged since the
- *   attempt wrote it.
+ * Reads the task, and commits the part that `partFor` returns for it, if any. While the state is
+ * still that of the running attempt, its end has yet to be stored, so this tries again.
  */
-export function requireAttemptOver({ fence, heldAt = fence }: Attempt, task: StoredTask): void {
-  if (task.stateRevision !== heldAt) return;
-  throw new StoreUnavailableError(`The end of task ${task.id} is not stored yet.`, "no");
+export function amendEndedAttempt(
+  run: Pick<OnceRun, "attempt">,
+  { store, runtime, giveUp }: AttemptRunDeps,
+  partFor: (task: StoredTask) => Part | undefined,
+): Promise<unknown> {
+  const decide = (task: StoredTask) => {
+    if (task.stateRevision === (run.attempt.heldAt ?? run.attempt.fence)) {
+      throw new StoreUnavailableError(`The end of task ${task.id} is not stored yet.`, "no");
+    }
+    const part = partFor(task);
+    if (!part) return { answer: undefined };
+    return { part: { ...part, guards: [...taskAsRead(task), ...part.guards] }, answer: undefined };
+  };
+  return untilAnswered(() => changeTask(store, run.attempt.id, decide), runtime, giveUp);
 }
 
 /**
@@ -106,22 +113,18 @@ export function requireAttemptOver({ fence, heldAt = fence }: Attempt, task: Sto
 export async function keepLateResult(
   run: OnceRun,
   result: unknown,
-  { store, runtime, giveUp }: AttemptRunDeps,
+  deps: AttemptRunDeps,
 ): Promise<void> {
-  const { id, state: ownState } = run.attempt;
-  const agent = run.agentCalls?.facts?.agent;
-  // `changeTask` reads the task, and commits the `part` (guards and writes) that this returns.
-  const decide = (task: StoredTask) => {
-    requireAttemptOver(run.attempt, task);
+  const { state: ownState } = run.attempt;
+  const agent = run.acceptingAgent;
+  const partFor = (task: StoredTask) => {
     const { state, worker, attempt } = task.state ?? {};
     const endedWithThisAttempt = worker === ownState.worker && attempt === ownState.attempt;
-    if (!endedWithThisAttempt || (state !== "failed" && state !== "cancelled"))
-      return { answer: undefined };
-    const late = lateResultPart(task, { ...(agent && { agent }), result }, runtime.clock.now());
-    return { part: { ...late, guards: [...taskAsRead(task), ...late.guards] }, answer: undefined };
+    if (!endedWithThisAttempt || (state !== "failed" && state !== "cancelled")) return undefined;
+    return lateResultPart(task, { ...(agent && { agent }), result }, deps.runtime.clock.now());
   };
   try {
-    await untilAnswered(() => changeTask(store, id, decide), runtime, giveUp);
+    await amendEndedAttempt(run, deps, partFor);
   } catch (error) {
     if (!(error instanceof TaskNotFoundError)) throw error;
   }

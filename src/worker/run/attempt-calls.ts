@@ -1,8 +1,9 @@
 /**
  * Tracks the calls that one attempt makes to agents. The handler of an `rpcTask` reports each call
- * here, through the interface `AgentCalls`, and the worker consults this when it ends the attempt.
+ * here, through `AgentCalls`, which documents those members. The worker uses the others when it
+ * ends the attempt.
  *
- * An agent stores a *record* when it accepts a call (`task/nodes/acceptances.ts`), and the call may
+ * An agent stores a record when it accepts a call (`task/nodes/acceptances.ts`), and the call may
  * outlive the attempt. A call is normally `offered` (sent), then `open` (its method runs), and then
  * `returned` (the handler has its result). It may also be `stored` (its result is only in the
  * record), `stopped` (interrupted), `lost` (the agent is gone) or `down` (it has shut its agent
@@ -12,8 +13,7 @@
  *   unchanged.
  * - Once a call is accepted, a worker that stops leaves the task running, for another one to
  *   continue.
- * - While a call is open or down, the attempt's *permits* (its rights to run under the task's
- *   limits) pass to the node.
+ * - While a call is open or down, the attempt's permits pass to the node.
  * - A record is deleted with the outcome that has used its result.
  */
 
@@ -66,8 +66,7 @@ export class RecordChanged extends Error {
 interface CallsRun extends OnceRun, DecodingRun, Pick<StepsRun, "slot" | "runs"> {
   readonly output: HandlerOutput;
   readonly isAtMostOnce: boolean;
-  /** The handler only waits for an agent to come back, as from a reboot. */
-  isAtRest: boolean;
+  isAwaitingAgent: boolean;
 }
 
 /** The calls of one attempt, by agent. */
@@ -76,18 +75,16 @@ export class AttemptCalls implements AgentCalls {
    * The fields for the task's state: the last agent that accepted a call, and how often a method
    * has begun for the task. `undefined` if no agent has accepted a call of this attempt.
    */
-  facts: Required<Pick<StateRecord, "agent" | "accepted">> | undefined;
+  stateFields: Required<Pick<StateRecord, "agent" | "accepted">> | undefined;
   /** The revision of the key `forgotten/{agent}`, as {@link cancelIfForgotten} last read it. */
   forgottenSeen: Revision | undefined;
   readonly #run: CallsRun;
   readonly #deps: AttemptRunDeps;
-  /** The status of the latest call, by the name of its agent. */
-  readonly #calls = new Map<string, CallStatus>();
+  readonly #statusByAgent = new Map<string, CallStatus>();
   readonly #callCountByDigest = new Map<string, number>();
   /** The handler gave its slot away during a reboot, and must get one back before it returns. */
   #hasGivenUpSlot = false;
-  /** The worker has decided the attempt's outcome. */
-  #isDecided = false;
+  #isOutcomeDecided = false;
   /** The attempt has made one call, and nothing else can have begun the task. */
   #isOnlyCall = false;
 
@@ -110,17 +107,14 @@ export class AttemptCalls implements AgentCalls {
     return heldAt ?? fence;
   }
 
-  /** The task's sort key among the tasks that wait for its agent. */
   get order(): string {
     return callOrder(this.#run.attempt.position);
   }
 
-  /** How often an agent has begun a method for the task, in all attempts. */
   get begun(): number {
-    return this.facts?.accepted ?? this.#run.attempt.state.accepted ?? 0;
+    return this.stateFields?.accepted ?? this.#run.attempt.state.accepted ?? 0;
   }
 
-  /** How often the task was requeued because no agent accepted its call. */
   get refused(): number {
     return this.#run.attempt.state.refused ?? 0;
   }
@@ -132,20 +126,17 @@ export class AttemptCalls implements AgentCalls {
   }
 
   get agents(): string[] {
-    return [...this.#calls.keys()];
+    return [...this.#statusByAgent.keys()];
   }
 
-  /** For a task that chooses its agent by labels: the agent that keeps a slot for it. */
   get reserved(): string | undefined {
     return this.#run.attempt.state.reserved;
   }
 
-  /** Set if an agent accepts the call even while its node is drained. */
   get whileDrained(): true | undefined {
     return this.#run.spec?.whileDrained ? true : undefined;
   }
 
-  /** Throws if the task has `atMostOnce`, and so must not repeat a call. */
   requireRepeatable(why: string, options?: ErrorOptions): void {
     const { isAtMostOnce, attempt } = this.#run;
     if (isAtMostOnce) throw new OutcomeUnknownError(attempt.ready, why, options);
@@ -160,9 +151,7 @@ export class AttemptCalls implements AgentCalls {
     return this.#deps.coder.decodes;
   }
 
-  /**
-   * Pauses the task because its data cannot be decoded, as without the encryption key, and throws.
-   */
+  /** Pauses the task and throws, because its data cannot be decoded without the key. */
   waitForKey(error: Error): never {
     return waitForKey(this.#run, this.#deps, error);
   }
@@ -180,30 +169,27 @@ export class AttemptCalls implements AgentCalls {
   /** The time by which the task must begin, if it has one and has not begun. */
   get expiresAt(): number | undefined {
     const { spec, attempt } = this.#run;
-    return !this.facts && isFirstTry(attempt.state) ? spec?.expiresAt : undefined;
+    return !this.stateFields && isFirstTry(attempt.state) ? spec?.expiresAt : undefined;
   }
 
   /** Whether the agent may have a record of the task, from this attempt or an earlier one. */
   mayBeAt(agent: string): boolean {
-    return this.#calls.has(agent) || this.#run.attempt.ready.attempt !== undefined;
+    return this.#statusByAgent.has(agent) || this.#run.attempt.ready.attempt !== undefined;
   }
 
-  /** Sets the status of the call to an agent. */
   note(agent: string, status: CallStatus): void {
-    const isLate = this.#isDecided && status.is === "returned";
-    this.#calls.set(agent, isLate ? { is: "stored" } : status);
+    const isLate = this.#isOutcomeDecided && status.is === "returned";
+    this.#statusByAgent.set(agent, isLate ? { is: "stored" } : status);
+  }
+
+  /** From now on a result that arrives is unused, so its record must stay. */
+  onOutcomeDecided(): void {
+    this.#isOutcomeDecided = true;
   }
 
   /**
-   * Called once the outcome is decided. A result that arrives later is unused, so its record stays.
-   */
-  decided(): void {
-    this.#isDecided = true;
-  }
-
-  /**
-   * Cancels the task if it was meant for a node of this name that an operator has since *forgotten*
-   * (given up for good). Returns whether it did.
+   * Cancels the task if it was meant for a node of this name that an operator has since given up
+   * for good. Returns whether it did.
    */
   async cancelIfForgotten(agent: string): Promise<boolean> {
     const { spec, attempt } = this.#run;
@@ -218,7 +204,7 @@ export class AttemptCalls implements AgentCalls {
     return false;
   }
 
-  /** Counts a call, given as a digest. Returns how often the attempt has made it before. */
+  /** Registers a call by its digest, and returns how often the attempt has made it before. */
   async count(digest: string): Promise<number> {
     const before = this.#callCountByDigest.get(digest) ?? 0;
     remember(this.#callCountByDigest, digest, before + 1, DIGESTS_MAX);
@@ -237,16 +223,16 @@ export class AttemptCalls implements AgentCalls {
 
   /** Called when an agent has begun a method for the task, for the `begun`th time. */
   accepted(agent: string, begun: number): void {
-    this.facts = { agent, accepted: Math.max(begun, this.begun) };
+    this.stateFields = { agent, accepted: Math.max(begun, this.begun) };
     this.#run.hasBegun = true;
-    this.#run.output.progress.calledAt(agent);
+    this.#run.output.progress.setAgent(agent);
   }
 
   /** Called when the accepted method has done nothing, so that `atMostOnce` may allow a retry. */
   notStarted(): void {
     const { spec, workflow } = this.#run;
-    if (!this.#isOnlyCall || !this.facts) return;
-    this.facts = { ...this.facts, accepted: this.facts.accepted - 1 };
+    if (!this.#isOnlyCall || !this.stateFields) return;
+    this.stateFields = { ...this.stateFields, accepted: this.stateFields.accepted - 1 };
     // A task with an expiry gets no retry. Retries ignore the expiry, but `atMostOnce` promises
     // that nothing begins after it.
     if (spec && spec.expiresAt === undefined && !workflow) this.#run.hasBegun = false;
@@ -255,12 +241,11 @@ export class AttemptCalls implements AgentCalls {
   /** Called when the accepted call was refused after all. Returns false if other work has begun. */
   withdrawn(): boolean {
     if (!this.#isOnlyCall || this.#run.workflow) return false;
-    this.facts = undefined;
+    this.stateFields = undefined;
     this.#run.hasBegun = false;
     return true;
   }
 
-  /** Reads how many of the agents' log lines the task's log has, so that none is added twice. */
   async recallLog(): Promise<void> {
     const { store, runtime } = this.#deps;
     const { attempt, output, signal } = this.#run;
@@ -270,15 +255,12 @@ export class AttemptCalls implements AgentCalls {
     output.relayed ??= records.findLast(({ relayed }) => relayed)?.relayed;
   }
 
-  /** How many lines of one call the task's log has. */
   linesOf(call: string): number {
     const { relayed = {} } = this.#run.output;
     return Object.hasOwn(relayed, call) ? (relayed[call] as number) : 0;
   }
 
-  /**
-   * Calls `log` to add an agent's lines, and stores that the log now has `lines` lines of `call`.
-   */
+  /** Calls `log` to add an agent's lines, and stores that the log has `lines` lines of `call`. */
   relay(call: string, lines: number, log: () => void): void {
     const { output } = this.#run;
     const others = Object.entries(output.relayed ?? {}).filter(([other]) => other !== call);
@@ -289,24 +271,22 @@ export class AttemptCalls implements AgentCalls {
   rest(): () => Promise<void> {
     const run = this.#run;
     this.#hasGivenUpSlot = true;
-    run.isAtRest = true;
+    run.isAwaitingAgent = true;
     run.runs(false);
     run.slot?.lend();
     return async () => {
-      run.isAtRest = false;
+      run.isAwaitingAgent = false;
       // The call has ended either way, so the handler goes on even without a slot.
       if (!run.aborted) await run.slot?.regain();
       run.runs(true);
     };
   }
 
-  /** Stops the handler's timeout. The returned function starts it anew. */
   pauseTimeout(): () => void {
     this.#run.runs(false);
     return () => this.#run.runs(true);
   }
 
-  /** The worker's store that stays usable after this session has ended. */
   get lastingStore(): Store {
     return this.#deps.lastingStore ?? this.#deps.store;
   }
@@ -320,15 +300,15 @@ export class AttemptCalls implements AgentCalls {
    * Whether a node still needs the task's permits: `"at node"` or `"none"`. `undefined` if only the
    * records in the store can tell.
    */
-  get known(): PermitOwner["calls"] {
+  get openCalls(): PermitOwner["calls"] {
     if (this.#agentsWith("open", "down").length > 0) return "at node";
-    const hasEarlier = this.#run.attempt.state.kept && !isFirstTry(this.#run.attempt.state);
-    return hasEarlier || this.#agentsWith("stored").length > 0 ? undefined : "none";
+    const mayHaveEarlierCall = this.#run.attempt.state.kept && !isFirstTry(this.#run.attempt.state);
+    return mayHaveEarlierCall || this.#agentsWith("stored").length > 0 ? undefined : "none";
   }
 
   /**
-   * Commits `part`, the conditional transaction that ends the attempt. Adds a guard for the record
-   * of each offered call, and deletes the records that are no longer needed.
+   * Commits `part`, which ends the attempt. Adds a guard for the record of each offered call, and
+   * deletes the records that are no longer needed.
    *
    * @throws RecordChanged if the attempt still holds its task, and a node may have it.
    */
@@ -338,14 +318,15 @@ export class AttemptCalls implements AgentCalls {
     commit: (part: Part) => Promise<PartResult>,
   ): Promise<PartResult> {
     const { id } = this.#run.attempt;
-    const offers = [...this.#calls].flatMap(([agent, call]) =>
+    const offers = [...this.#statusByAgent].flatMap(([agent, call]) =>
       call.is === "offered" ? [{ agent, id, revision: call.seen }] : [],
     );
     // A requeued task reads its result from the record again. A task that is cancelled while it
-    // waits for a slot gets it as a late result. Otherwise the record of a returned call is
-    // deleted.
+    // waits for a slot gets it as a late result.
     const keepsResult = kind === "released" || (kind === "cancelled" && this.#hasGivenUpSlot);
-    const agentsToClear = this.#agentsWith("stopped", keepsResult ? "stopped" : "returned");
+    const agentsToClear = keepsResult
+      ? this.#agentsWith("stopped")
+      : this.#agentsWith("stopped", "returned");
     // `otherwise` lists keys that the store reads if a guard fails. Ours follow the caller's.
     const callerReads = part.otherwise ?? [];
     const offerKeys = offers.map(({ agent }) => acceptanceKey(agent, id));
@@ -358,12 +339,11 @@ export class AttemptCalls implements AgentCalls {
       }),
     });
     const [state, ...records] = result.reads.slice(callerReads.length);
-    const hasChanged = offers.some(
+    const hasRecordChanged = offers.some(
       ({ revision }, at) => (records[at]?.modRevision ?? 0) !== revision,
     );
-    // The task's state is unchanged, so the attempt still holds it, and a record caused the
-    // refusal.
-    if (state?.modRevision === this.revision && hasChanged) {
+    const stillHoldsTask = state?.modRevision === this.revision;
+    if (stillHoldsTask && hasRecordChanged) {
       throw new RecordChanged(records.flatMap((entry) => acceptanceIn(entry) ?? []));
     }
     return { ...result, reads: result.reads.slice(0, callerReads.length) };
@@ -375,7 +355,7 @@ export class AttemptCalls implements AgentCalls {
    *
    * @throws the store's error, or the reason of `giveUp` when that aborts.
    */
-  async over(since: Revision): Promise<void> {
+  async untilCallsEnd(since: Revision): Promise<void> {
     const { store, runtime, giveUp } = this.#deps;
     const { id } = this.#run.attempt;
     for (const agent of this.#agentsWith("open", "offered")) {
@@ -390,6 +370,8 @@ export class AttemptCalls implements AgentCalls {
   }
 
   #agentsWith(...statuses: CallStatus["is"][]): string[] {
-    return [...this.#calls].flatMap(([agent, { is }]) => (statuses.includes(is) ? [agent] : []));
+    return [...this.#statusByAgent].flatMap(([agent, { is }]) =>
+      statuses.includes(is) ? [agent] : [],
+    );
   }
 }

@@ -4,7 +4,7 @@
  * `ctx.step`. Some further members are for middleware, batches and the built-in RPC and HTTP tasks.
  *
  * Usually an attempt calls its handler once, with one context. There are two exceptions, in which
- * `next` creates a context for each further call. A *chunk* of `ctx.map` is one task that calls the
+ * `next` creates a context for each further call. A chunk of `ctx.map` is one task that calls the
  * handler for several inputs. And a test app replays a workflow's handler within one attempt.
  */
 
@@ -66,20 +66,15 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayBeKeyed, Ma
   readonly store: Store;
   readonly #deps: ContextDeps;
   readonly #run: ContextRun;
-  /**
-   * In a chunk, the input's index and a dot, with which the names of its steps begin. Else empty.
-   */
+  /** In a chunk, "3." for input 3, with which the names of its steps begin. Otherwise empty. */
   #stepPrefix = "";
   /** Set when the handler is called again in this attempt, with a new context. */
   #isReplaced = false;
   #workflow: Workflow | undefined;
   #methods: TaskSteps | undefined;
 
-  constructor(
-    run: ContextRun,
-    { name, headers = NO_HEADERS, tags }: SpecRecord,
-    deps: ContextDeps,
-  ) {
+  constructor(run: ContextRun, spec: SpecRecord, deps: ContextDeps) {
+    const { name, headers = NO_HEADERS, tags } = spec;
     const { id, fence, state, position } = run.attempt;
     this.id = id;
     this.name = name;
@@ -95,9 +90,7 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayBeKeyed, Ma
     this.#run = run;
   }
 
-  /**
-   * Creates the context for the next call of the handler in this attempt, which replaces this one.
-   */
+  /** Creates the context for the handler's next call in this attempt, which replaces this one. */
   next(prefix: string): AttemptContext {
     const next = new AttemptContext(this.#run, this.#run.spec as SpecRecord, this.#deps);
     next.headers = this.headers;
@@ -114,18 +107,18 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayBeKeyed, Ma
 
   /** The engine's state for the call that has this context. It is created at the first use. */
   static workflowOf(context: AttemptContext): Workflow {
-    return context.#workflow ?? context.#beginWorkflow();
+    if (context.#workflow) return context.#workflow;
+    const workflow = context.#run.beginWorkflow(context.#stepPrefix, context.#isReplaced);
+    const { attempt } = context;
+    // Inside a `ctx.step`, `ctx.attempt` grows with each try of that step.
+    const get = () => attempt + (workflow.call?.retries ?? 0);
+    Object.defineProperty(context, "attempt", { get, enumerable: true });
+    context.#workflow = workflow;
+    return workflow;
   }
 
-  #beginWorkflow(): Workflow {
-    const workflow = this.#run.beginWorkflow(this.#stepPrefix, this.#isReplaced);
-    const { attempt } = this;
-    // Inside a `ctx.step`, `ctx.attempt` grows with each try of that step (rule 5 in
-    // `worker/steps/engine/README.md`).
-    const get = () => attempt + (workflow.call?.retries ?? 0);
-    Object.defineProperty(this, "attempt", { get, enumerable: true });
-    this.#workflow = workflow;
-    return workflow;
+  get #isChunkInput(): boolean {
+    return this.#stepPrefix !== "";
   }
 
   /**
@@ -133,13 +126,12 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayBeKeyed, Ma
    * call for an earlier input of a chunk still may.
    */
   get #output(): ContextOutput | undefined {
-    return this.#isReplaced && this.#stepPrefix === "" ? undefined : this.#run.output;
+    return this.#isReplaced && !this.#isChunkInput ? undefined : this.#run.output;
   }
 
   get idempotencyKey(): string {
     const spec = this.#run.spec as SpecRecord;
-    if (this.#stepPrefix === "") return idempotencyKeyOf(spec, { is: "task" });
-    // The prefix of a chunk's input is its index and a dot.
+    if (!this.#isChunkInput) return idempotencyKeyOf(spec, { is: "task" });
     return idempotencyKeyOf(spec, { is: "item", index: Number.parseInt(this.#stepPrefix, 10) });
   }
 
@@ -156,12 +148,10 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayBeKeyed, Ma
     return this.#run.attempt.state.worker as string;
   }
 
-  /** 1, plus the number of the task's manual retries. */
   get generation(): number {
     return generationOf(this.#run.attempt.state);
   }
 
-  /** Identifies this run of the task. It changes with a manual retry, `again()` or a reused id. */
   get edition(): string {
     return editionOf(this.#run.spec, this.#run.attempt.state);
   }
@@ -171,7 +161,6 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayBeKeyed, Ma
     return outcomesOf(this.#run.attempt.state);
   }
 
-  /** Whether the task runs only while its host has spare capacity. */
   get idle(): boolean {
     return this.#run.attempt.position.idle === true;
   }
@@ -180,7 +169,6 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayBeKeyed, Ma
     return isPreemptible(this.#run.attempt.ready);
   }
 
-  /** Tracks this attempt's calls to agents. */
   get calls(): AgentCalls {
     return this.#run.callsAgents();
   }
@@ -189,9 +177,7 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayBeKeyed, Ma
     return this.#run.spec?.schedule?.name;
   }
 
-  /**
-   * The `traceparent` that all attempts of a workflow share, or that a step has from its parent.
-   */
+  /** The `traceparent` that a workflow's attempts share, or that a step has from its parent. */
   get trace(): string | undefined {
     const { attempt, spec } = this.#run;
     return attempt.state.trace ?? (spec?.parent && spec.headers?.traceparent);
@@ -268,12 +254,12 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayBeKeyed, Ma
     return this.#steps.since;
   }
 
-  /** For a batched task: `join` lets the tasks of the batch share one call of `together`. */
+  /** For a batched task: `join` lets the tasks of the batch share one call of a handler. */
   get meeting(): BatchMeeting | undefined {
     const { batch } = this.#run;
-    const join: BatchMeeting["join"] = (call, together) =>
+    const join: BatchMeeting["join"] = (call, batchHandler) =>
       // The shared call has the async context of none of its tasks, but belongs to their app.
-      batch?.join(call, (...given) => runFor(this.#deps.host, () => together(...given)));
+      batch?.join(call, (...args) => runFor(this.#deps.host, () => batchHandler(...args)));
     return batch && { join };
   }
 

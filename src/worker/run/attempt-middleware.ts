@@ -14,11 +14,11 @@ import {
   type MoreHeaders,
 } from "../../task/define/middleware.ts";
 import { AttemptContext } from "./attempt-context.ts";
-import { armLimits } from "./attempt-limits.ts";
+import { startTimeLimits } from "./attempt-limits.ts";
 import type { AttemptRun } from "./attempt-run.ts";
 import { readSpec } from "./attempt-spec.ts";
 import { runStages, type StagesDeps } from "./attempt-stages.ts";
-import { unfinishedOutcome } from "./thrown-outcome.ts";
+import { outcomeOfError } from "./thrown-outcome.ts";
 
 /** Returns the attempt's outcome. Errors of the middleware become outcomes, too. */
 export async function runStagesInMiddleware(
@@ -28,7 +28,7 @@ export async function runStagesInMiddleware(
   try {
     const context = new AttemptContext(run, await readSpec(run, deps), deps);
     // The time limits include the middleware.
-    armLimits(run, deps);
+    startTimeLimits(run, deps);
     const addHeaders = (headers: MoreHeaders) => {
       const { traceparent: _parent, tracestate: _state, ...untraced } = context.headers;
       const added = addedHeaders(headers);
@@ -37,12 +37,11 @@ export async function runStagesInMiddleware(
       if (added.traceparent) run.attempt = { ...run.attempt, trace: added.traceparent };
     };
     const report = createDeferred<AttemptReport>();
-    // The worker calls `run.ended` once the outcome is stored, which is after this function
-    // returns.
-    run.ended = report.resolve;
+    // This is called once the outcome is stored, which is after this function returns.
+    run.reportToMiddleware = report.resolve;
     const stages = () => runStages(run, deps, context);
     return await aroundAttempt(deps.middleware, context, stages, report.promise, addHeaders);
   } catch (error) {
-    return unfinishedOutcome(run, deps, error);
+    return outcomeOfError(run, deps, error);
   }
 }

@@ -1,8 +1,7 @@
 /**
- * A *permit* is a key in the store that lets one task run under a limit. Normally the commit that
- * ends an attempt deletes the task's permits. But an agent's method or a workflow's child task may
- * still be working then, and must still count against the limit. These functions change that commit
- * so that such permits are *held*, and free them when the work is over
+ * Normally the commit that ends an attempt deletes the task's permits. But an agent's method or a
+ * workflow's child task may still be working then, and must still count against the limit. These
+ * functions change that commit so that it holds such permits, and free them when the work is over
  * (`broker/limits/held-permits.ts`).
  */
 import { holdingPermits, releaseHolds } from "../../broker/limits/held-permits.ts";
@@ -14,34 +13,36 @@ import type { AttemptRun } from "./attempt-run.ts";
 import type { AttemptRunDeps } from "./run-deps.ts";
 
 /**
- * A quick test of whether an outcome needs {@link holdingCommit}. False if the attempt has no
+ * A quick test of whether an outcome needs {@link withPermitHolds}. False if the attempt has no
  * permits, or nothing that could need them after it.
  */
 export function mayHoldPermits({ attempt, spec, agentCalls, workflow }: AttemptRun): boolean {
-  const { permits, kept, accepted } = attempt.state;
+  const { permits, kept: permitsUntilEnd, accepted: acceptedCalls } = attempt.state;
   // This run has taken over the permits of the task's previous run.
   if (spec?.inherited) return true;
-  // `kept` are permits that the task holds until it ends, also between attempts.
-  if (!permits && !kept) return false;
+  if (!permits && !permitsUntilEnd) return false;
   const isWorkflow = workflow || hasSteps(attempt.state);
-  // `parent.stops`: a failure of this task stops a map, whose other tasks must not get its permits.
-  return Boolean(agentCalls || accepted || isWorkflow || attempt.ready.parent?.stops);
+  // If this task's failure stops its `ctx.map`, a freed permit would start the map's next task
+  // before the workflow has cancelled it.
+  const mayStopMap = attempt.ready.parent?.stops;
+  return Boolean(agentCalls || acceptedCalls || isWorkflow || mayStopMap);
 }
 
 /** Wraps `commit`, which ends the attempt, so that it frees no permit that is still needed. */
-export function holdingCommit(
+export function withPermitHolds(
   run: AttemptRun,
   worker: AttemptRunDeps,
   commit: EndingCommit,
 ): EndingCommit {
   return async (ending) => {
     const { ready, state } = run.attempt;
-    // Whether an agent still needs the permits. With `undefined`, `holdingPermits` asks the store.
-    const calls = run.agentCalls || state.accepted ? run.agentCalls?.known : "none";
+    // If only an earlier attempt has called an agent, `calls` is unknown and the store is asked.
+    const hasCalledAgent = run.agentCalls || state.accepted;
+    const calls = hasCalledAgent ? run.agentCalls?.openCalls : "none";
     const hold = () => holdingPermits(worker.store, { spec: ready, state, calls }, ending.part);
     const part = await untilAnswered(hold, worker.runtime, worker.giveUp);
     const result = await commit({ ...ending, part });
-    // `holdingPermits` returns the same `part` (guards and writes) if it holds nothing.
+    // `holdingPermits` returns the same `part` if it holds nothing.
     const mayHaveHeld = part !== ending.part || run.spec?.inherited;
     if (result.applied && mayHaveHeld) void releaseAfterCalls(run, worker, result.revision);
     return result;
@@ -58,7 +59,7 @@ export async function releaseAfterCalls(
   since: Revision,
 ): Promise<void> {
   try {
-    await agentCalls?.over(since);
+    await agentCalls?.untilCallsEnd(since);
     await releaseHolds(store, `${attempt.id}#`);
   } catch {
     // The Beat frees them.

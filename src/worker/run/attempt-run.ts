@@ -1,21 +1,19 @@
 /**
- * The in-memory state of one attempt that runs in this worker. The executor creates an
- * {@link AttemptRun} for each task that it takes. The code that calls the handler, the workflow
- * engine, the timers and the code that records the outcome all share it.
+ * The in-memory state of one attempt that runs in this worker. The executor, the handler's context,
+ * the workflow engine and the timers all share it. An attempt has four phases:
  *
- * In order: `recall` loads what earlier attempts have recorded. `decided` runs the handler and
- * resolves to the *outcome*, such as `succeeded` or `retry`. `abort` asks the handler to stop, and
- * `end` sets an outcome without waiting for it. `close` stops all other writes, and `ending`
- * returns the attempt as the outcome's commit stores it. A handler may outlive its attempt.
+ * - Loading: `loadHistory` and `loadStreams` read what earlier attempts have recorded.
+ * - Running: `runHandler` waits for an outcome. `abort` only asks the handler to stop, whereas
+ *   `endWith` sets the outcome without waiting for it.
+ * - Recording: `close` stops all other writes, and `recorded` is the commit of the outcome.
+ * - Over. The handler may still run, as after a hard timeout, until `handlerEnded` is set.
  *
- * The helpers for output, steps, streams and agent calls are created at their first use, because
- * most tasks need none. A task's *spec* is the record of what was enqueued, and its *state* the
- * record of where it is now. An attempt has *lost its task* if somebody else has changed that
- * state; the store then refuses its writes.
+ * An attempt has lost its task if somebody else has changed the task's state. The store then
+ * refuses its writes. Output, steps, streams and agent calls are set up at their first use, because
+ * most tasks need none.
  */
 
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
-import type { Runtime } from "../../base/async/loop.ts";
 import { currentMicrotasks, type MicrotaskRun } from "../../base/async/microtasks.ts";
 import type { CancelTimer } from "../../base/time/clock.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
@@ -47,18 +45,16 @@ import type { TaskBatch } from "../take/task-batch.ts";
 import { AttemptCalls } from "./attempt-calls.ts";
 import { HandlerOutput } from "./handler-output.ts";
 import type { AttemptRunDeps } from "./run-deps.ts";
-import type { Suspicion } from "./strays.ts";
+import type { HandlerScope } from "./strays.ts";
 
-/** Callbacks of an {@link AttemptRun}. */
-export interface AttemptRunEvents {
+interface AttemptRunEvents {
   /** Called when the store refused a write because the attempt has lost its task. */
-  stale(what: string): void;
-  /** Called when the handler asks for its first step. */
-  steps(): AttemptSteps;
+  onStale(what: string): void;
+  createSteps(): AttemptSteps;
 }
 
 /** A time limit that counts while the handler runs its own code. */
-interface Limit {
+interface Timeout {
   readonly ms: number;
   readonly action: () => void;
   cancel: CancelTimer;
@@ -72,22 +68,19 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   readonly task: RegisteredTask | undefined;
   /** `undefined` until it is read, if the task's queue entry had only a summary of it. */
   spec: SpecRecord | undefined;
-  /** Size of the spec's record in bytes. */
   specBytes: number;
   /** When the handler was last called, by the monotonic clock, and whether it has yet to yield. */
   handlerCalledAt = 0;
   isCalling = false;
-  /**
-   * The run of microtasks in which the handler was called. No I/O has happened until it is over.
-   */
+  /** The run of microtasks in which the handler was called. No I/O happens during it. */
   calledIn: MicrotaskRun | undefined;
   /** The time limits of the handler, and of each `ctx.step`. */
   timeout: TimeoutRecord | undefined;
   /** The handler has read `ctx.signal` outside of a `ctx.step`, and may pass it into one. */
   sharesSignal = false;
   cancelRequest: CancelRecord | undefined;
-  /** Whether the task has exceeded its `totalTimeout`. */
-  overall = false;
+  /** Set when the timer of `totalTimeout` fires. */
+  hasExceededDeadline = false;
   /** Whether the handler has ended or was not started. */
   handlerEnded = false;
   /** What the handler's end has led to, even if another outcome was recorded before. */
@@ -96,7 +89,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
    * The handler's end may have to be stored separately: the outcome was recorded while the handler
    * still ran, or the store refused an outcome that had the program's exit.
    */
-  endsLate = false;
+  mayHaveLateEnd = false;
   /** How the program of a command task ended after it was told to stop; see `program-end.ts`. */
   exit: TaskFailure | undefined;
   /** Kills the handler. Set only while it runs isolated, in a thread or process of its own. */
@@ -111,24 +104,19 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   /** What the worker reserved when it took the task, such as permits. Absent if it adopted it. */
   reservation: Reservation | undefined;
   slot: SlotHandle | undefined;
-  /**
-   * Attributes unhandled errors of the process to this attempt. Set before its handler is called.
-   */
-  suspicion: Suspicion | undefined;
-  /** Tells the app's middleware how the attempt ended. */
-  ended: ((end: AttemptReport) => void) | undefined;
-  /** The read of its recorded steps, if that began before {@link recall}. */
+  /** Attributes unhandled errors to this attempt. Set before its handler is called. */
+  scope: HandlerScope | undefined;
+  reportToMiddleware: ((end: AttemptReport) => void) | undefined;
+  /** The read of its recorded steps, if that began before {@link loadHistory}. */
   stepsRead: Promise<AllSteps | undefined> | undefined;
-  /** Set once the task uses streams. */
   streams: AttemptStreams | undefined;
   /** The read of the streams of earlier attempts. Resolves to `undefined` if there are none. */
   #storedStreams: Promise<AttemptStreams | undefined> | undefined;
-  /** Set once it may have called an agent. */
   agentCalls: AttemptCalls | undefined;
   /** An agent has accepted its call, or it has recorded that it begins; see `at-most-once.ts`. */
   hasBegun: boolean;
   /** The handler has given up its slot, and only waits until an agent is back. */
-  isAtRest = false;
+  isAwaitingAgent = false;
   /** Resolves when no write of the task's state is under way; see {@link tracksWrite}. */
   stateWritten: Promise<void> | undefined;
   /** A write of the state got no answer, so a refused outcome does not prove the task lost. */
@@ -145,7 +133,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   #closed = false;
   #hasLostLease = false;
   #timers: CancelTimer[] | undefined;
-  #limits: readonly Limit[] = [];
+  #timeouts: readonly Timeout[] = [];
   #handlerDone: Deferred<void> | undefined;
   #resolveOutcome: ((outcome: Outcome) => void) | undefined;
 
@@ -165,14 +153,12 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     if (attempt.accepted) this.callsAgents();
   }
 
-  /** Notes that the handler is about to be called. */
-  calls(): void {
+  onHandlerCall(): void {
     this.handlerCalledAt = this.#deps.runtime.clock.monotonic();
     this.isCalling = true;
     this.calledIn = currentMicrotasks();
   }
 
-  /** The handler's log and progress. */
   get output(): HandlerOutput {
     if (!this.#output) {
       this.#output = new HandlerOutput(this.#deps, this);
@@ -181,15 +167,17 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     return this.#output;
   }
 
-  /** Returns the tracker of its calls to agents, which is created at the first use. */
   callsAgents(): AttemptCalls {
     this.agentCalls ??= new AttemptCalls(this, this.#deps);
     return this.agentCalls;
   }
 
-  /**
-   * Whether the task has `atMostOnce`. One that was enqueued by name has it only in its definition.
-   */
+  /** The last agent that has accepted a call of this attempt. */
+  get acceptingAgent(): string | undefined {
+    return this.agentCalls?.stateFields?.agent;
+  }
+
+  /** Whether the spec has `atMostOnce`, or the definition of a task enqueued by name. */
   get isAtMostOnce(): boolean {
     // An undo is repeated until it has succeeded.
     if (isUndoing(this.attempt.state)) return false;
@@ -197,18 +185,16 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   }
 
   /** Whether the task has `atMostOnce` and has begun, so that it must not begin again. */
-  get isSpent(): boolean {
+  get mustNotRepeat(): boolean {
     return this.hasBegun && this.isAtMostOnce;
   }
 
   /** Whether the handler goes on if its worker loses the lease; see `worker/reclaim.ts`. */
   get outlivesLease(): boolean {
-    return this.isSpent && !this.isAtRest && !this.#hasLostLease;
+    return this.mustNotRepeat && !this.isAwaitingAgent && !this.#hasLostLease;
   }
 
-  /**
-   * Whether it even goes on if the store has lost writes, as in a restore (`worker/survivors.ts`).
-   */
+  /** Whether it even goes on if the store has lost writes (`worker/survivors.ts`). */
   get outlivesEpoch(): boolean {
     const { state } = this.attempt;
     return this.outlivesLease && state.began !== undefined && !hasSteps(state) && !this.workflow;
@@ -226,13 +212,13 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
    * Whether the attempt was aborted, so that its handler must not be called. The exception is a
    * cancel of a call that an agent has accepted: the handler then runs to pass the cancel on.
    */
-  get isCalledOff(): boolean {
+  get mustSkipHandler(): boolean {
     const { aborted, attempt } = this;
     return aborted !== undefined && !(aborted === "cancelled" && attempt.accepted);
   }
 
   /** Reads what earlier attempts have recorded, before the handler is called. */
-  async recall(): Promise<void> {
+  async loadHistory(): Promise<void> {
     const { journal } = this.steps;
     const { state } = this.attempt;
     // A load modifies the result of the early read, so a second load must not reuse it.
@@ -240,27 +226,24 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     this.stepsRead = undefined;
     await Promise.all([
       journal.load(earlyRead),
-      state.logged && hasSteps(state) && journal.withRetry(() => this.output.recall()),
+      state.logged && hasSteps(state) && journal.withRetry(() => this.output.loadCount()),
     ]);
   }
 
   /** Reads the streams of earlier attempts, and retracts the chunks that no longer count. */
-  async recallStreams(): Promise<void> {
-    const streams = await this.#loadStreams();
+  async loadStreams(): Promise<void> {
+    const streams = await this.#readStreams();
     if (!streams || this.#closed) return;
     this.streams = streams;
     streams.begin("");
   }
 
-  /**
-   * Retracts the stream output that was copied from child tasks, before those are removed.
-   * `isMeant` selects their steps.
-   */
-  async forgetShown(isMeant: (step: string) => boolean): Promise<void> {
-    if (this.attempt.state.logged) await (await this.#loadStreams())?.forget(isMeant);
+  /** Retracts what was copied from the streams of the selected steps' tasks, before removal. */
+  async forgetShown(isSelected: (step: string) => boolean): Promise<void> {
+    if (this.attempt.state.logged) await (await this.#readStreams())?.forget(isSelected);
   }
 
-  #loadStreams(): Promise<AttemptStreams | undefined> {
+  #readStreams(): Promise<AttemptStreams | undefined> {
     if (this.#storedStreams) return this.#storedStreams;
     const streams = new AttemptStreams(this.#deps, this);
     this.#storedStreams = streams.load().then((exist) => (exist ? streams : undefined));
@@ -276,7 +259,6 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     return this.streams;
   }
 
-  /** The recorded steps of the task, if it has any. */
   get journal(): AttemptSteps["journal"] | undefined {
     return this.#steps?.journal;
   }
@@ -285,7 +267,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   get steps(): AttemptSteps {
     // A batched task cannot use steps. A chunk of a map needs them to record each of its inputs.
     if (this.batch && !this.spec?.chunk) throw stepInBatch();
-    this.#steps ??= this.#events.steps();
+    this.#steps ??= this.#events.createSteps();
     return this.#steps;
   }
 
@@ -296,20 +278,20 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
 
   /**
    * Called when a call of the handler first uses a step. `prefix` is empty, except in a chunk of a
-   * map, which calls the handler once per input. `isOver`: another call has begun already.
+   * map, which calls the handler once per input. `isReplaced`: another call has begun already.
    */
-  beginWorkflow(prefix: string, isOver: boolean): Workflow {
-    const workflow = this.steps.begin(prefix, isOver);
-    if (isOver) return workflow;
-    this.#output?.usesSteps();
+  beginWorkflow(prefix: string, isReplaced: boolean): Workflow {
+    const workflow = this.steps.begin(prefix, isReplaced);
+    if (isReplaced) return workflow;
+    this.#output?.onFirstStep();
     if (this.#closed) this.#abandonHandler(workflow);
     return workflow;
   }
 
   /** In tests: abandons the call of the handler, which is then called again. */
-  replays(): void {
+  abandonCallForReplay(): void {
     const { history } = this.steps.endCall(true) as Workflow;
-    this.#output?.again(history.revision);
+    this.#output?.onHandlerRestart(history.revision);
   }
 
   /**
@@ -326,30 +308,26 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     return this.stateWritten;
   }
 
-  /**
-   * Reports the progress that the steps have made: now if the handler continues (`goesOn`), else
-   * with the outcome. Returns false if it is ignored, because the handler reports progress itself.
-   */
-  stepsAt(percent: number, goesOn: boolean): boolean {
-    return this.output.progress.setBySteps(percent, goesOn);
+  /** Sets the progress, now or with the outcome. Returns false if the handler reports its own. */
+  stepsAt(percent: number, writesNow: boolean): boolean {
+    return this.output.progress.setBySteps(percent, writesNow);
   }
 
   /** Shows users what the handler waits for while it stays in memory; `undefined` clears that. */
   waits(wait: AwakeWait | undefined): void {
-    this.output.progress.waits(wait);
+    this.output.progress.setWait(wait);
   }
 
   /** Called before the handler receives an event, such as the result of a step. */
   delivers(): void {
-    this.#output?.delivers();
+    this.#output?.onDeliver();
   }
 
-  /**
-   * With `true`, restarts the timeouts. With `false`, stops them while the handler waits for steps.
-   */
-  runs(ownCode: boolean): void {
-    for (const { cancel } of this.#limits) cancel();
-    if (ownCode) this.#limits = this.#limits.map(({ ms, action }) => this.#startLimit(ms, action));
+  /** Restarts the timeouts when the handler runs, and stops them when it waits for steps. */
+  runs(isRunning: boolean): void {
+    for (const { cancel } of this.#timeouts) cancel();
+    if (!isRunning) return;
+    this.#timeouts = this.#timeouts.map(({ ms, action }) => this.#startTimeout(ms, action));
   }
 
   /**
@@ -373,11 +351,11 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
    * The attempt with the fields that its outcome adds to the state: whether it has a log or steps,
    * how much output a replay must skip, and which agent had the task.
    */
-  ending(): Attempt {
+  attemptToStore(): Attempt {
     const { attempt } = this;
-    const facts = this.#output?.facts;
-    const output = this.streams?.exist ? { ...facts, logged: 1 } : facts;
-    const agent = this.agentCalls?.facts;
+    const logFields = this.#output?.stateFields;
+    const output = this.streams?.exist ? { ...logFields, logged: 1 } : logFields;
+    const agent = this.agentCalls?.stateFields;
     if (!output && !this.#storesSteps && !agent) return attempt;
     const steps = this.#storesSteps ? withSteps(attempt) : undefined;
     return attemptWith(attempt, { ...output, ...agent, ...steps });
@@ -431,16 +409,13 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     workflow.close(false);
   }
 
-  /**
-   * Called when the store has refused a write, which shows that the task is lost. `what` names it.
-   */
+  /** Called when the store has refused a write of `what`, which shows that the task is lost. */
   lose(what: string): void {
-    this.#events.stale(what);
+    this.#events.onStale(what);
     this.abort("lease-lost");
     if (what === "step") this.leave({ kind: "released" });
   }
 
-  /** Aborts when the handler must stop. */
   get signal(): AbortSignal {
     return this.#abort.signal;
   }
@@ -456,11 +431,11 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     this.batch?.noteAbort(this.attempt.id, reason);
   }
 
-  /** Calls `handler` and resolves to its outcome, unless {@link end} sets another one first. */
-  decided(handler: () => Promise<Outcome>): Promise<Outcome> {
+  /** Calls `handler` and resolves to its outcome, unless {@link endWith} sets another one first. */
+  runHandler(handler: () => Promise<Outcome>): Promise<Outcome> {
     return new Promise((resolve, reject) => {
       this.#resolveOutcome = resolve;
-      const ended = () => {
+      const onHandlerEnd = () => {
         this.#markHandlerEnded();
         // If the task has gone to sleep meanwhile, the handler still had work to do. Have it woken.
         if (this.workflow?.isClosed) this.workflow.loop.onHandlerActivity();
@@ -468,11 +443,11 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
       handler().then(
         (outcome) => {
           this.handlerOutcome = outcome;
-          ended();
+          onHandlerEnd();
           resolve(outcome);
         },
         (error: unknown) => {
-          ended();
+          onHandlerEnd();
           reject(error);
         },
       );
@@ -495,7 +470,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   /** Ends the attempt at a step. The handler never continues and is forgotten. */
   leave(outcome: Outcome): void {
     this.#markHandlerEnded();
-    this.end(outcome);
+    this.endWith(outcome);
   }
 
   #markHandlerEnded(): void {
@@ -507,30 +482,30 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   }
 
   /** Ends the attempt without waiting for its handler. No effect once the outcome is decided. */
-  end(outcome: Outcome): void {
+  endWith(outcome: Outcome): void {
     if (this.workflow?.loop.rests) this.#markHandlerEnded();
     // A chunk of a map may replace the outcome when it is cut short.
     this.#resolveOutcome?.(this.#steps?.chunk?.cut(outcome) ?? outcome);
   }
 
   /** Calls `action` after `ms`, unless the outcome is decided first. */
-  after(runtime: Runtime, ms: number, action: () => void): void {
+  after(ms: number, action: () => void): void {
     this.#timers ??= [];
-    this.#timers.push(runtime.clock.after(Math.max(0, ms), action));
+    this.#timers.push(this.#deps.runtime.clock.after(Math.max(0, ms), action));
   }
 
   /** Calls `action` when the handler has run its own code for `ms` without a step. */
-  limit(ms: number, action: () => void): void {
-    this.#limits = [...this.#limits, this.#startLimit(ms, action)];
+  addTimeout(ms: number, action: () => void): void {
+    this.#timeouts = [...this.#timeouts, this.#startTimeout(ms, action)];
   }
 
-  #startLimit(ms: number, action: () => void): Limit {
+  #startTimeout(ms: number, action: () => void): Timeout {
     return { ms, action, cancel: this.#deps.runtime.clock.after(ms, action) };
   }
 
   stopTimers(): void {
-    for (const { cancel } of this.#limits) cancel();
-    this.#limits = [];
+    for (const { cancel } of this.#timeouts) cancel();
+    this.#timeouts = [];
     for (const cancel of this.#timers ?? []) cancel();
     this.#timers = undefined;
   }

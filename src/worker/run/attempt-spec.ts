@@ -1,8 +1,7 @@
 /**
- * Gets the *spec* for a running attempt: the record of what was enqueued, with the input and
- * options. A small spec usually comes with the task's entry in its queue. Otherwise it has to be
- * read. If the app has a codec, as for encryption, the user's data in it is wrapped in *envelopes*,
- * which are decoded here.
+ * Gets the spec for a running attempt. A small spec usually comes with the task's entry in its
+ * queue. Otherwise it has to be read. If the app has a codec, as for encryption, the user's data in
+ * it is wrapped in *envelopes*, which are decoded here.
  */
 
 import { NEXT_STAGE } from "../../base/async/next-stage.ts";
@@ -26,9 +25,7 @@ export function loadedSpec({ spec, attempt }: AttemptRun): SpecRecord | undefine
   return spec?.id === attempt.id && !isEncodedSpec(spec) ? spec : undefined;
 }
 
-/**
- * Whether a field with user data is still encoded: an input, or the error that the spec records.
- */
+/** Whether an input, or the error that the spec records, is still encoded. */
 function isEncodedSpec({ input, parentInputs, ending, hookOf }: SpecRecord): boolean {
   if (isEnvelope(input) || isEnvelope(parentInputs)) return true;
   return ending?.error?.encoded !== undefined || hookOf?.error.encoded !== undefined;

@@ -1,8 +1,7 @@
 /**
- * The stages of one attempt: from reading the task's *spec* (the record of what was enqueued),
- * through calling its handler, to an *outcome* such as `succeeded` or `retry`. The executor calls
- * {@link runStages} for a task that the worker has taken, and then stores the outcome. The outcome
- * `released` requeues the task without counting the attempt.
+ * The stages of one attempt: from reading the task's spec, through calling its handler, to an
+ * outcome. The executor calls {@link runStages} for a task that the worker has taken, and then
+ * stores the outcome. The outcome `released` requeues the task without counting the attempt.
  *
  * Most tasks need few of the stages, and every `await` costs time. So each stage is awaited only
  * after a test of whether it applies: a plain task awaits only its input and its handler.
@@ -28,35 +27,35 @@ import type { StepsWorker } from "../steps/steps-run.ts";
 import { pauseLimit } from "../take/limits/pause-limit.ts";
 import { markBegun } from "./at-most-once.ts";
 import { AttemptContext } from "./attempt-context.ts";
-import { armLimits, isOver } from "./attempt-limits.ts";
+import { isPastDeadline, startTimeLimits } from "./attempt-limits.ts";
 import type { AttemptRun } from "./attempt-run.ts";
 import { loadedSpec, readSpec } from "./attempt-spec.ts";
 import { callHandler, checkedInput } from "./call-handler.ts";
-import { lateReturn } from "./late-return.ts";
+import { cancelAfterReturn } from "./late-return.ts";
 import { noteExit } from "./program-end.ts";
 import type { DeployDeps } from "./rolling-deploy.ts";
 import type { AttemptRunDeps } from "./run-deps.ts";
 import { startOver } from "./start-over.ts";
 import {
   isReplay,
+  outcomeOfError,
+  outcomeOfStageError,
   pausedReplay,
   replayOf,
-  thrownOutcome,
-  unfinishedOutcome,
 } from "./thrown-outcome.ts";
 import { undoAttempt } from "./undo-attempt.ts";
 import {
-  type JudgingDeps,
-  judgedNow,
   retryAtVerdict,
   snoozeVerdict,
   totalTimeoutVerdict,
+  type VerdictDeps,
+  verdictInput,
 } from "./verdict.ts";
 
 /** What the stages need of their worker. */
 export interface StagesDeps
   extends AttemptRunDeps,
-    JudgingDeps,
+    VerdictDeps,
     DeployDeps,
     Pick<StepsWorker, "rehearsal" | "interruption"> {
   readonly host: Host;
@@ -92,38 +91,39 @@ export async function runStages(
 
     // 3. Load what the handler needs. An isolated runner and `undoSteps` check the input later.
     using runner = isolation.isolates(task) ? await isolation.enter(task, run) : undefined;
-    const undoes = isUndoing(run.attempt.state);
+    const isUndo = isUndoing(run.attempt.state);
     const input =
-      runner || undoes ? undefined : await checkedInput(task, spec, copyJson(spec.input));
-    if (needsHistory(run, runner)) await run.recall();
-    if (run.attempt.state.logged) await run.recallStreams();
+      runner || isUndo ? undefined : await checkedInput(task, spec, copyJson(spec.input));
+    if (needsHistory(run, runner)) await run.loadHistory();
+    const mayHaveStreams = run.attempt.state.logged;
+    if (mayHaveStreams) await run.loadStreams();
 
     // 4. Begin, unless it is too late by now.
     const isCancelledFromAbove =
       mayHaveCancelledAncestor(run, spec) && (await isTerminated(deps, run.attempt, spec));
     if (isCancelledFromAbove) return { kind: "released" };
-    const refused = refusedStart(run, spec, deps);
-    if (refused) return refused;
+    const refusal = refusedStart(run, spec, deps);
+    if (refusal) return refusal;
     const isLate = needsBeginMarker(run, task, runner) && !(await markBegunInTime(run, deps));
     if (isLate || run.reservation?.begin() === false) return { kind: "released" };
-    if (!middlewareContext) armLimits(run, deps);
+    if (!middlewareContext) startTimeLimits(run, deps);
     const context = middlewareContext ?? new AttemptContext(run, spec, deps);
 
     // 5. Call the handler.
-    if (undoes) return await undoSteps(run, spec, context, deps);
+    if (isUndo) return await undoSteps(run, spec, context, deps);
     let result = await (runner
       ? runner.run(spec, context, bytesMaxOf(spec, deps.resultBytesMax))
       : callHandler(run, input, context, deps.rehearsal));
 
     // 6. Finish its streams and steps. A replay must not return before its recorded steps.
-    const continues = isSnooze(result) || isRetryAt(result);
-    const divergenceCheck = continues || runner ? undefined : replayOf(run)?.judgeReturn();
+    const runsAgainLater = isSnooze(result) || isRetryAt(result);
+    const divergenceCheck = runsAgainLater || runner ? undefined : replayOf(run)?.judgeReturn();
     if (divergenceCheck) await divergenceCheck;
     if (run.streams && !spec.chunk) await run.streams.requireHandled();
     if (run.workflow) {
-      await run.workflow.returned(continues);
+      await run.workflow.returned(runsAgainLater);
       // A child workflow with undos that was cancelled meanwhile ends as cancelled.
-      const cancelled = await lateReturn(run.workflow, result);
+      const cancelled = await cancelAfterReturn(run.workflow, result);
       // The workflow stays open, so that its running functions record results for their undos.
       if (cancelled) return cancelled;
       run.workflow.close(false);
@@ -141,7 +141,7 @@ export async function runStages(
     if (run.spec?.limits) await pauseLimit(deps.store, deps.runtime, run.spec, error);
     const paused = isReplay(run) && (await pausedReplay(run, error));
     if (paused) return paused;
-    return thrownOutcome(run, deps, error);
+    return outcomeOfStageError(run, deps, error);
   }
 }
 
@@ -170,8 +170,8 @@ function needsHistory(run: AttemptRun, runner: Runner): boolean {
  * time that a rate limit or budget had reserved for this start may have passed (`isLate`).
  */
 function refusedStart(run: AttemptRun, spec: SpecRecord, deps: StagesDeps): Outcome | undefined {
-  if (run.isCalledOff) return unfinishedOutcome(run, deps, run.signal.reason);
-  if (isOver(spec, deps.runtime.clock)) return totalTimeoutVerdict(judgedNow(run, deps));
+  if (run.mustSkipHandler) return outcomeOfError(run, deps, run.signal.reason);
+  if (isPastDeadline(spec, deps.runtime.clock)) return totalTimeoutVerdict(verdictInput(run, deps));
   if (run.reservation?.isLate()) return { kind: "released" };
   return undefined;
 }
@@ -186,11 +186,11 @@ function needsBeginMarker(run: AttemptRun, task: RegisteredTask, runner: Runner)
 
 /** Records the begin. Returns false if the reserved start time has passed during that write. */
 async function markBegunInTime(run: AttemptRun, deps: StagesDeps): Promise<boolean> {
-  const { hasBegun } = run;
+  const hadBegun = run.hasBegun;
   await markBegun(run, deps);
   if (!run.reservation?.isLate()) return true;
-  // The handler will not be called, so the task may be requeued, which removes the record.
-  run.hasBegun = hasBegun;
+  // `markBegun` has set `hasBegun`, which forbids a requeue. But the handler will not be called.
+  run.hasBegun = hadBegun;
   return false;
 }
 
@@ -205,9 +205,9 @@ function undoSteps(
     const input = await checkedInput(requireTask(run, spec), spec, copyJson(spec.input));
     return callHandler(run, input, context, undefined);
   };
-  const judge = (error: unknown) =>
-    unlessInterrupted(deps.interruption, unfinishedOutcome(run, deps, error));
-  return undoAttempt(AttemptContext.workflowOf(context), call, judge);
+  const onError = (error: unknown) =>
+    unlessInterrupted(deps.interruption, outcomeOfError(run, deps, error));
+  return undoAttempt(AttemptContext.workflowOf(context), { call, onError });
 }
 
 /** The outcome of a handler that has returned `snooze()`, `retryAt()` or a result. */
@@ -218,8 +218,8 @@ function returnedOutcome(
   result: unknown,
   deps: StagesDeps,
 ): Outcome {
-  if (isSnooze(result)) return snoozeVerdict(judgedNow(run, deps), result);
-  if (isRetryAt(result)) return retryAtVerdict(judgedNow(run, deps), result);
+  if (isSnooze(result)) return snoozeVerdict(verdictInput(run, deps), result);
+  if (isRetryAt(result)) return retryAtVerdict(verdictInput(run, deps), result);
   // A runner has checked its result itself.
   if (runner) return { kind: "succeeded", result };
   const bytesMax = bytesMaxOf(spec, deps.resultBytesMax);

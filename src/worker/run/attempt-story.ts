@@ -1,6 +1,6 @@
 /**
- * Publishes the start and the end of each attempt to the task's *story*: the running account that
- * `etask worker --watch` prints (`base/events/story.ts`). `tell` adds one entry, a `Happening`.
+ * Publishes the start and the end of each attempt to the task's timeline, which `etask worker
+ * --watch` prints (`base/events/story.ts`). `tell` adds one entry, a `Happening`.
  */
 import { type Happening, tell } from "../../base/events/story.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
@@ -11,14 +11,14 @@ import { countedAttempts, hasSteps } from "../../task/records/current.ts";
 export type RecordedOutcome = Outcome | { readonly kind: "cancelled" };
 
 /** Tells that an attempt begins, or that a workflow with recorded steps resumes. */
-export function tellStart(attempt: Attempt): void {
+export function addStartToTimeline(attempt: Attempt): void {
   const { state } = attempt;
   if (hasSteps(state)) tell(attempt, { is: "resumed" });
   else tell(attempt, { is: "started", attempt: countedAttempts(state) });
 }
 
 /** Tells how an attempt has ended, unless another entry or event has said so already. */
-export function tellOutcome(attempt: Attempt, outcome: RecordedOutcome): void {
+export function addOutcomeToTimeline(attempt: Attempt, outcome: RecordedOutcome): void {
   const happening = happeningOf(outcome);
   if (happening) tell(attempt, happening);
 }

@@ -1,6 +1,6 @@
 /**
- * A workflow that waits for steps first stays *awake*: its handler remains in memory, so it can
- * continue without a replay. After a timeout it goes to *sleep*: its attempt ends, and a later one
+ * A workflow that waits for steps first stays awake: its handler remains in memory, so it can
+ * continue without a replay. After a timeout it goes to sleep: its attempt ends, and a later one
  * replays the handler. This file chooses that timeout.
  */
 
@@ -34,12 +34,12 @@ export function awakeTimeoutOf(
   const isIdleOrSuspect = position.idle === true || isSuspect(ready);
   const sharesSlot = batch !== undefined || spec?.chunk === true;
   const sleepsAtOnce =
-    holdsPermit || hasQueueLimit || isIdleOrSuspect || sharesSlot || playsCanvas(attempt);
+    holdsPermit || hasQueueLimit || isIdleOrSuspect || sharesSlot || runsCanvas(attempt);
   return Math.max(state.awakeMs ?? 0, sleepsAtOnce ? 0 : awakeMs);
 }
 
 /** Whether the handler of an attempt is our own code, which runs a canvas such as a `chain`. */
-export function playsCanvas({ ready }: Attempt): boolean {
+export function runsCanvas({ ready }: Attempt): boolean {
   // `kindOf` returns the name unchanged for every task type that a user has defined.
   return kindOf(ready.name) !== ready.name;
 }

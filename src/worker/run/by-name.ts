@@ -1,12 +1,12 @@
 /**
- * A producer may enqueue a task by its name, without having its definition. The task's *spec*, the
- * record of what was enqueued, then lacks the definition's options, such as limits and tags. Its
- * field `byName` lists the options that the producer did set.
+ * A producer may enqueue a task by its name, without having its definition. The task's spec then
+ * lacks the definition's options, such as limits and tags. Its field `byName` lists the options
+ * that the producer did set.
  *
  * The worker that takes such a task completes the spec here, before the handler starts. If the
  * definition adds nothing, the task runs at once. Otherwise the executor requeues it with the new
  * spec, at its old position and without counting the attempt, so that its limits apply from the
- * start. `LATE` lists the options that can be added in this way.
+ * start. Only tags and the options in `LATE` can be added in this way.
  */
 import { copyJson } from "../../base/values/json.ts";
 import { BudgetCheck } from "../../broker/limits/budget-check.ts";
@@ -22,7 +22,7 @@ import type { AttemptRun } from "./attempt-run.ts";
 import { checkedInput } from "./call-handler.ts";
 import type { AttemptRunDeps } from "./run-deps.ts";
 
-/** Whether {@link definedSpec} may change the task. A large spec is still `undefined` here. */
+/** Whether {@link completeSpec} may change the task. A large spec is still `undefined` here. */
 export function mayLackDefinition({ spec, task, attempt }: AttemptRun): boolean {
   // A task whose call an agent has already accepted cannot be requeued.
   if ((spec && !spec.byName) || attempt.accepted) return false;
@@ -35,37 +35,35 @@ export function mayLackDefinition({ spec, task, attempt }: AttemptRun): boolean 
  *
  * @throws InvalidInputError, InvalidOptionsError if the keys of its limits cannot be computed.
  */
-export async function definedSpec(
+export async function completeSpec(
   run: AttemptRun,
-  stored: SpecRecord,
+  storedSpec: SpecRecord,
 ): Promise<SpecRecord | undefined> {
-  const { byName: producerOptions, ...spec } = stored;
+  const { byName: producerOptions, ...spec } = storedSpec;
   // A run that has inherited the previous run's permits omits their limits, which must stay so.
   if (!producerOptions || spec.inherited) return undefined;
   const task = run.task as RegisteredTask;
   const { settings, expiresInMs } = resolveDelayOptions(task);
   const needsInput = task.limit || tagsFollowInput(task.tags);
   const input = needsInput && (await checkedInput(task, spec, copyJson(spec.input)));
-  // If the producer has set `limit` itself, `false` turns the definition's limits off.
-  const callLimit = producerOptions.includes("limit") ? false : undefined;
-  const definedLimits = resolveLimits(spec.name, task.limit, callLimit, input);
-  const limits =
-    definedLimits?.filter(({ name }) => !spec.limits?.some((existing) => existing.name === name)) ??
-    [];
+  // A producer that has set `limit` overrides the definition as `limit: false` does in a call.
+  const limitOverride = producerOptions.includes("limit") ? false : undefined;
+  const definedLimits = resolveLimits(spec.name, task.limit, limitOverride, input) ?? [];
+  const specLimits = spec.limits ?? [];
+  const newLimits = definedLimits.filter(({ name }) => !specLimits.some((it) => it.name === name));
   // The total timeout and the expiry count from the task's creation or due time. After a manual
   // retry (`generation`) they count anew. Its time is not recorded, so that of the state is used.
   const { generation, at } = run.attempt.state;
   const [createdAt, readyAt] = generation
     ? [at, at]
     : [spec.createdAt, spec.dueAt ?? spec.createdAt];
-  const late = lateSettings(spec, settings, producerOptions);
+  const newSettings = missingSettings(spec, settings, producerOptions);
+  const lacksExpiry = !spec.expiresAt && !producerOptions.includes("expiresIn");
   const added = {
-    ...(limits.length > 0 && { limits: [...(spec.limits ?? []), ...limits] }),
-    ...late,
-    ...(late.totalMs && { deadlineAt: readyAt + late.totalMs }),
-    ...(expiresInMs &&
-      !spec.expiresAt &&
-      !producerOptions.includes("expiresIn") && { expiresAt: createdAt + expiresInMs }),
+    ...(newLimits.length > 0 && { limits: [...specLimits, ...newLimits] }),
+    ...newSettings,
+    ...(newSettings.totalMs && { deadlineAt: readyAt + newSettings.totalMs }),
+    ...(expiresInMs && lacksExpiry && { expiresAt: createdAt + expiresInMs }),
   };
   const definedTags = spec.definedTags ? undefined : tagsOfDefinition(task, input);
   if (!definedTags && Object.keys(added).length === 0) return undefined;
@@ -73,19 +71,18 @@ export async function definedSpec(
 }
 
 /** The settings of the definition that the spec lacks, except those that the producer has set. */
-function lateSettings(spec: SpecRecord, defined: TaskSettings, producerOptions: readonly string[]) {
-  const late: { -readonly [Field in keyof TaskSettings]?: TaskSettings[Field] } = {};
+function missingSettings(spec: SpecRecord, defined: TaskSettings, byProducer: readonly string[]) {
+  const missing: { -readonly [Field in keyof TaskSettings]?: TaskSettings[Field] } = {};
   for (const option of LATE) {
-    // `stored` is the name of the option's field in a spec.
-    const { stored }: OptionRow = OPTION_TABLE[option];
-    if (!stored || !defined[stored] || spec[stored]) continue;
+    const { stored: field }: OptionRow = OPTION_TABLE[option];
+    if (!field || !defined[field] || spec[field]) continue;
     // No call can turn `atMostOnce` off.
-    if (producerOptions.includes(option) && option !== "atMostOnce") continue;
-    Object.assign(late, { [stored]: defined[stored] });
+    if (byProducer.includes(option) && option !== "atMostOnce") continue;
+    Object.assign(missing, { [field]: defined[field] });
   }
   // `preempt` applies only to an idle task, which has `when`.
-  if (!spec.when && !late.when) delete late.preempt;
-  return late;
+  if (!spec.when && !missing.when) delete missing.preempt;
+  return missing;
 }
 
 /** Refuses a cost above the whole budget, as an enqueue with the definition would have. */

@@ -3,9 +3,9 @@
  * `task.run(input, ctx)`. In two cases an attempt calls the handler several times, each time with a
  * new context:
  *
- * - The task is a *chunk* of `ctx.map`: its input is a list, and each item gets a call.
- * - In a test app, a *rehearsal* may abandon a workflow's handler between two steps and replay it,
- *   to check that it is deterministic.
+ * - The task is a chunk of `ctx.map`: its input is a list, and each item gets a call.
+ * - A test app may abandon a workflow's handler between two steps and replay it, to check that it
+ *   is deterministic.
  */
 
 import { copyJson } from "../../base/values/json.ts";
@@ -38,64 +38,82 @@ export function checkedInput(
 export function callHandler(
   run: AttemptRun,
   input: unknown,
-  firstContext: AttemptContext,
+  context: AttemptContext,
   rehearsal: Rehearsal | undefined,
 ): unknown {
+  const spec = run.spec as SpecRecord;
+  if (spec.chunk) return callForEachInput(run, input as unknown[], context);
+  if (rehearsal && !run.batch) return callWithReplays(run, input, context, rehearsal);
+  return callOnce(run, input, context);
+}
+
+/**
+ * Calls the handler, in an async context that names its task where that is needed: for `erase` of
+ * the task's own tag, `delay` with its own unique key, and `retry` or `resolve` in a hook.
+ */
+function callOnce(run: AttemptRun, input: unknown, context: AttemptContext): unknown {
+  const { tags, unique, replace, id } = run.spec as SpecRecord;
+  if (run.scope && (tags || unique || replace || hookAtOrAbove(id))) {
+    return run.scope.runAsCallingTask(() => callDirectly(run, input, context));
+  }
+  return callDirectly(run, input, context);
+}
+
+function callDirectly(run: AttemptRun, input: unknown, context: AttemptContext): unknown {
+  const task = run.task as RegisteredTask;
+  run.onHandlerCall();
+  try {
+    // Only `mapError` needs the wrapper `runTask`.
+    if (task.mapError) return runTask(task, input, context);
+    return task.run(input as never, context as never);
+  } finally {
+    run.isCalling = false;
+  }
+}
+
+function callForEachInput(run: AttemptRun, storedInputs: unknown[], firstContext: AttemptContext) {
+  const [task, spec] = [run.task as RegisteredTask, run.spec as SpecRecord];
+  requireNoHook(task);
+  const inputs = [...storedInputs];
+  // JSON has turned `undefined` inputs into `null`. `absent` lists their indexes.
+  for (const index of spec.absent ?? []) if (inputs[index] === null) inputs[index] = undefined;
+  let context = firstContext;
+  return runChunk(run.steps, inputs, async (item, prefix) => {
+    context = context.next(prefix);
+    return callOnce(run, await checkedInput(task, { ...spec, chunk: undefined }, item), context);
+  });
+}
+
+/** In a test app: calls the handler, and calls it anew whenever the engine forces a replay. */
+function callWithReplays(
+  run: AttemptRun,
+  firstInput: unknown,
+  firstContext: AttemptContext,
+  rehearsal: Rehearsal,
+): Promise<unknown> {
   const [task, spec] = [run.task as RegisteredTask, run.spec as SpecRecord];
   let context = firstContext;
-  const callDirectly = (given: unknown) => {
-    run.calls();
-    try {
-      // Only `mapError` needs the wrapper `runTask`.
-      if (task.mapError) return runTask(task, given, context);
-      return task.run(given as never, context as never);
-    } finally {
-      run.isCalling = false;
-    }
-  };
-  const { suspicion } = run;
-  // Some calls inside a handler must know which task makes them: `erase` for a task that erases its
-  // own tag, `delay` for one that uses its own unique key, and `retry` and `resolve` for a hook.
-  // `suspicion.identified` runs the handler in an async context that tells them.
-  const needsCallingTask =
-    suspicion && (spec.tags || spec.unique || spec.replace || hookAtOrAbove(spec.id));
-  const call = needsCallingTask
-    ? (given: unknown) => suspicion.identified(() => callDirectly(given))
-    : callDirectly;
-  if (spec.chunk) {
-    requireNoHook(task);
-    const inputs = [...(input as unknown[])];
-    // JSON has turned `undefined` inputs into `null`. `absent` lists their indexes.
-    for (const index of spec.absent ?? []) if (inputs[index] === null) inputs[index] = undefined;
-    return runChunk(run.steps, inputs, async (item, prefix) => {
-      context = context.next(prefix);
-      return call(await checkedInput(task, { ...spec, chunk: undefined }, item));
-    });
-  }
-  if (!rehearsal || run.batch) return call(input);
-  // The handler may change its input, so each call gets a copy.
-  const freshInput = () => checkedInput(task, spec, copyJson(spec.input));
   return new Promise((resolve, reject) => {
-    const callObserved = (given: unknown) => {
+    const callObserved = (input: unknown) => {
       const thisContext = context;
       const isReplay = thisContext !== firstContext || hasSteps(run.attempt.state);
       const runKey = runOf({ spec, attempt: run.attempt });
       const observed = rehearsal.observe({ spec, runKey, isReplay });
-      // The engine calls this to abandon the current call and start a replay.
-      const again = () => {
+      const startReplay = () => {
         observed.end();
-        run.replays();
+        run.abandonCallForReplay();
         context = context.next("");
-        Promise.resolve(freshInput()).then(callObserved, reject);
+        // The handler may change its input, so each call gets a copy.
+        Promise.resolve(checkedInput(task, spec, copyJson(spec.input))).then(callObserved, reject);
       };
       if (run.steps.isClosed) observed.end();
-      else run.steps.rehearsed = { call: observed, again };
+      else run.steps.rehearsed = { call: observed, again: startReplay };
       // Only the latest call settles the promise. The `async` wrapper catches a synchronous throw.
-      (async () => observed.around(() => call(given)))().then(
+      (async () => observed.around(() => callOnce(run, input, context)))().then(
         (result) => thisContext === context && resolve(result),
         (error) => thisContext === context && reject(error),
       );
     };
-    callObserved(input);
+    callObserved(firstInput);
   });
 }

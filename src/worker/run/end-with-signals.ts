@@ -21,8 +21,7 @@ import { isFinal } from "../../task/records/state.ts";
 import { readStartSignals, readUnread, startsAgain } from "../../task/steps/unread-signals.ts";
 import type { AttemptRun } from "./attempt-run.ts";
 import type { AttemptRunDeps } from "./run-deps.ts";
-import type { EndingAttempt, StartOverDeps } from "./start-over.ts";
-import { endWithNextRun } from "./start-over.ts";
+import { type EndingAttempt, endWithNextRun, type StartOverDeps } from "./start-over.ts";
 
 const FINAL_OUTCOMES: readonly Outcome["kind"][] = ["succeeded", "failed", "cancelled"];
 
@@ -67,8 +66,8 @@ export async function endWithSignals(
     const readRestart = () => restartFor(store, facts.spec as SpecRecord, signals);
     const restart = await untilAnswered(readRestart, runtime, giveUp);
     // A cancel request makes the store refuse the restart. But it comes too late for a run that has
-    // succeeded (rule 8 in `worker/steps/engine/README.md`). So hide the reads that would show it
-    // to `endAttempt`; the task then ends as succeeded below.
+    // succeeded. So hide the reads that would show it to `endAttempt`; the task then ends as
+    // succeeded below.
     const hidingCancel: EndingCommit = async (ending) => ({ ...(await commit(ending)), reads: [] });
     const restarted = await endWithNextRun(deps, hidingCancel, { run, attempt, facts }, restart);
     if (restarted?.kind === "snoozed") {
@@ -83,9 +82,7 @@ export async function endWithSignals(
   return endAttempt(commit, attempt, outcome, { ...facts, retention, also });
 }
 
-/**
- * Publishes `etask:task:signals-unread` if a workflow has ended with unread signals. Never rejects.
- */
+/** Publishes an event if a workflow has ended with unread signals. Never rejects. */
 export async function reportUnread(
   { store }: AttemptRunDeps,
   { attempt }: AttemptRun,

@@ -1,33 +1,29 @@
 /**
  * Runs the attempts of a worker and records their outcomes. The worker calls `run` for each task
- * that it has *taken*, which means committed as running under its id.
+ * that it has taken.
  *
- * An attempt goes through the stages of `attempt-stages.ts`, which call the handler and yield an
- * *outcome*, such as `succeeded` or `retry`. The executor commits the outcome on the condition that
- * the task's state is unchanged since the take, whose revision is the attempt's *fence*. The commit
- * is repeated until the store answers, because the outcome exists only in this process. If the
- * store refuses it, the attempt has lost its task to somebody else. The executor reports that as
- * `etask:task:stale`, and the new holder records an outcome of its own.
- *
- * The outcome `released` *gives a task back*: it becomes pending again, and the attempt does not
- * count.
+ * The stages of `attempt-stages.ts` call the handler and yield an outcome, which
+ * `outcome-recorder.ts` commits. If the store refuses it, the attempt has lost its task to somebody
+ * else, which is reported as `etask:task:stale`. The outcome `released` gives a task back: it
+ * becomes pending again, and the attempt does not count.
  *
  * The executor tells a handler to stop by aborting `ctx.signal`. What follows depends on the
  * reason:
  *
- * - The worker stops (`abortAll`): the task is given back when its handler ends. Tasks that were
- *   still being taken are given back without a start. `releaseAll` does not wait for handlers, only
- *   for outcomes that are being recorded.
- * - An idle task has to make way for other work (`preempt.ts`): it is given back in the same way.
+ * - The worker stops (`abortAll`): the task is workerDeps back when its handler ends. Tasks that
+ *   were still being taken are workerDeps back without a start. `releaseAll` does not wait for
+ *   handlers, only for outcomes that are being recorded.
+ * - An idle task has to make way for other work (`preempt.ts`): it is workerDeps back in the same
+ *   way.
  * - A cancel or a time limit: this is the outcome if the handler throws. A handler that returns has
  *   succeeded all the same, except in `late-return.ts`.
  *
- * While the worker stops for a signal such as SIGTERM, a task whose last attempt throws is given
- * back too, because the signal may have caused the error (`steps/interrupted.ts`).
+ * While the worker stops for a signal such as SIGTERM, a task whose last attempt throws is
+ * workerDeps back too, because the signal may have caused the error (`steps/interrupted.ts`).
  *
- * A task whose call an agent has accepted is never given back, because the agent still works on the
- * call. It stays running, and this worker or the next continues the attempt. A handler that does
- * not stop in time is a *zombie* (`zombies.ts`).
+ * A task whose call an agent has accepted is never workerDeps back, because the agent still works
+ * on the call. It stays running, and this worker or the next continues the attempt. A handler that
+ * does not stop in time is a zombie (`zombies.ts`).
  *
  * If the process dies before the commit, its lease expires and another process gives the task back.
  * If it dies after the commit, the outcome stands.
@@ -70,31 +66,31 @@ import { runStagesInMiddleware } from "./attempt-middleware.ts";
 import { AttemptRun } from "./attempt-run.ts";
 import { readSpec, readStepsBesideSpec } from "./attempt-spec.ts";
 import { runStages, type StagesDeps } from "./attempt-stages.ts";
-import { tellStart } from "./attempt-story.ts";
-import { awakeTimeoutOf, playsCanvas } from "./awake-timeout.ts";
-import { definedSpec, mayLackDefinition, requireBudgets, withRequestRevision } from "./by-name.ts";
+import { addStartToTimeline } from "./attempt-story.ts";
+import { awakeTimeoutOf, runsCanvas } from "./awake-timeout.ts";
+import { completeSpec, mayLackDefinition, requireBudgets, withRequestRevision } from "./by-name.ts";
 import { KeyWaits } from "./key-waits.ts";
 import { storeForSteps } from "./missing-key.ts";
-import { OutcomeRecorder, type OutcomeRecorderDeps } from "./outcome-recorder.ts";
+import {
+  OutcomeRecorder,
+  type OutcomeRecorderDeps,
+  type RecordResult,
+} from "./outcome-recorder.ts";
 import { keepLateEnd } from "./program-end.ts";
 import { withDeployBackoff } from "./rolling-deploy.ts";
-import { Suspicion } from "./strays.ts";
-import { stepOutcome, unfinishedOutcome } from "./thrown-outcome.ts";
-import { needsResults } from "./undo-attempt.ts";
-import { awaitProgram, endIsolated, outlive } from "./zombies.ts";
+import { HandlerScope } from "./strays.ts";
+import { outcomeOfError, outcomeOfStepTry } from "./thrown-outcome.ts";
+import { mustAwaitSteps } from "./undo-attempt.ts";
+import { awaitProgram, endIsolated, killOrMarkZombie } from "./zombies.ts";
 
 interface ExecutorDeps extends OutcomeRecorderDeps, StagesDeps, Pick<StepsWorker, "leaseLost"> {
-  /** The `replay` option of the app. */
   readonly replay?: ReplayMode | undefined;
   readonly registry: Pick<Registry, "find">;
   readonly interruption: Pick<Interruption, "covers" | "noteTake">;
-  /**
-   * An *epoch* ends when the store has lost writes, as in a restore. `store` then stops working.
-   */
+  /** Ends when the store has lost writes, as in a restore. `store` then stops working. */
   readonly epoch: Pick<EpochStore, "ended" | "isEnd">;
   /** The worker's store, which outlasts the epoch. */
   readonly lastingStore: Store;
-  /** The app's middleware, called around every attempt. */
   readonly middleware: readonly Middleware[];
   readonly leaseTtlMs: number;
   readonly streamBytesMax: number | undefined;
@@ -114,16 +110,14 @@ export class Executor {
   readonly abandonedHandlers: AbandonedHandlers;
   /** Reports the attempts that are stuck because the codec fails, as without an encryption key. */
   readonly keyWaits: KeyWaits;
-  /**
-   * Whether this stopping worker has left tasks running at agents, for other workers to continue.
-   */
+  /** Whether this stopping worker has left tasks at agents, for other workers to continue. */
   hasLeftTasks = false;
   readonly #deps: ExecutorDeps;
   readonly #outcomes: OutcomeRecorder;
   readonly #inputCheck: InputCheck;
   readonly #running = new LinkedList<AttemptRun>();
   /** The attempts that have ended while their handlers go on. */
-  readonly #outliving = new Set<AttemptRun>();
+  readonly #zombies = new Set<AttemptRun>();
   /** With a codec: the running attempts by task id, so that writes need not read a task's tags. */
   readonly #runsWithCodec = new Map<string, AttemptRun>();
   /** Generates the sort keys that child tasks get in their queues. */
@@ -132,17 +126,18 @@ export class Executor {
   #abortReason: AbortReason | undefined;
   #isStopping = false;
 
-  constructor(given: ExecutorDeps) {
+  constructor(workerDeps: ExecutorDeps) {
     // The codec is told the name and tags of the task whose data it encodes.
-    const known = (id: string) => {
+    const contextOfTask = (id: string) => {
       const spec = this.#runsWithCodec.get(id)?.spec;
       return spec && contextOf(spec);
     };
-    const failed = (id: string) => {
+    const onCodecError = (id: string) => {
       if (this.#runsWithCodec.has(id)) this.keyWaits.failed(id);
     };
-    const deps = { ...given, store: encodingStore(given.store, given.coder, { known, failed }) };
-    this.keyWaits = new KeyWaits(given.runtime.clock);
+    const hooks = { known: contextOfTask, failed: onCodecError };
+    const deps = { ...workerDeps, store: encodingStore(workerDeps.store, workerDeps.coder, hooks) };
+    this.keyWaits = new KeyWaits(workerDeps.runtime.clock);
     this.#deps = deps;
     this.#outcomes = new OutcomeRecorder(deps);
     this.#inputCheck = new InputCheck(deps.rehearsal !== undefined);
@@ -155,7 +150,6 @@ export class Executor {
     return this.#running.size;
   }
 
-  /** Whether an attempt of the task runs here. */
   runs(id: string): boolean {
     return this.#running.items.some(({ attempt }) => attempt.id === id);
   }
@@ -171,7 +165,7 @@ export class Executor {
     run.batch = slot.batch;
     const remove = this.#running.add(run);
     publish("etask:task:taken", { id, name: ready.name, attempt: state.attempt, worker });
-    if (isStoryFollowed()) tellStart(attempt);
+    if (isStoryFollowed()) addStartToTimeline(attempt);
     this.#deps.interruption.noteTake(worker);
     run.slot = slot;
     if (this.#deps.coder.encodes) this.#runsWithCodec.set(id, run);
@@ -185,27 +179,27 @@ export class Executor {
         outcome = await unlessInterrupted(this.#deps.interruption, outcome);
       }
       // Before a workflow undoes its steps, those that still run must record their results.
-      if (run.workflow && needsResults(run.attempt.state, outcome)) await run.workflow.fails();
-      if (outcome.kind === "asleep" && !playsCanvas(attempt)) this.abandonedHandlers.note(attempt);
+      if (run.workflow && mustAwaitSteps(run.attempt.state, outcome)) await run.workflow.fails();
+      if (outcome.kind === "asleep" && !runsCanvas(attempt)) this.abandonedHandlers.note(attempt);
       if (run.handlerEnded) slot.leave();
-      else outlive(run, slot, this.#deps);
+      else killOrMarkZombie(run, slot, this.#deps);
       await this.#record(run, outcome);
     } catch (error) {
       this.#reportError(id, error);
     } finally {
       run.stopTimers();
       remove();
-      if (!run.handlerEnded) this.#outliving.add(run);
+      if (!run.handlerEnded) this.#zombies.add(run);
       if (this.#runsWithCodec.get(id) === run) this.#runsWithCodec.delete(id);
       this.keyWaits.ended(id);
       // Has no effect if middleware has been told the recorded outcome already.
-      run.ended?.({ outcome: "lost" });
+      run.reportToMiddleware?.({ outcome: "lost" });
     }
     if (!run.handlerEnded) await run.handlerDone;
-    this.#outliving.delete(run);
-    run.suspicion?.end();
+    this.#zombies.delete(run);
+    run.scope?.end();
     slot.leave();
-    if (run.endsLate)
+    if (run.mayHaveLateEnd)
       await keepLateEnd(run, this.#deps).catch((error) => this.#onLateEndError(run, error));
   }
 
@@ -223,13 +217,11 @@ export class Executor {
     }
   }
 
-  /**
-   * Called when the worker stops. Ends the attempts that only wait, for steps or a node's reboot.
-   */
+  /** Called when the worker stops. Ends the attempts that only wait for steps or a reboot. */
   stop(): void {
     this.#isStopping = true;
     this.awake.end();
-    for (const run of this.#running.items) if (run.isAtRest) run.abort("shutdown");
+    for (const run of this.#running.items) if (run.isAwaitingAgent) run.abort("shutdown");
   }
 
   /** Tells all handlers to stop, with this reason. From now on no attempt starts. */
@@ -267,7 +259,7 @@ export class Executor {
 
   /** The {@link attempts}, and those that have ended while their handlers go on. */
   get handlers(): readonly AttemptRun[] {
-    return [...this.#running.items, ...this.#outliving];
+    return [...this.#running.items, ...this.#zombies];
   }
 
   /** Tells the handler of a task that it is cancelled. Returns whether the task runs here. */
@@ -284,26 +276,27 @@ export class Executor {
 
   /**
    * Gives all running tasks back without waiting for their handlers, except those whose outcome is
-   * decided already, or whose program may yet yield a result. Returns how many were given back.
+   * decided already, or whose program may yet yield a result. Returns how many were workerDeps
+   * back.
    */
   async releaseAll(): Promise<number> {
     const released = this.#running.items.map(async (run) => {
       const wasDecided = run.recorded !== undefined;
       if (!wasDecided && run.task?.programStop) await awaitProgram(run, this.#deps.runtime.clock);
       if (!wasDecided) await endIsolated(run, this.#deps.runtime.clock);
-      const stored = await (run.recorded ?? this.#record(run, { kind: "released" }));
+      const heldTask = await this.#record(run, { kind: "released" });
       const programSucceeded = run.task?.programStop && run.handlerOutcome?.kind === "succeeded";
-      return stored && !wasDecided && !programSucceeded ? 1 : 0;
+      return heldTask && !wasDecided && !programSucceeded;
     });
-    const counts = await Promise.allSettled(released);
-    return counts.reduce((sum, count) => sum + (count.status === "fulfilled" ? count.value : 0), 0);
+    const results = await Promise.allSettled(released);
+    return results.filter((result) => result.status === "fulfilled" && result.value).length;
   }
 
   #createRun(attempt: Attempt, reservation: Reservation | undefined): AttemptRun {
     const task = this.#deps.registry.find(attempt.ready.name);
     const run: AttemptRun = new AttemptRun(attempt, task, this.#deps, {
-      stale: (what) => this.#reportStale(attempt, what),
-      steps: () => this.#createSteps(run),
+      onStale: (what) => this.#reportStale(attempt, what),
+      createSteps: () => this.#createSteps(run),
     });
     run.reservation = reservation;
     return run;
@@ -324,22 +317,19 @@ export class Executor {
       nextSequence: () => sequenceWithin(run.attempt.position.sequence, next()),
       wake: (awakeMs) => void this.abandonedHandlers.wake(run.attempt, awakeMs),
       verdict: (end, tries, retry, isUndo = false) =>
-        stepOutcome(run, this.#deps, end, { tries, retry, isUndo }),
+        outcomeOfStepTry(run, this.#deps, end, { tries, retry, isUndo }),
     });
   }
 
-  /**
-   * Aborts the handler, and ends the attempt without it if it outlasts the cancel's grace period.
-   */
+  /** Aborts the handler, and ends the attempt without it after the cancel's grace period. */
   #cancel(run: AttemptRun, cancelRequest: CancelRecord): void {
-    const { runtime } = this.#deps;
     run.cancelRequest = cancelRequest;
     run.abort("cancelled");
     // The attempt's signal aborts only once, and undos go on after an ordinary cancel. So a later
     // cancel without undos has to stop them directly.
     if (cancelRequest.undo === false) run.workflow?.abort("cancelled");
-    run.after(runtime, cancelRequest.at + cancelRequest.graceMs - runtime.clock.now(), () => {
-      run.end({ kind: "cancelled", cancel: { ...cancelFacts(cancelRequest), forced: true } });
+    run.after(cancelRequest.at + cancelRequest.graceMs - this.#deps.runtime.clock.now(), () => {
+      run.endWith({ kind: "cancelled", cancel: { ...cancelFacts(cancelRequest), forced: true } });
     });
   }
 
@@ -350,16 +340,16 @@ export class Executor {
     if (cancelRequest && cancelRequest.revision >= run.attempt.fence)
       this.#cancel(run, cancelRequest.cancel);
     if (this.#abortReason) run.abort(this.#abortReason);
-    if (run.isCalledOff) {
+    if (run.mustSkipHandler) {
       run.handlerEnded = true;
       if (run.cancelRequest) return { kind: "cancelled", cancel: cancelFacts(run.cancelRequest) };
       return { kind: "released" };
     }
     const decide = () => (mayLackDefinition(run) ? this.#startIfDefined(run) : this.#start(run));
-    // `Suspicion` attributes unhandled errors to this attempt. `runFor` binds `delay()` to its app.
-    const suspicion = new Suspicion(run.attempt, run.batch !== undefined);
-    run.suspicion = suspicion;
-    return run.decided(() => runFor(this.#deps.host, () => suspicion.around(decide)));
+    const scope = new HandlerScope(run.attempt, run.batch !== undefined);
+    run.scope = scope;
+    // `runFor` binds the handler's calls of `delay()` to this app.
+    return run.runHandler(() => runFor(this.#deps.host, () => scope.run(decide)));
   }
 
   /**
@@ -368,13 +358,13 @@ export class Executor {
    */
   async #startIfDefined(run: AttemptRun): Promise<Outcome> {
     try {
-      const stored = await readSpec(run, this.#deps);
-      if (stored.byName) this.#deps.tookByName?.(stored);
-      const spec = await definedSpec(run, stored);
+      const storedSpec = await readSpec(run, this.#deps);
+      if (storedSpec.byName) this.#deps.tookByName?.(storedSpec);
+      const spec = await completeSpec(run, storedSpec);
       if (spec?.limits?.some(isBudget)) await requireBudgets(this.#deps, spec);
       if (spec) return { kind: "released", spec: await withRequestRevision(run, this.#deps, spec) };
     } catch (error) {
-      return unfinishedOutcome(run, this.#deps, error);
+      return outcomeOfError(run, this.#deps, error);
     }
     return this.#start(run);
   }
@@ -386,7 +376,7 @@ export class Executor {
   /** Waits until the other tasks of the batch are there, too. */
   async #startWithBatch(run: AttemptRun, batch: TaskBatch): Promise<Outcome> {
     if (!(await batch.gathered(run.attempt.id))) run.abort("shutdown");
-    if (run.aborted) return unfinishedOutcome(run, this.#deps, run.signal.reason);
+    if (run.aborted) return outcomeOfError(run, this.#deps, run.signal.reason);
     return this.#runStages(run);
   }
 
@@ -396,51 +386,48 @@ export class Executor {
     return deps.middleware.length === 0 ? runStages(run, deps) : runStagesInMiddleware(run, deps);
   }
 
-  /**
-   * Records the outcome, unless one is being recorded. Resolves to whether the task was still held.
-   */
+  /** Records only the first outcome of an attempt. Resolves to whether it still held its task. */
   #record(run: AttemptRun, outcome: Outcome): Promise<boolean> {
     run.recorded ??= this.#commit(run, withDeployBackoff(run.attempt, this.#deps, outcome));
     return run.recorded;
   }
 
-  /**
-   * Commits the outcome, and handles a refusal. `stored` is true if it was stored, false if the
-   * task is lost, and an `Attempt` if the task stays running because an agent has its call.
-   */
+  /** Commits the outcome, and handles a refusal. Resolves to whether it still held the task. */
   async #commit(run: AttemptRun, outcome: Outcome): Promise<boolean> {
     const { epoch, coder, lastingStore } = this.#deps;
-    let stored: boolean | Attempt = false;
-    run.endsLate = !run.handlerEnded;
+    let result: RecordResult = "lost";
+    run.mayHaveLateEnd = !run.handlerEnded;
     try {
-      stored = await this.#outcomes.record(run, outcome, this.#isStopping);
-      if (!stored && run.cancelRequest?.undo !== false) this.#reportStale(run.attempt, "outcome");
+      result = await this.#outcomes.record(run, outcome, this.#isStopping);
+      const isStale = result === "lost" && run.cancelRequest?.undo !== false;
+      if (isStale) this.#reportStale(run.attempt, "outcome");
     } catch (error) {
       if (!epoch.isEnd(error)) throw error;
       run.loseLease();
     }
-    // The result of a workflow rests on steps, which the store may have lost.
+    if (result === "stored") return true;
+    if (result !== "lost") {
+      // An agent has the call. Continue the attempt here, unless this worker is stopping.
+      if (this.#isStopping) this.hasLeftTasks = true;
+      else void this.run(result.atAgent, NO_SLOT, run.reservation);
+      return true;
+    }
+    // The result of a workflow depends on steps, which the store may have lost.
     const isResultValid = !epoch.ended.aborted || !run.workflow;
     // An `atMostOnce` task (`began`) that is lost will not run again, so keep its late result.
-    if (!stored && run.attempt.state.began && outcome.kind === "succeeded" && isResultValid) {
+    if (run.attempt.state.began && outcome.kind === "succeeded" && isResultValid) {
       const store = epoch.ended.aborted ? encodingStore(lastingStore, coder) : this.#deps.store;
       await keepLateResult(run, outcome.result, { ...this.#deps, store });
     }
-    if (!stored && run.exit) run.endsLate = true;
-    if (typeof stored === "boolean") return stored;
-    // An agent has the call. Continue the attempt here, unless this worker is stopping.
-    if (this.#isStopping) this.hasLeftTasks = true;
-    else void this.run(stored, NO_SLOT, run.reservation);
-    return true;
+    if (run.exit) run.mayHaveLateEnd = true;
+    return false;
   }
 
   #reportError(id: string, error: unknown): void {
     if (!this.#deps.epoch.isEnd(error)) publish("etask:loop:failed", { loop: `task ${id}`, error });
   }
 
-  /**
-   * Handles a failure to store a late result. The task may be removed, or its app closed, by then.
-   */
+  /** The task of a late result may be removed, or its app closed, by the time of the write. */
   #onLateEndError({ attempt }: AttemptRun, error: unknown): void {
     const isGone = isEtaskError(error) && ["TASK_NOT_FOUND", "STORE_CLOSED"].includes(error.code);
     if (isGone) this.#reportStale(attempt, "late result");

@@ -1,11 +1,11 @@
 /**
- * Passes a handler's *outputs*, its log lines and progress reports, on to their writers, except
+ * Passes a handler's outputs (log lines, progress reports and costs) on to their writers, except
  * those that a replay repeats.
  *
- * A workflow's handler runs from its beginning each time that the workflow resumes, and would log
- * the same lines again. So the outputs are counted. The count (`told`) is stored together with the
- * revision of the last event, such as a step's result, that the handler had received (`toldAt`).
- * The next call of the handler skips its first `told` outputs, as long as it has received no later
+ * A workflow's handler runs from its beginning each time that the workflow resumes. If it logs two
+ * lines and then sleeps, the replay must skip two lines. So the number of outputs is stored (as
+ * `told`), with the revision of the last event, such as a step's result, that the handler had
+ * received (as `toldAt`). A replay skips that many outputs, as long as it has received no later
  * event.
  *
  * The count is stored in the task's state with the attempt's outcome, and also with each write of
@@ -48,8 +48,8 @@ export class HandlerOutput {
   #log: LogWriter | undefined;
   #isClosed = false;
   #isRelaying = false;
-  /** What earlier calls have written. */
-  #earlierCalls: OutputCount;
+  /** The outputs of earlier calls of the handler. */
+  #alreadyWritten: OutputCount;
   /** The number of outputs in this call of the handler. */
   #count = 0;
   /** That number when the handler last received an event. */
@@ -59,11 +59,10 @@ export class HandlerOutput {
     const { told = 0, toldAt = 0 } = run.attempt.state;
     this.#deps = deps;
     this.#run = run;
-    this.#earlierCalls = { told, toldAt };
+    this.#alreadyWritten = { told, toldAt };
     this.progress = new ProgressReporter(deps.store, deps.runtime, run, () => run.lose("progress"));
   }
 
-  /** See `TaskContext.log`. */
   log(text: string): void {
     requireLogText(text);
     if (this.#isClosed || this.#countAndCheckRepeat()) return;
@@ -74,9 +73,7 @@ export class HandlerOutput {
     if (isStoryFollowed()) tell(this.#run.attempt, { is: "log", text });
   }
 
-  /**
-   * Calls `log`, which adds an agent's lines. These are counted in `relayed`, and never skipped.
-   */
+  /** Calls `log`, which adds an agent's lines. These count in `relayed`, and are never skipped. */
   relay(log: () => void, relayed: LogRecord["relayed"]): void {
     if (this.#isClosed) return;
     this.relayed = relayed;
@@ -88,55 +85,48 @@ export class HandlerOutput {
     }
   }
 
-  /** See `TaskContext.progress`. */
   report(percent: number | undefined, detail: unknown): void {
     this.progress.set(percent, detail, this.#countAndCheckProgressRepeat());
   }
 
-  /** See `TaskContext.advance`. */
   advance(delta: number, detail: unknown): void {
     this.progress.advance(delta, detail, this.#countAndCheckProgressRepeat());
   }
 
-  /** See `TaskContext.setCost`. */
   setCost({ cost, limit }: RealCost): void {
     if (this.#isClosed || this.#countAndCheckProgressRepeat()) return;
     const { id, costs } = this.#run.attempt;
-    // `set` returns false if the task has no such budget. Warn if the caller has named one.
-    if (costs?.set(cost, limit) !== false || limit === undefined) return;
+    const lacksBudget = costs?.set(cost, limit) === false;
+    if (!lacksBudget || limit === undefined) return;
     publish("etask:limit:unknown", { id, limit, option: "setCost" });
   }
 
   /** Takes the count from the log, which is ahead of the task's state after a crash. */
-  async recall(): Promise<void> {
+  async loadCount(): Promise<void> {
     const { id, state } = this.#run.attempt;
-    const last = (await readLogRecords(this.#deps.store, id)).at(-1)?.told;
+    const inLog = (await readLogRecords(this.#deps.store, id)).at(-1)?.told;
     // Ignore a count from before a manual retry (`generation`) or before `again()` (`round`).
-    if (last?.generation !== generationOf(state) || last.told <= this.#earlierCalls.told) return;
-    if (roundOf(last) !== roundOf(this.#run.spec)) return;
-    this.#earlierCalls = { told: last.told, toldAt: last.toldAt };
+    if (inLog?.generation !== generationOf(state) || inLog.told <= this.#alreadyWritten.told)
+      return;
+    if (roundOf(inLog) !== roundOf(this.#run.spec)) return;
+    this.#alreadyWritten = { told: inLog.told, toldAt: inLog.toldAt };
   }
 
-  /**
-   * Called when the handler first uses a step. Rewrites the log, which now has to store the count.
-   */
-  usesSteps(): void {
+  /** Rewrites the log, which has to store the count now that the handler may be replayed. */
+  onFirstStep(): void {
     this.#log?.touch();
   }
 
   /** Called before the handler receives an event. */
-  delivers(): void {
+  onDeliver(): void {
     this.#countAtEvent = this.#count;
   }
 
-  /**
-   * Called before the handler is called again in this attempt. `revision`: that of its last event.
-   */
-  again(revision: Revision): void {
-    this.#earlierCalls = this.#outputCountUpTo(revision);
+  onHandlerRestart(lastEvent: Revision): void {
+    this.#alreadyWritten = this.#outputCountUpTo(lastEvent);
     this.#count = 0;
     this.#countAtEvent = 0;
-    this.progress.again();
+    this.progress.onHandlerRestart();
   }
 
   /** Drops all later outputs. Returns the write of the last progress, if the outcome needs it. */
@@ -155,13 +145,12 @@ export class HandlerOutput {
     return this.#log?.close();
   }
 
-  /**
-   * The fields that the outcome adds to the task's state: the count, and whether there is a log.
-   */
-  get facts(): Partial<SharedFields> | undefined {
+  /** The fields that the outcome adds to the state: the count, and whether there is a log. */
+  get stateFields(): Partial<SharedFields> | undefined {
     const { workflow } = this.#run;
-    const told = workflow && this.#count > 0 && this.#outputCountUpTo(workflow.history.revision);
-    return told || this.#log ? { ...(this.#log && { logged: 1 }), ...told } : undefined;
+    const logged = this.#log && { logged: 1 };
+    if (!workflow || this.#count === 0) return logged;
+    return { ...logged, ...this.#outputCountUpTo(workflow.history.revision) };
   }
 
   /** Counts an output, and returns whether an earlier call has written it. */
@@ -170,7 +159,7 @@ export class HandlerOutput {
     // Neither the code of a `ctx.step` nor a chunk of a map is replayed, so their output is new.
     if (workflow?.call || spec?.chunk || this.#isRelaying) return false;
     this.#count += 1;
-    const { told, toldAt } = this.#earlierCalls;
+    const { told, toldAt } = this.#alreadyWritten;
     return this.#count <= told && (workflow?.history.revision ?? 0) <= toldAt;
   }
 
@@ -187,15 +176,16 @@ export class HandlerOutput {
 
   /** The count to store if the handler's last event has this revision. It covers earlier calls. */
   #outputCountUpTo(revision: Revision): OutputCount {
-    const { told, toldAt } = this.#earlierCalls;
+    const { told, toldAt } = this.#alreadyWritten;
     const count = revision <= toldAt ? Math.max(told, this.#count) : this.#count;
     return { told: count, toldAt: Math.max(toldAt, revision) };
   }
 
   /** The count for a write of the log, with the run that it belongs to. Only workflows have one. */
   #outputCountInLog(): LogRecord["told"] {
-    const { history, journal } = this.#run.workflow ?? {};
-    const run = journal && { generation: journal.generation, round: this.#run.spec?.round };
-    return history && run && { ...this.#outputCountUpTo(history.revision), ...run };
+    const { workflow, spec } = this.#run;
+    if (!workflow) return undefined;
+    const count = this.#outputCountUpTo(workflow.history.revision);
+    return { ...count, generation: workflow.journal.generation, round: spec?.round };
   }
 }

@@ -27,9 +27,7 @@ interface Wait {
 
 /** Keeps count of the attempts of one worker that wait for a key. */
 export class KeyWaits {
-  /**
-   * Set by the worker. Called when the reported tasks change; with `undefined` if there are none.
-   */
+  /** Set by the worker. Gets the reported tasks when they change; `undefined` for none. */
   report: (waits: KeyWaitsRecord | undefined) => void = () => {};
   readonly #clock: Clock;
   /** By task, in the order in which they began. */

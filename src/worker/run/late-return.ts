@@ -15,11 +15,10 @@ import type { Engine } from "../steps/engine/step.ts";
  * its way, and this returns `undefined`.
  *
  * The exception is a child workflow with undos. If it was cancelled, or an ancestor was cancelled
- * or has ended, it must undo its steps although it has returned (rule 8 in
- * `worker/steps/engine/README.md`). This then returns the outcome `cancelled`. It asks the store,
- * because a cancel takes time to reach the child's worker.
+ * or has ended, it must undo its steps although it has returned. This then returns the outcome
+ * `cancelled`. It asks the store, because a cancel takes time to reach the child's worker.
  */
-export async function lateReturn(
+export async function cancelAfterReturn(
   { host, journal }: Engine,
   result: unknown,
 ): Promise<Outcome | undefined> {

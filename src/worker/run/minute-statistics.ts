@@ -16,9 +16,7 @@ import {
   Statistics,
 } from "../../task/records/statistics.ts";
 
-/**
- * Each write is delayed by a random time up to this, so that the workers do not all write at once.
- */
+/** Each write is delayed by a random time up to this, so that not all workers write at once. */
 const SPREAD_MS = 10_000;
 /** Most minutes kept while the store is away; older ones are dropped. */
 const MINUTES_MAX = 10;

@@ -24,7 +24,7 @@ const DECODE_AGAIN_MS = 500;
 export interface DecodingRun extends Pick<StepsRun, "attempt" | "signal" | "aborted" | "leave"> {
   readonly workflow: Workflow | undefined;
   /** The task has `atMostOnce` and has begun, so it must not begin again. */
-  readonly isSpent: boolean;
+  readonly mustNotRepeat: boolean;
 }
 
 /**
@@ -53,11 +53,11 @@ export function storeForSteps(run: DecodingRun, deps: AttemptRunDeps, waits: Key
 }
 
 /** Whether a `ctx.step` is running that should not be interrupted, because it would run twice. */
-function wouldRepeatStep({ workflow, isSpent }: DecodingRun): boolean {
+function wouldRepeatStep({ workflow, mustNotRepeat }: DecodingRun): boolean {
   if (!workflow || workflow.isClosed) return false;
   // The read comes from inside a step, which waits for it. Interrupt that step, unless its task has
   // `atMostOnce`.
-  if (workflow.call) return isSpent;
+  if (workflow.call) return mustNotRepeat;
   const open = [...workflow.open];
   return open.some(({ kind, state }) => kind === "function" && state.is === "working");
 }

@@ -1,24 +1,20 @@
 /**
- * Stores how an attempt has ended, and cleans up after it. The executor calls `record` with the
- * attempt's *outcome*, such as `succeeded`, `retry`, `asleep` (a workflow waits for steps) or
- * `released` (the task is requeued, and the attempt does not count). `record` then:
+ * Stores the outcome of an attempt, and cleans up after it. `record` does three things:
  *
- * - closes the attempt, and collects its last log lines, progress and steps;
- * - commits these and the outcome in one *part*, a conditional transaction that applies only if the
- *   attempt still holds its task;
- * - publishes events and statistics, tells the parent workflow, and frees what the attempt held.
+ * - It closes the attempt, and collects its last log lines, progress and steps.
+ * - It commits these and the outcome in one part, guarded by the fence.
+ * - It reports the outcome (`outcome-report.ts`), tells the parent workflow, and frees what the
+ *   attempt held.
  *
  * The commit is repeated until the store answers, because the outcome exists only in this process.
  * If a cancel request arrives meanwhile, the store refuses an outcome that lets the task wait
  * again. An outcome that ends the task stands, and the request is deleted afterwards.
  *
- * A *permit* is a key that lets one task run under a limit. The *in-flight list* (`hand/`) names
- * the tasks that a worker has taken together, so that a *rescuer* finds them if the worker dies;
- * `state.hand` is its number. The list must stay until these tasks and their permits are settled.
+ * An in-flight list names the tasks that a worker has taken together, so that a rescuer finds them
+ * if the worker dies. `state.hand` is its number. The list must stay until these tasks and their
+ * permits are settled.
  */
 
-import { hasListeners, publish } from "../../base/events/events.ts";
-import { isStoryFollowed } from "../../base/events/story.ts";
 import { createIdSource, type IdSource } from "../../base/time/ids.ts";
 import type { FinishFacts, Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { type Ending, withOwnExpiry } from "../../broker/moves/expiry.ts";
@@ -48,19 +44,16 @@ import {
 import { explainedIfTooLarge } from "../../task/changes/too-large.ts";
 import { decodingStore } from "../../task/codec/decoding-store.ts";
 import { DEFAULT_RETENTION, resolveRetention } from "../../task/define/enqueue-options.ts";
-import { failureOf, rebuildError } from "../../task/failure.ts";
+import { failureOf } from "../../task/failure.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { bellKey } from "../../task/keys/step-keys.ts";
 import type { Acceptance } from "../../task/nodes/acceptances.ts";
 import { usesSeeds } from "../../task/processes/known-layout.ts";
-import { hasSteps, hasYielded, isDeferred, loopRound } from "../../task/records/current.ts";
+import { hasSteps, isDeferred, loopRound } from "../../task/records/current.ts";
 import { toRunning } from "../../task/records/next-state.ts";
-import type { RetentionRecord, SpecRecord } from "../../task/records/records.ts";
+import type { RetentionRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
-import type { AttemptEnding } from "../../task/records/statistics.ts";
 import { formatOf } from "../../task/records/task-format.ts";
-import { isRoutinePause } from "../../task/steps/paused.ts";
-import type { RecentOutcomes } from "../peers/recent-outcomes.ts";
 import type { StepNotifier } from "../steps/step-notifier.ts";
 import type { RetryHandoff } from "../take/arbiter/retry-handoff.ts";
 import type { NextTaker } from "../take/next-taker.ts";
@@ -68,27 +61,21 @@ import type { QueueSettingsView } from "../take/queue-settings.ts";
 import type { TakenBatches } from "../take/taken-batches.ts";
 import { onlyOnce } from "./at-most-once.ts";
 import { RecordChanged } from "./attempt-calls.ts";
-import { holdingCommit, mayHoldPermits, releaseAfterCalls } from "./attempt-permits.ts";
+import { mayHoldPermits, releaseAfterCalls, withPermitHolds } from "./attempt-permits.ts";
 import type { AttemptRun } from "./attempt-run.ts";
 import { readSpec } from "./attempt-spec.ts";
-import { type RecordedOutcome, tellOutcome } from "./attempt-story.ts";
 import { endsWithSignals, endWithSignals, reportUnread } from "./end-with-signals.ts";
-import type { MinuteStatistics } from "./minute-statistics.ts";
+import { asRecorded, type ReportDeps, reportOutcome } from "./outcome-report.ts";
 import { OutcomeWriter } from "./outcome-writer.ts";
 import { withProgramExit } from "./program-end.ts";
 import type { AttemptRunDeps } from "./run-deps.ts";
-import type { StartOverDeps } from "./start-over.ts";
-import { endWithNextRun } from "./start-over.ts";
+import { endWithNextRun, type StartOverDeps } from "./start-over.ts";
 import { StepsEnded } from "./steps-ended.ts";
 
 /** Dependencies of an {@link OutcomeRecorder}. */
-export interface OutcomeRecorderDeps extends StartOverDeps {
-  readonly worker: string;
+export interface OutcomeRecorderDeps extends StartOverDeps, ReportDeps {
   readonly takenBatches: TakenBatches;
   readonly settings: QueueSettingsView;
-  /** `undefined`: no statistics are kept. */
-  readonly statistics: MinuteStatistics | undefined;
-  readonly recent: RecentOutcomes | undefined;
   /** Wakes the workflows in this worker that wait in memory for a child task. */
   readonly notifier: StepNotifier;
   /** Leaves the retry of a task that has failed here to other workers. */
@@ -96,6 +83,9 @@ export interface OutcomeRecorderDeps extends StartOverDeps {
   /** Commits the ends of tasks, and takes the tasks that become ready as a result. */
   next(): Pick<NextTaker, "commit" | "passPermit">;
 }
+
+/** `atAgent`: the task stays running because an agent has its call, and is to be continued. */
+export type RecordResult = "stored" | "lost" | { readonly atAgent: Attempt };
 
 /** Records the outcomes of one worker's attempts. */
 export class OutcomeRecorder {
@@ -119,71 +109,68 @@ export class OutcomeRecorder {
   }
 
   /**
-   * Records an outcome, or a failure if its result is too large for the store. Returns whether the
-   * attempt still held its task. If an agent has the task's call, the task may stay running
-   * instead; this then returns the attempt, to be continued.
+   * Records an outcome, or a failure if its result is too large for the store.
    *
    * @throws the store's error when that is final, or when `giveUp` has aborted.
    */
-  async record(
-    run: AttemptRun,
-    given: Outcome,
-    isWorkerStopping: boolean,
-  ): Promise<boolean | Attempt> {
-    const endedAt = this.#deps.runtime.clock.now();
-    run.agentCalls?.decided();
+  async record(run: AttemptRun, proposed: Outcome, isStopping: boolean): Promise<RecordResult> {
+    const { store, runtime, giveUp } = this.#deps;
+    const endedAt = runtime.clock.now();
+    run.agentCalls?.onOutcomeDecided();
     // A large spec does not come with the queue entry, and the retention and unique key are in it.
     if (!run.spec) await readSpec(run, this.#deps).catch(() => {});
     const staysAtAgent =
-      isWorkerStopping && given.kind === "released" && run.agentCalls?.isAtNode === true;
+      isStopping && proposed.kind === "released" && run.agentCalls?.isAtNode === true;
     const decided = staysAtAgent
-      ? given
-      : withProgramExit(run, onlyOnce(run, withoutUnbegunIfAccepted(run, given)));
+      ? proposed
+      : withProgramExit(run, onlyOnce(run, asBegunIfAccepted(run, proposed)));
     const closing = run.close(decided);
     const writes = Array.isArray(closing) ? closing : await closing;
     if (run.stateWritten) await run.stateWritten;
-    if (staysAtAgent) return this.#handOver(run, writes, []);
+    if (staysAtAgent) return this.#leaveAtAgent(run, writes, []);
+
     // Settle what the attempt pays to its budgets. The state records the payments.
     const paying = run.reservation?.settle(decided);
     const paid = paying && (await paying);
-    const ending = run.ending();
+    const unpaid = run.attemptToStore();
     let facts = this.#finishFacts(run, writes);
-    const charged = paid && { paid: paysAgain(run, decided) ? {} : paid };
-    const attempt = charged ? attemptWith(ending, charged) : ending;
+    const payments = paid && { paid: nextAttemptPaysAnew(run, decided) ? {} : paid };
+    const attempt = payments ? attemptWith(unpaid, payments) : unpaid;
     this.#deps.retries.ending(attempt, decided);
-    for (let outcome = decided; ; ) {
-      let ended: Ended | undefined;
+
+    // Commit. If the part is too large for the store, make it smaller and try again.
+    let outcome = decided;
+    let ended: Ended | undefined;
+    for (;;) {
       try {
-        ended = await this.#end(run, attempt, outcome, facts);
+        ended = await this.#commitOutcome(run, attempt, outcome, facts);
+        break;
       } catch (error) {
         // An agent has accepted the call just now.
-        if (error instanceof RecordChanged) return this.#handOver(run, writes, error.found);
+        if (error instanceof RecordChanged) return this.#leaveAtAgent(run, writes, error.found);
+        if (!(error instanceof InvalidCommitError)) throw error;
         const startsHook = outcome.kind !== "succeeded" && facts.spec?.onFailed;
-        const hasWritesLeft = writes[0] !== undefined && facts.also[0] === writes[0];
-        // The commit may be too large with an `onFailed` hook in it. Store the other writes first.
-        if (startsHook && hasWritesLeft && error instanceof InvalidCommitError) {
-          facts = await this.#writeAhead(attempt, facts, writes);
-          continue;
-        }
-        // A result that is too large for a commit would be too large in a retry as well.
-        if (!hasPayload(outcome) || !(error instanceof InvalidCommitError)) throw error;
-        const { stack: _ours, ...failure } = failureOf(explainedIfTooLarge(error));
-        outcome = { kind: "failed", error: failure, reason: "invalid" };
-        continue;
+        const includesWrites = writes[0] !== undefined && facts.also[0] === writes[0];
+        if (startsHook && includesWrites) facts = await this.#writeAhead(attempt, facts, writes);
+        else if (hasPayload(outcome)) outcome = tooLargeOutcome(error);
+        else throw error;
       }
-      if (ended) this.#publishOutcome(run, asRecorded(outcome, ended.kind), endedAt);
-      this.#freeResources(run, outcome, facts, ended);
-      if (ended && (run.workflow || run.spec?.signalsRead !== undefined)) {
-        void reportUnread(this.#deps, run, ended);
-      }
-      const workflowId = ended && workflowToSweep(attempt, ended, facts);
-      if (workflowId) await this.#sweep(workflowId);
-      return ended !== undefined;
     }
+
+    if (ended) reportOutcome(run, asRecorded(outcome, ended.kind), endedAt, this.#deps);
+    this.#freeResources(run, outcome, facts, ended);
+    if (!ended) return "lost";
+    const mayHaveSignals = run.workflow || run.spec?.signalsRead !== undefined;
+    if (mayHaveSignals) void reportUnread(this.#deps, run, ended);
+    const workflowId = workflowToSweep(attempt, ended, facts);
+    // Awaited, so that a worker that stops finishes it. After a failure it is left to the Beat.
+    if (workflowId) await sweepUnkept(store, runtime, workflowId, giveUp).catch(() => {});
+    return "stored";
   }
 
   /**
-   * Commits the last log, progress and steps on their own. Returns `facts` without these writes.
+   * Makes room for an `onFailed` hook in the outcome's part: commits the last log, progress and
+   * steps first. Returns `facts` without these writes.
    */
   async #writeAhead(attempt: Attempt, facts: FinishFacts, writes: readonly Write[]) {
     const { store, runtime, giveUp } = this.#deps;
@@ -192,24 +179,15 @@ export class OutcomeRecorder {
     return { ...facts, also: facts.also.slice(writes.length) };
   }
 
-  /**
-   * Removes an ended workflow whose retention is 0. This is awaited, so that a worker that stops
-   * finishes it. After a failure it is left to the Beat.
-   */
-  #sweep(id: string): Promise<void> {
-    const { store, runtime, giveUp } = this.#deps;
-    return sweepUnkept(store, runtime, id, giveUp).catch(() => {});
-  }
-
   /** Commits an outcome. The success of a step may also start the next steps. */
-  #end(run: AttemptRun, attempt: Attempt, outcome: Outcome, facts: FinishFacts) {
-    const commit = this.#commitOf(run, outcome);
+  #commitOutcome(run: AttemptRun, attempt: Attempt, outcome: Outcome, facts: FinishFacts) {
+    const commit = this.#commitFunctionFor(run, outcome);
     if (endsWithSignals(run, outcome)) {
       return endWithSignals(this.#deps, commit, { run, attempt, facts }, outcome);
     }
     if (outcome.kind === "snoozed" && outcome.again) {
-      const way = { is: "again", input: outcome.again } as const;
-      return endWithNextRun(this.#deps, commit, { run, attempt, facts }, way);
+      const reason = { is: "again", input: outcome.again } as const;
+      return endWithNextRun(this.#deps, commit, { run, attempt, facts }, reason);
     }
     const end = () => endAttempt(commit, attempt, outcome, facts);
     const { parent } = attempt.ready;
@@ -221,29 +199,26 @@ export class OutcomeRecorder {
   }
 
   /** The commit function for an outcome. It also settles the attempt's agent calls and permits. */
-  #commitOf(run: AttemptRun, outcome: Outcome): EndingCommit {
+  #commitFunctionFor(run: AttemptRun, outcome: Outcome): EndingCommit {
     const { agentCalls } = run;
     const write = run.attempt.state.permits
-      ? (ending: Ending) => this.#commitWithPermit(run.attempt, ending)
-      : this.#commit;
-    const commit = mayHoldPermits(run) ? holdingCommit(run, this.#deps, write) : write;
+      ? (ending: Ending) => this.#sendAndPassPermit(run.attempt, ending)
+      : this.#send;
+    const commit = mayHoldPermits(run) ? withPermitHolds(run, this.#deps, write) : write;
     if (!agentCalls) return commit;
     return (ending) =>
       agentCalls.commit(outcome, ending.part, (part) => commit({ ...ending, part }));
   }
 
-  /**
-   * Leaves the task running at its agent. Returns the attempt, or false if it has lost the task.
-   */
-  async #handOver(run: AttemptRun, writes: readonly Write[], accepted: readonly Acceptance[]) {
-    const attempt = await handOver(run, writes, this.#deps);
+  async #leaveAtAgent(run: AttemptRun, writes: readonly Write[], accepted: readonly Acceptance[]) {
+    const attempt = await storeAsRunning(run, writes, this.#deps);
     if (attempt) {
-      run.ended?.({ outcome: "released" });
-      return { ...attempt, accepted };
+      run.reportToMiddleware?.({ outcome: "released" });
+      return { atAgent: { ...attempt, accepted } };
     }
     if (!run.isWriteInDoubt) this.#freeLater(run, permitsIn(run.attempt.state));
     releaseReservation(run, undefined);
-    return false;
+    return "lost" as const;
   }
 
   /** Frees the attempt's resources. `ended` is `undefined` if its outcome was refused. */
@@ -253,18 +228,20 @@ export class OutcomeRecorder {
     facts: FinishFacts,
     ended: Ended | undefined,
   ): void {
-    const [{ takenBatches }, { attempt }] = [this.#deps, run];
-    if (ended && run.spec?.hookOf) this.#noteHooked(run.spec.hookOf.id);
-    if (ended?.parent) this.#noteParent(run, outcome, ended.parent);
+    const { attempt } = run;
+    if (ended && run.spec?.hookOf) this.#onHookEnded(run.spec.hookOf.id);
+    if (ended?.parent) this.#notifyParent(attempt, outcome, ended.parent);
     // The commit has freed the permits, unless it was refused or the handler still runs.
-    const left = facts.leavesPermits || !ended ? permitsIn(attempt.state) : [];
-    const mayHaveMarker = (facts.leavesPermits || !ended) && zombieMarkerOf(run) !== undefined;
+    const isUnsettled = facts.leavesPermits || !ended;
+    const permits = isUnsettled ? permitsIn(attempt.state) : [];
+    const mayHaveMarker = isUnsettled && zombieMarkerOf(run) !== undefined;
     // After a state write without an answer, the task may still be running under this worker
     // although its outcome was refused. Keep it in the in-flight list then, for a rescuer.
     if (ended || !run.isWriteInDoubt) {
-      const hand = attempt.state.hand as number;
-      if (left.length > 0 || mayHaveMarker) this.#freeLater(run, left);
-      else this.#commitCleanup(takenBatches.ended(hand, attempt.id, ended !== undefined));
+      const list = attempt.state.hand as number;
+      if (permits.length > 0 || mayHaveMarker) this.#freeLater(run, permits);
+      else
+        this.#commitCleanup(this.#deps.takenBatches.ended(list, attempt.id, ended !== undefined));
     }
     releaseReservation(run, ended && outcome);
     if (ended) this.#cleanUpAfter(run, ended, facts);
@@ -276,58 +253,25 @@ export class OutcomeRecorder {
    * Called when the `onFailed` hook of task `id` has ended. A retry of that task or of an ancestor
    * may have waited for it. The ids of the ancestors are the prefixes of `id` up to each `/`.
    */
-  #noteHooked(id: string): void {
+  #onHookEnded(id: string): void {
     const names = id.split("/");
     for (const index of names.keys())
       this.#deps.deferredRuns.note(names.slice(0, index + 1).join("/"));
   }
 
   /** Reports the end of a step to its parent, which may be asleep or awake in this worker. */
-  #noteParent({ attempt: { id, ready } }: AttemptRun, { kind }: Outcome, parent: ParentSeen): void {
+  #notifyParent({ id, ready }: Attempt, { kind }: Outcome, parent: ParentSeen): void {
     this.#stepsEnded.note(id, parent, kind === "succeeded");
     if (isDeferred(parent.state)) this.#deps.deferredRuns.note(parent.id);
     this.#deps.notifier.wrote(taskKey(id, "state"));
-    // If the parent runs, the commit has written its *bell* key, so that it reads its steps again.
+    // If the parent runs, the commit has written the key that tells it to read its steps again.
     if (kind !== "succeeded" || ready.parent?.wakes) this.#deps.notifier.wrote(bellKey(parent.id));
   }
 
-  /** Reports a stored outcome to the statistics, the middleware and the listeners of events. */
-  #publishOutcome(run: AttemptRun, outcome: RecordedOutcome, endedAt: number): void {
-    const { attempt, spec, ended } = run;
-    const { worker, statistics } = this.#deps;
-    const { id, ready, state, position } = attempt;
-    const { takenAt = 0 } = state;
-    const ranMs = Math.max(0, endedAt - takenAt);
-    // The waiting time is unknown for a task that was tried, moved or edited before.
-    const isFirst = ready.attempt === undefined && spec !== undefined;
-    const waited = isFirst ? { waitedMs: Math.max(0, takenAt - readyAt(spec)) } : undefined;
-    const ending = endingForStatistics(outcome);
-    const [{ name }, { queue }] = [ready, position];
-    const failure = "error" in outcome ? outcome.error : undefined;
-    const times = { ranMs, lastedMs: lastedMs(run, ending, endedAt), ...waited };
-    statistics?.note({ name, queue, failure, ...times }, ending);
-    const routine = isDeployPause(outcome, endedAt - (state.pausedAt ?? endedAt));
-    const end = routine ? undefined : successOrFailure(outcome);
-    if (end) this.#deps.recent?.note(spec ?? ready, run.agentCalls?.facts?.agent, end, endedAt);
-    ended?.({ outcome: ending, ...waited, ...(failure && { error: rebuildError(failure) }) });
-    if (outcome.kind === "snoozed" && outcome.pausedBy && outcome.pause === "code") {
-      const { delayMs, pausedBy } = outcome;
-      const paused = { id, name, delayMs, failure: pausedBy };
-      publish("etask:task:paused", routine ? { ...paused, routine } : paused);
-    }
-    if (isStoryFollowed()) tellOutcome(attempt, outcome);
-    if (!hasListeners("etask:task:finished")) return;
-    const late = ending === "timeout" ? { timedOut: true as const } : undefined;
-    const event = { id, name, queue, ranMs, attempt: state.attempt, state: outcome.kind, worker };
-    publish("etask:task:finished", Object.assign(event, waited, late, failure && { failure }));
-  }
-
-  /**
-   * Commits the end of an attempt with permits. An ordinary success may pass one to the next task.
-   */
-  #commitWithPermit(attempt: Attempt, ending: Ending) {
-    if (!ending.expiry) return this.#commit(ending);
-    const commit = (part: Part) => this.#commit({ ...ending, part });
+  /** An ordinary success (`expiry`) may pass one of its permits to the next task. */
+  #sendAndPassPermit(attempt: Attempt, ending: Ending) {
+    if (!ending.expiry) return this.#send(ending);
+    const commit = (part: Part) => this.#send({ ...ending, part });
     return this.#deps.next().passPermit(attempt, ending.part, commit);
   }
 
@@ -335,7 +279,7 @@ export class OutcomeRecorder {
    * Sends the part to the store. `ending.expiry` is set for the success of an ordinary task: it is
    * the entry by which the task is removed after its retention, which several tasks can share.
    */
-  readonly #commit = (ending: Ending) => {
+  readonly #send = (ending: Ending) => {
     const queue = ending.expiry?.record.queue;
     // A queue that limits its ended tasks (`keep`) needs an entry for each of them.
     const keepsCount =
@@ -360,16 +304,15 @@ export class OutcomeRecorder {
    * the zombie marker. Until then the task stays in its in-flight list, so that a rescuer finds
    * both if this worker dies.
    */
-  async #freeLater(run: AttemptRun, left: readonly string[]): Promise<void> {
+  async #freeLater(run: AttemptRun, permits: readonly string[]): Promise<void> {
     const { attempt, handlerDone } = run;
     const { store, worker, takenBatches, runtime, giveUp } = this.#deps;
     const holder = { id: attempt.id, parent: attempt.ready.parent, worker, since: attempt.fence };
-    const isIdle = givesBack({ position: attempt.position, record: attempt.ready });
+    const isPreemptible = givesBack({ position: attempt.position, record: attempt.ready });
     try {
-      // This idle task can no longer be preempted for its permits, so waiting tasks must ask
-      // others.
-      if (isIdle && !run.handlerEnded) {
-        await untilAnswered(() => endPreemption(store, holder, left), runtime, giveUp);
+      // A preemption can no longer free these permits, so waiting tasks must ask other holders.
+      if (isPreemptible && !run.handlerEnded) {
+        await untilAnswered(() => endPreemption(store, holder, permits), runtime, giveUp);
       }
       await handlerDone;
       const marker = zombieMarkerOf(run);
@@ -377,7 +320,7 @@ export class OutcomeRecorder {
         const part = { guards: [], writes: [del(marker)] };
         await untilAnswered(() => store.commit([part]), runtime, giveUp);
       }
-      await untilAnswered(() => freePermits(store, holder, left), runtime, giveUp, isTransient);
+      await untilAnswered(() => freePermits(store, holder, permits), runtime, giveUp, isTransient);
       this.#commitCleanup(takenBatches.ended(attempt.state.hand as number, attempt.id, false));
       if (mayHoldPermits(run)) await releaseAfterCalls(run, this.#deps, attempt.fence);
     } catch {
@@ -396,7 +339,8 @@ export class OutcomeRecorder {
     const marker = run.handlerEnded ? [] : zombieWrites(spec ?? attempt.ready, attempt.state);
     const leavesPermits = !run.handlerEnded && permitsIn(attempt.state).length + marker.length > 0;
     // The last task of an in-flight list deletes the list in its own commit.
-    const hand = leavesPermits ? [] : this.#deps.takenBatches.ending(attempt.state.hand as number);
+    const list = attempt.state.hand as number;
+    const listWrites = leavesPermits ? [] : this.#deps.takenBatches.ending(list);
     return {
       at: this.#deps.runtime.clock.now(),
       nextSequence: this.#nextSequence,
@@ -409,7 +353,7 @@ export class OutcomeRecorder {
       stepsEnded: run.stepsEnded,
       leavesPermits,
       acknowledge: cancelRequest !== undefined,
-      also: also.length + marker.length === 0 ? hand : [...also, ...marker, ...hand],
+      also: also.length + marker.length === 0 ? listWrites : [...also, ...marker, ...listWrites],
     };
   }
 
@@ -439,7 +383,7 @@ function workflowToSweep(attempt: Attempt, { kind, parent }: Ended, { retention 
  * Whether the next attempt pays its budgets anew: a person has given the task a new input
  * (`firstRound`), and it has run no step with that.
  */
-function paysAgain({ spec, journal }: AttemptRun, outcome: Outcome): boolean {
+function nextAttemptPaysAnew({ spec, journal }: AttemptRun, outcome: Outcome): boolean {
   if (spec?.firstRound === undefined || loopRound(spec) > 1) return false;
   return journal?.isEmpty === true && outcome.kind !== "asleep" && !("step" in outcome);
 }
@@ -448,8 +392,8 @@ function paysAgain({ spec, journal }: AttemptRun, outcome: Outcome): boolean {
  * A snooze is `unbegun` if no agent accepted the last call. But the task has begun if any call of
  * the attempt was accepted, so this removes the flag then.
  */
-function withoutUnbegunIfAccepted({ agentCalls }: AttemptRun, outcome: Outcome): Outcome {
-  if (outcome.kind !== "snoozed" || !agentCalls?.facts) return outcome;
+function asBegunIfAccepted({ agentCalls }: AttemptRun, outcome: Outcome): Outcome {
+  if (outcome.kind !== "snoozed" || !agentCalls?.stateFields) return outcome;
   const { unbegun: _lastCall, ...begun } = outcome;
   return begun;
 }
@@ -458,70 +402,20 @@ function isTransient(error: unknown): boolean {
   return isUnavailable(error) || error instanceof StoreBusyError;
 }
 
-/** The outcome as it was recorded; a cancel may have replaced the decided one. */
-function asRecorded(outcome: Outcome, kind: Outcome["kind"]): RecordedOutcome {
-  if (kind === outcome.kind) return outcome;
-  // The run has succeeded, and the task starts again for a signal.
-  if (kind === "snoozed") return { kind, delayMs: 0 };
-  return kind === "released" ? { kind } : { kind: "cancelled" };
-}
-
-/** The time from which a task was first allowed to start. */
-function readyAt({ dueAt, createdAt }: SpecRecord): number {
-  return dueAt ?? createdAt;
-}
-
-/** Whether a rolling deploy explains the outcome, so that it does not count against a release. */
-function isDeployPause(outcome: RecordedOutcome, pausedMs: number): boolean {
-  if (outcome.kind !== "snoozed") return false;
-  return outcome.pause === "release" || isRoutinePause(outcome.pausedBy, pausedMs);
-}
-
-/**
- * How an outcome counts among the worker's recent successes and failures; `undefined` if not at
- * all. A failed try of a step and a paused task count as failures, although they use no attempt. An
- * error with `noAlert` does not count.
- */
-function successOrFailure(outcome: RecordedOutcome) {
-  if (outcome.kind === "succeeded") return "succeeded";
-  if (outcome.kind === "snoozed") return outcome.pausedBy && "failed";
-  const failing = outcome.kind === "asleep" ? outcome.failing : outcome;
-  return failing && "error" in failing && !failing.error?.noAlert ? "failed" : undefined;
-}
-
-function endingForStatistics(outcome: RecordedOutcome): AttemptEnding {
-  if (outcome.kind === "asleep") return "snoozed";
-  return outcome.kind === "retry" && outcome.outcome === "timeout" ? "timeout" : outcome.kind;
-}
-
-/** How long a task with steps or snoozes took in all, if this was its end. */
-function lastedMs(
-  { attempt, spec, workflow }: AttemptRun,
-  ending: AttemptEnding,
-  endedAt: number,
-): number | undefined {
-  const isWorkflow = workflow !== undefined || spec?.chunk || hasSteps(attempt.state);
-  const isOver = ending === "succeeded" || ending === "failed" || ending === "cancelled";
-  return (isWorkflow || hasYielded(attempt.state)) && isOver && spec
-    ? Math.max(0, endedAt - spec.createdAt)
-    : undefined;
-}
-
 /**
  * Leaves a task that runs on a node for another worker to adopt, and stores its progress, log and
  * steps. Returns the updated attempt, or `undefined` if the attempt has lost its task.
  */
-async function handOver(
+async function storeAsRunning(
   run: AttemptRun,
   writes: readonly Write[],
   { store, runtime, giveUp }: AttemptRunDeps,
 ): Promise<Attempt | undefined> {
-  const attempt = run.ending();
+  const attempt = run.attemptToStore();
   const task = indexedTask(attempt, run.spec);
   // The first step changes the task's record format, which would have to move it to another
   // in-flight list. Store nothing then: the replay finds the step again.
   if (formatOf(task, attempt.state) !== formatOf(task, run.attempt.state)) return run.attempt;
-  // If the store's answer is lost, the *witness* key shows whether the part was applied.
   const witness = taskKey(attempt.id, "state");
   const state = toRunning(attempt.state, runtime.clock.now());
   const part = {
@@ -531,6 +425,12 @@ async function handOver(
   };
   const heldAt = await commitHeld(store, part, runtime, giveUp);
   return heldAt === undefined ? undefined : { ...attempt, state, heldAt };
+}
+
+/** A payload that is too large for a commit would be too large in a retry as well. */
+function tooLargeOutcome(error: InvalidCommitError): Outcome {
+  const { stack: _ours, ...failure } = failureOf(explainedIfTooLarge(error));
+  return { kind: "failed", error: failure, reason: "invalid" };
 }
 
 /** Whether an outcome stores a result, or the input of `again`. */

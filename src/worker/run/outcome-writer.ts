@@ -1,9 +1,8 @@
 /**
  * Batches the commits that end attempts, because one call to the store for many of them costs the
- * store and this thread far less than one call each. Each attempt brings a *part*: a conditional
- * transaction of guards and writes, which succeeds or fails by itself within the call. For ordinary
- * successes, the call also writes an *expiry entry*, by which the tasks are removed after their
- * retention, and which they share.
+ * store and this thread far less than one call each. Each attempt brings a part, which succeeds or
+ * fails by itself within the call. For ordinary successes, the call also writes an *expiry entry*,
+ * by which the tasks are removed after their retention, and which they share.
  *
  * Parts from one run of microtasks are sent together. A store writes one commit after the other. So
  * while {@link CALLS_BUSY} calls are in flight, further parts are collected until one of these
@@ -28,9 +27,7 @@ import { partBytes } from "../../store/limits.ts";
 import type { Part } from "../../store/part.ts";
 import type { PartResult, Store } from "../../store/store.ts";
 
-/**
- * The most outcomes in a call. With their shared entry, they fill a third of the smallest commit.
- */
+/** This many outcomes and their shared entry fill a third of the smallest commit. */
 const OUTCOMES_MAX = 31;
 
 /** Number of calls that keep a store busy. */

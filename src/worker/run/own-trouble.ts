@@ -16,7 +16,7 @@ import type { AttemptRun } from "./attempt-run.ts";
 const BACKOFF_MS_MAX = 30_000;
 
 /** The outcome that pauses the task; `undefined` if the error counts as an ordinary failure. */
-export function snoozeOwnTrouble(
+export function snoozeIfWorkerTrouble(
   { attempt, task }: AttemptRun,
   runtime: Runtime,
   thrown: unknown,

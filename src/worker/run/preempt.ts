@@ -4,7 +4,6 @@
  * to stop, and the task is requeued as if it had not been taken.
  */
 
-import type { Runtime } from "../../base/async/loop.ts";
 import { givesBack } from "../../broker/moves/take.ts";
 import type { Pressure } from "../take/picker.ts";
 import type { AttemptRun } from "./attempt-run.ts";
@@ -28,11 +27,7 @@ export function canPreemptIn(queue: string, runs: Iterable<AttemptRun>): boolean
  * preempted together. `runs` come oldest first, and the youngest are preempted first, because they
  * lose the least work.
  */
-export function preempt(
-  runs: Iterable<AttemptRun>,
-  { count, queue, permits }: Pressure,
-  runtime: Runtime,
-): void {
+export function preempt(runs: Iterable<AttemptRun>, { count, queue, permits }: Pressure): void {
   const runsBySlot = new Map<unknown, AttemptRun[]>();
   for (const run of runs) {
     if (!canBePreempted(run)) continue;
@@ -54,10 +49,9 @@ export function preempt(
     const active = slot.filter((run) => run.aborted === undefined && !run.handlerEnded);
     for (const run of active) {
       run.abort("preempted");
-      // The program of a command task may still yield a result for a while after it is told to
-      // stop.
+      // A command's program may still yield a result for a while after it is told to stop.
       const graceMs = Math.max(GRACE_MS, resultWaitMs(run));
-      run.after(runtime, graceMs, () => run.end({ kind: "released" }));
+      run.after(graceMs, () => run.endWith({ kind: "released" }));
     }
     if (active.length > 0) slotsToFree -= 1;
   }

@@ -9,9 +9,7 @@
  */
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { lateExitPart } from "../../broker/moves/late-exit.ts";
-import { untilAnswered } from "../../coordination/until-answered.ts";
 import { type Part, put } from "../../store/part.ts";
-import { changeTask, taskAsRead } from "../../task/changes/change.ts";
 import { encodingStore } from "../../task/codec/encoding-store.ts";
 import { failureOf, type TaskFailure } from "../../task/failure.ts";
 import { attemptKey } from "../../task/keys/keyspace.ts";
@@ -19,7 +17,7 @@ import type { StoredTask } from "../../task/read/task-reader.ts";
 import { encodeRecord } from "../../task/records/records.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
 import { attemptWithExit, exitIn, withExit } from "../../task/stopped-program.ts";
-import { keepLateResult, requireAttemptOver } from "./at-most-once.ts";
+import { amendEndedAttempt, keepLateResult } from "./at-most-once.ts";
 import type { AttemptRun } from "./attempt-run.ts";
 import type { AttemptRunDeps } from "./run-deps.ts";
 
@@ -60,17 +58,9 @@ export async function keepLateEnd(run: AttemptRun, deps: AttemptRunDeps): Promis
 }
 
 async function keepLateExit(run: AttemptRun, exit: TaskFailure, deps: AttemptRunDeps) {
-  const { store, runtime, giveUp } = deps;
-  const { id, state: ownState } = run.attempt;
-  // `changeTask` reads the task, and commits the `part` (guards and writes) that this returns.
-  const decide = (task: StoredTask) => {
-    // Throws until the attempt's outcome is stored, so that `untilAnswered` tries again.
-    requireAttemptOver(run.attempt, task);
-    const part = exitPart(task, ownState, exit, runtime.clock.now());
-    if (!part) return { answer: undefined };
-    return { part: { ...part, guards: [...taskAsRead(task), ...part.guards] }, answer: undefined };
-  };
-  await untilAnswered(() => changeTask(store, id, decide), runtime, giveUp);
+  const { state } = run.attempt;
+  const partFor = (task: StoredTask) => exitPart(task, state, exit, deps.runtime.clock.now());
+  await amendEndedAttempt(run, deps, partFor);
 }
 
 /**

@@ -1,7 +1,7 @@
 /**
  * Writes the progress record of one attempt, at most once per {@link PERIOD_MS}.
  *
- * A handler may call `ctx.progress` as often as it likes, because only the latest *report* is kept.
+ * A handler may call `ctx.progress` as often as it likes, because only the latest report is kept.
  * The first one is written at once, later ones when the period is over, one write at a time. Each
  * write applies only while the attempt holds its task. If the last report is not confirmed when the
  * attempt ends, the outcome's commit includes it. So the last report is always stored, and none is
@@ -51,21 +51,17 @@ export class ProgressReporter {
   readonly #owner: HeldAttempt;
   readonly #onStale: () => void;
   #latest: ProgressRecord | undefined;
-  /** Whether the handler has reported a percentage itself. */
   #hasOwnPercent = false;
   /** Set from the start of a replay until its first percentage: `advance` then starts at 0. */
   #countsFromZero = false;
-  /** The report that has yet to be stored. */
-  #pending: ProgressRecord | undefined;
+  #unstored: ProgressRecord | undefined;
   /** How many reports the handler has made, without repeats, and how many of them are stored. */
-  #reports = 0;
-  #storedReports = 0;
+  #reportCount = 0;
+  #storedReportCount = 0;
   /** What the workflow waits for now. */
-  #awake: AwakeRecord | undefined;
-  /** The `awake` that the store has; `null` while that is unknown. */
-  #storedAwake: AwakeRecord | undefined | null;
-  /** The report in the last confirmed write. */
-  #stored: ProgressRecord | undefined;
+  #wait: AwakeRecord | undefined;
+  #storedWait: AwakeRecord | undefined | "unknown";
+  #lastStored: ProgressRecord | undefined;
   #writing: Promise<void> | undefined;
   #cancelTimer: CancelTimer | undefined;
   #closed = false;
@@ -83,12 +79,13 @@ export class ProgressReporter {
    * Notes a report; see `TaskContext.progress`. With `isRepeat`, a replay is repeating a report
    * that an earlier call of the handler has written, so it is remembered but not written.
    */
-  set(percent: number | undefined, givenDetail: unknown, isRepeat = false): void {
-    const detail = detailOf(givenDetail);
+  set(percent: number | undefined, rawDetail: unknown, isRepeat = false): void {
+    const detail = detailOf(rawDetail);
     if (this.#closed) return;
     this.#hasOwnPercent ||= percent !== undefined;
     this.#countsFromZero &&= percent === undefined;
-    const unstored = this.#storedReports < this.#reports ? this.#pending : undefined;
+    const earlierNewReport =
+      this.#storedReportCount < this.#reportCount ? this.#unstored : undefined;
     this.#setLatest({
       percent: clampPercent(percent ?? this.#latest?.percent ?? 0),
       ...(!this.#hasOwnPercent && { bySteps: 1 }),
@@ -96,24 +93,24 @@ export class ProgressReporter {
     });
     if (isRepeat) {
       // A repeat must not be written, but a new report before it that is still unstored must be.
-      this.#pending = unstored;
+      this.#unstored = earlierNewReport;
       return;
     }
-    this.#reports += 1;
+    this.#reportCount += 1;
     this.#writeSoon();
   }
 
   /**
-   * Sets the progress from the task's steps, unless the handler has reported its own. With `goesOn`
-   * it is written now, otherwise with the outcome. Returns whether the value was used.
+   * Sets the progress from the task's steps, now or with the outcome. Returns false and does
+   * nothing if the handler has reported its own.
    */
-  setBySteps(percent: number, goesOn: boolean): boolean {
+  setBySteps(percent: number, writesNow: boolean): boolean {
     if (this.#hasOwnPercent || this.#closed) return false;
     if (this.#latest?.bySteps && this.#latest.percent === clampPercent(percent)) return true;
     const { detail } = this.#latest ?? {};
     const report = { percent: clampPercent(percent), bySteps: 1 } as const;
     this.#setLatest(detail === undefined ? report : { ...report, detail });
-    if (goesOn) this.#writeSoon();
+    if (writesNow) this.#writeSoon();
     return true;
   }
 
@@ -121,7 +118,7 @@ export class ProgressReporter {
    * Notes which agent has the task. The name is written with the next report, or after
    * {@link NAME_AGENT_AFTER_MS} if no report comes first.
    */
-  calledAt(agent: string): void {
+  setAgent(agent: string): void {
     if (this.#closed) return;
     this.#agent = agent;
     this.#cancelNameAgent ??= this.#runtime.clock.after(
@@ -131,12 +128,12 @@ export class ProgressReporter {
   }
 
   /** Notes what the workflow waits for; `undefined` when it continues. */
-  waits(wait: Omit<AwakeRecord, "takenAt"> | undefined): void {
-    this.#awake = wait && { ...wait, takenAt: this.#owner.attempt.state.takenAt ?? 0 };
+  setWait(wait: Omit<AwakeRecord, "takenAt"> | undefined): void {
+    this.#wait = wait && { ...wait, takenAt: this.#owner.attempt.state.takenAt ?? 0 };
     this.#writeSoon();
   }
 
-  /** Writes the agent's name. Without any progress so far, the record is flagged as `silent`. */
+  /** Writes the agent's name. `silent` marks a record that has no progress to show. */
   async #nameAgent(): Promise<void> {
     const { id } = this.#owner.attempt;
     const entry = this.#latest
@@ -151,13 +148,13 @@ export class ProgressReporter {
 
   /** Adds `delta` to the handler's last percentage; see `TaskContext.advance`. */
   advance(delta: number, detail: unknown, isRepeat = false): void {
-    const own = this.#hasOwnPercent && !this.#countsFromZero ? this.#latest : undefined;
-    const percent = (own?.percent ?? 0) + (percentIn(delta) ?? 0);
-    this.set(percent, detail ?? own?.detail, isRepeat);
+    const base = this.#hasOwnPercent && !this.#countsFromZero ? this.#latest : undefined;
+    const percent = (base?.percent ?? 0) + (percentIn(delta) ?? 0);
+    this.set(percent, detail ?? base?.detail, isRepeat);
   }
 
   /** The handler is called again, so {@link advance} counts from 0. */
-  again(): void {
+  onHandlerRestart(): void {
     this.#countsFromZero = true;
   }
 
@@ -167,8 +164,8 @@ export class ProgressReporter {
    * must check that the attempt holds its task, and retry while the store is unavailable.
    */
   flush(commit: (write: Write) => Promise<unknown>): Promise<void> | undefined {
-    const reportsToStore = this.#reports;
-    const isStored = () => this.#storedReports >= reportsToStore;
+    const reportsToStore = this.#reportCount;
+    const isStored = () => this.#storedReportCount >= reportsToStore;
     const flush = async () => {
       // A write that is under way could otherwise overwrite the newer report.
       while (this.#writing && !isStored()) await this.#writing;
@@ -186,7 +183,7 @@ export class ProgressReporter {
     this.#closed = true;
     this.#cancelTimer?.();
     this.#cancelNameAgent?.();
-    const pending = this.#pending;
+    const pending = this.#unstored;
     if (pending === undefined || pending.silent) return [];
     return [progressWrite(this.#owner.attempt.id, pending)];
   }
@@ -195,15 +192,13 @@ export class ProgressReporter {
     const { attempt } = this.#owner.attempt.state;
     const agent = this.#agent === undefined ? undefined : { agent: this.#agent };
     this.#latest = { ...report, ...agent, attempt, at: this.#runtime.clock.now() };
-    this.#pending = this.#latest;
+    this.#unstored = this.#latest;
   }
 
-  /**
-   * Writes any change now, unless a write or its period is under way. Their end calls this again.
-   */
+  /** Writes any change, unless a write or its period is under way, whose end calls this again. */
   #writeSoon(): void {
     if (this.#closed || this.#writing || this.#cancelTimer) return;
-    if (!this.#pending && this.#awake === this.#storedAwake) return;
+    if (!this.#unstored && this.#wait === this.#storedWait) return;
     this.#cancelTimer = this.#runtime.clock.after(PERIOD_MS, () => {
       this.#cancelTimer = undefined;
       this.#writeSoon();
@@ -230,16 +225,16 @@ export class ProgressReporter {
 
   /** Commits the pending report together with `awake`, and notes what the store has now. */
   async #save(commit: Commit): Promise<void> {
-    const [pending, awake, reports] = [this.#pending, this.#awake, this.#reports];
-    if (awake !== this.#storedAwake) this.#storedAwake = null;
+    const [pending, awake, reports] = [this.#unstored, this.#wait, this.#reportCount];
+    if (awake !== this.#storedWait) this.#storedWait = "unknown";
     // If only `awake` has changed, write it with the progress that is stored already.
-    const report = pending ?? this.#stored ?? (await this.#readStored());
-    const { awake: _earlier, ...own } = report;
-    if (!(await commit(awake ? { ...own, awake } : own))) return;
-    if (this.#pending === pending) this.#pending = undefined;
-    this.#stored = report;
-    this.#storedAwake = awake;
-    this.#storedReports = reports;
+    const report = pending ?? this.#lastStored ?? (await this.#readStored());
+    const { awake: _earlier, ...fields } = report;
+    if (!(await commit(awake ? { ...fields, awake } : fields))) return;
+    if (this.#unstored === pending) this.#unstored = undefined;
+    this.#lastStored = report;
+    this.#storedWait = awake;
+    this.#storedReportCount = reports;
   }
 
   async #commitOnce(record: ProgressRecord): Promise<boolean> {

@@ -10,11 +10,9 @@ export interface AttemptRunDeps {
   readonly lastingStore?: Store;
   /** Applies the app's codec, such as encryption, to the data of tasks. */
   readonly coder: Coder;
-  /** The clock and the source of randomness, which tests replace. */
   readonly runtime: Runtime;
   /** Aborts when requests that the store does not answer should no longer be retried. */
   readonly giveUp: AbortSignal;
-  /** The lease time of the worker. */
   readonly leaseTtlMs?: number;
   readonly streamBytesMax?: number | undefined;
 }

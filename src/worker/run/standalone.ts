@@ -1,7 +1,7 @@
 /**
  * Runs a workflow's handler without a worker, for the test helper `runHandler` and for our own
  * tests. The workflow engine normally gets its store, clock and retry policy from a worker's
- * attempt, its *host*. This file builds a minimal host instead.
+ * attempt, its host. This file builds a minimal host instead.
  *
  * The handler is called once and stays in memory. Whenever it waits for nothing but steps, the
  * clock jumps to the next timer, so sleeps and retries take no real time. Child tasks cannot be
@@ -41,9 +41,7 @@ export interface Standalone {
   readonly io: ObservedCall;
   /** Opens an empty store for the history. */
   openStore(clock: Clock): Store;
-  /**
-   * Called when the handler waits and no timer is left, as for a signal. Must end a step, or throw.
-   */
+  /** Called when no timer can end the handler's wait, as for a signal. Ends a step or throws. */
   stuck(): void;
 }
 
@@ -56,25 +54,28 @@ export async function runStandalone<Out>(
   const state = { isCalling: true, skippedMs: 0, jumps: 0 };
   // As in a test app, time moves only to the next timer.
   const clock: Clock = { ...unfakedClock, now: () => standalone.spec.createdAt + state.skippedMs };
-  // The engine calls this to wait up to `ms`. `rests`: the handler waits for steps, and none runs.
-  const wait = async ({ ms, rests, wakeup }: Pause) => {
-    if (!rests || standalone.io.doesIo) {
-      // A step or the handler's own I/O is running, so wait in real time.
-      const realMs = rests ? IO_CHECK_MS : Math.min(ms, DAY_MS);
-      // Start the timer outside of the handler's async context, or it would count as its I/O.
-      const cancel = outside(() =>
-        clock.after(realMs, () => {
-          // A step that runs for longer than a sleep may be waiting for that sleep, so let it end.
-          if (!rests) state.skippedMs += realMs;
-          wakeup.wake();
-        }),
-      );
-      await wakeup.wait();
-      cancel();
-    } else if (!Number.isFinite(ms)) standalone.stuck();
+  const jump = (ms: number) => {
+    if (!Number.isFinite(ms)) standalone.stuck();
     else if (state.jumps++ < JUMPS_MAX) state.skippedMs += ms;
     else throw new WaitTimeoutError(`The handler did not finish after ${JUMPS_MAX} timers fired.`);
-    // The steps need no new read, because nobody else writes to this store.
+  };
+  // The engine calls this to wait for its next timer, which is due in `ms`.
+  const wait = async ({ ms, rests: isIdle, wakeup }: Pause) => {
+    if (isIdle && !standalone.io.doesIo) jump(ms);
+    else {
+      // A step or the handler's own I/O is running, so wait in real time.
+      const realMs = isIdle ? IO_CHECK_MS : Math.min(ms, DAY_MS);
+      const onTimer = () => {
+        // The running step may depend on the timer, as on a sleep in another branch. Let it fire.
+        if (!isIdle) state.skippedMs += realMs;
+        wakeup.wake();
+      };
+      // Start the timer outside of the handler's async context, or it would count as its I/O.
+      const cancel = outside(() => clock.after(realMs, onTimer));
+      await wakeup.wait();
+      cancel();
+    }
+    // False means that the steps need no new read. Nobody else writes to this store.
     return false;
   };
   const store = withoutCodec(standalone.openStore(clock));
@@ -112,7 +113,7 @@ function createHost(
     position: { queue, priority, sequence: "" },
     state: toRunning(NEVER_TAKEN, at, { attempt: 1, takenAt: at }),
   };
-  const nothing = () => {};
+  const ignore = () => {};
   const unsupported = () => {
     throw new Error("A handler that runs without a worker cannot start tasks or sleep.");
   };
@@ -127,7 +128,7 @@ function createHost(
     isStopping: false,
     isStrict: false,
     fail,
-    delivers: nothing,
+    delivers: ignore,
     nextSequence: unsupported,
     leave: unsupported,
     runtime: { clock, random: systemRandom },
@@ -140,26 +141,26 @@ function createHost(
       guardsMax: 25,
       commit: async (part) => (await store.commit([part]))[0]?.revision ?? 0,
       start: unsupported,
-      declaresUndo: nothing,
+      declaresUndo: ignore,
       lostBy: async () => true,
     },
     slot: {
       wait,
-      rest: nothing,
+      rest: ignore,
       restMs: () => Number.POSITIVE_INFINITY,
       resume: () => undefined,
       beforeSleep: unsupported,
-      onLateActivity: nothing,
+      onLateActivity: ignore,
     },
     policy: {
       timeout: task.timeout === undefined ? undefined : resolveTimeout(task.timeout),
       judge: async (end, tries, retry, isUndo) => {
-        const facts = { attempt, spec, task, settings: {}, now: clock.now(), chance: 0.5 };
-        return stepVerdict({ ...facts, step: { tries, retry, isUndo } }, end, false);
+        const input = { attempt, spec, task, settings: {}, now: clock.now(), jitter: 0.5 };
+        return stepVerdict({ ...input, step: { tries, retry, isUndo } }, end, false);
       },
       claimTry: () => true,
-      timedOut: nothing,
-      runs: nothing,
+      timedOut: ignore,
+      runs: ignore,
     },
   };
 }

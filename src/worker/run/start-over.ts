@@ -1,19 +1,17 @@
 /**
- * A task *starts over* when its handler returns `again()`, or when an unread signal restarts it. It
- * keeps its id and begins a new *round*, without the steps of the last one.
+ * A task starts over when its handler returns `again()`, or when an unread signal restarts it. It
+ * keeps its id and begins a new round, without the steps of the last one.
  *
- * `startOver` turns `again()` into an outcome. `endWithNextRun` commits such an outcome: one
- * transaction ends the attempt and requeues the task for its next round.
+ * `startOver` turns `again()` into an outcome. `endWithNextRun` commits such an outcome: one part
+ * ends the attempt and requeues the task for its next round.
  */
 import { nextTurn } from "../../base/time/clock.ts";
 import type { BytesMax } from "../../base/values/payload.ts";
 import type { FinishFacts, Outcome } from "../../broker/moves/attempt-outcome.ts";
-import type { Ended, EndingCommit } from "../../broker/moves/finish.ts";
-import { endAttempt } from "../../broker/moves/finish.ts";
+import { type Ended, type EndingCommit, endAttempt } from "../../broker/moves/finish.ts";
 import { requeueSequence } from "../../broker/moves/wait-again.ts";
 import { nextRunAfterHooks } from "../../broker/retry/forgotten-hooks.ts";
-import type { Way } from "../../broker/retry/next-run.ts";
-import { nextRun, nextRunWrites } from "../../broker/retry/next-run.ts";
+import { nextRun, nextRunWrites, type Way } from "../../broker/retry/next-run.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import { untilReleased } from "../../task/changes/loop-hold.ts";
@@ -29,13 +27,14 @@ import type { AttemptRunDeps } from "./run-deps.ts";
 
 /**
  * A fast loop rewrites its task so often that a caller who wants to change it may never succeed.
- * Such a caller writes a *hold* key, which the worker checks in every n-th round, and waits until
+ * Such a caller writes a hold key, which the worker checks in every n-th round, and waits until
  * it is gone. That is well within the caller's 200 tries.
  */
 const ROUNDS_PER_HOLD_CHECK = 16;
 
 /**
- * The outcome when a handler returns `again`.
+ * The outcome when a handler returns `again`. It is a snooze without delay, because the task is
+ * requeued and no attempt is used up.
  *
  * @throws like `delay` for a bad input.
  */
@@ -59,9 +58,9 @@ export async function startOver(
   return { kind: "snoozed", delayMs: 0, again };
 }
 
-/** What a worker needs to begin a new run. */
+/** What a worker needs to begin a new round. */
 export interface StartOverDeps extends AttemptRunDeps {
-  /** Is told of a task whose next run has to wait until the children of the last one have ended. */
+  /** Is told of a task whose next round has to wait for the children of the last one. */
   readonly deferredRuns: { note(id: string): void };
 }
 
@@ -74,30 +73,31 @@ export interface EndingAttempt {
 }
 
 /**
- * Commits the end of an attempt together with the next run of its task. `way` says why it starts
- * over. Like `endAttempt`, returns `undefined` if the attempt no longer holds its task, and throws
- * the store's errors.
+ * Commits the end of an attempt together with the start of its task's next round. Like
+ * `endAttempt`, returns `undefined` if the attempt no longer holds its task, and throws the store's
+ * errors.
  */
 export async function endWithNextRun(
   { store, runtime, giveUp, deferredRuns }: StartOverDeps,
   commit: EndingCommit,
   { run, attempt, facts }: EndingAttempt,
-  way: Way,
+  reason: Way,
 ): Promise<Ended | undefined> {
   const { id, state, heldAt, fence } = attempt;
-  // The next run waits for the tasks of this one. The journal, the record of the steps, knows the
+  // The next round waits for the tasks of this one. The journal of the steps knows the
   // direct children, also those that are still being started. If there may be deeper tasks or
   // `onFailed` hooks (`mayLeaveWork`), `nextRunAfterHooks` searches the store for them.
   const hasOpenSteps = hasSteps(state) && !facts.stepsEnded;
-  const previousRun = { spec: facts.spec as SpecRecord, state, stateRevision: heldAt ?? fence };
+  // `heldAt` is set if the attempt has rewritten the state since its take.
+  const previous = { spec: facts.spec as SpecRecord, state, stateRevision: heldAt ?? fence };
   const sequence = requeueSequence(attempt, facts.nextSequence());
-  const known = { at: facts.at, sequence, hasOpenSteps };
+  const start = { at: facts.at, sequence, hasOpenSteps };
   const next = run.journal?.mayLeaveWork
-    ? await untilAnswered(() => nextRunAfterHooks(store, previousRun, way, known), runtime, giveUp)
-    : nextRun(previousRun, way, known);
-  const startOver = { ...next, writes: nextRunWrites(previousRun, way, next) };
+    ? await untilAnswered(() => nextRunAfterHooks(store, previous, reason, start), runtime, giveUp)
+    : nextRun(previous, reason, start);
+  const nextRound = { ...next, writes: nextRunWrites(previous, reason, next) };
   const outcome = { kind: "snoozed", delayMs: 0 } as const;
-  const ended = await endAttempt(commit, attempt, outcome, { ...facts, startOver });
+  const ended = await endAttempt(commit, attempt, outcome, { ...facts, startOver: nextRound });
   // The task was lost, or a cancel has replaced the outcome.
   if (ended?.kind !== "snoozed") return ended;
   if (isDeferred(next.state)) deferredRuns.note(id);

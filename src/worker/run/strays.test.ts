@@ -7,16 +7,16 @@ test("before Node 24, the async context ends with the last task that needs it", 
   // Other tests of this process may have left a handler running.
   vi.resetModules();
   const { callingTask } = await import("../../task/attempts/attempt-here.ts");
-  const { Suspicion } = await import("./strays.ts");
-  const start = (id: string) => new Suspicion({ id, state: { attempt: 1 } } as Attempt, false);
+  const { HandlerScope } = await import("./strays.ts");
+  const start = (id: string) => new HandlerScope({ id, state: { attempt: 1 } } as Attempt, false);
   const unique = start("unique");
-  expect(unique.identified(callingTask)).toBe("unique");
+  expect(unique.runAsCallingTask(callingTask)).toBe("unique");
   const beside = start("beside");
-  expect(beside.around(callingTask)).toBe("beside");
+  expect(beside.run(callingTask)).toBe("beside");
   unique.end();
   const later = start("later");
-  expect(later.around(callingTask)).toBe(IS_CHEAP ? "later" : undefined);
-  expect(beside.identified(callingTask)).toBe("beside");
+  expect(later.run(callingTask)).toBe(IS_CHEAP ? "later" : undefined);
+  expect(beside.runAsCallingTask(callingTask)).toBe("beside");
   beside.end();
   later.end();
 });

@@ -1,29 +1,15 @@
 /**
- * Finds out which task caused a *stray* error, an unhandled rejection or uncaught exception, while
- * workers run in this process. The task is named in the log. If the process ends, it is also
- * recorded in the store, so that the crash does not count against the other running tasks. A task
- * that calls `process.exit` is recorded in the same way.
+ * Finds out which task caused an unhandled rejection or uncaught exception while workers run in
+ * this process. The task is named in the log. If the process ends, the task is also recorded in the
+ * store, so that the crash does not count against the other running tasks. A task that calls
+ * `process.exit` is recorded in the same way. All workers of a process die together, so each writes
+ * the record, through the thread that renews its lease: the main thread runs no more callbacks.
  *
- * Nothing here keeps a process alive. A stray error leaves it in an unknown state, and the program
- * decides what happens: by its own listeners, by `--unhandled-rejections`, or by Node's default,
- * which ends the process. BullMQ does the same, and Temporal ends its thread unless it knows the
- * task. Our listener would turn Node's default off, so it raises the rejection again with the
- * listener removed. The output and the exit code are then the same as without etask. The one
- * exception is an error that etask has given to the handler: that of a step, or of a refused write
- * to a stream. It is recognized by its identity, belongs to its task, and ends no process
- * (`loose-failures.ts`).
- *
- * The `AsyncLocalStorage` named `handlers` identifies the task. If tasks share a promise, a timer
- * or a connection, that is the task that created it. Before Node 24 such a storage makes every
- * promise of the process slower, and a short task allocates a third more. On those versions it is
- * enabled only while a task runs that needs it: a hook, or one that has tags or a `unique` key, or
- * has lost a worker before. Other tasks use it meanwhile, but do not keep it enabled, or a busy
- * worker would never be rid of it. Without it, the log names all possible tasks, and the crash
- * counts against each running one. That is harmless: they have then lost a worker, so the storage
- * is in use the next time.
- *
- * The thread that renews the lease writes the record, because the main thread runs no more
- * callbacks. All workers of a process die together, so each of them writes one.
+ * Nothing here keeps a process alive. The program decides what an unhandled error does: by its own
+ * listeners, by `--unhandled-rejections`, or by Node's default, which ends the process. Our
+ * listener would turn that default off, so it raises the rejection again with the listener removed.
+ * The one exception is an error that etask has given to a handler: that of a step, or of a refused
+ * write to a stream. It belongs to its task, and ends no process (`loose-failures.ts`).
  */
 
 import { LinkedList } from "../../base/collections/linked-list.ts";
@@ -36,14 +22,14 @@ import { handlers } from "../../task/attempts/attempt-here.ts";
 import { lossesOf } from "../../task/records/current.ts";
 import { givenTo } from "../steps/engine/loose-failures.ts";
 
-/** An exit within this time after a stray error is blamed on it. The program may clean up first. */
+/** An exit within this time is blamed on an unhandled error. The program may clean up first. */
 const ENDS_WITHIN_MS = 10_000;
 
 /**
  * Records in the store, for one worker of this process, that `source` has ended the process.
  * Returns the waits for that write, which the exit hook performs.
  */
-export type Witness = (source: Attempt) => readonly LastWait[];
+type CrashRecorder = (source: Attempt) => readonly LastWait[];
 
 /**
  * Marks the listener of each copy of etask in this process, so that the copies can tell each other
@@ -57,13 +43,10 @@ const IS_STORAGE_CHEAP = Number.parseInt(process.versions.node, 10) >= 24;
 const ENDED_MAX = 10;
 
 const running = new LinkedList<Attempt>();
-/**
- * The last attempts that have ended. They are suspects too, if the source of an error is unknown.
- */
+/** The last attempts that have ended. They too may be the source of an error. */
 const recentlyEnded: Attempt[] = [];
-/** How many running attempts need the storage. */
 let attemptsNeedingStorage = 0;
-const witnesses = new Set<Witness>();
+const crashRecorders = new Set<CrashRecorder>();
 /** The attempt whose error may end the process, and when that came. */
 let lastBlamed: { readonly source: Attempt; readonly at: number } | undefined;
 /** Whether an error is being raised again that was reported already. */
@@ -72,12 +55,18 @@ let removeRejectionListener = () => {};
 let removeExitHook = () => {};
 
 /**
- * Tracks a running handler, so that its unhandled errors are attributed to its attempt. If the
- * handler serves several tasks at once, no attempt is blamed.
+ * Tracks a running handler, so that its unhandled errors are attributed to its attempt, unless the
+ * handler serves several tasks at once. An error in a shared promise, timer or connection belongs
+ * to the task that created that.
+ *
+ * This uses the `AsyncLocalStorage` named `handlers`. Before Node 24 that makes every promise of
+ * the process slower, and a short task allocates a third more. There it is enabled only while a
+ * task needs it: a hook, a task with tags or a `unique` key, or one that has lost a worker before.
+ * Other tasks use it meanwhile, but do not keep it enabled. Without it, a crash counts against all
+ * running tasks. They have then lost a worker, so the storage is in use the next time.
  */
-export class Suspicion {
+export class HandlerScope {
   readonly #attempt: Attempt;
-  /** Whether the attempt keeps the storage enabled. */
   #needsStorage = false;
   /** False if the handler serves several tasks, or has ended. */
   #mayIdentify: boolean;
@@ -91,15 +80,15 @@ export class Suspicion {
   }
 
   /** Calls the handler, in the async context of its attempt if the storage is enabled. */
-  around<Out>(handler: () => Out): Out {
+  run<Out>(handler: () => Out): Out {
     if (attemptsNeedingStorage === 0) return handler();
     return handlers.run(this.#mayIdentify ? this.#attempt : undefined, handler);
   }
 
   /** Calls the handler so that `callingTask` works inside it, even before Node 24. */
-  identified<Out>(handler: () => Out): Out {
+  runAsCallingTask<Out>(handler: () => Out): Out {
     this.#needStorage();
-    return this.around(handler);
+    return this.run(handler);
   }
 
   /** Called once, when the handler has ended. */
@@ -122,18 +111,20 @@ export class Suspicion {
 }
 
 /**
- * Listens for stray errors, and calls `witness` if a task ends the process. The returned function
- * unregisters it. The listeners are installed for the first witness, and removed with the last.
+ * Listens for unhandled errors, and calls `recordCrash` if a task ends the process. The returned
+ * function unregisters it. The listeners are installed for the first caller, and removed with the
+ * last.
  */
-export function witnessStrays(witness: Witness): () => void {
-  if (witnesses.size === 0) {
+export function witnessStrays(recordCrash: CrashRecorder): () => void {
+  if (crashRecorders.size === 0) {
+    Object.defineProperty(onRejection, IS_OWN_ERROR, { value: isStepError });
     removeRejectionListener = listenFirst("unhandledRejection", onRejection);
     process.on("uncaughtExceptionMonitor", onException);
     removeExitHook = beforeProcessEnds(onExit);
   }
-  witnesses.add(witness);
+  crashRecorders.add(recordCrash);
   return () => {
-    if (!witnesses.delete(witness) || witnesses.size > 0) return;
+    if (!crashRecorders.delete(recordCrash) || crashRecorders.size > 0) return;
     removeRejectionListener();
     process.off("uncaughtExceptionMonitor", onException);
     removeExitHook();
@@ -142,36 +133,28 @@ export function witnessStrays(witness: Witness): () => void {
 
 /** Whether this copy of etask has given the error to a handler, such as a step's failure. */
 const isStepError = (error: unknown): boolean => givenTo(error) !== undefined;
-/** The listener for `unhandledRejection`, marked with {@link IS_OWN_ERROR}. */
-const onRejection = Object.defineProperty(
-  (error: unknown, promise: Promise<unknown>) => {
-    const owner = givenTo(error);
-    // One entry for each listener of the process; `undefined` for those of the program.
-    const recognizers = process.listeners("unhandledRejection").map(recognizerOf);
-    if (owner) {
-      // A step's error. Its handler may still await the promise, and gets the error then.
-      const mayBeAwaited = owner.forgotten(promise, error);
-      // The program's own listener may end the process because of it.
-      if (recognizers.includes(undefined)) blame(error, owner.attempt);
-      else if (!mayBeAwaited) report(error, owner.attempt);
-      return;
-    }
-    // The error belongs to a step in another copy of etask, which deals with it.
-    if (recognizers.some((recognizes) => recognizes !== isStepError && recognizes?.(error))) return;
-    blame(error);
-    const flags = `${process.env.NODE_OPTIONS ?? ""} ${process.execArgv.join(" ")}`;
-    const isFirst = recognizers.find((recognizes) => recognizes !== undefined) === isStepError;
-    // Restore Node's default if the program has no listener. Only the first copy of etask does so.
-    if (isFirst && !recognizers.includes(undefined) && !MODES_IGNORING_LISTENERS.test(flags))
-      raiseAgain(error);
-  },
-  IS_OWN_ERROR,
-  { value: isStepError },
-);
 
-/**
- * The function by which an etask listener knows its step errors; `undefined` for other listeners.
- */
+function onRejection(error: unknown, promise: Promise<unknown>): void {
+  const owner = givenTo(error);
+  const recognizers = process.listeners("unhandledRejection").map(recognizerOf);
+  const programListens = recognizers.includes(undefined);
+  if (owner) {
+    // A step's error. Its handler may still await the promise, and gets the error then.
+    const mayBeAwaited = owner.forgotten(promise, error);
+    // The program's own listener may end the process because of it.
+    if (programListens) blame(error, owner.attempt);
+    else if (!mayBeAwaited) report(error, owner.attempt);
+    return;
+  }
+  // The error belongs to a step in another copy of etask, which deals with it.
+  if (recognizers.some((recognizes) => recognizes !== isStepError && recognizes?.(error))) return;
+  blame(error);
+  const flags = `${process.env.NODE_OPTIONS ?? ""} ${process.execArgv.join(" ")}`;
+  const isFirstCopy = recognizers.find((recognizes) => recognizes !== undefined) === isStepError;
+  if (isFirstCopy && !programListens && !MODES_IGNORING_LISTENERS.test(flags)) raiseAgain(error);
+}
+
+/** How an etask listener knows its step errors; `undefined` for a listener of the program. */
 function recognizerOf(listener: object): ((error: unknown) => boolean) | undefined {
   return (listener as { readonly [IS_OWN_ERROR]?: (error: unknown) => boolean })[IS_OWN_ERROR];
 }
@@ -219,5 +202,5 @@ function onExit(code: number | undefined): readonly LastWait[] {
     code !== 0 && lastBlamed && systemClock.monotonic() <= lastBlamed.at + ENDS_WITHIN_MS;
   // `process.exit` calls its listeners in the context of its caller.
   const source = (isBlameRecent && lastBlamed?.source) || handlers.getStore();
-  return source ? [...witnesses].flatMap((witness) => witness(source)) : [];
+  return source ? [...crashRecorders].flatMap((recordCrash) => recordCrash(source)) : [];
 }

@@ -1,5 +1,5 @@
 /**
- * Decides the *outcome* of an attempt whose handler has thrown, or was never called. The first case
+ * Decides the outcome of an attempt whose handler has thrown, or was never called. The first case
  * that applies wins:
  *
  * - The handler was aborted because its worker stopped, lost its lease or preempted it. The task is
@@ -10,7 +10,7 @@
  *
  * Before that, the caller asks `pausedReplay` whether the error came from replaying a workflow's
  * recorded steps. If the workflow had got past that point before, its code may have changed, and it
- * is normally paused instead. The rules cited here are in `worker/steps/engine/README.md`.
+ * is normally paused instead.
  */
 
 import { isEtaskError } from "../../base/errors.ts";
@@ -22,18 +22,21 @@ import { pauseAfter } from "../steps/engine/pause.ts";
 import { neverAwaited } from "../steps/engine/unawaited.ts";
 import type { Workflow } from "../steps/engine/workflow.ts";
 import type { AttemptRun } from "./attempt-run.ts";
-import { snoozeOwnTrouble } from "./own-trouble.ts";
+import { snoozeIfWorkerTrouble } from "./own-trouble.ts";
 import { type DeployDeps, snoozeRefusedInput } from "./rolling-deploy.ts";
 import {
-  type Judged,
-  type JudgingDeps,
-  judgedNow,
   stepVerdict,
   totalTimeoutVerdict,
+  type VerdictDeps,
+  type VerdictInput,
+  verdictInput,
   verdictOf,
 } from "./verdict.ts";
 
-type ThrownDeps = JudgingDeps & DeployDeps;
+/** Only the steps of a map's chunk have a prefix. */
+const NO_PREFIX = "";
+
+type ThrownDeps = VerdictDeps & DeployDeps;
 
 /** Whether an attempt replays a workflow whose earlier attempts may have recorded steps. */
 export function isReplay({ attempt, spec, batch, workflow }: AttemptRun): boolean {
@@ -50,7 +53,7 @@ export async function pausedReplay(run: AttemptRun, error: unknown): Promise<Out
   // A deploy may have changed the input's schema. That is checked before the recorded steps are
   // read, so read them now.
   if (!journal.isLoaded && isEtaskError(error) && error.code === "INVALID_INPUT") {
-    await run.recall().catch(() => {});
+    await run.loadHistory().catch(() => {});
   }
   const workflow = replayOf(run);
   return workflow && pauseAfter(workflow, error);
@@ -63,27 +66,29 @@ export async function pausedReplay(run: AttemptRun, error: unknown): Promise<Out
 export function replayOf(run: AttemptRun): Workflow | undefined {
   if (!isReplay(run)) return undefined;
   const { journal } = run.steps;
-  if (!journal.isLoaded || journal.recordsOf("").size === 0) return undefined;
-  return run.workflow ?? run.beginWorkflow("", false);
+  if (!journal.isLoaded || journal.recordsOf(NO_PREFIX).size === 0) return undefined;
+  return run.workflow ?? run.beginWorkflow(NO_PREFIX, false);
 }
 
 /** Reasons to stop a handler after which its task is given back as if it had not started. */
 const REQUEUE_REASONS: ReadonlySet<AbortReason> = new Set(["lease-lost", "shutdown", "preempted"]);
 
-/** The outcome of an attempt whose handler has thrown, or was not called. */
-export function unfinishedOutcome(run: AttemptRun, deps: ThrownDeps, thrown: unknown): Outcome {
+/** Applies the cases at the top of this file to any error that ends an attempt. */
+export function outcomeOfError(run: AttemptRun, deps: ThrownDeps, thrown: unknown): Outcome {
   if (run.aborted !== undefined && REQUEUE_REASONS.has(run.aborted)) return { kind: "released" };
   if (run.cancelRequest) return { kind: "cancelled", cancel: cancelFacts(run.cancelRequest) };
-  // `overall`: the task has exceeded its total timeout.
-  if (run.overall) return totalTimeoutVerdict(judgedNow(run, deps));
+  if (run.hasExceededDeadline) return totalTimeoutVerdict(verdictInput(run, deps));
   const snoozed =
-    snoozeRefusedInput(run, deps, thrown) ?? snoozeOwnTrouble(run, deps.runtime, thrown);
-  return snoozed ?? verdictOf(judgedNow(run, deps), thrown, run.aborted === "timeout");
+    snoozeRefusedInput(run, deps, thrown) ?? snoozeIfWorkerTrouble(run, deps.runtime, thrown);
+  return snoozed ?? verdictOf(verdictInput(run, deps), thrown, run.aborted === "timeout");
 }
 
-/** The outcome of an attempt that has thrown `error`. A misuse of steps replaces the error. */
-export function thrownOutcome(run: AttemptRun, deps: ThrownDeps, error: unknown): Outcome {
-  const outcome = unfinishedOutcome(run, deps, run.workflow?.misuse ?? error);
+/**
+ * Like {@link outcomeOfError}, for an error of the stages, when the handler may have used steps.
+ * A misuse of steps replaces the error, and the workflow is told of its failure.
+ */
+export function outcomeOfStageError(run: AttemptRun, deps: ThrownDeps, error: unknown): Outcome {
+  const outcome = outcomeOfError(run, deps, run.workflow?.misuse ?? error);
   if (outcome.kind !== "failed" || !run.workflow) return outcome;
   run.workflow.failedBy(error);
   const { noAlert, ...alerting } = outcome.error;
@@ -96,7 +101,7 @@ export function thrownOutcome(run: AttemptRun, deps: ThrownDeps, error: unknown)
 
 /** Whether a step or child task has failed in a way that leaves open what it has done. */
 function hasUnknownOutcome({ journal }: Workflow): boolean {
-  const steps = [...journal.recordsOf("").values()].map(({ record }) => record.error);
+  const steps = [...journal.recordsOf(NO_PREFIX).values()].map(({ record }) => record.error);
   const tasks = [...journal.tasks.values()].map(({ state }) => state?.error);
   return [...steps, ...tasks].some(isOutcomeUnknown);
 }
@@ -108,34 +113,30 @@ function hasUnseenFailure(workflow: Workflow): boolean {
     const stored = journal.get(key);
     const { state } = journal.tasks.get(key) ?? {};
     // A child task has its error in its own state, and any other step in its record.
-    if (state) return (state.state === "failed" && state.error) || [];
-    return stored?.record.error ?? [];
+    if (!state) return stored?.record.error ?? [];
+    return state.state === "failed" && state.error ? state.error : [];
   });
   return [...stepFailures, ...looseFailures.unawaited.map(hintsOf)].some(({ noAlert }) => !noAlert);
 }
 
 /**
- * Like {@link unfinishedOutcome}, for one try of a `ctx.step` or one input of a map's chunk. The
- * try has thrown, or has returned `snooze()` or `retryAt()`.
+ * Like {@link outcomeOfError}, for one try of a `ctx.step` or one input of a map's chunk.
+ * `tryEnd` is what the try has thrown, or the `snooze()` or `retryAt()` that it has returned.
  */
-export function stepOutcome(
+export function outcomeOfStepTry(
   run: AttemptRun,
   deps: ThrownDeps,
-  thrownOrDirective: unknown,
-  step: NonNullable<Judged["step"]>,
+  tryEnd: unknown,
+  step: NonNullable<VerdictInput["step"]>,
 ): Outcome {
-  const timedOut = run.aborted === "timeout" && !run.overall;
-  // Rule 11: neither a cancel nor `totalTimeout` stops an undo.
+  const timedOut = run.aborted === "timeout" && !run.hasExceededDeadline;
+  // Neither a cancel nor `totalTimeout` stops an undo.
   const usesRetryPolicy =
     timedOut || (step.isUndo && !REQUEUE_REASONS.has(run.aborted as AbortReason));
-  if (run.aborted !== undefined && !usesRetryPolicy)
-    return unfinishedOutcome(run, deps, thrownOrDirective);
-  const snoozed = snoozeRefusedInput(run, deps, thrownOrDirective);
+  if (run.aborted !== undefined && !usesRetryPolicy) return outcomeOfError(run, deps, tryEnd);
+  const snoozed = snoozeRefusedInput(run, deps, tryEnd);
   if (snoozed) return snoozed;
   // A `ctx.step` has its own timeout. Only the inputs of a chunk share that of the attempt.
-  return stepVerdict(
-    { ...judgedNow(run, deps), step },
-    thrownOrDirective,
-    timedOut && run.spec?.chunk === true,
-  );
+  const isChunkTimeout = timedOut && run.spec?.chunk === true;
+  return stepVerdict({ ...verdictInput(run, deps), step }, tryEnd, isChunkTimeout);
 }

@@ -1,5 +1,5 @@
 /**
- * A *turn* of an AI chat is a workflow. When it is stopped or fails, it runs the undos of its
+ * A turn of an AI chat is a workflow. When it is stopped or fails, it runs the undos of its
  * steps, one of which may save the partial answer. Undos are closures, so the handler is first
  * replayed until it has passed them all to the engine again.
  *
@@ -24,9 +24,7 @@ import { type OpenUndo, openUndos } from "../steps/kinds/turn-undos.ts";
  * database, and the chat's next turn waits meanwhile.
  */
 const ANSWER_TIMEOUT_MS = 3_000;
-/**
- * How long to keep trying for an undo that the app wrote. Longer, as its failure needs a person.
- */
+/** How long to keep trying for an undo that the app wrote, whose failure needs a person. */
 const UNDO_TIMEOUT_MS = 30_000;
 /** A replay that takes longer is abandoned. The engine may wait a minute for a branch's I/O. */
 const HANG_MS = 90_000;
@@ -38,39 +36,45 @@ const NOT_REACHED: TaskFailure = {
   message: "The replay of the handler did not get to runAgent with the option save.",
 };
 
-/**
- * Replays the handler with `call`. Returns `undefined` if the undos may run now, and otherwise the
- * outcome that ends this attempt. `judge` gives the outcome for an error of an aborted handler.
- */
-export async function replayTurn(
-  flow: Workflow,
-  call: () => Promise<unknown>,
-  judge: (error: unknown) => Promise<Outcome>,
-): Promise<Outcome | undefined> {
+/** The handler of a workflow that is replayed for its undos. */
+export interface Replay {
+  call(): Promise<unknown>;
+  /** Returns the outcome for an error of `call`, by the task's retry policy. */
+  onError(error: unknown): Promise<Outcome>;
+}
+
+/** Returns `undefined` if the undos may run now, and otherwise the outcome of this attempt. */
+export async function replayTurn(flow: Workflow, replay: Replay): Promise<Outcome | undefined> {
   const { host, undos } = flow;
-  // `areGiven`: the engine has all the undos that it needs. `awaits(key)`: it lacks this one.
   if (undos.areGiven) return undefined;
   const missingUndos = () => openUndos(flow).filter(({ key }) => undos.awaits(key));
   const lacksAppUndo = () => missingUndos().some(({ savesAnswer }) => !savesAnswer);
-  const replayed = undos.replayed(call()).then(
-    () => ({ thrown: undefined }),
-    (error: unknown) => ({ thrown: { error } }),
+  const { clock } = host.runtime;
+
+  // 1. Replay the handler.
+  const replaying = undos.replayed(replay.call()).then(
+    () => ({ is: "returned" }) as const,
+    (error: unknown) => ({ is: "threw", error }) as const,
   );
-  const replayEnd = await within(replayed, { ms: HANG_MS, clock: host.runtime.clock });
-  if (!replayEnd) undos.endReplay();
-  const thrown = replayEnd?.thrown;
-  if (thrown && host.aborted) return judge(thrown.error);
-  // Let the handler's other branches get their events. The engine would wait up to a minute for one
-  // that has ended, so limit that wait unless an undo of the app depends on it.
-  const bound = { ms: ANSWER_TIMEOUT_MS, clock: host.runtime.clock };
-  await (lacksAppUndo() ? undos.finishReplay() : within(undos.finishReplay(), bound));
+  const end = (await within(replaying, { ms: HANG_MS, clock })) ?? ({ is: "hung" } as const);
+  if (end.is === "hung") undos.endReplay();
+  if (end.is === "threw" && host.aborted) return replay.onError(end.error);
+
+  // 2. Let its other branches get their events. The engine cannot tell a branch that has ended from
+  // one that does I/O, and waits up to a minute. Only an undo of the app is worth that.
+  if (lacksAppUndo()) await undos.finishReplay();
+  else await within(undos.finishReplay(), { ms: ANSWER_TIMEOUT_MS, clock });
   if (flow.isClosed) return { kind: "released" };
   undos.endReplay();
-  const mayRecover = thrown ? !hintsOf(thrown.error).final : lacksAppUndo();
+
+  // 3. If undos are missing, replay later or give up.
+  const mayRecover = end.is === "threw" ? !hintsOf(end.error).final : lacksAppUndo();
   const timeoutMs = lacksAppUndo() ? UNDO_TIMEOUT_MS : ANSWER_TIMEOUT_MS;
-  const snooze = replayEnd && mayRecover && (await replayLater(flow, missingUndos(), timeoutMs));
-  if (snooze) return snooze;
-  const failure = thrown ? failureOf(thrown.error) : NOT_REACHED;
+  if (mayRecover && end.is !== "hung") {
+    const snooze = await replayLater(flow, missingUndos(), timeoutMs);
+    if (snooze) return snooze;
+  }
+  const failure = end.is === "threw" ? failureOf(end.error) : NOT_REACHED;
   for (const undo of missingUndos()) if (undo.savesAnswer) await giveUpSave(flow, undo, failure);
   return undefined;
 }
@@ -100,10 +104,10 @@ async function replayLater(
   if (!undo) return undefined;
   const now = flow.host.runtime.clock.now();
   // Keep the fields of the record, except those that each write sets anew.
-  const { firstAt = now, at: _at, fence: _fence, generation: _old, ...facts } = undo.record;
+  const { firstAt = now, at: _at, fence: _fence, generation: _old, ...fields } = undo.record;
   if (now - firstAt >= timeoutMs) return undefined;
   if (undo.record.firstAt === undefined) {
-    await flow.journal.write(attachedKey(undo.key, "undo"), { ...facts, firstAt });
+    await flow.journal.write(attachedKey(undo.key, "undo"), { ...fields, firstAt });
   }
   const delayMs = Math.max(DELAY_MS_MIN, checkAgainMs(now - firstAt));
   return { kind: "snoozed", delayMs, waitsFor: "a replay that gets to its undos" };
@@ -112,8 +116,8 @@ async function replayLater(
 /** Records an undo that saves an answer as done, with the `failure`, and publishes a warning. */
 async function giveUpSave(flow: Workflow, undo: OpenUndo, failure: TaskFailure): Promise<void> {
   const { id, name } = flow.host.spec;
-  // The undo's step does nothing itself. Once it counts as undone, a manual retry runs it again,
-  // and so registers the undo again.
+  // The step exists only to register this undo. It is marked as undone so that a manual retry
+  // runs it again, and registers the undo anew.
   await flow.journal.write(attachedKey(undo.key, "undo"), {
     ...attachedFacts(undo.record),
     name: undo.record.name ?? undo.key,

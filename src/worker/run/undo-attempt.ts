@@ -22,41 +22,35 @@ import { pauseAfter } from "../steps/engine/pause.ts";
 import type { Workflow } from "../steps/engine/workflow.ts";
 import { checkAgainMs } from "../steps/kinds/function.ts";
 import { endsWithoutPause } from "../steps/kinds/turn-undos.ts";
-import { giveUpFailedSaves, replayTurn } from "./turn-replay.ts";
+import { giveUpFailedSaves, type Replay, replayTurn } from "./turn-replay.ts";
 
 /**
  * Whether to wait for running steps before this outcome is recorded. Their undos need their
  * results. A cancel whose grace period is over (`forced`) does not wait.
  */
-export function needsResults(state: StateRecord, outcome: Outcome): boolean {
+export function mustAwaitSteps(state: StateRecord, outcome: Outcome): boolean {
   return undoesFirst(state, outcome.kind) && !("cancel" in outcome && outcome.cancel.forced);
 }
 
-/**
- * Undoes the steps, and returns the attempt's outcome. `call` calls the handler, and `judge`
- * applies the task's retry policy to what that throws.
- */
-export async function undoAttempt(
-  flow: Workflow,
-  call: () => Promise<unknown>,
-  judge: (error: unknown) => Promise<Outcome>,
-): Promise<Outcome> {
+/** Undoes the steps, and returns the attempt's outcome. */
+export async function undoAttempt(flow: Workflow, replay: Replay): Promise<Outcome> {
   const { host, journal, undos } = flow;
   const { store, attempt, spec, runtime } = host;
   const { at, cancel, error, reason = "error" } = spec.ending as EndingRecord;
-  // The Beat deletes this key when all of the workflow's tasks have ended.
+  // The journal may be behind. This key exists until the Beat has seen all child tasks end.
   const hasOpenTasks = () => journal.withRetry(() => store.get(overKey(attempt.id)));
   if (!journal.areTasksOver && (await hasOpenTasks())) {
     const delayMs = checkAgainMs(runtime.clock.now() - at);
     return { kind: "snoozed", delayMs, waitsFor: "its cancelled steps to stop" };
   }
-  // The turn of a chat must end even if its replay fails, so it has a replay that never pauses.
-  const replay = endsWithoutPause(flow) ? replayTurn : replayOrPause;
-  const earlyOutcome = await replay(flow, call, judge);
+  // A workflow that answers a message of an AI chat must not pause; see `turn-replay.ts`.
+  const runReplay = endsWithoutPause(flow) ? replayTurn : replayOrPause;
+  const earlyOutcome = await runReplay(flow, replay);
   if (earlyOutcome) return earlyOutcome;
   try {
     await undos.all();
   } catch (failed) {
+    // In an AI chat, an answer that could not be saved need not fail the workflow.
     const isGivenUp = await giveUpFailedSaves(flow);
     if (!isGivenUp) return { kind: "failed", error: failureOf(failed), reason: "error" };
   }
@@ -73,21 +67,17 @@ export async function undoAttempt(
  * Replays the handler. Returns `undefined` if the undos may run now. Otherwise returns the outcome
  * that ends this attempt, such as a pause because changed code has thrown.
  */
-async function replayOrPause(
-  flow: Workflow,
-  call: () => Promise<unknown>,
-  judge: (error: unknown) => Promise<Outcome>,
-): Promise<Outcome | undefined> {
+async function replayOrPause(flow: Workflow, replay: Replay): Promise<Outcome | undefined> {
   const { undos } = flow;
   try {
-    // `areGiven`: the engine has all the undos that it needs.
-    if (!undos.areGiven) await undos.replayed(call());
+    if (!undos.areGiven) await undos.replayed(replay.call());
     // Note where the handler has returned, for the check that it has skipped no recorded step.
     if (undos.replay?.hasSettled) flow.returnedAt = flow.history.last;
   } catch (thrown) {
     const paused = await pauseAfter(flow, thrown);
     if (paused) return paused;
-    const outcome = await judge(thrown);
+    const outcome = await replay.onError(thrown);
+    // After a final failure no further replay comes, so run the undos that are registered.
     if (!undos.areGiven && outcome.kind !== "failed") return outcome;
   }
   return undefined;
@@ -98,10 +88,11 @@ async function replayOrPause(
  * this task or a child, it is outdated, because that undo has now succeeded.
  */
 function withoutUndoFailure(error: TaskFailure, id: string, journal: Journal): TaskFailure {
-  let cause: TaskFailure | undefined = error;
-  while (cause && cause.code !== "UNDO_FAILED") cause = cause.cause;
-  const undone = [id, ...[...journal.tasks.keys()].map((key) => `${id}/${key}`)];
-  if (!undone.some((task) => cause && isUndoFailureOf(task, cause))) return error;
+  let undoFailure: TaskFailure | undefined = error;
+  while (undoFailure && undoFailure.code !== "UNDO_FAILED") undoFailure = undoFailure.cause;
+  const taskIds = [id, ...[...journal.tasks.keys()].map((key) => `${id}/${key}`)];
+  const isOutdated = taskIds.some((task) => undoFailure && isUndoFailureOf(task, undoFailure));
+  if (!isOutdated) return error;
   const message =
     `Task ${id} was stopped by an undo that has since succeeded. To run it again: ` +
     `etask tasks retry ${id}`;

@@ -1,5 +1,5 @@
 /**
- * Deals with *zombies*: handlers that keep running after their attempt has ended, because they have
+ * Deals with zombies: handlers that keep running after their attempt has ended, because they have
  * ignored their abort signal. Each is reported as `etask:task:zombie`.
  *
  * The attempt's outcome is recorded without the handler, and its late result is ignored, except
@@ -20,7 +20,6 @@ import type { SlotHandle } from "../take/slot-handle.ts";
 import type { Slots } from "../take/slots.ts";
 import type { AttemptRun } from "./attempt-run.ts";
 
-/** Longest wait for the end of a killed handler. */
 const KILL_MS_MAX = 5_000;
 /** Time for an isolated handler to stop by itself when its worker stops. */
 const STOP_MS_MAX = 1_000;
@@ -32,7 +31,7 @@ interface ZombieDeps {
 }
 
 /** Deals with a handler that still runs although its attempt is over. */
-export function outlive(run: AttemptRun, slot: SlotHandle, deps: ZombieDeps): void {
+export function killOrMarkZombie(run: AttemptRun, slot: SlotHandle, deps: ZombieDeps): void {
   if (!run.kill) {
     becomeZombie(run, slot, deps);
     return;
