@@ -1,7 +1,6 @@
 /**
  * The last step when a worker stops or has lost its lease: it gives back its permits and closes its
- * session. A *permit* is the right to run one task under a limit. The *session* is the worker's
- * leased key in the store, whose presence tells other workers that it is alive.
+ * session.
  *
  * Normally `leave` closes the session at once. But other workers free the permits of a worker whose
  * session is gone. So if a handler with permits is still running, because it has outlasted the
@@ -41,21 +40,17 @@ interface DepartureDeps {
 
 /** Closes one session of a worker, but not before the handlers that hold permits have ended. */
 export class Departure {
+  /** Set if {@link leave} had to keep the session open; resolves when it is closed. */
+  pending: Promise<void> | undefined;
   readonly #deps: DepartureDeps;
   /** One promise for each running handler that holds permits. */
   readonly #permitHolders = new Set<Promise<void>>();
   /** How many of this worker's tasks have lost a worker before. */
   #previouslyLostTasks = 0;
-  #pending: Promise<void> | undefined;
   #removeExitHook: (() => void) | undefined;
 
   constructor(deps: DepartureDeps) {
     this.#deps = deps;
-  }
-
-  /** Set if {@link leave} had to keep the session open; resolves when it is closed. */
-  get pending(): Promise<void> | undefined {
-    return this.#pending;
   }
 
   /**
@@ -97,14 +92,14 @@ export class Departure {
    * Closes the session. If handlers with permits still run, it sets {@link pending} and returns
    * without waiting for them. Never rejects.
    *
-   * `wasRefused`: the store has refused a *take*, the commit that starts a task under this worker.
-   * That leaves a key behind, which has to be deleted.
+   * `wasRefused`: the store has refused a take of this worker. That leaves a key behind, which has
+   * to be deleted.
    */
   async leave(wasRefused: boolean): Promise<void> {
     const { session, record } = this.#deps;
     if (this.#permitHolders.size === 0 || session.lost.aborted) return this.#close(wasRefused);
     const ended = within(Promise.all(this.#permitHolders), { signals: [session.lost] });
-    this.#pending = ended.then(() => this.#close(wasRefused));
+    this.pending = ended.then(() => this.#close(wasRefused));
     await session.put(encodeRecord({ ...record, queues: [], concurrency: 0 })).catch(() => {});
   }
 

@@ -3,12 +3,11 @@
  *
  * - Record in the store that the worker is stopping.
  * - Wait up to `drainMs` for the tasks to finish.
- * - Abort the remaining handlers and *give their tasks back*: requeue them without counting the
- *   attempt.
+ * - Abort the remaining handlers and requeue their tasks without counting the attempt.
  * - Delete the record.
  *
- * If the process dies in between, another process requeues the tasks. The record tells this
- * *rescuer* that the worker was stopping anyway, so the loss does not count against the tasks.
+ * If the process dies in between, another process requeues the tasks. The record tells this rescuer
+ * that the worker was stopping anyway, so the loss does not count against the tasks.
  */
 import type { Runtime } from "../base/async/loop.ts";
 import { Wakeup } from "../base/async/wakeup.ts";

@@ -1,32 +1,26 @@
 /**
- * Wires the components of a worker together and runs them, for one *life*: the time from the
- * worker's registration under a fresh random id to the end of its *session*, the leased key that
- * shows it to be alive. `worker.ts` creates an {@link Incarnation} for each life, and calls `live`.
+ * Wires the components of a worker together and runs them, for one life: the time from the worker's
+ * registration under a fresh random id to the end of its session. `worker.ts` creates a {@link
+ * Life} each time, and calls `live`.
  *
- * During a life the worker watches its queues and the other workers, *takes* tasks (commits that
- * they run here), runs them, and requeues the tasks of dead workers. A life ends in one of three
- * ways:
+ * During a life the worker watches its queues and the other workers, takes tasks, runs them, and
+ * requeues the tasks of dead workers. A life ends in one of three ways:
  *
  * - The worker is stopped. It takes no more tasks, ends the running ones (`drain.ts`), ends its
  *   loops, and closes its session (`departure.ts`).
  * - Its lease is lost. Its handlers are told to stop, and the worker starts a new life under a new
  *   id, so that old records cannot be mistaken for new ones. Only handlers with `atMostOnce` go on,
  *   under the old id (`reclaim.ts`).
- * - The store has lost writes, as in a restore, which ends an *epoch* (`store/epochs.ts`). This
- *   life then writes nothing more, as if its process had crashed, except for `survivors.ts`.
- *
- * An *idle task* runs only while its host has spare capacity, called *headroom*. It may be
- * *preempted*: stopped and requeued when the headroom is gone or another task needs its slot.
+ * - The store has lost writes, as in a restore, which ends an epoch (`store/epochs.ts`). This life
+ *   then writes nothing more, as if its process had crashed, except for `survivors.ts`.
  */
 
 import { setMaxListeners } from "node:events";
 import { aborted, onAbort } from "../base/async/aborted.ts";
-import { type Runtime, runLoop } from "../base/async/loop.ts";
+import { runLoop } from "../base/async/loop.ts";
 import { within } from "../base/async/within.ts";
 import { publish } from "../base/events/events.ts";
 import type { Interruption } from "../base/process/interruption.ts";
-import type { LastWait } from "../base/process/last-acts.ts";
-import type { BytesMax } from "../base/values/payload.ts";
 import type { BudgetWriterDeps } from "../broker/limits/budget-writer.ts";
 import { strayPart } from "../broker/moves/rescue.ts";
 import { isPreemptible, type ReadyEntry } from "../broker/moves/take.ts";
@@ -35,18 +29,14 @@ import type { Session } from "../coordination/session.ts";
 import type { HeadroomWatch } from "../host/headroom/headroom-watch.ts";
 import { IdleWork } from "../host/headroom/idle-work.ts";
 import type { EpochStore } from "../store/epoch-store.ts";
-import type { Revision, Store } from "../store/store.ts";
+import type { Store } from "../store/store.ts";
 import { redactStoreUrl } from "../store/store-url.ts";
-import type { Attempt } from "../task/attempts/attempt.ts";
 import type { Coder } from "../task/codec/coder.ts";
-import type { Host } from "../task/define/bindings.ts";
 import type { Middleware } from "../task/define/middleware.ts";
 import type { RunnableTasks } from "../task/define/registry.ts";
-import type { ReplayMode } from "../task/define/replay.ts";
 import { ALL_QUEUES, takesFrom } from "../task/keys/names.ts";
 import { noteRelease } from "../task/read/releases.ts";
 import type { WorkerRecord } from "../task/records/member-records.ts";
-import type { SpecRecord } from "../task/records/records.ts";
 import { Departure } from "./departure.ts";
 import { drainWorker } from "./drain.ts";
 import { Isolation } from "./isolation/isolation.ts";
@@ -75,7 +65,6 @@ import { PermitView } from "./take/limits/permit-view.ts";
 import { foreign, type WorkerFacts } from "./take/may-start.ts";
 import type { NextTaker } from "./take/next-taker.ts";
 import type { OldHandlers } from "./take/old-handlers.ts";
-import type { Pressure } from "./take/picker.ts";
 import { QueueSettings } from "./take/queue-settings.ts";
 import { windowSize } from "./take/ready-window.ts";
 import { NO_SLOT } from "./take/slot-handle.ts";
@@ -84,8 +73,8 @@ import { TakenBatches } from "./take/taken-batches.ts";
 import { Taker, type TakerDeps } from "./take/taker.ts";
 import { wakePaused } from "./wake-paused.ts";
 import { concurrencyMax, type ResolvedWorkerOptions } from "./worker-options.ts";
+import type { WorkerServices } from "./worker-services.ts";
 
-/** The most unknown task types that one life reports. */
 const KINDS_REPORTED_MAX = 1_000;
 
 // Exported here, so that `worker.ts` loads them on demand together with this module.
@@ -93,29 +82,14 @@ export { HeadroomWatch } from "../host/headroom/headroom-watch.ts";
 export { Isolation };
 
 /** Dependencies that all lives of a worker share. */
-export interface WorkerDeps {
-  readonly store: Store;
-  /** Applies the app's codec, such as encryption, to the data of tasks. */
+export interface WorkerDeps extends WorkerServices {
   readonly coder: Coder;
-  readonly runtime: Runtime;
-  readonly registry: RunnableTasks;
-  /** The app, as handlers see it. */
-  readonly host: Host;
   readonly middleware: readonly Middleware[];
-  readonly replay?: ReplayMode | undefined;
   readonly options: ResolvedWorkerOptions;
-  readonly resultBytesMax: BytesMax;
-  readonly streamBytesMax?: number;
   readonly slots: Slots;
   readonly isolation: Isolation;
   readonly headroom: HeadroomWatch;
   readonly idleWork: IdleWork;
-  /** The revision at which the app last put a task into a queue. */
-  readonly enqueuedAt?: (() => Revision) | undefined;
-  /** Called with a task that this worker does not take, to check whether another one does. */
-  readonly neglected?: ((id: string) => void) | undefined;
-  /** Called with a task whose producer enqueued it by name, without its definition. */
-  readonly tookByName?: ((spec: SpecRecord) => void) | undefined;
   /** Aborts when the worker has stopped for good and outcomes need no more retries. */
   readonly giveUp: AbortSignal;
   /** The previous life ended in an outage of the store. */
@@ -135,13 +109,10 @@ export interface LifeDeps extends WorkerDeps {
 }
 
 /** One life of a worker. */
-export class Incarnation {
-  /** The worker's id in this life. */
+export class Life {
   readonly worker: string;
   readonly departure: Departure;
-  /**
-   * Set if `atMostOnce` attempts outlive the lease. Resolves when they have ended or are drained.
-   */
+  /** Set if `atMostOnce` attempts outlive the lease. Resolves when they are over. */
   reclaiming: Promise<void> | undefined;
   /** Whether the lease was lost because the store could not be reached. */
   endedInOutage = false;
@@ -150,13 +121,10 @@ export class Incarnation {
   /** Writes the worker's own record in the store. */
   readonly #presence: Presence;
   readonly #status: StatusReporter;
-  /** The loop that takes tasks. */
   readonly #taker: Taker;
-  /** Runs the taken tasks, and records their outcomes. */
   readonly #executor: Executor;
   readonly #settings: QueueSettings;
   readonly #inbox: CancelInbox;
-  /** The live workers. */
   readonly #roster: Roster;
   /** Decides which worker may take a task first. */
   readonly #arbiter: Arbiter;
@@ -171,7 +139,7 @@ export class Incarnation {
   readonly #statistics: MinuteStatistics | undefined;
   readonly #recentOutcomes: RecentOutcomes | undefined;
   readonly #tasks: Pick<RunnableTasks, "find">;
-  /** Knows the free permits. A permit is the right to run one task under a limit. */
+  /** Knows the free permits. */
   readonly #permits: PermitView;
   /** Watches the waiting tasks of the queues. */
   readonly #following: Followers;
@@ -180,19 +148,20 @@ export class Incarnation {
   /** Starts retried tasks that wait for their previous run, if no Beat leads. */
   readonly #deferredRuns: DeferredRuns;
   /** What decides whether this worker can run a task. */
-  readonly #facts: WorkerFacts;
+  readonly #abilities: WorkerFacts;
   /** The running idle tasks that can be preempted. */
   readonly #preemptible = new IdleWork();
   readonly #reportedKinds = new Set<string>();
   readonly #stopTaking = new AbortController();
   /** Aborted after the drain, to end the remaining loops. */
-  readonly #ending = new AbortController();
+  readonly #stopLoops = new AbortController();
   /** Aborted when the drain stops waiting for an unreachable store. */
   readonly #giveUp = new AbortController();
   #draining: Promise<number> | undefined;
 
+  /** A component gets those created before it as values, and later ones through callbacks. */
   constructor(deps: LifeDeps, worker: string, session: Session, record: WorkerRecord) {
-    const { store, slots, registry, options, resultBytesMax } = deps;
+    const { store, registry, options, oldHandlers } = deps;
     this.worker = worker;
     this.#deps = deps;
     this.#session = session;
@@ -200,7 +169,9 @@ export class Incarnation {
     this.#status = this.#createStatusReporter();
     this.#tasks = withCanvas(registry);
     const takenBatches = new TakenBatches(worker);
-    this.#statistics = options.statistics ? this.#createStatistics() : undefined;
+    this.#statistics = options.statistics
+      ? new MinuteStatistics(store, deps.runtime, worker, options.release)
+      : undefined;
     this.#recentOutcomes = options.statistics ? this.#createRecentOutcomes() : undefined;
     const giveUp = AbortSignal.any([deps.giveUp, this.#giveUp.signal]);
     // Each outcome that waits for the store adds a listener; Node warns of a leak after ten.
@@ -208,15 +179,30 @@ export class Incarnation {
     this.#settings = new QueueSettings(options.queues, () => this.#following.assign());
     const callsAgent = (name: string) => registry.find(name)?.callsAgent === true;
     this.#permits = new PermitView(worker, this.#budgetDeps(giveUp), callsAgent);
-    const own = { worker, session, record, permits: this.#permits };
-    this.departure = new Departure({ store, clock: deps.runtime.clock, ...own });
+    const self = { worker, session, record, permits: this.#permits };
+    this.departure = new Departure({ store, clock: deps.runtime.clock, ...self });
     this.#inbox = this.#createInbox();
     this.#roster = this.#createRoster();
     this.#arbiter = this.#createArbiter();
     this.#busyFlag = this.#createBusyFlag();
     this.#retries = this.#createRetryHandoff();
     this.#deferredRuns = new DeferredRuns(store, deps.runtime);
-    this.#executor = new Executor({
+    this.#executor = this.#createExecutor(takenBatches, giveUp);
+    this.#executor.awake.report = (awake) => this.#presence.change({ awake });
+    this.#executor.keyWaits.report = (keyWaits) => this.#presence.change({ keyWaits });
+    this.#following = this.#followQueues();
+    this.#endedTrees = this.#createEndedTrees();
+    this.#abilities = { options, tasks: this.#tasks, endedTrees: this.#endedTrees, oldHandlers };
+    this.#unattended = this.#createUnattended(takenBatches);
+    this.#rescuer = this.#createRescuer();
+    this.#taker = this.#createTaker(takenBatches);
+    store.afterEpoch = passSurvivors(deps.lastingStore, () => this.#executor.survivors);
+  }
+
+  #createExecutor(takenBatches: TakenBatches, giveUp: AbortSignal): Executor {
+    const deps = this.#deps;
+    const { store, slots, options } = deps;
+    return new Executor({
       deferredRuns: this.#deferredRuns,
       store,
       epoch: store,
@@ -230,8 +216,8 @@ export class Incarnation {
       replay: deps.replay,
       tookByName: deps.tookByName,
       takenBatches,
-      worker,
-      resultBytesMax,
+      worker: this.worker,
+      resultBytesMax: deps.resultBytesMax,
       streamBytesMax: deps.streamBytesMax,
       settings: this.#settings,
       statistics: this.#statistics,
@@ -245,21 +231,11 @@ export class Incarnation {
       awakeMs: options.awakeMs,
       rehearsal: options.rehearsal,
       giveUp,
-      leaseLost: session.lost,
-      leaseTtlMs: session.lease.ttlMs,
+      leaseLost: this.#session.lost,
+      leaseTtlMs: this.#session.lease.ttlMs,
       cancelRequestOf: (id) => this.#inbox.cancelRequestOf(id),
       next: () => this.#taker.next,
     });
-    this.#executor.awake.report = (awake) => this.#presence.change({ awake });
-    this.#executor.keyWaits.report = (keyWaits) => this.#presence.change({ keyWaits });
-    this.#following = this.#followQueues();
-    this.#endedTrees = this.#createEndedTrees();
-    const { oldHandlers } = deps;
-    this.#facts = { options, tasks: this.#tasks, endedTrees: this.#endedTrees, oldHandlers };
-    this.#unattended = this.#createUnattended(takenBatches);
-    this.#rescuer = this.#createRescuer();
-    this.#taker = this.#createTaker(takenBatches);
-    store.afterEpoch = passSurvivors(deps.lastingStore, () => this.#executor.survivors);
   }
 
   /** The dependencies for writes to budgets, whose retries also end when the session is lost. */
@@ -330,11 +306,6 @@ export class Incarnation {
     });
   }
 
-  #createStatistics(): MinuteStatistics {
-    const { store, runtime, options } = this.#deps;
-    return new MinuteStatistics(store, runtime, this.worker, options.release);
-  }
-
   #createRecentOutcomes(): RecentOutcomes {
     return new RecentOutcomes({
       clock: this.#deps.runtime.clock,
@@ -373,8 +344,8 @@ export class Incarnation {
 
   #createRescuer(): Rescuer {
     const { store, runtime, followsOutage = false } = this.#deps;
-    const own = { worker: this.worker, session: this.#session, roster: this.#roster };
-    return new Rescuer({ store, runtime, followsOutage, ...own, adopter: this.#unattended });
+    const self = { worker: this.worker, session: this.#session, roster: this.#roster };
+    return new Rescuer({ store, runtime, followsOutage, ...self, adopter: this.#unattended });
   }
 
   #createTaker(takenBatches: TakenBatches): Taker {
@@ -390,7 +361,7 @@ export class Incarnation {
       takenBatches,
       permits: this.#permits,
       retries: this.#retries,
-      ...this.#facts,
+      ...this.#abilities,
       endedTrees: this.#endedTrees,
       followers: () => this.#following.followers,
       following: this.#following,
@@ -404,7 +375,7 @@ export class Incarnation {
       canPreempt: (queue) =>
         this.#preemptible.running > 0 &&
         (queue === undefined || canPreemptIn(queue, this.#executor.attempts)),
-      preempt: (pressure) => this.#preempt(pressure),
+      preempt: (pressure) => preempt(this.#executor.attempts, pressure),
       keepLeaseAtExit: () => this.departure.keepLeaseAtExit(),
       run: this.#run,
       giveBack: (attempt, reservation) => this.#executor.giveBack(attempt, reservation),
@@ -426,7 +397,7 @@ export class Incarnation {
       knows: (entry: ReadyEntry) => this.#canEverRun(entry),
       changed: () => this.#taker.wake(),
     };
-    const ends = [this.#stopTaking.signal, this.#ending.signal, this.#session.lost];
+    const ends = [this.#stopTaking.signal, this.#stopLoops.signal, this.#session.lost];
     return new Followers(following, AbortSignal.any(ends));
   }
 
@@ -440,9 +411,7 @@ export class Incarnation {
     return [...this.#executor.attempts].filter(({ isActive }) => isActive).length;
   }
 
-  /**
-   * Commits an enqueue of the app. This worker may take the new task at once ({@link NextTaker}).
-   */
+  /** Commits an enqueue of the app. This worker may take the new task at once. */
   readonly enqueue: NextTaker["enqueue"] = (part, commit) => this.#taker.next.enqueue(part, commit);
 
   /** The ids of the tasks that {@link running} counts. */
@@ -451,11 +420,11 @@ export class Incarnation {
   }
 
   /**
-   * Call this when a slot may be free, or when a handler has begun or ceased to *hang*: to keep its
+   * Call this when a slot may be free, or when a handler has begun or ceased to hang: to keep its
    * slot after its attempt has ended.
    */
   wake(): void {
-    if (this.#status.lacksHanging) this.sampled();
+    if (this.#status.lacksHanging) this.onHostSample();
     this.#taker.wake();
   }
 
@@ -470,18 +439,14 @@ export class Incarnation {
   }
 
   /** Call this after each sample of the host and whenever the number of slots may have changed. */
-  sampled(): void {
+  onHostSample(): void {
     const { headroom } = this.#deps;
     // Without headroom, preempt all idle tasks, unless only a slow event loop is the cause. Repeat
     // that at each sample, because a take in flight may start idle tasks later.
     if (headroom.obstacles.some((obstacle) => obstacle !== "event-loop")) {
-      this.#preempt({ count: Number.POSITIVE_INFINITY });
+      preempt(this.#executor.attempts, { count: Number.POSITIVE_INFINITY });
     }
     this.#status.update();
-  }
-
-  #preempt(pressure: Pressure): void {
-    preempt(this.#executor.attempts, pressure, this.#deps.runtime);
   }
 
   /** Runs a taken task, and counts it while it runs if it is an idle task. */
@@ -497,16 +462,65 @@ export class Incarnation {
     });
   };
 
-  /**
-   * Works until the session is lost or `stop` aborts, and then shuts down. The loop "marks" watches
-   * the busy flags of the workers, and "claims" the keys under `reclaimed/`.
-   */
+  /** Works until the session is lost or `stop` aborts, and then shuts down. */
   async live(stop: AbortSignal): Promise<void> {
     const { runtime, store, options, registry } = this.#deps;
-    const { queues } = options;
-    const ends = AbortSignal.any([this.#ending.signal, this.#session.lost]);
+    const ends = AbortSignal.any([this.#stopLoops.signal, this.#session.lost]);
     const takingEnds = AbortSignal.any([this.#stopTaking.signal, ends]);
-    const loops = [
+    const loops = this.#startLoops(ends, takingEnds);
+    const stopWatchingCrashes = witnessStrays((cause) =>
+      this.#session.writeNow(strayPart(this.worker, cause, this.#session.alive())),
+    );
+    // Exit hooks run in order. That of `witnessStrays` needs the session, which this one ends.
+    this.departure.leaveAtExit();
+    this.wake();
+    const following = this.#following.run();
+    const taking = runLoop("taker", runtime, takingEnds, (signal) => this.#taker.run(signal));
+    publish("etask:worker:started", {
+      worker: this.worker,
+      queues: options.queues,
+      kinds: registry.names,
+      store: store.url && redactStoreUrl(store.url),
+    });
+    const stopWatchingLease = onAbort(this.#session.lost, () => this.#loseLease(stop));
+    const stopWatchingEpoch = onAbort(store.ended, () => this.#loseEpoch());
+    await aborted(AbortSignal.any([stop, this.#session.lost]));
+
+    // Stop taking tasks, and finish the running ones.
+    const hasLostLease = this.#session.lost.aborted;
+    this.#stopTaking.abort();
+    this.#busyFlag.set({ queues: [ALL_QUEUES] });
+    this.#presence.end();
+    this.#recentOutcomes?.end();
+    await Promise.all([taking, following, this.#unattended.settled()]);
+    const released = hasLostLease ? 0 : await this.#drain();
+    stopWatchingLease();
+    // Workflows that have just gone to sleep here may still have a branch in memory. Wake them.
+    if (!hasLostLease) await this.#executor.abandonedHandlers.wakeRecent();
+
+    // End the loops, and leave.
+    this.#stopLoops.abort();
+    this.#busyFlag.end();
+    await Promise.all([...loops, this.#following.ended()]);
+    this.#arbiter.end();
+    if (!hasLostLease) await this.#inbox.clear().catch(() => {});
+    if (!hasLostLease) await this.#statistics?.close().catch(() => {});
+    if (!hasLostLease) await this.#permits.refunded();
+    await this.departure.leave(this.#taker.wasRefused);
+    stopWatchingCrashes();
+    // Watch for the end of the epoch until all handlers have ended. In a long failover the lease is
+    // lost first, and lost writes show only when the store is back.
+    void Promise.all(this.#executor.handlers.map((run) => run.handlerDone)).then(stopWatchingEpoch);
+    publish("etask:worker:stopped", { worker: this.worker, released });
+  }
+
+  /**
+   * Starts the background loops. Those with `takingEnds` stop before the drain, and the others
+   * after it. "marks" watches the workers' busy flags, and "claims" the keys under `reclaimed/`.
+   */
+  #startLoops(ends: AbortSignal, takingEnds: AbortSignal): Promise<void>[] {
+    const { runtime, store, options } = this.#deps;
+    return [
       runLoop("roster", runtime, ends, (signal) => this.#roster.follow(store, signal)),
       runLoop("marks", runtime, ends, (signal) => this.#arbiter.busyFlags.follow(store, signal)),
       runLoop("queues", runtime, ends, (signal) => this.#settings.follow(store, signal)),
@@ -524,58 +538,14 @@ export class Incarnation {
       runLoop("ended trees", runtime, takingEnds, (signal) => this.#endedTrees.run(signal)),
       runLoop("deferred runs", runtime, takingEnds, (signal) => this.#deferredRuns.run(signal)),
     ];
-    const stopWatchingCrashes = witnessStrays((source) => this.#recordCrashCause(source));
-    // Exit hooks run in order. That of `witnessStrays` needs the session, which this one ends.
-    this.departure.leaveAtExit();
-    this.wake();
-    const following = this.#following.run();
-    const taking = runLoop("taker", runtime, takingEnds, (signal) => this.#taker.run(signal));
-    publish("etask:worker:started", {
-      worker: this.worker,
-      queues,
-      kinds: registry.names,
-      store: store.url && redactStoreUrl(store.url),
-    });
-    const stopWatchingLease = onAbort(this.#session.lost, () => this.#loseLease(stop));
-    const stopWatchingEpoch = onAbort(store.ended, () => this.#loseEpoch());
-    await aborted(AbortSignal.any([stop, this.#session.lost]));
-    // The shutdown begins here.
-    const lost = this.#session.lost.aborted;
-    this.#stopTaking.abort();
-    this.#busyFlag.set({ queues: [ALL_QUEUES] });
-    this.#presence.end();
-    this.#recentOutcomes?.end();
-    await Promise.all([taking, following, this.#unattended.settled()]);
-    const released = lost ? 0 : await this.#drain();
-    stopWatchingLease();
-    // Workflows that have just gone to sleep here may still have a branch in memory. Wake them.
-    if (!lost) await this.#executor.abandonedHandlers.wakeRecent();
-    this.#ending.abort();
-    this.#busyFlag.end();
-    await Promise.all([...loops, this.#following.ended()]);
-    this.#arbiter.end();
-    if (!lost) await this.#inbox.clear().catch(() => {});
-    if (!lost) await this.#statistics?.close().catch(() => {});
-    if (!lost) await this.#permits.refunded();
-    await this.departure.leave(this.#taker.wasRefused);
-    stopWatchingCrashes();
-    // Watch for the end of the epoch until all handlers have ended. In a long failover the lease is
-    // lost first, and lost writes show only when the store is back.
-    void Promise.all(this.#executor.handlers.map((run) => run.handlerDone)).then(stopWatchingEpoch);
-    publish("etask:worker:stopped", { worker: this.worker, released });
-  }
-
-  /** Records, while the process exits, which task caused the error that ends it. */
-  #recordCrashCause(source: Attempt): readonly LastWait[] {
-    return this.#session.writeNow(strayPart(this.worker, source, this.#session.alive()));
   }
 
   #watchLeftQueues(signal: AbortSignal): Promise<void> {
     const { store, runtime, options, registry } = this.#deps;
     const isServed = (queue: string) => this.#roster.isServed(queue);
     const { queues } = options;
-    const left = { store, worker: this.worker, queues, tasks: registry.tasks, isServed };
-    return watchLeftQueues(left, runtime, signal);
+    const deps = { store, worker: this.worker, queues, tasks: registry.tasks, isServed };
+    return watchLeftQueues(deps, runtime, signal);
   }
 
   /** Called when the session is lost. Aborts the handlers, except begun ones with `atMostOnce`. */
@@ -605,14 +575,13 @@ export class Incarnation {
     }
   }
 
-  /**
-   * Keeps rescuers away from the surviving attempts and passes on their cancels, until they end.
-   */
+  /** Keeps rescuers away from the surviving attempts, and passes on their cancels. */
   async #reclaim(stop: AbortSignal): Promise<void> {
     const { lastingStore: store, runtime } = this.#deps;
-    const own = { worker: this.worker, lease: this.#session.lease, executor: this.#executor };
+    const lostLease = this.#session.lease;
+    const deps = { store, runtime, worker: this.worker, lostLease, executor: this.#executor };
     const ending = new AbortController();
-    const claim = reclaimTasks({ store, runtime, ...own }, ending.signal);
+    const claim = reclaimTasks(deps, ending.signal);
     const cancels = runLoop("inbox", runtime, ending.signal, (signal) =>
       this.#inbox.follow(signal),
     );
@@ -624,16 +593,14 @@ export class Incarnation {
 
   #drain(): Promise<number> {
     const { store, runtime, options } = this.#deps;
-    const own = { worker: this.worker, session: this.#session, giveUp: this.#giveUp };
-    this.#draining ??= drainWorker(this.#executor, { store, runtime, options, ...own });
+    const self = { worker: this.worker, session: this.#session, giveUp: this.#giveUp };
+    this.#draining ??= drainWorker(this.#executor, { store, runtime, options, ...self });
     return this.#draining;
   }
 
-  /**
-   * Whether this worker is able to run a waiting task at all. `foreign` gives the reason if not.
-   */
+  /** Whether this worker is able to run a waiting task at all. */
   #canEverRun(task: ReadyEntry): boolean {
-    const obstacle = foreign(task, this.#facts);
+    const obstacle = foreign(task, this.#abilities);
     if (task.position.idle) this.#busyFlag.sawIdleTask(obstacle?.code === "elsewhere");
     if (obstacle?.code === "kind-unknown") this.#reportUnknownKind(task.record);
     return obstacle === undefined;

@@ -1,9 +1,9 @@
 /**
  * Lets handlers with `atMostOnce` finish after their worker has lost its lease.
  *
- * Normally a lost lease aborts all handlers, and another process, the *rescuer*, requeues their
- * tasks. But a task with `atMostOnce` that has begun may not run again, so that would only fail it.
- * Its handler goes on instead, as a *survivor*, under the worker's old id.
+ * Normally a lost lease aborts all handlers, and a rescuer requeues their tasks. But a task with
+ * `atMostOnce` that has begun may not run again, so that would only fail it. Its handler goes on
+ * instead, as a survivor, under the worker's old id.
  *
  * As soon as the store answers again, this file writes the key `reclaimed/{worker}` on a new lease,
  * and keeps it until the last survivor has ended. Rescuers fail no such task while the key exists
@@ -32,8 +32,7 @@ interface ReclaimDeps {
   readonly store: Store;
   readonly runtime: Runtime;
   readonly worker: string;
-  /** The lease that was lost. */
-  readonly lease: Lease;
+  readonly lostLease: Lease;
   readonly executor: Pick<Executor, "survivors">;
 }
 
@@ -45,9 +44,8 @@ export function reclaimTasks(deps: ReclaimDeps, signal: AbortSignal): Promise<vo
         await holdReclaimed(deps, signal);
       } catch (error) {
         if (!isUnavailable(error)) throw error;
-        // Rescuers wait only for one lease time, which the usual backoff could exceed. Retry
-        // sooner.
-        await pause(deps.runtime, deps.lease.ttlMs / 20, signal);
+        // Rescuers wait for only one lease time, which the usual backoff could exceed.
+        await pause(deps.runtime, deps.lostLease.ttlMs / 20, signal);
       }
     }
   });
@@ -60,35 +58,35 @@ function isNeeded({ executor }: ReclaimDeps, signal: AbortSignal): boolean {
 /** Writes the key and renews its lease, until that is gone or no longer needed. */
 async function holdReclaimed(deps: ReclaimDeps, signal: AbortSignal): Promise<void> {
   const { store, runtime } = deps;
-  const { ttlMs } = deps.lease;
-  // The *keeper* thread that renews leases may be slow to start, so a first lease covers that time.
-  await writeReclaimed(deps, await store.grant(ttlMs));
+  const { ttlMs } = deps.lostLease;
+  // The thread that renews leases may be slow to start, so an interim lease covers that time.
+  const interimLease = await store.grant(ttlMs);
+  await writeReclaimed(deps, interimLease);
   // Revoke the old lease, so that rescuers requeue the worker's other tasks without waiting for it
   // to expire. A failure only delays that.
-  store.revoke(deps.lease.id, workerKey(deps.worker)).catch(() => {});
+  store.revoke(deps.lostLease.id, workerKey(deps.worker)).catch(() => {});
   const keeper = await startLeaseKeeper(store, runtime);
   try {
     const askedAt = runtime.clock.monotonic();
-    const lease = await store.grant(ttlMs);
-    keeper.keep(lease, askedAt);
+    const keptLease = await store.grant(ttlMs);
+    keeper.keep(keptLease, askedAt);
     const gone = new AbortController();
     void keeper.gone.then(() => gone.abort());
     const ends = AbortSignal.any([signal, gone.signal]);
-    let listedPermits = await writeReclaimed(deps, lease);
+    let listedPermits = await writeReclaimed(deps, keptLease);
     // `runLoop` restarts after an error, so that a failed read does not end the renewals.
     await runLoop("reclaim", runtime, ends, async () => {
       while (isNeeded(deps, ends)) {
         await mapConcurrent(deps.executor.survivors, (run) => abortIfLost(store, run));
         // A survivor has ended, so the key must no longer protect its permits.
         if (lentPermits(deps).length < listedPermits.length)
-          listedPermits = await writeReclaimed(deps, lease);
+          listedPermits = await writeReclaimed(deps, keptLease);
         await pause(runtime, ttlMs / 5, ends);
       }
     });
-    // Stop renewing first. A renewal would wait for the revocation, and delay those of other
-    // leases.
+    // Stop renewing first: a renewal would wait for the revocation, and delay other leases.
     await keeper.stop();
-    await store.revoke(lease.id).catch(() => {});
+    await store.revoke(keptLease.id).catch(() => {});
   } finally {
     await keeper.stop();
   }
@@ -114,8 +112,8 @@ async function writeReclaimed(deps: ReclaimDeps, lease: Lease): Promise<readonly
 }
 
 /**
- * The keys of the permits that the worker holds in its own name and has lent to the survivors. A
- * permit is the right to run one task under a limit.
+ * The keys of the survivors' lent permits. These belong to the worker and not to a task, so a
+ * rescuer would otherwise free them once the worker's key is gone.
  */
 function lentPermits({ executor }: ReclaimDeps): readonly string[] {
   return executor.survivors.flatMap(({ attempt }) => attempt.lent ?? []).map(({ key }) => key);
@@ -126,7 +124,7 @@ async function abortIfLost(store: Store, run: AttemptRun): Promise<void> {
   const entry = await store.get(taskKey(run.attempt.id, "state"));
   const state = entry && readOr(entry, decodeState);
   const { worker, began } = run.attempt.state;
-  const stillHoldsTask =
-    state?.state === "running" && state.worker === worker && !(began && !state.began);
+  const hasLostBegin = began && !state?.began;
+  const stillHoldsTask = state?.state === "running" && state.worker === worker && !hasLostBegin;
   if (!stillHoldsTask && !run.recorded) run.loseLease();
 }

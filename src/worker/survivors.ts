@@ -2,19 +2,18 @@
  * Lets a handler with `atMostOnce` record its outcome after the store has lost writes, as in a
  * restore or a failover.
  *
- * Such a loss ends an *epoch*, a period without lost writes. Normally the worker then aborts all
- * its handlers, and the store wrapper refuses their commits, because they may rest on data that is
- * gone (`store/epoch-store.ts`). But a task with `atMostOnce` cannot run again, so its handler goes
- * on (`reclaim.ts`), provided that it has no steps. Such an attempt is a *survivor*.
+ * Such a loss ends an epoch. Normally the worker then aborts all its handlers, and the store
+ * wrapper refuses their commits, because they may depend on data that is gone
+ * (`store/epoch-store.ts`). But a task with `atMostOnce` cannot run again, so its handler goes on
+ * (`reclaim.ts`), provided that it has no steps. Such an attempt is a *survivor*.
  *
  * All that a survivor has relied on is the permission to begin. So its commits are passed on to the
  * new epoch once a read shows that its recorded start is still stored, and that its streams have no
  * gap. Otherwise it is aborted like all others.
  *
- * A commit consists of parts, each a conditional transaction of guards and writes. One write is
- * dropped from them: the deletion of the in-flight list (`hand/`), which names the tasks that were
- * taken together. The store may have lost the outcomes of the other tasks in that list, so it must
- * stay for the worker that rescues them, which then deletes it.
+ * One write is dropped from these commits: the deletion of the in-flight list (`hand/`), which
+ * names the tasks that were taken together. The store may have lost the outcomes of the other tasks
+ * in that list, so it must stay for the worker that rescues them, which then deletes it.
  */
 import { type AfterEpoch, EpochStore } from "../store/epoch-store.ts";
 import type { Part } from "../store/part.ts";

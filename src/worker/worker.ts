@@ -1,15 +1,13 @@
 /**
  * The public `Worker` class: its start, its stop, and its registration in the store.
  *
- * A worker registers under a fresh id, with a *session*: a key on a lease that exists while the
- * worker counts as alive. The time from one registration to the end of its session is a *life*, and
- * the `Incarnation` of `life.ts` takes and runs the tasks during it. A life also ends with its
- * *epoch*, that is, when the store has lost writes, as in a restore. The worker then registers
- * again and begins a new life, until it is stopped. The slots, and the threads and processes for
- * isolated tasks (*runners*), last through all lives.
+ * A worker registers under a fresh id, and then takes and runs tasks until its session ends, or the
+ * store loses writes as in a restore. That period is a life (`life.ts`). The worker then registers
+ * again and begins a new life, until it is stopped. The slots, and the runners of isolated tasks,
+ * last through all lives.
  */
 import { hostname } from "node:os";
-import { type Runtime, runLoop } from "../base/async/loop.ts";
+import { runLoop } from "../base/async/loop.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { publish } from "../base/events/events.ts";
 import { outside } from "../base/events/outside.ts";
@@ -17,7 +15,6 @@ import { PackageReplacedError } from "../base/package-folder.ts";
 import { Interruption } from "../base/process/interruption.ts";
 import { stoppedBySignals } from "../base/process/stop-signals.ts";
 import { requireKnownKeys, requireNoOptions } from "../base/values/options.ts";
-import type { BytesMax } from "../base/values/payload.ts";
 import { allowedBytes, MESSAGE_PAYLOAD_BYTES_MAX } from "../base/values/payload.ts";
 import { VERSION } from "../base/version.ts";
 import type { DeclarationCheck } from "../broker/declarations/declaration-check.ts";
@@ -25,70 +22,27 @@ import { startLeaseKeeper } from "../coordination/lease-keeper.ts";
 import { openSession } from "../coordination/session.ts";
 import type { HeadroomWatch } from "../host/headroom/headroom-watch.ts";
 import { IdleWork } from "../host/headroom/idle-work.ts";
-import type { HostMeter } from "../host/meter/host-meter.ts";
 import { EpochStore } from "../store/epoch-store.ts";
 import type { Part } from "../store/part.ts";
-import type { PartResult, Revision, Store } from "../store/store.ts";
+import type { PartResult } from "../store/store.ts";
 import { StoreRefusedError } from "../store/store-errors.ts";
 import { Coder } from "../task/codec/coder.ts";
-import type { Host } from "../task/define/bindings.ts";
-import type { Middleware } from "../task/define/middleware.ts";
-import type { RunnableTasks } from "../task/define/registry.ts";
-import type { ReplayMode } from "../task/define/replay.ts";
 import { blockedKey } from "../task/keys/diagnosis-keys.ts";
 import { workerKey } from "../task/keys/keyspace.ts";
 import { workerIdOf } from "../task/keys/worker-name.ts";
-import type { LayoutMonitor } from "../task/processes/layout-monitor.ts";
 import type { WorkerRecord } from "../task/records/member-records.ts";
 import { LAYOUT_MAX } from "../task/records/meta.ts";
-import { encodeRecord, type SpecRecord } from "../task/records/records.ts";
+import { encodeRecord } from "../task/records/records.ts";
 import { refuseInRunner } from "./isolation/in-runner.ts";
 import type { Isolation } from "./isolation/isolation.ts";
-import type { Incarnation, WorkerDeps } from "./life.ts";
+import type { Life, WorkerDeps } from "./life.ts";
 import { LIFE } from "./on-demand.ts";
 import { Autoscaler } from "./scale/autoscaler.ts";
 import type { Commit } from "./take/next-taker.ts";
 import { OldHandlers } from "./take/old-handlers.ts";
 import { Slots } from "./take/slots.ts";
 import { concurrencyMax, resolveWorkerOptions, type WorkerOptions } from "./worker-options.ts";
-
-/** Dependencies of a worker, provided by `app/app.ts`. */
-export interface WorkerServices {
-  readonly store: Store;
-  /** Encodes and decodes user data with the app's codec. */
-  readonly coder?: Coder;
-  readonly runtime: Runtime;
-  readonly registry: RunnableTasks;
-  /** Stops the worker when the store gets a newer layout. */
-  readonly layout?: LayoutMonitor;
-  /** The app of the worker. */
-  readonly host: Host;
-  /** The app's middleware, called around every attempt. */
-  readonly middleware?: readonly Middleware[];
-  readonly replay?: ReplayMode | undefined;
-  readonly resultBytesMax: BytesMax;
-  readonly streamBytesMax?: number;
-  /** The revision at which the app last put a task into a queue. */
-  readonly enqueuedAt?: () => Revision;
-  /**
-   * Called before the worker first registers. Returns an object that compares the schedules, limits
-   * and task types in the app's code with the stored ones.
-   */
-  readonly starting?: () => Promise<DeclarationCheck | undefined>;
-  /**
-   * Called when the worker has stopped. `departure` is set if handlers with permits outlast the
-   * stop: the worker then needs the store until that promise resolves.
-   */
-  readonly stopped?: (departure: Promise<void> | undefined) => void;
-  /** Called and awaited at the end of `run()`, after which the program may exit. */
-  readonly ran?: () => Promise<void>;
-  /** Called with a task that this worker does not take, to check whether another one does. */
-  readonly neglected?: (id: string) => void;
-  /** Called with the spec of a task that was enqueued without its definition. */
-  readonly tookByName?: (spec: SpecRecord) => void;
-  /** Opens the meter of the host; for tests. Default: the real host. */
-  readonly openMeter?: () => HostMeter;
-}
+import type { WorkerServices } from "./worker-services.ts";
 
 /**
  * Takes tasks from queues and runs them, `concurrency` at once, in this process.
@@ -100,24 +54,21 @@ export interface WorkerServices {
  */
 export class Worker implements AsyncDisposable {
   readonly #deps: Omit<WorkerDeps, "isolation" | "headroom">;
-  /** Aborts when the worker is told to stop. */
   readonly #stop = new AbortController();
   /** Aborts once it has stopped, which ends all retries of calls to the store. */
   readonly #giveUp = new AbortController();
   readonly #scaler: Autoscaler | undefined;
-  readonly #services: Pick<WorkerServices, "starting" | "stopped" | "ran" | "layout">;
   /** Manages the runners. Created at the start, so that a producer does not load its code. */
   #isolation: Isolation | undefined;
   /** Samples the load of the host, for idle tasks and for autoscaling. */
   #headroom: HeadroomWatch | undefined;
   /** The latest life. */
-  #current: Incarnation | undefined;
+  #life: Life | undefined;
   /** Lives that have lost their lease, and still finish their tasks with `atMostOnce`. */
-  readonly #reclaiming = new Set<Incarnation>();
+  readonly #reclaimingLives = new Set<Life>();
   #declarations: DeclarationCheck | undefined;
   #started: Promise<void> | undefined;
-  /** Resolves when the last life has ended. */
-  #lives: Promise<void> | undefined;
+  #allLivesEnded: Promise<void> | undefined;
   /** The error for which the worker stopped by itself. */
   #fatalError: StoreRefusedError | PackageReplacedError | undefined;
 
@@ -129,15 +80,10 @@ export class Worker implements AsyncDisposable {
   constructor(services: WorkerServices, given?: WorkerOptions) {
     refuseInRunner();
     const options = resolveWorkerOptions(given);
-    const slots = new Slots(options.concurrency, services.runtime.clock, () =>
-      this.#current?.wake(),
-    );
-    this.#services = services;
+    const slots = new Slots(options.concurrency, services.runtime.clock, () => this.#life?.wake());
     const { clock } = services.runtime;
     this.#scaler = options.scale && new Autoscaler(slots, options.scale, clock);
-    const giveUp = this.#giveUp.signal;
-    const { middleware = [] } = services;
-    const { coder = new Coder(undefined, clock) } = services;
+    const { middleware = [], coder = new Coder(undefined, clock) } = services;
     this.#deps = {
       ...services,
       coder,
@@ -145,15 +91,15 @@ export class Worker implements AsyncDisposable {
       options,
       slots,
       idleWork: new IdleWork(),
-      oldHandlers: new OldHandlers(() => this.#current?.rescan()),
+      oldHandlers: new OldHandlers(() => this.#life?.rescan()),
       interruption: new Interruption(clock, this.#stop.signal),
-      giveUp,
+      giveUp: this.#giveUp.signal,
     };
   }
 
   /** The id of the current registration; a new one after each loss of the lease. */
   get id(): string | undefined {
-    return this.#current?.worker;
+    return this.#life?.worker;
   }
 
   /** The name by which people know it. */
@@ -163,7 +109,7 @@ export class Worker implements AsyncDisposable {
 
   /** Number of tasks taken and not finished. */
   get running(): number {
-    return this.#incarnations.reduce((sum, { running }) => sum + running, 0);
+    return this.#activeLives.reduce((sum, { running }) => sum + running, 0);
   }
 
   /**
@@ -171,7 +117,7 @@ export class Worker implements AsyncDisposable {
    * their steps, or for the rest of their batch.
    */
   get active(): number {
-    return this.#incarnations.reduce((sum, { active }) => sum + active, 0);
+    return this.#activeLives.reduce((sum, { active }) => sum + active, 0);
   }
 
   /**
@@ -181,7 +127,7 @@ export class Worker implements AsyncDisposable {
    * @internal
    */
   enqueue(part: Part, commit: Commit): Promise<PartResult> | undefined {
-    return this.#current?.enqueue(part, commit);
+    return this.#life?.enqueue(part, commit);
   }
 
   /**
@@ -205,7 +151,7 @@ export class Worker implements AsyncDisposable {
 
   /** The ids of the running tasks if they leave no slot free; otherwise none. */
   get occupants(): readonly string[] {
-    return this.#deps.slots.free > 0 ? [] : this.#incarnations.flatMap(({ tasks }) => tasks);
+    return this.#deps.slots.free > 0 ? [] : this.#activeLives.flatMap(({ tasks }) => tasks);
   }
 
   /**
@@ -226,7 +172,7 @@ export class Worker implements AsyncDisposable {
         ),
       );
     }
-    this.#started ??= outside(() => this.#begin()).catch((error: unknown) => {
+    this.#started ??= outside(() => this.#startWithLeaseThread()).catch((error: unknown) => {
       this.#started = undefined;
       if (error instanceof PackageReplacedError) this.#endAsReplaced(error);
       throw error;
@@ -243,11 +189,11 @@ export class Worker implements AsyncDisposable {
     requireNoOptions("worker.stop", extra);
     this.#stop.abort();
     await this.#started?.catch(() => {});
-    await this.#lives;
+    await this.#allLivesEnded;
     this.#giveUp.abort();
     this.#deps.interruption.close();
     await this.#isolation?.close();
-    this.#services.stopped?.(this.#current?.departure.pending);
+    this.#deps.stopped?.(this.#life?.departure.pending);
   }
 
   /**
@@ -265,10 +211,10 @@ export class Worker implements AsyncDisposable {
     const stop = () => this.#stop.abort();
     await stoppedBySignals(this.#deps.runtime.clock, stop, options.signal, async () => {
       if (!this.#stop.signal.aborted) await this.start();
-      await this.#lives;
+      await this.#allLivesEnded;
       await this.stop();
-      await this.#services.ran?.();
-      const error = this.#fatalError ?? this.#services.layout?.error;
+      await this.#deps.ran?.();
+      const error = this.#fatalError ?? this.#deps.layout?.error;
       if (error) throw error;
     });
   }
@@ -277,28 +223,27 @@ export class Worker implements AsyncDisposable {
     return this.stop();
   }
 
-  get #incarnations(): readonly Incarnation[] {
-    return this.#current ? [...new Set(this.#reclaiming).add(this.#current)] : [];
+  get #activeLives(): readonly Life[] {
+    return this.#life ? [...new Set(this.#reclaimingLives).add(this.#life)] : [];
   }
 
   /**
-   * Registers the worker. The thread that renews leases is started first, so that it connects to
-   * the store in parallel. Its error is ignored here, because opening the session fails with it
-   * too.
+   * Starts the thread that renews leases, so that it connects while the worker registers. Its error
+   * is ignored here, because opening the session fails with it too.
    */
-  async #begin(): Promise<void> {
+  async #startWithLeaseThread(): Promise<void> {
     const leaseThread = startLeaseKeeper(this.#deps.store, this.#deps.runtime).catch(
       () => undefined,
     );
     try {
-      await this.#register();
+      await this.#beginFirstLife();
     } finally {
       await (await leaseThread)?.stop();
     }
   }
 
   /** Loads the worker's code, checks the tasks and the store, and begins the first life. */
-  async #register(): Promise<void> {
+  async #beginFirstLife(): Promise<void> {
     const { registry, options, idleWork } = this.#deps;
     const { Isolation, HeadroomWatch } = LIFE.loaded ?? (await LIFE.load());
     this.#isolation ??= new Isolation({
@@ -312,41 +257,39 @@ export class Worker implements AsyncDisposable {
       ...this.#deps,
       limits: options.idle,
       work: idleWork,
-      sampled: () => this.#sampled(),
+      sampled: () => this.#onHostSample(),
     });
     const deps = { ...this.#deps, isolation: this.#isolation, headroom: this.#headroom };
     if (!options.rehearsal?.loadsLazily) await deps.isolation.warmUp(registry.tasks);
     // The layout is the version of the store's format. This release must be able to read it.
-    const { layout } = this.#services;
+    const { layout } = this.#deps;
     if (layout?.isStale) await layout.refresh();
     if (layout?.error) throw layout.error;
-    this.#declarations = await this.#services.starting?.();
-    const first = await beginIncarnation(deps, this.#declarations);
-    this.#current = first;
+    this.#declarations = await this.#deps.starting?.();
+    const first = await registerLife(deps, this.#declarations);
+    this.#life = first;
     deps.interruption.open();
-    this.#lives = this.#runUntilStopped(first, deps);
+    this.#allLivesEnded = this.#runLivesAndChecks(first, deps);
     // The process runs without an init process, as it often does in a container.
     if (process.pid === 1) publish("etask:worker:no-init", { pid: 1 });
     if (this.#declarations) await this.#declarations.first(this.#stop.signal);
   }
 
-  /** Passes a new sample of the host's load to the autoscaler and to the current life. */
-  #sampled(): void {
+  #onHostSample(): void {
     const sample = this.#headroom?.sample;
-    const current = this.#current;
-    if (!current) return;
-    if (sample) this.#scaler?.step(sample, current.wantsSlots, current.worker);
-    current.sampled();
+    const life = this.#life;
+    if (!life) return;
+    if (sample) this.#scaler?.step(sample, life.wantsSlots, life.worker);
+    life.onHostSample();
   }
 
-  /** Runs the lives and the background checks, until all of them have ended. */
-  async #runUntilStopped(first: Incarnation, deps: WorkerDeps): Promise<void> {
+  async #runLivesAndChecks(first: Life, deps: WorkerDeps): Promise<void> {
     const watching = this.#watchHost(deps);
     const checking = this.#declarations?.repeat(this.#stop.signal);
-    const stopWatching = this.#services.layout?.onNewer(() => this.#stop.abort());
+    const stopWatching = this.#deps.layout?.onNewer(() => this.#stop.abort());
     await this.#runLives(first, deps);
     stopWatching?.();
-    await Promise.all(Array.from(this.#reclaiming, ({ reclaiming }) => reclaiming));
+    await Promise.all(Array.from(this.#reclaimingLives, ({ reclaiming }) => reclaiming));
     await watching;
     if (checking) await checking;
   }
@@ -358,28 +301,28 @@ export class Worker implements AsyncDisposable {
   }
 
   /** Runs the first life, and begins a new one whenever a life ends before the worker stops. */
-  async #runLives(first: Incarnation, deps: WorkerDeps): Promise<void> {
+  async #runLives(first: Life, deps: WorkerDeps): Promise<void> {
     const { runtime } = deps;
     await this.#runLife(first);
     await runLoop("worker", runtime, this.#stop.signal, async (signal) => {
       while (!signal.aborted) {
-        const later = { ...deps, followsOutage: this.#current?.endedInOutage === true };
-        const next = await beginIncarnation(later, this.#declarations).catch((error) =>
+        const later = { ...deps, followsOutage: this.#life?.endedInOutage === true };
+        const next = await registerLife(later, this.#declarations).catch((error) =>
           this.#endIfRefused(error),
         );
         if (!next) return;
-        this.#current = next;
+        this.#life = next;
         await this.#runLife(next);
       }
     });
   }
 
   /** Runs one life to its end, and keeps track of it while it finishes `atMostOnce` tasks. */
-  async #runLife(life: Incarnation): Promise<void> {
+  async #runLife(life: Life): Promise<void> {
     await life.live(this.#stop.signal);
     if (!life.reclaiming) return;
-    this.#reclaiming.add(life);
-    void life.reclaiming.then(() => this.#reclaiming.delete(life));
+    this.#reclaimingLives.add(life);
+    void life.reclaiming.then(() => this.#reclaimingLives.delete(life));
   }
 
   /**
@@ -405,11 +348,11 @@ export class Worker implements AsyncDisposable {
 }
 
 /** Registers a worker under a fresh id. @throws StoreError when the store does not accept it. */
-async function beginIncarnation(
+async function registerLife(
   deps: WorkerDeps,
   declarations: DeclarationCheck | undefined,
-): Promise<Incarnation> {
-  const { Incarnation } = LIFE.loaded ?? (await LIFE.load());
+): Promise<Life> {
+  const { Life } = LIFE.loaded ?? (await LIFE.load());
   const { options, registry, slots, headroom } = deps;
   const worker = workerIdOf(options.name, deps.runtime.random.hex(8));
   const record: WorkerRecord = {
@@ -437,11 +380,11 @@ async function beginIncarnation(
       ttlMs: options.leaseTtlMs,
       ends: store.ended,
     });
-    return new Incarnation({ ...deps, store, lastingStore: deps.store }, worker, session, record);
+    return new Life({ ...deps, store, lastingStore: deps.store }, worker, session, record);
   } catch (error) {
     // After a failover, the registration may be the write that reveals the lost writes, and so ends
     // the epoch. Then it is repeated in the new epoch.
     if (!store.ended.aborted) throw error;
-    return beginIncarnation(deps, declarations);
+    return registerLife(deps, declarations);
   }
 }
