@@ -114,7 +114,7 @@ export function isEtaskError(error: unknown): error is EtaskError {
 }
 
 /**
- * An option has a value that is not allowed. Thrown before any I/O; retrying never helps.
+ * An option has a value that is not allowed.
  *
  * The message names the option, what was given, what is allowed and what to do.
  */

@@ -44,26 +44,27 @@ export function defaultStoreFor(module: string): string {
 
 /**
  * A warning if the store at `url` was found from the working directory, and a process that starts
- * in the project of `module` would use another one.
+ * in the project of `module` would use another one. For example, `node /shop/app.js` in `/blog`
+ * uses `/blog/.etask`, while the workers of the shop use `/shop/.etask`.
  */
 export function otherStoreWarning(url: string, module: string): string | undefined {
   const location = parseStoreUrl(url);
   if (location.driver !== "embedded") return undefined;
   const isDefault = url === DEFAULT_STORE;
   if (!isDefault && isAbsolute(location.directory)) return undefined;
-  const modules = storeOfModule(module);
-  if (modules === undefined) return undefined;
-  const used = resolve(location.directory);
-  const found = directoryOf(modules);
-  // The directory that the same setting would select if the process started in the module's
-  // project.
-  const other = isDefault ? found : resolve(dirname(found), location.directory);
+  const moduleStoreUrl = storeOfModule(module);
+  if (moduleStoreUrl === undefined) return undefined;
+  const usedDir = resolve(location.directory);
+  const moduleStoreDir = directoryOf(moduleStoreUrl);
+  // What the same setting would select if the process started in the module's project.
+  const otherDir = isDefault ? moduleStoreDir : resolve(moduleStoreDir, "..", location.directory);
+  if (otherDir === usedDir) return undefined;
   // A package.json below this project, as in a build's output, does not make another project.
-  const isOtherProject = isDefault && !other.startsWith(dirname(used) + sep);
-  if (other === used || !(isOtherProject || existsSync(other))) return undefined;
+  const isOtherProject = isDefault && !otherDir.startsWith(dirname(usedDir) + sep);
+  if (!isOtherProject && !existsSync(otherDir)) return undefined;
   return (
-    `Using the store ${used} in the working directory, but the project of ${module} uses ` +
-    `${other}. To use that one, set ETASK_STORE=${shellWord(`embedded:${other}`)}`
+    `Using the store ${usedDir} in the working directory, but the project of ${module} uses ` +
+    `${otherDir}. To use that one, set ETASK_STORE=${shellWord(`embedded:${otherDir}`)}`
   );
 }
 
@@ -77,7 +78,7 @@ export function programStoreWarning(): string | undefined {
 }
 
 /** Process-wide state about the default store, which keeps the warnings about it accurate. */
-export interface Fallback {
+export interface StoreNotes {
   /** Whether a warning about the store has been given. A process gets at most one. */
   hasWarned: boolean;
   /** The `ETASK_STORE` that {@link shareStore} has set. */
@@ -88,13 +89,13 @@ export interface Fallback {
   modeWarning?: string | undefined;
 }
 
-/** The {@link Fallback} of this process. */
-export const FALLBACK: Fallback = processWide("fallback-store", () => ({ hasWarned: false }));
+/** Shared with other copies of etask in this process, so its field names must not change. */
+export const STORE_NOTES: StoreNotes = processWide("fallback-store", () => ({ hasWarned: false }));
 
 /** Sets `ETASK_STORE`, so that later apps of this process and its children default to `url`. */
 export function shareStore(url: string): void {
   if (url === DEFAULT_STORE) return;
-  if (!process.env.ETASK_STORE) FALLBACK.shared = url;
+  if (!process.env.ETASK_STORE) STORE_NOTES.shared = url;
   process.env.ETASK_STORE = url;
 }
 

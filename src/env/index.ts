@@ -4,17 +4,17 @@
  *
  * @module
  */
-import { FALLBACK } from "./default-store.ts";
+import { STORE_NOTES } from "./default-store.ts";
 import { findProgramEnvFiles } from "./recorded-env.ts";
 import { loadProcessEnv } from "./store-warnings.ts";
 
 const recorded = findProgramEnvFiles(process.argv[1]);
 // If the CLI or another copy of etask has loaded the files already, its warning is kept.
-const isFirst = !FALLBACK.hasRecord;
+const isFirst = !STORE_NOTES.hasRecord;
 // `modeWarning` says that Next or Vite would use another store. Warnings about malformed lines are
 // dropped here; the CLI commands show them.
 const { modeWarning } = loadProcessEnv(recorded, process.env);
-if (isFirst) FALLBACK.modeWarning = modeWarning;
+if (isFirst) STORE_NOTES.modeWarning = modeWarning;
 
 /** The absolute paths of the recorded env files. Importing "etask/env" loads those that exist. */
 export const ENV_FILES: readonly string[] = recorded?.paths ?? [];

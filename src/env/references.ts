@@ -13,12 +13,6 @@ export interface Expanded {
   readonly unresolved?: string | undefined;
 }
 
-/** A `${NAME:-` whose closing brace has not come yet, and the expanded text before it. */
-interface OpenReference {
-  readonly name: string;
-  readonly before: Expanded;
-}
-
 /** Matches `\${`, `${NAME}`, `${NAME:-`, a malformed `${`, or `}`. */
 const TOKEN = /\\\$\{|\$\{(?:(\w+)(\}|:-))?|\}/g;
 const DEPTH_MAX = 100;
@@ -71,7 +65,8 @@ function expand(
   text: string,
   resolve: (name: string, lengthBefore: number, fallback?: Expanded) => Expanded,
 ): Expanded {
-  const open: OpenReference[] = [];
+  // Each `${NAME:-` whose closing brace has not come yet, with the expanded text before it.
+  const open: { readonly name: string; readonly before: Expanded }[] = [];
   let result: Expanded = { value: "" };
   let at = 0;
   for (const { 0: token, 1: name, 2: ending, index } of text.matchAll(TOKEN)) {

@@ -2,14 +2,14 @@ import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { FALLBACK } from "./default-store.ts";
+import { STORE_NOTES } from "./default-store.ts";
 import { loadProcessEnv } from "./store-warnings.ts";
 
 test("store warnings: only an unrecorded file of the current mode is named", async () => {
   const folder = await mkdtemp(join(tmpdir(), "etask-env-"));
-  const { hasRecord = false } = FALLBACK;
+  const { hasRecord = false } = STORE_NOTES;
   onTestFinished(async () => {
-    FALLBACK.hasRecord = hasRecord;
+    STORE_NOTES.hasRecord = hasRecord;
     await rm(folder, { recursive: true });
   });
   const path = join(folder, ".env.production");

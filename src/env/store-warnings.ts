@@ -3,12 +3,15 @@
  * a store, a process falls back to the local folder `.etask`, and its tasks never reach workers
  * that use another store.
  *
- * There are four warnings: an env file that probably has the URL was not loaded; the project's app
- * uses a different store; the environment looks like production; or Next and Vite would take
- * another store from a file such as `.env.production` (the *mode* warning). A *record* is the list
- * of env files in the field `etask` of a `package.json`.
+ * A process gets only the first of these warnings that applies:
  *
- * A process gets at most one warning. It shows no values of variables, and never throws.
+ * 1. Next and Vite would take another store from a mode's file, such as `.env.production`.
+ * 2. An env file that probably has the URL was not loaded.
+ * 3. The app that a `package.json` records (`recorded-env.ts`) uses a different store.
+ * 4. The environment looks like production.
+ *
+ * A function named `…Text` only words a warning. One named `…Warning` also notes that the process
+ * has had its warning. No warning shows the value of a variable, and none throws.
  */
 import { join, resolve } from "node:path";
 import { shellWord } from "../base/text/shell-word.ts";
@@ -19,7 +22,7 @@ import {
   USUAL_ENV_FILES,
 } from "../store/project-store.ts";
 import { parseStoreUrl } from "../store/store-url.ts";
-import { DEFAULT_STORE, directoryOf, FALLBACK, isSameStore } from "./default-store.ts";
+import { DEFAULT_STORE, directoryOf, isSameStore, STORE_NOTES } from "./default-store.ts";
 import {
   findEnvFiles,
   loadRecordedEnv,
@@ -32,15 +35,9 @@ import { workspaceFolders } from "./workspace.ts";
 
 const UNDEFINED_STORE = "The option store is undefined, so tasks are kept in the folder .etask";
 
-/** What there is to say about the env files of a process. */
-export interface LoadedEnv {
-  readonly warnings: readonly string[];
-  /** Says that a framework would take another store, from a file that is not recorded. */
-  readonly modeWarning?: string | undefined;
-}
-
 /**
  * Loads the recorded files as those of this process, whose store they decide from now on.
+ * `modeWarning` is the first warning of the list above.
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) like {@link loadRecordedEnv}.
  */
@@ -48,20 +45,20 @@ export function loadProcessEnv(
   recorded: RecordedEnv | undefined,
   env: NodeJS.Dict<string>,
   givenStore?: string,
-): LoadedEnv {
+): { readonly warnings: readonly string[]; readonly modeWarning?: string | undefined } {
   if (!recorded) return { warnings: [] };
   const before = { ...env };
   const warnings = loadRecordedEnv(recorded, env, givenStore);
-  FALLBACK.hasRecord = true;
+  STORE_NOTES.hasRecord = true;
   // The environment wins over every file, in frameworks too.
   if (before.ETASK_STORE !== undefined) return { warnings };
-  return { warnings, modeWarning: unlessFailing(() => modeWarning(recorded, before, env)) };
+  return { warnings, modeWarning: unlessFailing(() => modeFileText(recorded, before, env)) };
 }
 
 /** Returns `warning` if it is this process's first warning about its store, and notes that. */
 export function firstWarning(warning: string | undefined): string | undefined {
-  if (warning === undefined || FALLBACK.hasWarned) return undefined;
-  FALLBACK.hasWarned = true;
+  if (warning === undefined || STORE_NOTES.hasWarned) return undefined;
+  STORE_NOTES.hasWarned = true;
   return warning;
 }
 
@@ -71,8 +68,10 @@ export function storeWarning(
   used: unknown,
   env: NodeJS.Dict<string>,
 ): string | undefined {
-  const mode = used === (env.ETASK_STORE || DEFAULT_STORE) ? FALLBACK.modeWarning : undefined;
-  if (mode !== undefined || options.store || used !== DEFAULT_STORE) return firstWarning(mode);
+  const { modeWarning } = STORE_NOTES;
+  const isFromEnvironment = used === (env.ETASK_STORE || DEFAULT_STORE);
+  if (isFromEnvironment && modeWarning !== undefined) return firstWarning(modeWarning);
+  if (options.store || used !== DEFAULT_STORE) return undefined;
   return unreadEnvWarning(options, env) ?? fallbackWarning(used, env);
 }
 
@@ -82,7 +81,7 @@ export function storeWarning(
  */
 export function fallbackWarning(url: string, env: NodeJS.Dict<string>): string | undefined {
   if (!mayWarn(env)) return undefined;
-  return otherAppWarning(url, env) ?? firstWarning(deploymentWarning(url, env));
+  return otherAppWarning(url, env) ?? firstWarning(deploymentText(url, env));
 }
 
 /** The part of {@link fallbackWarning} that is about a recorded app. */
@@ -99,33 +98,31 @@ export function unreadEnvWarning(
   env: NodeJS.Dict<string>,
 ): string | undefined {
   if (!("store" in options) || options.store !== undefined || !mayWarn(env)) return undefined;
-  return firstWarning(unlessFailing(() => unreadRecordWarning(env) ?? unreadFileWarning(env)));
+  return firstWarning(unlessFailing(() => unreadRecordText(env) ?? unreadFileText(env)));
 }
 
 /** True if no warning was given yet, and `ETASK_STORE` is unset or was set by etask itself. */
 function mayWarn({ ETASK_STORE }: NodeJS.Dict<string>): boolean {
-  return !FALLBACK.hasWarned && (!ETASK_STORE || ETASK_STORE === FALLBACK.shared);
+  return !STORE_NOTES.hasWarned && (!ETASK_STORE || ETASK_STORE === STORE_NOTES.shared);
 }
 
 /**
  * Warns if a mode's file, such as `.env.development`, sets a different store and is not in the
  * record. Next and Vite prefer that file to `.env`. `before` is the environment before loading.
  */
-function modeWarning(
+function modeFileText(
   { folder, paths }: RecordedEnv,
   before: NodeJS.Dict<string>,
   { NODE_ENV, ETASK_STORE }: NodeJS.Dict<string>,
 ): string | undefined {
   const mode = NODE_ENV || "development";
-  const ofMode = [`.env.${mode}.local`, `.env.${mode}`].map((name) => join(folder, name));
-  const path = ofMode.find((each) =>
-    peekEnvFiles({ folder, paths: [each] }, {}).has("ETASK_STORE"),
-  );
+  const modeFiles = [`.env.${mode}.local`, `.env.${mode}`].map((name) => join(folder, name));
+  const variablesIn = (file: string) => peekEnvFiles({ folder, paths: [file] }, {});
+  const path = modeFiles.find((file) => variablesIn(file).has("ETASK_STORE"));
   if (path === undefined || paths.includes(path)) return undefined;
-  const all = { folder, paths: [...ofMode, ...paths] };
-  const intended = peekEnvFiles(all, before, (name) => before[name] !== undefined).get(
-    "ETASK_STORE",
-  );
+  const all = { folder, paths: [...modeFiles, ...paths] };
+  const wasSet = (name: string) => before[name] !== undefined;
+  const intended = peekEnvFiles(all, before, wasSet).get("ETASK_STORE");
   const fallback = projectStoreUrl(folder);
   if (isSameStore(intended || fallback, ETASK_STORE || fallback)) return undefined;
   return (
@@ -135,7 +132,7 @@ function modeWarning(
   );
 }
 
-function unreadRecordWarning(env: NodeJS.Dict<string>): string | undefined {
+function unreadRecordText(env: NodeJS.Dict<string>): string | undefined {
   const isUnreadStore = ([name, value]: [string, string]) =>
     env[name] === undefined && unlessFailing(() => parseStoreUrl(value)) !== undefined;
   for (const record of unloadedRecords()) {
@@ -150,7 +147,7 @@ function unreadRecordWarning(env: NodeJS.Dict<string>): string | undefined {
 }
 
 /** A file counts as unread if one of its variables is not set. */
-function unreadFileWarning(env: NodeJS.Dict<string>): string | undefined {
+function unreadFileText(env: NodeJS.Dict<string>): string | undefined {
   const namesIn = (path: string) => [...peekEnvFiles({ folder: ".", paths: [path] }, env).keys()];
   const unread = (projectFolders(".") ?? [resolve()])
     .flatMap((folder) => USUAL_ENV_FILES.map((name) => join(folder, name)))
@@ -177,7 +174,7 @@ function otherAppText(url: string, env: NodeJS.Dict<string>): string | undefined
   );
 }
 
-function deploymentWarning(url: string, env: NodeJS.Dict<string>): string | undefined {
+function deploymentText(url: string, env: NodeJS.Dict<string>): string | undefined {
   const isProduction = env.NODE_ENV === "production";
   if (!isProduction && !env.DATABASE_URL) return undefined;
   const isPostgres = /^postgres(ql)?:/.test(env.DATABASE_URL ?? "");
@@ -196,7 +193,7 @@ function deploymentWarning(url: string, env: NodeJS.Dict<string>): string | unde
  */
 function unloadedRecords(): RecordedEnv[] {
   const root = projectRoot(".");
-  if (FALLBACK.hasRecord || root === undefined) return [];
+  if (STORE_NOTES.hasRecord || root === undefined) return [];
   const own = findEnvFiles(".");
   if (own) return [own];
   return workspaceFolders(root).flatMap((folder) => unlessFailing(() => recordIn(folder)) ?? []);

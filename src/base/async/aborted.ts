@@ -21,16 +21,12 @@ export function onAbort(signal: AbortSignal, act: Act): () => void {
     return () => {};
   }
   const { acts } = listening.get(signal) ?? listenTo(signal);
-  const own = acts.has(act) ? wrapped(act) : act;
+  // A callback that is registered twice is wrapped, so that the set holds it twice.
+  const own: Act = acts.has(act) ? (reason) => act(reason) : act;
   acts.add(own);
   return () => {
     if (acts.delete(own) && acts.size === 0) stopListening(signal);
   };
-}
-
-/** A distinct function, so that the set holds a callback as often as it was registered. */
-function wrapped(act: Act): Act {
-  return (reason) => act(reason);
 }
 
 function stopListening(signal: AbortSignal): void {

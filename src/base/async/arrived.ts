@@ -10,7 +10,7 @@
  * method becomes what that returns, so a `Date` arrives as text, as a `bigint` does. An instance of
  * a class arrives without its methods. The results of `ctx.map` arrive as a list.
  */
-export type Arrived<T> = unknown extends T ? T : ArrivedCase<T, JsonValue | Alternatives<T>>;
+export type Arrived<T> = unknown extends T ? T : ArrivedCase<T, JsonValue | KeptAlternatives<T>>;
 
 /**
  * Converts each member of a union. Members that are assignable to `Kept` stay as they are, which
@@ -44,13 +44,14 @@ type ArrivedFields<T> =
 type Method = (...args: never) => unknown;
 
 /**
- * The name of a field, or `never` for a method. The first test compares `Value` with its mapped
- * copy, which is never callable. The compiler can decide that comparison even if `Value` depends on
- * a type parameter, so generic code can read such a field.
+ * The name of a field, or `never` for a method. The last three lines alone would say that, but the
+ * compiler leaves them undecided if `Value` depends on a type parameter, and generic code could not
+ * read the field. So the first test asks whether `Value` is as callable as its mapped copy, which
+ * never is. Wrapped in `{ is }`, the two unevaluated answers can be compared even then.
  */
 type DataField<Field, Value> = { is: [Value] extends [Method] ? true : false } extends (
   Field extends PropertyKey
-    ? { is: [Copied<Value>] extends [Method] ? true : false }
+    ? { is: [MappedCopy<Value>] extends [Method] ? true : false }
     : never
 )
   ? Field
@@ -58,7 +59,7 @@ type DataField<Field, Value> = { is: [Value] extends [Method] ? true : false } e
     ? never
     : Field;
 
-type Copied<Value> = { [Field in keyof Value]: Value[Field] };
+type MappedCopy<Value> = { [Field in keyof Value]: Value[Field] };
 
 /**
  * Converts a plain array, a tuple, or an array with further fields, in this order. A plain array is
@@ -81,7 +82,7 @@ type IsTuple<T> = { [Index in keyof T]: null } extends readonly unknown[] ? true
 
 type UnlessEmpty<Fields> = keyof Fields extends never ? unknown : Fields;
 
-/** A list loses its other fields, such as `count`. A brand stays, because it is only a type. */
+/** Of `Id[] & { count: number; __brand: "ids" }`, only `__brand` stays, as it is only a type. */
 type Brands<T> = { [Field in keyof T as BrandField<Field, T[Field]>]: T[Field] };
 
 /** A brand has a symbol or a name such as `__brand` as its key, or a constant as its value. */
@@ -100,6 +101,7 @@ type Positions<T extends readonly unknown[]> = {
   [Field in keyof T as PositionField<Field, T["length"]>]: Arrived<T[Field]>;
 };
 
+/** Keeps the keys `0`, `"1"` and so on, and `length` if it is a constant such as 2. */
 type PositionField<Field, Length> = number extends (Field extends "length" ? Length : Field)
   ? never
   : Extract<Field, number | `${number}` | "length">;
@@ -118,7 +120,7 @@ type JsonValue =
  * `bigint` in `number | bigint`. SQLite's drivers type an id like that, but return a number by
  * default.
  */
-type Alternatives<Union> = FileContent<Union> | (number extends Union ? bigint : never);
+type KeptAlternatives<Union> = FileContent<Union> | (number extends Union ? bigint : never);
 
 /**
  * Message types, such as those of the `ai` package, accept a file as a string, as bytes or as a
@@ -140,11 +142,11 @@ export type OnlyIfChanged<Out, Progress> = [
   Progress,
   Arrived<Out>,
   Arrived<Progress>,
-] extends [Arrived<Out>, Arrived<Progress>, Out, Progress]
+] extends [Arrived<Out>, Arrived<Progress>, Out, Progress] // Each is assignable both ways.
   ? unknown extends Out
     ? unknown
-    : { readonly unchanged: never }
-  : unknown;
+    : { readonly unchanged: never } // No argument has this field, so the overload is skipped.
+  : unknown; // Adds no requirement, so the overload matches.
 
 /** Whether an input arrives as its type says; a `Date` does not, it is text by then. */
 export type ArrivesSo<In> = [Arrived<In>] extends [In | BigIntsAsText<In>] ? true : false;

@@ -63,7 +63,7 @@ export function logWithoutLogger<Name extends keyof Events>(name: Name, event: E
   const entry = LOG_LINES[name] as LogEntry;
   if (!entry || subscriptions.size > 0) return;
   const [level, message] = typeof entry === "function" ? entry(event) : entry;
-  consoleLogger[level]?.(message, factsOf(name, event));
+  consoleLogger[level]?.(message, detailsOf(name, event));
 }
 
 function subscribe(logger: Logger): () => void {
@@ -78,7 +78,7 @@ function subscribe(logger: Logger): () => void {
     if (typeof entry !== "function" && !logger[methodFor(entry[0])]) return () => {};
     const onEvent = (event: unknown) => {
       const [level, message] = typeof entry === "function" ? entry(event) : entry;
-      const write = () => logger[methodFor(level)]?.(message, factsOf(name, event));
+      const write = () => logger[methodFor(level)]?.(message, detailsOf(name, event));
       if (name === "etask:store:away" || name === "etask:store:back") {
         outage.noteReported(name === "etask:store:away");
       }
@@ -100,26 +100,26 @@ function codeOf(event: unknown): string | undefined {
 }
 
 /** Builds a message's details from an event. Errors become text, with `code` and `stack` apart. */
-function factsOf(event: keyof Events, given: unknown): LogFacts {
-  const { error, failure, ...facts } = given as {
+function detailsOf(event: keyof Events, payload: unknown): LogFacts {
+  const { error, failure, ...fields } = payload as {
     readonly error?: unknown;
     readonly failure?: Failure;
   };
   return {
     event,
-    ...facts,
-    ...(error === undefined ? undefined : errorFacts(error)),
-    ...(failure === undefined ? undefined : failureFacts(failure)),
+    ...fields,
+    ...(error === undefined ? undefined : errorDetails(error)),
+    ...(failure === undefined ? undefined : failureDetails(failure)),
   };
 }
 
-function errorFacts(error: unknown): LogFacts {
+function errorDetails(error: unknown): LogFacts {
   const code = isEtaskError(error) ? { code: error.code } : undefined;
   return { ...code, error: messageOf(error) };
 }
 
 /** The code, the text and the first stack frames in the user's code of a stored error. */
-export function failureFacts({ code, ...failure }: Failure): LogFacts {
+export function failureDetails({ code, ...failure }: Failure): LogFacts {
   const frames = framesIn(failure);
   return {
     ...(code === undefined ? undefined : { code }),

@@ -5,6 +5,8 @@
  * Payloads never hold inputs, results, credentials or URLs with credentials.
  */
 export interface Events {
+  // Store
+
   /** The server runs a version with known hazards, or lacks a safety setting. */
   "etask:store:hazard": {
     endpoint: string;
@@ -46,12 +48,21 @@ export interface Events {
     reason: string;
     alone: boolean;
   };
-  /** The answer to a write was lost, so it is sent again and recognized if it had landed. */
+  /** The answer to a write was lost, so it is sent again and recognized if it was applied. */
   "etask:store:resolving": { parts: number; reason: string };
+  /** A call to the store was answered after `ms`, or failed for good. */
+  "etask:store:called": { call: "get" | "range" | "commit"; ms: number; ok: boolean };
+  /** The store is nearly full and refuses new tasks, or has space again (`accepting`). */
+  "etask:store:space": { accepting: boolean; usedBytes: number; quotaBytes: number };
   /** A record is damaged or not ours; it is left where it is. */
   "etask:record:malformed": { key: string; reason: string };
   /** A watch lost its history, so its range is listed again. */
   "etask:watch:relisted": { range: string; reason: string };
+  /** Data could not be encoded or decoded. Reported at most every 10 s for each app. */
+  "etask:codec:failed": { error: unknown };
+
+  // Workers and their processes
+
   /** A worker registered and takes tasks. */
   "etask:worker:started": {
     worker: string;
@@ -61,8 +72,8 @@ export interface Events {
     store: string | undefined;
   };
   /**
-   * A worker runs as process 1, as in a container without an init process. The system hands what
-   * programs leave behind to process 1, and Node does not clear it away.
+   * A worker runs as process 1, as in a container without an init process. Orphaned processes
+   * become its children, and Node does not reap them.
    */
   "etask:worker:no-init": { pid: number };
   /** A worker took a task more than 20 s after SIGTERM. Published once for each worker. */
@@ -79,8 +90,6 @@ export interface Events {
   };
   /** A worker ended because its store refuses it for good; trying again would not help. */
   "etask:worker:refused": { error: unknown };
-  /** A worker, Beat or agent stops, because a deploy has removed a file that it needs. */
-  "etask:package:replaced": { error: unknown };
   /**
    * No living worker takes from a queue whose tasks this worker knows; `queues` are the ones to
    * configure instead.
@@ -111,6 +120,31 @@ export interface Events {
   };
   /** A worker that chooses its own concurrency now runs up to `to` tasks at once. */
   "etask:worker:resized": { worker: string; from: number; to: number; why: string };
+  /** A thread or process for isolated tasks was started; `runner` is its id. */
+  "etask:runner:started": { kind: "thread" | "process"; runner: number };
+  /**
+   * A runner of isolated tasks has ended after `runs` attempts. `why`: replaced after much use
+   * (`recycled`), `idle`, `stopped` with its worker, ended with its attempt (`over`), code that
+   * threw where nothing could catch it (`crashed`), not ready in time (`late`), out of `memory`, or
+   * `died` by itself.
+   */
+  "etask:runner:ended": {
+    kind: "thread" | "process";
+    runner: number;
+    why: "recycled" | "idle" | "stopped" | "over" | "crashed" | "late" | "memory" | "died";
+    runs: number;
+  };
+  /** A queue's settings changed, as this worker sees it. */
+  "etask:queue:changed": { queue: string; paused: boolean };
+  /** A worker, Beat or agent stops, because a deploy has removed a file that it needs. */
+  "etask:package:replaced": { error: unknown };
+  /** The two tsconfig files of a module disagree on class fields. Once in a process. */
+  "etask:tsconfig:conflict": { message: string };
+  /** A background loop failed; it starts again after a pause. */
+  "etask:loop:failed": { loop: string; error: unknown };
+
+  // Tasks and workflows
+
   /**
    * This process enqueued `count` tasks. `how`: they were `created`, or the call `joined` existing
    * ones.
@@ -121,8 +155,6 @@ export interface Events {
     how: "created" | "joined";
     count: number;
   };
-  /** A call to the store was answered after `ms`, or failed for good. */
-  "etask:store:called": { call: "get" | "range" | "commit"; ms: number; ok: boolean };
   /** A task was taken by this worker. */
   "etask:task:taken": { id: string; name: string; attempt: number; worker: string };
   /**
@@ -144,7 +176,7 @@ export interface Events {
   };
   /**
    * Somebody in this process waits for a task that no living worker will take; `why` says what is
-   * missing and how to mend it.
+   * missing and how to fix it.
    */
   "etask:task:unattended": { id: string; name: string; queue: string; why: string };
   /**
@@ -164,17 +196,18 @@ export interface Events {
   "etask:task:kind-unknown": { id: string; name: string; worker: string };
   /** A task is listed by open apps of different stores; `delay()` goes to the app opened last. */
   "etask:task:several-apps": { name: string };
-  /** An open app took over a task that no app lists, in place of its own one with this name. */
+  /** A task was defined again, as by a hot reload, and has replaced an open app's definition. */
   "etask:task:defined-again": { name: string };
   /** A task has a retry policy without a number of attempts, so it is never retried. */
   "etask:task:never-retried": { name: string };
-  /** The two tsconfig files of a module disagree on class fields. Once in a process. */
-  "etask:tsconfig:conflict": { message: string };
   /** A call by name lacks options of the task's definition. Once for each app and type. */
   "etask:task:options-missing": { name: string; missing: object; message: string };
   /** A call with another input has joined a task by its id. Once for each type. */
   "etask:task:input-ignored": { id: string; name: string };
-  /** A fixed key is the name of a field of the input. Once for each type. */
+  /**
+   * A key option is a constant string that equals the name of an input field, so the value of that
+   * field was probably meant. Once for each type.
+   */
   "etask:task:key-names-field": { name: string; option: string; field: string };
   /** A call with another input has joined a cancelled task by its id, so nothing runs. */
   "etask:task:joined-cancelled": { id: string; name: string };
@@ -193,46 +226,6 @@ export interface Events {
   };
   /** An error's `retryAfterMs` is not a duration. Agents publish this without `id`. */
   "etask:task:retry-after-invalid": { id?: string; given: string };
-  /** The leading Beat has found something that needs attention, or that it is `resolved`. */
-  "etask:beat:finding": {
-    severity: string;
-    check: string;
-    code: string | undefined;
-    finding: string;
-    advice: string | undefined;
-    resolved: boolean;
-    /** The code of the finding that it follows from. */
-    cause?: string;
-  };
-  /** The webhook did not confirm a post, which will be repeated. */
-  "etask:alert:failed": { reason: string };
-  /** The answer had a status of success, and an error code in its JSON. It is not repeated. */
-  "etask:alert:refused": { reason: string };
-  /** This process was elected: its Beat promotes, ticks, sweeps and compacts. */
-  "etask:beat:elected": { leader: string };
-  /** This process no longer leads. `lost`: its lease or its key was gone. */
-  "etask:beat:resigned": { leader: string; lost: boolean };
-  /**
-   * The clock of this process seems to be ahead by `aheadMs`, so its Beat steps down for a minute
-   * and lets another one lead.
-   */
-  "etask:beat:clock-ahead": { leader: string; aheadMs: number };
-  /** The store's history up to this revision was compacted. */
-  "etask:beat:compacted": { revision: number };
-  /**
-   * The store does not let the Beat's user compact. `overdue`: nobody else has compacted since, so
-   * the store fills up.
-   */
-  "etask:beat:compaction-denied": { since: number; overdue: boolean };
-  /**
-   * The Beat keeps etcd's history until half of the quota is used, because etcd has `some` keys
-   * outside of the namespace, or they are `hidden` from its user.
-   */
-  "etask:beat:history-shared": { otherKeys: "some" | "hidden" };
-  /** The store is nearly full and refuses new tasks, or has space again (`accepting`). */
-  "etask:store:space": { accepting: boolean; usedBytes: number; quotaBytes: number };
-  /** A queue's settings changed, as this worker sees it. */
-  "etask:queue:changed": { queue: string; paused: boolean };
   /** A handler still runs although its attempt is over. `origin`: where its task was defined. */
   "etask:task:zombie": {
     id: string;
@@ -295,8 +288,6 @@ export interface Events {
     /** A divergence in its first five minutes, which is normal in a rolling deploy. */
     routine?: true;
   };
-  /** Data could not be encoded or decoded. Reported at most every 10 s for each app. */
-  "etask:codec:failed": { error: unknown };
   /** Old rows of transactional steps could not be removed. A later step tries again. */
   "etask:task:step-rows-kept": { error: unknown };
   /** A loser of a `ctx.race` in list form continues. Reported once for each task. */
@@ -312,26 +303,84 @@ export interface Events {
   "etask:task:enqueue-repeated": { id: string; name: string; enqueued: string };
   /** This Beat ended a task: it expired, took too long, ignored a cancel, or replaced too late. */
   "etask:task:overdue": { id: string; state: string; why: string };
-  /** A thread or process for isolated tasks was started; `runner` is its id. */
-  "etask:runner:started": { kind: "thread" | "process"; runner: number };
-  /**
-   * A runner of isolated tasks has ended after `runs` attempts. `why`: worn (`recycled`), `idle`,
-   * `stopped` with its worker, ended with its attempt (`over`), code that threw where nothing could
-   * catch it (`crashed`), not ready in time (`late`), out of `memory`, or `died` by itself.
-   */
-  "etask:runner:ended": {
-    kind: "thread" | "process";
-    runner: number;
-    why: "recycled" | "idle" | "stopped" | "over" | "crashed" | "late" | "memory" | "died";
-    runs: number;
+
+  // The Beat and its alerts
+
+  /** The leading Beat has found something that needs attention, or that it is `resolved`. */
+  "etask:beat:finding": {
+    severity: string;
+    check: string;
+    code: string | undefined;
+    finding: string;
+    advice: string | undefined;
+    resolved: boolean;
+    /** The code of the finding that it follows from. */
+    cause?: string;
   };
+  /** This process was elected: its Beat promotes, ticks, sweeps and compacts. */
+  "etask:beat:elected": { leader: string };
+  /** This process no longer leads. `lost`: its lease or its key was gone. */
+  "etask:beat:resigned": { leader: string; lost: boolean };
+  /**
+   * The clock of this process seems to be ahead by `aheadMs`, so its Beat steps down for a minute
+   * and lets another one lead.
+   */
+  "etask:beat:clock-ahead": { leader: string; aheadMs: number };
+  /** The store's history up to this revision was compacted. */
+  "etask:beat:compacted": { revision: number };
+  /**
+   * The store does not let the Beat's user compact. `overdue`: nobody else has compacted since, so
+   * the store fills up.
+   */
+  "etask:beat:compaction-denied": { since: number; overdue: boolean };
+  /**
+   * The Beat keeps etcd's history until half of the quota is used, because etcd has `some` keys
+   * outside of the namespace, or they are `hidden` from its user.
+   */
+  "etask:beat:history-shared": { otherKeys: "some" | "hidden" };
+  /** The webhook did not confirm a post, which will be repeated. */
+  "etask:alert:failed": { reason: string };
+  /**
+   * The webhook answered with a success status but an error in its body. The post is not repeated.
+   */
+  "etask:alert:refused": { reason: string };
+
+  // Schedules and limits
+
   /** A schedule came due and its task was enqueued, `lateMs` late. */
   "etask:schedule:ticked": { schedule: string; tick: number; id: string; lateMs: number };
   /** A schedule came due, but no task was made. */
   "etask:schedule:skipped": { schedule: string; tick: number; why: string };
-  /** The store has the code's definition again, as in `schedule/nightly` or `limit/mail`. */
-  "etask:definition:agreed": { definition: string };
-  /** The number in force is not the one that the code declares, for this `reason`. */
+  /** The app's code no longer declares a schedule, but the schedule goes on. */
+  "etask:schedule:dropped": { schedule: string; app: string };
+  /** An app that nobody awaits could not be opened, so its schedules may not be stored. */
+  "etask:schedule:not-stored": { schedules: readonly string[]; retrying: boolean; error: unknown };
+  /** The store does not have a schedule as the code declares it, for this `reason`. */
+  "etask:schedule:superseded": {
+    schedule: string;
+    version: number;
+    storedVersion: number;
+    reason?: string;
+    remedy?: string;
+  };
+  /**
+   * The `start` of a declared schedule is computed from the current time, so each process postpones
+   * its run.
+   */
+  "etask:schedule:start-moves": { schedule: string };
+  /** A starting worker has found a schedule whose task, `name`, no live worker has. */
+  "etask:schedule:task-unknown": { schedule: string; name: string };
+  /** The time zone of a schedule is an ambiguous abbreviation, read as `taken`. */
+  "etask:schedule:zone-unclear": {
+    schedule: string;
+    timeZone: string;
+    taken: string;
+    meant: readonly string[];
+  };
+  /**
+   * The stored limit, which applies, differs from the one that the code declares, for this
+   * `reason`.
+   */
   "etask:limit:superseded": {
     limit: string;
     kind: string;
@@ -345,29 +394,11 @@ export interface Events {
   "etask:limit:kind-changed": { limit: string; kind: string; before: string };
   /** A handler named a limit that its task does not have, which had no effect. */
   "etask:limit:unknown": { id: string; limit: string; option: "pausesLimit" | "setCost" };
-  /** The app's code no longer declares a schedule, but the schedule goes on. */
-  "etask:schedule:dropped": { schedule: string; app: string };
-  /** An app that nobody awaits could not be opened, so its schedules may not be stored. */
-  "etask:schedule:not-stored": { schedules: readonly string[]; retrying: boolean; error: unknown };
-  /** The store does not have a schedule as the code declares it, for this `reason`. */
-  "etask:schedule:superseded": {
-    schedule: string;
-    version: number;
-    storedVersion: number;
-    reason?: string;
-    remedy?: string;
-  };
-  /** The `start` of a declared schedule follows the clock, so each process postpones its run. */
-  "etask:schedule:start-moves": { schedule: string };
-  /** A starting worker has found a schedule whose task, `name`, no live worker has. */
-  "etask:schedule:task-unknown": { schedule: string; name: string };
-  /** The time zone of a schedule is an ambiguous abbreviation, read as `taken`. */
-  "etask:schedule:zone-unclear": {
-    schedule: string;
-    timeZone: string;
-    taken: string;
-    meant: readonly string[];
-  };
+  /** The store has the code's definition again, as in `schedule/nightly` or `limit/mail`. */
+  "etask:definition:agreed": { definition: string };
+
+  // Agents and the dashboard
+
   /** An agent registered under its name and accepts calls. */
   "etask:agent:registered": { agent: string; incarnation: string; address: string };
   /** An agent's lease is gone; it keeps running and registers again. */
@@ -389,8 +420,6 @@ export interface Events {
     count: number;
     ids: readonly string[];
   };
-  /** A background loop failed; it starts again after a pause. */
-  "etask:loop:failed": { loop: string; error: unknown };
 }
 
 /** An error as plain data, as stored. */

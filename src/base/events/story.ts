@@ -1,7 +1,7 @@
 /**
- * A live feed of what each task in this process does, called its *story*: it started, ran a step,
- * logged a line, failed. The worker adds entries with `tell`, and `etask worker --watch` prints
- * them with `followStory`.
+ * A live feed of what each task in this process does, its timeline: it started, ran a step, logged
+ * a line, failed. The worker adds entries with `tell`, and `etask worker --watch` prints them with
+ * `followStory`.
  *
  * The entries are not public events, because they hold the text of `ctx.log`. They still use a
  * diagnostics channel, since the app may use another copy of the package than the command does.
@@ -28,29 +28,24 @@ export type Happening =
 /** A {@link Happening} with its task. */
 export type StoryEntry = Happening & { readonly id: string; readonly name: string };
 
-/** What `tell` needs of an attempt: the task's id, and its name from its queue entry (`ready`). */
-interface StoryAttempt {
-  readonly id: string;
-  readonly ready: { readonly name: string };
-}
+/** What an entry needs of an attempt. */
+type AttemptRef = { readonly id: string; readonly ready: { readonly name: string } };
 
-const STORY = channel(Symbol.for("etask.story"));
+const TIMELINE = channel(Symbol.for("etask.story"));
 
-/** Whether anybody follows the story. Ask first, so that other workers build no entries. */
+/** Whether anybody follows the timeline. Ask first, so that other workers build no entries. */
 export function isStoryFollowed(): boolean {
-  return STORY.hasSubscribers;
+  return TIMELINE.hasSubscribers;
 }
 
-/** Adds to the story of a task. */
-export function tell({ id, ready }: StoryAttempt, happening: Happening): void {
-  outside(() => STORY.publish({ ...happening, id, name: ready.name }));
+/** Adds to the timeline of a task. */
+export function tell({ id, ready }: AttemptRef, happening: Happening): void {
+  outside(() => TIMELINE.publish({ ...happening, id, name: ready.name }));
 }
 
 /** Calls `callback` with each entry, until the returned function is called. */
 export function followStory(callback: (entry: StoryEntry) => void): () => void {
   const listener = (entry: unknown) => callback(entry as StoryEntry);
-  STORY.subscribe(listener);
-  return () => {
-    STORY.unsubscribe(listener);
-  };
+  TIMELINE.subscribe(listener);
+  return () => void TIMELINE.unsubscribe(listener);
 }

@@ -1,5 +1,5 @@
 /**
- * Exit hooks, called *last acts*, for work that must happen just before the process ends.
+ * Exit hooks, for work that must happen just before the process ends.
  *
  * The event loop has stopped by then, so a hook cannot await anything. Instead it hands its work to
  * another thread, and returns functions that block until that work is done. All hooks are started
@@ -14,29 +14,29 @@ export type LastWait = (ms: number) => void;
  * A hook. `code` is the exit code, or `undefined` if a signal ends the process. The hook must not
  * block; it returns what to wait for.
  */
-type LastAct = (code: number | undefined) => readonly LastWait[];
+type ExitHook = (code: number | undefined) => readonly LastWait[];
 
-/** Longest delay of the end of the process, by all last acts together. */
-const LAST_ACTS_MS = 1_000;
+/** Longest delay of the end of the process, by all hooks together. */
+const EXIT_HOOKS_MS = 1_000;
 
-const lastActs = new Set<LastAct>();
+const hooks = new Set<ExitHook>();
 
 /**
- * Calls `act` when the process exits, and just before `leave-at-signals.ts` ends it with a signal.
- * Acts run in the order of their registration. Returns a function that unregisters `act`.
+ * Calls `hook` when the process exits, and just before `leave-at-signals.ts` ends it with a signal.
+ * Hooks run in the order of their registration. Returns a function that unregisters `hook`.
  */
-export function beforeProcessEnds(act: LastAct): () => void {
+export function beforeProcessEnds(hook: ExitHook): () => void {
   // Prepended, because the embedded store refuses writes once its own exit listener has run.
-  if (lastActs.size === 0) process.prependListener("exit", runLastActs);
-  lastActs.add(act);
+  if (hooks.size === 0) process.prependListener("exit", runLastActs);
+  hooks.add(hook);
   return () => {
-    if (lastActs.delete(act) && lastActs.size === 0) process.off("exit", runLastActs);
+    if (hooks.delete(hook) && hooks.size === 0) process.off("exit", runLastActs);
   };
 }
 
 /** Runs the hooks. It starts all before it waits for any, so a hanging one delays no other. */
 export function runLastActs(code?: number): void {
-  const until = systemClock.monotonic() + LAST_ACTS_MS;
-  const waits = [...lastActs].flatMap((act) => act(code));
+  const until = systemClock.monotonic() + EXIT_HOOKS_MS;
+  const waits = [...hooks].flatMap((hook) => hook(code));
   for (const wait of waits) wait(Math.max(0, until - systemClock.monotonic()));
 }

@@ -28,11 +28,13 @@ export const TOGETHER_MS = 500;
 const PURPOSE_TAG = Symbol.for("etask.stopSignalListener");
 
 type Listener = (name: StopSignalName) => void;
-/**
- * Why a listener exists. `true`: the program awaits a `run()`, which returns at the signal.
- * `"leaving"`: it does not, so `leave-at-signals.ts` stops the workers and ends the process.
- */
-type Purpose = true | "leaving";
+
+/** The purpose of a listener that makes an awaited `run()` return. */
+const FOR_AWAITED_RUN = true;
+/** The purpose of the listener of `leave-at-signals.ts`, which stops what nobody awaits. */
+export const FOR_BACKGROUND = "leaving";
+/** Other copies of etask in the process read these values, so they must not change. */
+type Purpose = typeof FOR_AWAITED_RUN | typeof FOR_BACKGROUND;
 
 const observers = new Set<Listener>();
 
@@ -50,7 +52,7 @@ export function whenAskedToStop(observe: Listener): () => void {
  * returns a function that removes it. The group uses a single listener on `process`, because Node
  * warns of a leak at the eleventh.
  */
-export function createSignalListeners(purpose: Purpose): (listener: Listener) => () => void {
+export function createListenerGroup(purpose: Purpose): (listener: Listener) => () => void {
   const listeners = new Set<Listener>();
   const dispatch: Listener = (name) => {
     // A program that listens to SIGUSR2 has given it another meaning, so it is no signal of ours.
@@ -62,46 +64,42 @@ export function createSignalListeners(purpose: Purpose): (listener: Listener) =>
     for (const listener of [...listeners]) listener(name);
   };
   Object.defineProperty(dispatch, PURPOSE_TAG, { value: purpose });
-  let forgets: readonly (() => void)[] = [];
+  let removers: readonly (() => void)[] = [];
   return (listener) => {
-    if (listeners.size === 0) forgets = NAMES.map((name) => listenFirst(name, dispatch));
+    if (listeners.size === 0) removers = NAMES.map((name) => listenFirst(name, dispatch));
     listeners.add(listener);
     return () => {
-      if (listeners.delete(listener) && listeners.size === 0) for (const each of forgets) each();
+      if (listeners.delete(listener) && listeners.size === 0) for (const off of removers) off();
     };
   };
 }
 
-const listenForRun = createSignalListeners(true);
+const addRunListener = createListenerGroup(FOR_AWAITED_RUN);
 
 /**
- * Calls `stop` at the first signal and `again` at a later one; without `again`, a later one ends
- * the process as if nobody listened. Returns a function that stops listening.
+ * Calls `onFirst` at the first signal. Returns a function that stops listening.
  *
- * Many programs reload their settings at SIGHUP: without `again`, a program with its own listener
- * for SIGHUP is not stopped by it.
+ * With `onSecond`, the caller handles later signals too. Without it, the program keeps its usual
+ * behaviour: a later signal ends it as if nobody listened, and a SIGHUP to which it listens itself
+ * (usually to reload its settings) is ignored here.
  */
-export function onStopSignal(
-  clock: Clock,
-  stop: (name: StopSignalName) => void,
-  again?: (name: StopSignalName) => void,
-): () => void {
-  let heardAt: number | undefined;
-  const forgetSoon = () => void clock.after(TOGETHER_MS, forget);
-  const forget = listenForRun((name) => {
-    if (heardAt !== undefined) {
-      if (clock.monotonic() - heardAt > TOGETHER_MS) again?.(name);
+export function onStopSignal(clock: Clock, onFirst: Listener, onSecond?: Listener): () => void {
+  let firstSignalAt: number | undefined;
+  const stopListeningSoon = () => void clock.after(TOGETHER_MS, stopListening);
+  const stopListening = addRunListener((name) => {
+    if (firstSignalAt !== undefined) {
+      if (clock.monotonic() - firstSignalAt > TOGETHER_MS) onSecond?.(name);
       return;
     }
-    if (!again && isReload(name)) return;
-    heardAt = clock.monotonic();
-    stop(name);
-    if (!again) forgetSoon();
+    if (!onSecond && isReload(name)) return;
+    firstSignalAt = clock.monotonic();
+    onFirst(name);
+    if (!onSecond) stopListeningSoon();
   });
   return () => {
     // A repeat of the same signal may arrive after the program has stopped, and must be caught.
-    if (heardAt === undefined) forget();
-    else forgetSoon();
+    if (firstSignalAt === undefined) stopListening();
+    else stopListeningSoon();
   };
 }
 
@@ -112,13 +110,13 @@ export async function stoppedBySignals(
   signal: AbortSignal | undefined,
   act: () => Promise<void>,
 ): Promise<void> {
-  const forget = onStopSignal(clock, stop);
-  const forgetAbort = signal && onAbort(signal, stop);
+  const stopListening = onStopSignal(clock, stop);
+  const stopWatchingAbort = signal && onAbort(signal, stop);
   try {
     await act();
   } finally {
-    forget();
-    forgetAbort?.();
+    stopListening();
+    stopWatchingAbort?.();
   }
 }
 
@@ -140,23 +138,22 @@ function releaseClusterChannel(): void {
 
 /** Whether the program itself listens to the signal. */
 export function hasOtherListeners(name: StopSignalName): boolean {
-  return (
-    purposesOf(name).filter((purpose) => purpose === undefined).length > countSignalExitListeners()
-  );
+  const foreign = purposesOf(name).filter((purpose) => purpose === undefined);
+  return foreign.length > countSignalExitListeners();
 }
 
 /** Whether the program waits for something of ours that ends at the signal. */
-export function isAwaited(name: StopSignalName): boolean {
-  return purposesOf(name).includes(true);
+export function isRunAwaited(name: StopSignalName): boolean {
+  return purposesOf(name).includes(FOR_AWAITED_RUN);
 }
 
-/** Whether something of ours is still stopping because of the signal. */
-export function isLeaving(name: StopSignalName): boolean {
-  return purposesOf(name).includes("leaving");
+/** Whether any copy of etask still has background work to stop at the signal. */
+export function hasBackgroundListener(name: StopSignalName): boolean {
+  return purposesOf(name).includes(FOR_BACKGROUND);
 }
 
 /** Removes all our listeners for the signal. */
-export function forgetOurs(name: StopSignalName): void {
+export function removeEtaskListeners(name: StopSignalName): void {
   for (const listener of process.listeners(name))
     if (PURPOSE_TAG in listener) process.off(name, listener);
 }
@@ -173,13 +170,11 @@ function purposesOf(name: StopSignalName): readonly (Purpose | undefined)[] {
  * keeps its own counter where the other versions can see it.
  */
 function countSignalExitListeners(): number {
-  const { __signal_exit_emitter__: version3 } = process as { __signal_exit_emitter__?: Counted };
-  const version4 = (globalThis as Record<symbol, Counted | undefined>)[EXIT_HOOKS];
+  const { __signal_exit_emitter__: version3 } = process as { __signal_exit_emitter__?: Emitter };
+  const version4 = (globalThis as Record<symbol, Emitter | undefined>)[EXIT_HOOKS];
   return (version3?.count ?? 0) + (version4?.count ?? 0);
 }
 
-interface Counted {
-  readonly count?: number;
-}
+type Emitter = { readonly count?: number };
 
 const EXIT_HOOKS = Symbol.for("signal-exit emitter");

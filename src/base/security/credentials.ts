@@ -4,7 +4,8 @@
  * those are replaced by `***`; all other fields stay, because handlers make decisions by them.
  *
  * `maskedJson` walks a value. It masks a field that is named like such a header, and searches every
- * other string for credentials within its text. Every search takes linear time.
+ * other string for credentials within its text. A string that is itself JSON is parsed and walked
+ * in turn. Every search takes linear time.
  */
 import { MASK, withoutUrlPasswords } from "./url-passwords.ts";
 
@@ -17,28 +18,29 @@ const HEADER = `${HEADER_PREFIX}(?:authorization|cookie|api-key|(?:auth|access|s
 const HEADER_NAME = new RegExp(`^${HEADER}$`, "i");
 
 /** Names that are also those of ordinary fields, such as a payment's `authorization`. */
-const ORDINARY_NAME = /^(?!http|proxy|x-).*authorization$/i;
+const AMBIGUOUS_NAME = /^(?!http|proxy|x-).*authorization$/i;
 
 /** The starts of the values of an Authorization header. */
-const SCHEMES: readonly RegExp[] = [
+const AUTH_SCHEMES: readonly RegExp[] = [
   /^ *(?:Bearer|Basic|Digest|Negotiate|NTLM|DPoP|JWT|Bot|Client-ID|SSWS|Splunk|AWS|HMAC[\w-]*) +\S/i,
   // Such as Token, ApiKey and OAuth.
   /^ *[\w-]*(?:token|key|auth) +\S/i,
-  // Any scheme with parameters.
+  // Any scheme with parameters: `Signature keyId=abc`.
   /^ *[\w-]+ +\w+=/,
 ];
 
 /** Headers within a text. The first group is what precedes the secret. */
 const HEADERS_IN_TEXT: readonly RegExp[] = [
-  // A line of a request, or an argument of curl or git.
+  // A line of a request, or an argument of curl or git: `> Cookie: a=b`, `-H X-Api-Key: abc`.
   new RegExp(String.raw`((?:^[> \t]*|-H ?|header[ =])${HEADER}: *)[^\s"'].*`, "gim"),
-  // The same in quotes.
+  // The same in quotes: `"Cookie: a=b"`.
   new RegExp(String.raw`((["'])${HEADER}: *)(?:\\.|(?!\2).)+`, "gi"),
+  // Anywhere in a line, if a scheme follows: `sent authorization=Bearer abc`.
   /(\bauthorization[:=] *)(?:Bearer|Basic) [^\s"']+/gi,
 ];
 
 /** A quoted header field within a text, as JSON or `util.inspect` prints it: `cookie: 'a=b'`. */
-const MEMBER = new RegExp(String.raw`(\b(${HEADER})["']?: *(["']))((?:\\.|(?!\3).)+)`, "gi");
+const HEADER_FIELD = new RegExp(String.raw`(\b(${HEADER})["']?: *(["']))((?:\\.|(?!\3).)+)`, "gi");
 /** A printed object of headers within a text: `headers: { … }`. */
 const HEADERS_OBJECT = /headers?\b[^{},\n]{0,40}\{(?:\{[^{}]*\}|[^}])*/gi;
 
@@ -49,14 +51,15 @@ const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|(-?\d[\d.e+-]*)/gi;
  * Like `JSON.stringify`, with `***` in place of credentials. Each string is first cut to
  * `lengthMax`, which bounds the time of the search.
  */
-export function maskedJson(value: unknown, lengthMax: number, isHeaders = false): string {
+export function maskedJson(value: unknown, lengthMax: number, inHeadersAtRoot = false): string {
   // For each visited object: whether it lies within a field whose name contains "header".
-  const holdsHeaders = new Map<unknown, boolean>();
+  const isInHeadersByObject = new Map<unknown, boolean>();
   return JSON.stringify(value, function (this: object, key: string, member: unknown) {
-    const inHeaders = (holdsHeaders.get(this) ?? isHeaders) || /header/i.test(key);
+    const inHeaders = (isInHeadersByObject.get(this) ?? inHeadersAtRoot) || /header/i.test(key);
     const name = headerNameOf(this, key);
-    // In a list of names and values, the HTTP spelling "Authorization" also shows a real header.
-    const isHeader = inHeaders || (name !== key && name === "Authorization");
+    // The name came from a pair such as `["Authorization", "abc"]`, and has HTTP's spelling.
+    const isAuthorizationPair = name === "Authorization" && key !== name;
+    const isHeader = inHeaders || isAuthorizationPair;
     const isMasked = (each: unknown) =>
       name !== undefined && typeof each === "string" && isSecret(name, each, isHeader);
     if (typeof member === "string") {
@@ -69,7 +72,7 @@ export function maskedJson(value: unknown, lengthMax: number, isHeaders = false)
       Array.isArray(member) && member.some(isMasked)
         ? member.map((each) => (isMasked(each) ? MASK : each))
         : withMaskedKeys(member, lengthMax);
-    holdsHeaders.set(masked, inHeaders);
+    isInHeadersByObject.set(masked, inHeaders);
     return masked;
   });
 }
@@ -79,7 +82,8 @@ export function maskedJson(value: unknown, lengthMax: number, isHeaders = false)
  * is ambiguous, the field is not known to be a header, and the value has no scheme like `Bearer`.
  */
 function isSecret(name: string, value: string, isHeader: boolean): boolean {
-  return isHeader || !ORDINARY_NAME.test(name) || SCHEMES.some((scheme) => scheme.test(value));
+  if (isHeader || !AMBIGUOUS_NAME.test(name)) return true;
+  return AUTH_SCHEMES.some((scheme) => scheme.test(value));
 }
 
 /** A parsed URL and the options of a request have `auth: "user:password"` beside the host. */
@@ -141,12 +145,12 @@ function withNumbers(json: string, replace: (number: string) => unknown): string
 function maskedPlainText(text: string, inHeaders: boolean): string {
   let masked = withoutUrlPasswords(text);
   for (const pattern of HEADERS_IN_TEXT) masked = masked.replace(pattern, `$1${MASK}`);
-  masked = masked.replace(HEADERS_OBJECT, (headers) => maskedMembers(headers, true));
-  return maskedMembers(masked, inHeaders);
+  masked = masked.replace(HEADERS_OBJECT, (headers) => maskedFields(headers, true));
+  return maskedFields(masked, inHeaders);
 }
 
-function maskedMembers(text: string, inHeaders: boolean): string {
-  return text.replace(MEMBER, (member, start: string, name: string, _quote, value: string) =>
+function maskedFields(text: string, inHeaders: boolean): string {
+  return text.replace(HEADER_FIELD, (member, start: string, name: string, _quote, value: string) =>
     isSecret(name, value, inHeaders) ? start + MASK : member,
   );
 }

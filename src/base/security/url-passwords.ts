@@ -26,13 +26,15 @@ const WITHOUT_PASSWORD: readonly RegExp[] = [
 
 /**
  * Matches if the URL ends before the next `@`, which then belongs to other text: at a space after a
- * path, at the end of a quoted string, or at a closing XML tag.
+ * path, at the end of a quoted string, or at a closing XML tag. It matches `80/path by bob@host`,
+ * but not `pa/ss@host`.
  */
-const ENDED_URL = /^[^\s@/]*\/[^\s@]*\s|^[^@]*(?:["'][}\]]*, ?["'{]|<\/\w+>)/;
+const ENDS_BEFORE_AT_SIGN = /^[^\s@/]*\/[^\s@]*\s|^[^@]*(?:["'][}\]]*, ?["'{]|<\/\w+>)/;
 
 /**
  * Matches if the next `@` is that of an email address some words later. Unlike a host, an email
- * address is followed by neither a port nor a path.
+ * address is followed by neither a port nor a path. It matches `80 failed, ask bob@example.com`,
+ * but not `a b c@example.com/db`.
  */
 const BEFORE_EMAIL = /^(?:[^\s@]+\s+){2,}[^\s@]+@[\w.-]+\.[a-z]+(?![\w/?@-]|[.:,]\w)/i;
 
@@ -46,17 +48,18 @@ const CONNECTION_SCHEME = new RegExp(
   "i",
 );
 
-/**
- * Patterns for the text after the colon in such a URL. `port` matches if the text begins with a
- * port; otherwise `password` matches the password.
- */
+/** What may follow the colon in such a URL. If `port` matches, there is no password. */
 const IN_CONNECTION = {
+  // Matches `5432/app?user=a@b`, but not `123/abc@host`, where `123/abc` is a password.
   port: /^\d{1,5}\b[^@]*(?:[\s"]|[?;]\w+=)/,
+  // Up to the last `@` before a query or a port: `p@s/s` in `p@s/s@host:5432/app?user=a@b`.
   password: /^[^@]*(?:@(?:(?!\?\w+=|:\d{1,5}\/)[^\s"])*)?(?=@)/,
 };
-/** The same two patterns for all other schemes, where a path may contain an `@`. */
+/** The same for all other schemes, where a path may contain an `@`. */
 const IN_OTHER_URL = {
+  // Matches `8080/@scope/name`, but not `1234@host`. A template prints a missing port as a word.
   port: /^(?:\d{1,5}|undefined|null|NaN)(?:[/?]|#\/|\b[^@]*[\s"])/,
+  // Up to the last `@` before the path: `p@ss` in `p@ss@host/@scope`.
   password: /^[^@]*(?:@[^\s"/?]*)?(?=@)/,
 };
 
@@ -75,9 +78,10 @@ export function withoutUrlPasswords(text: string): string {
  */
 function passwordLength(start: string, rest: string): number {
   if (WITHOUT_PASSWORD.some((pattern) => pattern.test(start + rest))) return 0;
-  if (ENDED_URL.test(rest) || BEFORE_EMAIL.test(rest)) return 0;
-  const isAfterHost = start.includes("@") && /^\d{1,5}\//.test(rest);
+  if (ENDS_BEFORE_AT_SIGN.test(rest) || BEFORE_EMAIL.test(rest)) return 0;
+  // As in `https://bob@host:8080/a@b`, where the colon follows the host and not the user.
+  const isPortAfterUser = start.includes("@") && /^\d{1,5}\//.test(rest);
   const { port, password } = CONNECTION_SCHEME.test(start) ? IN_CONNECTION : IN_OTHER_URL;
-  if (isAfterHost || port.test(rest)) return 0;
+  if (isPortAfterUser || port.test(rest)) return 0;
   return password.exec(rest)?.[0].length ?? 0;
 }
