@@ -1,6 +1,5 @@
 /**
- * Commits more transactions than fit into one request, for example to enqueue many tasks. A `Part`
- * is one conditional transaction: guards and writes.
+ * Commits more transactions than fit into one request, for example to enqueue many tasks.
  *
  * The parts are split into chunks that each fill one commit, and a few chunks are in flight at
  * once. When a chunk fails, no new one is started, those in flight are awaited, and the report says

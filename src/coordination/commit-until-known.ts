@@ -2,9 +2,9 @@
  * Retries a commit through an outage of the store, for writes that must not be dropped, such as
  * those of a running task.
  *
- * A `Part` is one conditional transaction: guards and writes. The retries end when the store says
- * whether the part was applied. A try whose response was lost may have been applied already. The
- * store finds that out on the next try from the part's `witness`, a key that the part writes.
+ * The retries end when the store says whether the part was applied. A try whose response was lost
+ * may have been applied already. The store finds that out on the next try from the part's
+ * `witness`, a key that the part writes.
  */
 import type { Runtime } from "../base/async/loop.ts";
 import { isEtaskError } from "../base/errors.ts";

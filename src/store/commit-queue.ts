@@ -2,12 +2,12 @@
  * The data structures of the group commit (`group-commit-store.ts`), which merges the commits of
  * concurrent callers into fewer commits to the store.
  *
- * A `Call` is one caller's commit, and consists of *parts*: conditional transactions. It first
- * waits for earlier calls that use the same keys, is then *ready*, and is *in flight* once it has
- * been sent. Every unsent call is in `WaitingCalls`, and a ready one is also in a `ReadyCalls`
- * queue. There is one queue for deletions and one for other writes.
+ * A `Call` is one caller's commit. It first waits for earlier calls that use the same keys, is then
+ * *ready*, and is *in flight* once it has been sent. Every unsent call is in `WaitingCalls`, and a
+ * ready one is also in a `ReadyCalls` queue. There is one queue for deletions and one for other
+ * writes.
  */
-import type { CallLocks, KeyLocks } from "./key-locks.ts";
+import type { KeyLocks, OwnerLocks } from "./key-locks.ts";
 import type { Part } from "./part.ts";
 import type { PartResult } from "./store.ts";
 
@@ -23,7 +23,7 @@ export class Call {
   /** The queue that the call joins when it is ready. */
   readonly queue: ReadyCalls;
   /** The call's locks on its keys, which order it behind earlier conflicting calls. */
-  readonly locks: CallLocks<Call>;
+  readonly locks: OwnerLocks<Call>;
   readonly resolve: (results: PartResult[]) => void;
   readonly reject: (error: unknown) => void;
   /** Whether the call was rejected while it waited, so that it must not be sent. */

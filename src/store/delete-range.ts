@@ -6,8 +6,7 @@ import type { Store } from "./store.ts";
 
 /**
  * Deletes all keys in a range, page by page, and works even while others write to the range. The
- * deletion is not atomic: each page is split into *parts*, conditional transactions of limited
- * size.
+ * deletion is not atomic: each page is split into parts of limited size.
  *
  * `guards` are conditions that every part checks. Once they fail, the deletion stops and the
  * remaining keys stay. The keys are listed through `source`, which is normally the store itself.

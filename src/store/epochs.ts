@@ -10,12 +10,16 @@
  * - **lost**: the current *epoch*, a period without such a loss, ends, and the next one begins.
  * - **unknown**, because the history was compacted meanwhile: the same.
  *
- * A worker or Beat writes through a view that belongs to one epoch (`epoch-store.ts`), and stops
- * with it. Other callers, such as producers, go on in the next epoch.
+ * A worker or Beat writes through a view of one epoch (`epoch-store.ts`), and stops with it: its
+ * unanswered commits (`underWay`) are rejected by `refuseVoided`.
+ *
+ * A producer goes on in the next epoch. It marks a part that depends on earlier reads with
+ * `tiedTo`, and `asSendable` makes that part fail like a failed guard. `epochOf` tells the producer
+ * to which epoch the revision of a result belongs.
  *
  * A driver keeps three rules:
  *
- * 1. It returns nothing of another history before the proof, and sends no commit there.
+ * 1. Until a new connection is proven, it returns no data from it and sends no commit over it.
  * 2. A commit that was called in an earlier epoch fails as unavailable ({@link requireEpoch}).
  * 3. All its watches end with `HISTORY_LOST` when an epoch does.
  */
@@ -34,9 +38,8 @@ export interface Epoch {
   /** The store's revision when the loss before this epoch was noticed; 0 for the first epoch. */
   readonly since: Revision;
   /**
-   * The commits that were made through an `EpochStore` of this epoch and have no answer yet. Each
-   * is a list of parts. A `Part` is one conditional transaction: writes that are applied only if
-   * its guards (conditions on keys) hold.
+   * The commits that were made through an `EpochStore` of this epoch and have no answer yet. If the
+   * epoch ends, `refuseVoided` rejects them.
    */
   readonly underWay: Set<readonly Part[]>;
 }
@@ -86,7 +89,7 @@ export class DriverEpochs implements Epochs {
   #ending = sharedAbort();
   #current: Epoch = { ended: this.#ending.signal, since: 0, underWay: new Set() };
   /** The parts that were under way when their epoch ended, each with the reason. */
-  #endedParts: WeakMap<Part, HistoryLostError> | undefined;
+  #voidedParts: WeakMap<Part, HistoryLostError> | undefined;
 
   constructor(prove: () => Promise<unknown>, store: Pick<Epochs, "hasUniqueRevisions"> = {}) {
     this.prove = prove;
@@ -103,9 +106,9 @@ export class DriverEpochs implements Epochs {
   }
 
   refuseVoided(parts: readonly Part[]): void {
-    if (!this.#endedParts) return;
+    if (!this.#voidedParts) return;
     for (const part of parts) {
-      const reason = this.#endedParts.get(part);
+      const reason = this.#voidedParts.get(part);
       if (reason) throw reason;
     }
   }
@@ -115,8 +118,8 @@ export class DriverEpochs implements Epochs {
     if (verdict === "kept") return;
     const what = verdict === "lost" ? "has lost" : "may have lost";
     const reason = new HistoryLostError(`The store ${what} writes in a failover or restore.`, 0);
-    this.#endedParts ??= new WeakMap();
-    for (const part of [...this.#current.underWay].flat()) this.#endedParts.set(part, reason);
+    this.#voidedParts ??= new WeakMap();
+    for (const part of [...this.#current.underWay].flat()) this.#voidedParts.set(part, reason);
     const ending = this.#ending;
     this.#ending = sharedAbort();
     const next: Epoch = { ended: this.#ending.signal, since: revision, underWay: new Set() };
@@ -151,10 +154,8 @@ type TiedPart = Part & { readonly [ENDS_WITH]?: Pick<Epoch, "ended"> };
  * applied, as if one of its guards had failed. If an earlier try of the part was applied and only
  * the answer was lost, the part's `witness` key still reveals that.
  *
- * This is for producers, which keep using their store across epochs. An `EpochStore` rejects with
- * `HISTORY_LOST` instead. That would fail the other callers whose parts share the commit, and would
- * not tell the producer whether an earlier try was applied. A worker, however, needs the rejection:
- * it must not mistake the end of its epoch for a failed guard.
+ * It does not reject, because that would fail the other parts of the same commit too. A worker must
+ * not use this, as it would mistake the end of its epoch for a failed guard.
  */
 export function tiedTo(epoch: Pick<Epoch, "ended"> | undefined, part: Part): Part {
   return epoch ? ({ ...part, [ENDS_WITH]: epoch } as TiedPart) : part;
@@ -186,7 +187,8 @@ const ANSWERED_IN: unique symbol = Symbol("answered in");
  * epoch need no marker.
  */
 export function answeredIn<Result>(epoch: Epoch | undefined, results: Result[]): Result[] {
-  return epoch?.since ? results.map((result) => ({ ...result, [ANSWERED_IN]: epoch })) : results;
+  const followsLoss = epoch !== undefined && epoch.since > 0;
+  return followsLoss ? results.map((result) => ({ ...result, [ANSWERED_IN]: epoch })) : results;
 }
 
 /**

@@ -3,10 +3,9 @@
  * apply atomically. For example, a stored request to enqueue a task is deleted by the same commit
  * that enqueues the task.
  *
- * A `Part` is one conditional transaction: writes that are applied only if its guards (conditions
- * on keys) hold. The operation builds its parts as usual, and commits them with {@link commitWith}.
- * That appends the extras to each part, tells the owner of the extras the outcome, and returns the
- * results to the operation as if there had been no extras.
+ * The operation builds its parts as usual, and commits them with {@link commitWith}. That appends
+ * the extras to each part, tells the owner of the extras the outcome, and returns the results to
+ * the operation as if there had been no extras.
  */
 import { PART_OPS_MAX } from "./limits.ts";
 import type { Guard, Part, Write } from "./part.ts";

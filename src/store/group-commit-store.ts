@@ -2,9 +2,8 @@
  * A wrapper around a store that merges concurrent calls of `commit` into fewer, larger commits.
  * `openStore` puts it around every driver.
  *
- * A *call* is one caller's `commit(parts)`. A `Part` is one conditional transaction: writes that
- * are applied only if its guards (conditions on keys) hold. A *flight* is one merged commit that
- * has been sent to the store below and awaits its answer.
+ * A *call* is one caller's `commit(parts)`. A *flight* is one merged commit that has been sent to
+ * the store below and awaits its answer.
  */
 import { createDeferred, type Deferred } from "../base/async/deferred.ts";
 import { isEtaskError } from "../base/errors.ts";

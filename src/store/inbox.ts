@@ -7,9 +7,9 @@
  * row in*: it moves the row's content to the keys. This file defines the interface to that inbox,
  * which only a store in the user's own database has.
  *
- * There are two sorts of row:
+ * Each row is a *deposit*, of one of two sorts:
  *
- * - A *deposit* contains ready-made keys and values, as for a plain enqueue.
+ * - An ordinary deposit contains ready-made keys and values, as for a plain enqueue.
  * - A *request* is a deposit that describes an operation, such as a cancel. After it is taken in,
  *   an etask process must still carry it out.
  */
@@ -55,10 +55,12 @@ export interface StoreInbox {
  * - If there is a subject, it also writes the index key `requested/{subject}#{position}`.
  * - The position is `{revision}.{number}.{transaction}`.
  *
- * An ordinary deposit must not overtake an earlier request. So once a transaction has left a
- * request, `put` throws {@link FOLLOWS_REQUEST} for ordinary deposits, and `read` finds a value at
- * the key `request/`. `read` also finds it if a committed request waits for a task whose spec it
- * reads.
+ * An ordinary deposit must not overtake an earlier request: if a transaction cancels task A and
+ * then enqueues A, the cancel must come first. So after a request, `put` throws
+ * `FOLLOWS_REQUEST` for an ordinary deposit in the same transaction.
+ *
+ * The bare key `request/` serves as a flag for this. `read` returns a value for it if the
+ * transaction has left a request, or if a committed request waits for a task whose spec it reads.
  */
 export interface StoreRequests {
   /** Resolves when the requests that were committed before the call are taken in. */
@@ -98,7 +100,10 @@ export interface RequestFilter {
   readonly names: readonly string[];
   /** The keys of claims, such as that of `unique`: in full, or as the digest of a long one. */
   readonly texts: readonly string[];
-  /** Also selects what precedes each of these in its transaction, unless that is very much. */
+  /**
+   * Also selects what precedes each of these in its transaction, unless there are too many such
+   * requests.
+   */
   readonly before?: readonly Pick<WaitingRequest, "transaction" | "number">[];
 }
 

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { type CallLocks, KeyLocks } from "./key-locks.ts";
+import { KeyLocks, type OwnerLocks } from "./key-locks.ts";
 import { del, keyPresent, type Part } from "./part.ts";
 
 interface Wish {
@@ -61,7 +61,7 @@ test("key locks: owners get their locks exactly when nobody before them is in co
   fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       const keys = new KeyLocks<Wish>();
-      const present: { readonly owner: Wish; readonly locks: CallLocks<Wish> }[] = [];
+      const present: { readonly owner: Wish; readonly locks: OwnerLocks<Wish> }[] = [];
       const granted = new Set<Wish>();
       for (const next of steps) {
         if (typeof next === "number") {

@@ -2,10 +2,8 @@
  * The size limits of the stores, and the validation of a commit against them. Every driver calls
  * {@link checkCommit} before it writes.
  *
- * A commit is a list of parts. A `Part` is one conditional transaction: writes that are applied
- * only if its guards (conditions on keys) hold. A part's *reads* are the keys that it returns if a
- * guard fails (`otherwise`). Its *witness* is one of its written keys, which a retry reads to find
- * out whether the first try was applied.
+ * A part's *reads* are the keys that it returns if a guard fails (`otherwise`). Its *witness* is
+ * one of its written keys, which a retry reads to find out whether the first try was applied.
  */
 import type { Part, Write } from "./part.ts";
 import { type CommitExcess, InvalidCommitError } from "./store-errors.ts";

@@ -107,7 +107,7 @@ class NamespacedStore extends PassingStore {
   }
 }
 
-/** A copy of a part (one conditional transaction) with the prefix added to every key in it. */
+/** A copy of a part with the prefix added to every key in it. */
 function prefixedPart(prefix: string, part: Part): Part {
   const outer = (key: string) => prefix + key;
   const guards = part.guards.map((guard) => ({ ...guard, key: outer(guard.key) }));

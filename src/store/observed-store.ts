@@ -10,11 +10,7 @@ export type CommitObserver = (
   parts: readonly Part[],
 ) => ((results: readonly PartResult[]) => void) | undefined;
 
-/**
- * A wrapper around a store that shows each commit to an observer: its parts (the conditional
- * transactions in it) before it is sent, and their results afterwards. The observer is not told
- * about a commit that rejects. All other calls pass through unchanged.
- */
+/** Shows each commit to an observer. A commit that rejects has no results to show. */
 export class ObservedStore extends PassingStore {
   readonly #observe: CommitObserver;
 

@@ -3,7 +3,7 @@
  *
  * On etcd a read costs all keys between its ends, whatever its limit, because its index visits each
  * of them to count them. So a read for a page of a long list must not extend to the list's end. It
- * covers a *stretch* behind its start, and longer ones follow until the page is full or the range
+ * covers a *stretch* after its start, and longer ones follow until the page is full or the range
  * ends.
  *
  * A stretch is measured in characters, so it works for every kind of key: its end is its start with
@@ -37,7 +37,7 @@ interface Stretch {
    * The column is a guess near the end of a key that may be long and random. While such a stretch
    * finds nothing, its column moves left by two instead of one.
    */
-  readonly jumps?: boolean;
+  readonly isGuess?: boolean;
 }
 
 /**
@@ -46,7 +46,7 @@ interface Stretch {
  */
 const STEPS_FIRST = 2;
 /** Below this share of the wanted entries, the next stretch uses a column further left. */
-const FEW_SHARE = 1 / 8;
+const SPARSE_SHARE = 1 / 8;
 /** Target size of one read, once the size of entries is known, and its least number of entries. */
 const READ_BYTES = 4_194_304;
 const READ_ENTRIES_MIN = 8;
@@ -92,24 +92,20 @@ export class PageReader implements RangeSource {
   ): Promise<RangePage> {
     const entries: Entry[] = [];
     // If a first page was read from this start before, its last key shows where the entries are.
-    // The `anchor` is the key from which the end of the stretch is computed.
-    const pageEnd = this.#firstPages.get(start);
-    let anchor = pageEnd ?? start;
-    // Reuses the previous page's stretch, unless `start` is too short to have its column. Such a
-    // start belongs to another group of keys.
-    const reusesStretch =
-      pageEnd === undefined && this.#stretch && this.#stretch.column <= start.length;
-    let stretch = (reusesStretch && this.#stretch) || firstStretch(anchor);
+    const knownPageEnd = this.#firstPages.get(start);
+    let stretch = knownPageEnd === undefined ? this.#stretchAt(start) : firstStretch(knownPageEnd);
+    let stretchEnd = endOf(knownPageEnd ?? start, stretch, end);
+    // Then the first read costs the whole range, which the next first page should avoid.
+    const isOneStretch = stretchEnd === end;
     let asOf = revision === undefined ? {} : { revision };
     let bytes = 0;
-    // The current stretch is `from` to `to`, and `next` is where its next read starts.
-    for (let from = start, next = start; ; ) {
-      const to = endOf(anchor, stretch, end);
+    let readStart = start;
+    for (;;) {
       // At least one, because finding out whether there is more takes an entry.
       const wanted = Math.max(1, limit - entries.length);
       const readLimit = Math.min(wanted, this.#entriesMax);
       const options = { limit: readLimit, ...asOf, ...(keysOnly && { keysOnly }) };
-      const read = await this.#store.range({ start: next, end: to }, options);
+      const read = await this.#store.range({ start: readStart, end: stretchEnd }, options);
       entries.push(...read.entries);
       bytes += this.#measureAndAdapt(read.entries);
       // All further reads use the same revision, so that the page is consistent.
@@ -117,26 +113,29 @@ export class PageReader implements RangeSource {
       const last = read.entries.at(-1);
       // The stretch has more entries and the page is not full: continue within the stretch.
       if (read.more && last && entries.length < limit && bytes < PAGE_BYTES) {
-        next = afterKey(last.key);
+        readStart = afterKey(last.key);
         continue;
       }
       const more = read.more || entries.length > limit;
       // The page is complete if it is full or the range has ended. Otherwise read the next stretch.
-      if (more || to === end) {
-        if (pageEnd !== undefined || (more && from === start && to === end)) {
-          // Remembers where a full first page ends. A range that fits into one page is dropped
-          // instead, because it is cheaper to read at once.
-          this.#remember(start, more ? entries.at(-1) : undefined);
-        }
+      if (more || stretchEnd === end) {
+        // A range that fits into one page is forgotten, because it is cheaper to read at once.
+        const isWorthRemembering = knownPageEnd !== undefined || (more && isOneStretch);
+        if (isWorthRemembering) this.#remember(start, more ? entries.at(-1) : undefined);
         entries.splice(limit);
         this.#stretch = stretchOver(entries) ?? this.#stretch;
         return { entries, more, revision: read.revision };
       }
-      stretch = nextStretch(stretch, to, read.entries.length / wanted);
-      anchor = to;
-      from = to;
-      next = to;
+      readStart = stretchEnd;
+      stretch = nextStretch(stretch, readStart, read.entries.length / wanted);
+      stretchEnd = endOf(readStart, stretch, end);
     }
+  }
+
+  /** The previous page's stretch, unless `start` is so short that it is another sort of key. */
+  #stretchAt(start: string): Stretch {
+    const previous = this.#stretch;
+    return previous && previous.column <= start.length ? previous : firstStretch(start);
   }
 
   /** Returns the size of the entries, and adapts the next read to it. */
@@ -168,12 +167,12 @@ function endOf(anchor: string, { column, steps }: Stretch, end: string): string 
 }
 
 /** The stretch after one that ended at `to` and returned this share of the wanted entries. */
-function nextStretch({ column, steps, jumps }: Stretch, to: string, found: number): Stretch {
+function nextStretch({ column, steps, isGuess }: Stretch, to: string, found: number): Stretch {
   // The stretch was cut short at the last digit or letter, so its result says little.
   if (to.length <= column) return { column, steps: STEPS_FIRST };
-  if (found >= FEW_SHARE) return { column, steps: steps * 2 };
-  const jumped = jumps === true && found === 0;
-  return { column: Math.max(0, column - (jumped ? 2 : 1)), steps: STEPS_FIRST, jumps: jumped };
+  if (found >= SPARSE_SHARE) return { column, steps: steps * 2 };
+  const jumped = isGuess === true && found === 0;
+  return { column: Math.max(0, column - (jumped ? 2 : 1)), steps: STEPS_FIRST, isGuess: jumped };
 }
 
 /**
@@ -184,23 +183,23 @@ function nextStretch({ column, steps, jumps }: Stretch, to: string, found: numbe
 function firstStretch(key: string): Stretch {
   const ulid = /[0-9A-Z]{26}/.exec(key);
   const millis = /\/\d{13}\//.exec(key);
-  const column = ulid ? ulid.index + 8 : millis ? millis.index + 11 : Math.max(0, key.length - 5);
-  return { column, steps: STEPS_FIRST, jumps: !ulid && !millis };
+  // The 9th character of a ULID counts 32 ms, and the 11th digit after the slash 100 ms.
+  if (ulid) return { column: ulid.index + 8, steps: STEPS_FIRST };
+  if (millis) return { column: millis.index + 11, steps: STEPS_FIRST };
+  return { column: Math.max(0, key.length - 5), steps: STEPS_FIRST, isGuess: true };
 }
 
 /** A stretch that holds about as much as this page, unless the page is too short to tell. */
 function stretchOver(entries: readonly Entry[]): Stretch | undefined {
-  const [first, middle, last] = [0, entries.length >> 1, entries.length - 1].map(
-    (index) => entries[index]?.key ?? "",
-  ) as [string, string, string];
   if (entries.length < 3) return undefined;
-  // Takes the half whose keys have more in common, because the other may contain a large gap.
-  const halves = [
-    { one: first, other: middle, column: commonLength(first, middle) },
-    { one: middle, other: last, column: commonLength(middle, last) },
-  ] as const;
-  const { one, other, column } = halves[0].column > halves[1].column ? halves[0] : halves[1];
+  const keyAt = (index: number) => entries.at(index)?.key ?? "";
+  const [first, middle, last] = [keyAt(0), keyAt(entries.length >> 1), keyAt(-1)];
+  // Measures the half whose keys have more in common, because the other may contain a large gap.
+  const isFirstHalfDenser = commonLength(first, middle) > commonLength(middle, last);
+  const [one, other] = isFirstHalfDenser ? [first, middle] : [middle, last];
+  const column = commonLength(one, other);
   const steps = other.charCodeAt(column) - (one.charCodeAt(column) || 0);
+  // Two halves, and one more step because a stretch starts somewhere within its first.
   return { column, steps: 2 * steps + 1 };
 }
 

@@ -1,8 +1,6 @@
 /**
  * A store wrapper that retries commits, and finds out the result of one whose answer was lost. A
- * commit consists of *parts*. Each is one conditional transaction: `guards` (conditions on keys),
- * `writes`, and the keys to read if a guard fails (`otherwise`). A *copy* is one sending of a
- * commit. An *epoch* is a period in which the store has lost no writes.
+ * *copy* is one sending of a commit. An *epoch* is a period in which the store has lost no writes.
  */
 
 import { pause } from "../base/async/loop.ts";

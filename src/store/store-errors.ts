@@ -54,7 +54,7 @@ export class StoreRefusedError extends StoreError {
   readonly applied = "no";
 }
 
-/** The store object was closed; nothing was sent. */
+/** The store object was closed. `applied` is "unknown" if a commit may have been sent before. */
 export class StoreClosedError extends StoreError {
   readonly code = "STORE_CLOSED";
   readonly applied: Applied;

@@ -25,13 +25,16 @@ export interface StoreUpkeep {
   /** @internal Whether the server refuses all writes, as a replica does. */
   isReadOnly?(): Promise<boolean>;
 
-  /** @internal Rejects if a renamed schema has taken the store's place. */
+  /** @internal PostgreSQL: rejects if the schema's functions were made under another name. */
   requireOwnName?(): Promise<void>;
+
+  // A transactional step writes a row of `etask_transactions.steps` in the user's transaction, as
+  // proof that it ran. The next two methods are for a PostgreSQL store beside that table.
 
   /**
    * @internal Runs an UPDATE of `etask_transactions.steps` if the store's database has that table.
-   * Returns the tasks of the changed rows. Does nothing if another schema may be a copy of this
-   * store, with the same value at `identityKey`, because its tasks may need the rows.
+   * Returns the tasks of the changed rows. Does nothing if another schema may have the same value
+   * at `identityKey`, as a copy of this store has: the tasks of the copy may still need the rows.
    */
   updateSteps?(update: string, identityKey: string): Promise<string[]>;
 
@@ -59,8 +62,8 @@ export interface StoreSharing {
   getOutside(key: string): Promise<Entry | undefined>;
 
   /**
-   * The size of the namespace's keys and values within the last minute, without their history;
-   * `undefined` if it is too large to be read, or cannot be read.
+   * The size of the namespace's keys and values, without their history. It may be a minute old. It
+   * is `undefined` if it is too large to be read, or cannot be read.
    */
   ownBytes(): Promise<number | undefined>;
 }

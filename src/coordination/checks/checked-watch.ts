@@ -2,22 +2,16 @@
  * Wraps one watch on a store that may lose events. The consumer iterates over `batches()`, and
  * `checked-store.ts` calls `check()` periodically.
  *
- * The first check counts the keys that the range had when the watch started. A *tally* of the
- * delivered events then predicts which keys the range has now. Later checks read the range, either
- * a *sample* (the first keys and a count) or a *listing* (all keys), and normally find the
- * prediction confirmed. Otherwise they read the range again as of the watch's *position*, the last
- * revision that it has delivered, and distinguish two cases:
+ * Say the range has 5 keys at the start, and the watch delivers 2 creates up to revision 90, its
+ * position. The tally of these events predicts 7 keys. A check reads the range, as a sample (the
+ * first keys and a count) or as a listing (all keys). If it finds 8, it reads again as of 90:
  *
- * If the keys differ at the position too, an event was lost before a later one was delivered. The
- * consumer then gets `HISTORY_LOST`.
+ * - 8 keys there too: an event was lost, and the consumer gets `HISTORY_LOST`.
+ * - 7 keys there: the watch is silent, which means that it has stopped delivering. It is reopened
+ *   at 90, unnoticed by the consumer. If it stays silent, the consumer gets `HISTORY_LOST` too.
  *
- * If they match at the position, the watch is *silent*: it has stopped delivering. It is opened
- * again at its position, unnoticed by the consumer. If it stays silent, the consumer gets
- * `HISTORY_LOST` too.
- *
- * A *long* range has more keys than one sample shows, and is read less often. There, silence is
- * also detected by a missed *heartbeat*, a key that the Beat rewrites periodically. A *backlog* is
- * a range that lists waiting tasks.
+ * A long range, with more keys than one sample shows, is read less often (`choose-check.ts`).
+ * There, a missed heartbeat (`../heartbeats.ts`) also reveals silence.
  */
 import { onAbort } from "../../base/async/aborted.ts";
 import { publish } from "../../base/events/events.ts";
@@ -65,7 +59,6 @@ export class CheckedWatch {
   #tally: KeyTally;
   /** The count and checksum of the keys at `#start`. Set by the first check. */
   #initial: KeySum | undefined;
-  /** True until the first check. */
   #awaitsFirstCheck = true;
   /** When a check last read the range. All times in this class are monotonic. */
   #readAt = Number.NEGATIVE_INFINITY;
@@ -83,12 +76,12 @@ export class CheckedWatch {
   #lastBatchAt: number;
   #heartbeatReadAt = Number.NEGATIVE_INFINITY;
   /** The position at which a check last found the watch silent. */
-  #silentAt: Revision | undefined;
+  #silentPosition: Revision | undefined;
   /**
-   * Aborts the underlying watch. It is `undefined` while the consumer handles a batch, because the
-   * watch then lags behind for a good reason and must not be taken for silent.
+   * Aborting it makes `batches()` reopen the underlying watch. It is `undefined` while the consumer
+   * handles a batch, because the watch then lags for a good reason and is not silent.
    */
-  #listening: AbortController | undefined;
+  #openWatch: AbortController | undefined;
   /** Set by a check that has found a loss; `batches()` throws it. */
   #loss: HistoryLostError | undefined;
 
@@ -134,25 +127,25 @@ export class CheckedWatch {
       onSkip?.(revision);
     };
     // The store may skip ahead only when the watch is first opened, never after a reopening.
-    let skipping = onSkip && noteSkip;
+    let skipOnce = onSkip && noteSkip;
     for (;;) {
       const stop = new AbortController();
-      const forget = signal && onAbort(signal, () => stop.abort());
-      const options = { after: this.#position, signal: stop.signal, background, onSkip: skipping };
-      skipping = undefined;
-      this.#listening = stop;
+      const stopForwardingAbort = signal && onAbort(signal, () => stop.abort());
+      const options = { after: this.#position, signal: stop.signal, background, onSkip: skipOnce };
+      skipOnce = undefined;
+      this.#openWatch = stop;
       try {
         for await (const batch of store.watch(this.range, options)) {
           if (stop.signal.aborted) break;
           this.#recordBatch(batch);
-          this.#listening = undefined;
+          this.#openWatch = undefined;
           yield batch;
           if (this.#loss) break;
-          this.#listening = stop;
+          this.#openWatch = stop;
         }
       } finally {
-        this.#listening = undefined;
-        forget?.();
+        this.#openWatch = undefined;
+        stopForwardingAbort?.();
       }
       if (signal?.aborted) return;
       if (this.#loss) throw this.#loss;
@@ -168,7 +161,7 @@ export class CheckedWatch {
       this.#awaitsFirstCheck = false;
       return this.#countAtStart();
     }
-    if (!this.#listening) return;
+    if (!this.#openWatch) return;
     const { isHuge, spotCheck } = this.#options.check ?? {};
     spotCheck?.();
     if (isHuge) await this.#reopenIfSilent();
@@ -219,7 +212,6 @@ export class CheckedWatch {
     this.#idle = undefined;
   }
 
-  /** Records a batch that is about to be delivered. */
   #recordBatch({ events, revision }: WatchBatch): void {
     this.#position = revision;
     this.#lastBatchAt = this.#deps.clock.monotonic();
@@ -240,43 +232,49 @@ export class CheckedWatch {
     if (!initial) return;
     const position = this.#position;
     const tally = this.#tally.copy();
-    const count = initial.count + tally.added > SHORT_RANGE_MAX;
+    const isLong = initial.count + tally.added > SHORT_RANGE_MAX;
     const read = (revision?: Revision) =>
       how === "list"
         ? listKeys(store, this.range, { after: this.#start, revision })
-        : sampleKeys(store, this.range, { limit: SHORT_RANGE_MAX, count, revision });
+        : sampleKeys(store, this.range, { limit: SHORT_RANGE_MAX, count: isLong, revision });
     // While events are arriving, the present would differ anyway, so only the position is read.
     const isActive = clock.monotonic() - this.#lastBatchAt < ACTIVE_MS && position > this.#start;
     const present = isActive ? undefined : await read();
     // The watch may have started at a user's cursor, which may be ahead of the store.
     if (present) requireSince(position, present.revision);
     const isBehind = present !== undefined && !tally.explains(present, initial);
-    let matched = isBehind ? undefined : present;
-    if (!matched) {
-      // If the position is compacted, nothing can be compared, and a reopened watch will fail.
-      matched = await read(position).catch(ignoreLostHistory);
-      if (matched && !tally.explains(matched, initial)) return this.#failAsLost();
-      // The watch is behind the present. Without a comparison, late events get time to arrive.
-      const arrivalMs = this.#options.check?.everyMs ? ACTIVE_MS : ARRIVAL_MS;
-      if (present && !matched) clock.after(arrivalMs, () => this.#reopenIfStuckAt(position));
-      else if (present) this.#reopenIfStuckAt(position);
-    }
-    const hasMoved = this.#position !== position;
-    const isCurrent = matched && activity && matched.revision >= activity.revision;
-    const isListed = matched?.checksum !== undefined;
-    this.#idle = isCurrent ? { until: activity, isListed } : undefined;
+    const needsPastRead = isActive || isBehind;
+    // The read that confirms the tally. It is `undefined` if the position is compacted.
+    const confirmed = needsPastRead ? await read(position).catch(ignoreLostHistory) : present;
+    const hasLostEvent = needsPastRead && confirmed && !tally.explains(confirmed, initial);
+    if (hasLostEvent) return this.#failAsLost();
+    if (isBehind && confirmed) this.#reopenIfStuckAt(position);
+    if (isBehind && !confirmed) this.#reopenLaterIfStuckAt(position);
+
+    const hasAdvanced = this.#position !== position;
+    const coversActivity = confirmed && activity && confirmed.revision >= activity.revision;
+    const isListed = confirmed?.checksum !== undefined;
+    this.#idle = coversActivity ? { until: activity, isListed } : undefined;
     this.#readAt = clock.monotonic();
-    this.#hasChanges = isBehind || hasMoved;
-    if (!matched || !isListed || this.#initial !== initial) return;
+    this.#hasChanges = isBehind || hasAdvanced;
+    if (!confirmed || !isListed || this.#initial !== initial) return;
     // A listing that found the watch silent does not count, so the next check lists again.
-    if (!isBehind || hasMoved) this.#listedAt = this.#readAt;
-    if (initial.checksum === undefined) this.#adoptChecksum(matched, tally);
+    const isSilent = isBehind && !hasAdvanced;
+    if (!isSilent) this.#listedAt = this.#readAt;
+    if (initial.checksum === undefined) this.#adoptChecksum(confirmed, tally);
+  }
+
+  /** Gives late events time to arrive. At a compacted position, a reopened watch would fail. */
+  #reopenLaterIfStuckAt(position: Revision): void {
+    const arrivalMs = this.#options.check?.everyMs ? ACTIVE_MS : ARRIVAL_MS;
+    this.#deps.clock.after(arrivalMs, () => this.#reopenIfStuckAt(position));
   }
 
   /**
-   * Derives the initial checksum from the first full listing. Until now, a lost create and a lost
-   * delete could cancel out in the count, and only the puts that the tally remembers would show
-   * that. So a backlog fails if the tally has dropped the put of a key that still exists.
+   * Derives the initial checksum from the first full listing. Earlier checks only counted, and a
+   * lost create and a lost delete cancel out in a count. The listing reveals the lost create as a
+   * new key for which the tally has no put, but only if the tally has not dropped that put to save
+   * memory. If it may have, a backlog fails rather than miss a task.
    */
   #adoptChecksum(all: KeySample, tally: KeyTally): void {
     if (this.#deps.isBacklog && tally.hasForgotten(all)) this.#failAsLost();
@@ -324,7 +322,7 @@ export class CheckedWatch {
     const heartbeat = await store.get(heartbeatOf(this.range));
     const changedAt = this.#options.check?.changedAt?.() ?? 0;
     const isSilent = Math.max(heartbeat?.modRevision ?? 0, changedAt) > this.#position;
-    if (isSilent) this.#reopen();
+    if (isSilent) this.#openWatch?.abort();
     return isSilent;
   }
 
@@ -333,23 +331,19 @@ export class CheckedWatch {
    * instead, so that the consumer can at least read the range again.
    */
   #reopenIfStuckAt(position: Revision): void {
-    if (this.#position !== position || !this.#listening) return;
-    if (this.#silentAt === this.#position) {
+    if (this.#position !== position || !this.#openWatch) return;
+    if (this.#silentPosition === position) {
       this.#failAsLost();
       return;
     }
-    this.#silentAt = this.#position;
+    this.#silentPosition = position;
     const reason = "The watch had gone silent.";
     publish("etask:watch:relisted", { range: this.range.start, reason });
-    this.#reopen();
-  }
-
-  #reopen(): void {
-    this.#listening?.abort();
+    this.#openWatch?.abort();
   }
 
   #failAsLost(): void {
     this.#loss = new HistoryLostError(`The watch of ${this.range.start} has lost an event.`, 0);
-    this.#listening?.abort();
+    this.#openWatch?.abort();
   }
 }

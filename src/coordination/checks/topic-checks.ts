@@ -1,8 +1,6 @@
 /**
- * Finds lost events in a *wide* watch: one watch of a large range that serves many *topics*. A
- * topic is a small subrange with listeners, such as the keys of one awaited task.
- * `topic-watches.ts` uses a wide watch when there are too many topics to give each its own *narrow*
- * watch.
+ * Finds lost events in the wide watch of `topic-watches.ts`: one watch of a large range that serves
+ * many topics. A topic is a small subrange with listeners, such as the keys of one awaited task.
  *
  * The wide range is too large to read. So every 20 seconds a *round* reads the keys of each topic,
  * unless the store has been idle. Normally the listeners already know the newest change. If they
@@ -10,8 +8,8 @@
  * impossible, because only the events tell what has happened, the topic is *overdue*: the watch
  * gets until the next round to deliver the events, and after that its history counts as lost.
  *
- * A topic that moves to a narrow watch is read one last time, because the checks of the narrow
- * watch cover only the time after the move.
+ * A topic that moves to a watch of its own is read one last time, because the checks of that watch
+ * cover only the time after the move.
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { outside } from "../../base/events/outside.ts";
@@ -41,7 +39,7 @@ interface TopicChecksDeps<Listener> {
 }
 
 /** The last read of a topic, which its listeners have caught up with. */
-interface Checked {
+interface TopicRead {
   readonly count: number;
   readonly revision: Revision;
   /** The store's count of writes at that read. While it is unchanged, the store is idle. */
@@ -71,7 +69,7 @@ export class TopicChecks<Listener> {
    * The last read of each topic. The map's key is the topic's set of listeners, because that set is
    * replaced when the topic is added again or moves to another watch, which invalidates the read.
    */
-  #checked = new WeakMap<ReadonlySet<Listener>, Checked>();
+  #lastReads = new WeakMap<ReadonlySet<Listener>, TopicRead>();
   #overdue: Overdue<Listener>[] = [];
   /** Aborts when the store loses writes, which invalidates all revisions remembered here. */
   #epochEnded: AbortSignal | undefined;
@@ -115,70 +113,69 @@ export class TopicChecks<Listener> {
     const { store, watchOf, wide } = this.#deps;
     if (this.#epochEnded?.aborted) this.#forgetRevisions();
     this.#epochEnded = store.epochs?.current.ended;
-    for (const overdue of this.#overdue.splice(0)) this.#endIfMissed(overdue);
+    for (const overdue of this.#overdue.splice(0)) this.#resolveOverdue(overdue);
     for (const topic of this.#due) if (!watchOf(topic)) this.#due.delete(topic);
     for (const topic of wide()?.topics.keys() ?? []) this.#due.add(topic);
     if (this.#due.size === 0) return;
     const activity = await readActivity(store);
     await mapConcurrent([...this.#due].slice(0, TOPICS_PER_ROUND_MAX), async (topic) => {
       this.#due.delete(topic);
-      const isDone = await this.#check(topic, activity).catch(() => false);
-      if (!isDone) this.#due.add(topic);
+      const result = await this.#check(topic, activity).catch(() => "check-again");
+      if (result === "check-again") this.#due.add(topic);
     });
   }
 
   #forgetRevisions(): void {
     this.changedAt = 0;
-    this.#checked = new WeakMap();
+    this.#lastReads = new WeakMap();
     this.#overdue = [];
   }
 
-  /**
-   * Handles a topic that was overdue in the previous round. If the watch has advanced since, but
-   * not yet to the revision, it gets more time. If it is stuck, or has reached the revision and so
-   * may have dropped the events, its history is treated as lost.
-   */
-  #endIfMissed({ topic, listeners, revision, position }: Overdue<Listener>): void {
+  /** Decides about a topic that was overdue in the previous round. */
+  #resolveOverdue({ topic, listeners, revision, position }: Overdue<Listener>): void {
     const watch = this.#deps.watchOf(topic);
-    const present = watch?.topics.get(topic);
-    if (!watch || ![...listeners].some((listener) => present?.has(listener))) return;
-    if (watch.position >= revision || watch.position === position) watch.skipToPresent();
+    const listenersNow = watch?.topics.get(topic);
+    if (!watch || ![...listeners].some((listener) => listenersNow?.has(listener))) return;
+    // The same listeners are still waiting, so a watch that got this far may have dropped events.
+    const mayHaveDropped = watch.position >= revision;
+    const isStuck = watch.position === position;
+    // Skipping treats the watch's history as lost. A watch that is only slow gets more time.
+    if (mayHaveDropped || isStuck) watch.skipToPresent();
   }
 
-  /** Checks one topic. Returns false if the topic must be checked again in the next round. */
-  async #check(topic: string, activity: StoreActivity): Promise<boolean> {
+  async #check(topic: string, activity: StoreActivity): Promise<"done" | "check-again"> {
     const { store, clock, catchUp, rangeOf, watchOf } = this.#deps;
     const watch = watchOf(topic);
     const listeners = watch?.topics.get(topic);
-    if (!watch?.isRunning || !listeners || this.#isClosed) return true;
+    if (!watch?.isRunning || !listeners || this.#isClosed) return "done";
     const at = clock.monotonic();
-    const last = this.#checked.get(listeners);
-    if (last?.writes === activity.writes && at < last.at + IDLE_TRUST_MS) return true;
+    const last = this.#lastReads.get(listeners);
+    const isStoreIdle = last?.writes === activity.writes && at < last.at + IDLE_TRUST_MS;
+    if (isStoreIdle) return "done";
     const sample = await sampleKeys(store, rangeOf(topic), { limit: SHORT_RANGE_MAX });
     const { count, revision } = sample;
-    if (this.#epochEnded?.aborted || watch.topics.get(topic) !== listeners) return false;
+    if (this.#epochEnded?.aborted || watch.topics.get(topic) !== listeners) return "check-again";
     for (const { modRevision } of sample.entries) {
       this.changedAt = Math.max(this.changedAt, modRevision);
     }
     const topics = new Map([[topic, listeners]]);
     if (this.#listenersAreCurrent(sample, listeners) || (await catchUp(revision, { topics }))) {
-      this.#checked.set(listeners, { count, revision, writes: activity.writes, at });
-      return true;
+      this.#lastReads.set(listeners, { count, revision, writes: activity.writes, at });
+      return "done";
     }
     // Deleted keys have no revision, so the revision of the read stands in for their deletion.
     if (count === 0) this.changedAt = Math.max(this.changedAt, revision);
     this.#overdue.push({ topic, listeners, revision, position: watch.position });
-    return false;
+    return "check-again";
   }
 
-  /**
-   * Whether the listeners certainly know the state in the sample. They may not if the sample is
-   * incomplete, or if keys have disappeared. A topic that is empty at its first check is assumed to
-   * have had a key, whose deletion may have been missed.
-   */
+  /** Whether the listeners certainly know the state in the sample. */
   #listenersAreCurrent({ entries, count }: KeySample, listeners: ReadonlySet<Listener>): boolean {
-    const last = this.#checked.get(listeners);
-    if (count > entries.length || count < (last?.count ?? 1)) return false;
+    const last = this.#lastReads.get(listeners);
+    const isPartialSample = count > entries.length;
+    // A topic that is empty at its first check may have had a key, whose deletion was missed.
+    const mayHaveLostKeys = last ? count < last.count : count === 0;
+    if (isPartialSample || mayHaveLostKeys) return false;
     const newest = Math.max(0, ...entries.map(({ modRevision }) => modRevision));
     if (newest <= (last?.revision ?? 0)) return true;
     return [...listeners].every((listener) => newest <= this.#deps.knownAt(listener));

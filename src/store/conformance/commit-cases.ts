@@ -1,7 +1,5 @@
 /**
- * Conformance cases for `Store.commit`, which every store driver must pass. A commit is a list of
- * *parts*. Each part is a conditional transaction: its writes apply atomically if all of its guards
- * (conditions on keys) hold, and otherwise it returns the entries of the keys in `otherwise`.
+ * Conformance cases for `Store.commit`, which every store driver must pass.
  *
  * Each case gets an empty store. `write` commits without guards and returns the revision, `writes`
  * builds a part without guards, and `plain` makes an entry comparable. `alone` marks a case during

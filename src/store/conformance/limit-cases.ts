@@ -1,8 +1,7 @@
 /**
  * Conformance cases for size limits, which every store driver must pass: a commit at a limit works,
- * and one beyond it is rejected. A commit is a list of *parts*, each a conditional transaction of
- * guards (conditions on keys) and writes. `refused` asserts that a commit is rejected as invalid
- * and changes nothing.
+ * and one beyond it is rejected. `refused` asserts that a commit is rejected as invalid and changes
+ * nothing.
  */
 import assert from "node:assert/strict";
 import * as limits from "../limits.ts";

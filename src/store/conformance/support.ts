@@ -1,7 +1,6 @@
 /**
  * Helpers for the conformance cases that store drivers must pass. They let the cases use text
- * instead of bytes, and assert the rules that hold for every commit and watch. A `Part` is one
- * conditional transaction in a commit: guards (conditions on keys) and writes.
+ * instead of bytes, and assert the rules that hold for every commit and watch.
  */
 import assert from "node:assert/strict";
 import { type Part, put as putWrite, type Write } from "../part.ts";

@@ -4,8 +4,7 @@
  *
  * Reads run in the calling thread, on a snapshot. Commits and lease operations are sent to a
  * writer, which normally runs in a thread of its own. Every change is also appended to a log, from
- * which watches and reads of past revisions are served. A commit is a list of *parts*: conditional
- * transactions that are applied or refused individually.
+ * which watches and reads of past revisions are served.
  */
 import { resolve } from "node:path";
 import { InvalidOptionsError } from "../../base/errors.ts";

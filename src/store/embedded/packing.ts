@@ -2,9 +2,7 @@
  * The binary encoding in which the embedded store sends a commit to its writing thread. The
  * caller's thread uses {@link packParts}, and the writing thread {@link unpackParts}.
  *
- * A commit is a list of parts. A `Part` is one conditional transaction: writes that are applied
- * only if its guards (conditions on keys) hold. Its reads (`otherwise`) are the keys whose entries
- * are returned if a guard fails.
+ * A part's reads (`otherwise`) are the keys whose entries are returned if a guard fails.
  */
 import type { Guard, Part, Write } from "../part.ts";
 import type { KeyBytes } from "./tables.ts";

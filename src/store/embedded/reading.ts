@@ -116,7 +116,8 @@ function readPage(
     bytes += entry.value.byteLength;
   }
   if (!count) return { entries, more };
-  return { entries, more, count: countKeys(tables, range) - grownSince(range, undone) };
+  const countNow = isEmpty(range) ? 0 : tables.entries.getKeysCount(bounds(range));
+  return { entries, more, count: countNow - grownSince(range, undone) };
 }
 
 /**
@@ -154,10 +155,6 @@ function* pastRecords(tables: Tables, range: KeyRange, { keys }: Undone): Iterab
 /** The past record of a changed key, as a list that is empty if the key did not exist then. */
 function pastRecord([key, { before }]: [string, Changed]): KeyedRecord[] {
   return before ? [[key, before]] : [];
-}
-
-function countKeys({ entries }: Tables, range: KeyRange): number {
-  return isEmpty(range) ? 0 : entries.getKeysCount(bounds(range));
 }
 
 /** LMDB has no empty key, and none of our keys sorts below a space. */

@@ -2,9 +2,6 @@
  * The messages between the embedded store's callers and its write loop, which normally runs in a
  * separate thread. Callers send {@link Request}s. The loop runs several of them in one LMDB
  * transaction, and then sends a {@link Written} with one {@link Answer} for each.
- *
- * A commit is a list of parts. A `Part` is one conditional transaction: writes that are applied
- * only if its guards (conditions on keys) hold.
  */
 import type { Entry, Lease, LeaseId, Revision } from "../store.ts";
 import type { TransactionFailure } from "./failure.ts";

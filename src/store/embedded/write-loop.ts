@@ -2,9 +2,7 @@
  * Performs the writes of an open embedded store: commits, lease operations and compaction.
  * `writer.ts` sends the requests and receives the answers.
  *
- * A commit is a list of parts. A `Part` is one conditional transaction: writes that are applied
- * only if its guards (conditions on keys) hold. To *judge* a part is to evaluate its guards. To
- * *tend* the store is to remove its expired leases and old history.
+ * To *judge* a part is to evaluate its guards.
  */
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
 import type { Random } from "../../base/values/random.ts";
@@ -62,7 +60,7 @@ const BATCH_PARTS = COMMIT_PARTS_MAX + 1;
 const BATCH_BYTES = 4_194_304;
 
 /** Interval of the checks for expired leases and old history, while nothing delays them. */
-const TEND_MS = 500;
+const CLEANUP_MS = 500;
 
 /**
  * Every so many checks, the read locks of dead processes are cleared. Such locks keep LMDB from
@@ -84,7 +82,7 @@ export class WriteLoop {
   #isScheduled = false;
   #iterations = 0;
   #closed = false;
-  #cancelTending: CancelTimer = () => {};
+  #cancelCleanup: CancelTimer = () => {};
 
   constructor(tables: Tables, options: WriteLoopOptions) {
     this.#tables = tables;
@@ -96,8 +94,8 @@ export class WriteLoop {
    * see the leases of dead processes.
    */
   start(): void {
-    this.#tend();
-    this.#cancelTending = this.#options.clock.after(TEND_MS, () => this.start());
+    this.#removeExpired();
+    this.#cancelCleanup = this.#options.clock.after(CLEANUP_MS, () => this.start());
   }
 
   /** Accepts requests; they are answered later, in order. */
@@ -109,7 +107,7 @@ export class WriteLoop {
   /** Answers all accepted requests, then stops. */
   close(): void {
     this.#closed = true;
-    this.#cancelTending();
+    this.#cancelCleanup();
     while (this.#inbox.length > 0) this.#write();
   }
 
@@ -200,7 +198,7 @@ export class WriteLoop {
   }
 
   /** Looks for expired leases and old history, and takes the write lock only if there are any. */
-  #tend(): void {
+  #removeExpired(): void {
     const { clock, historyMs } = this.#options;
     const tables = this.#tables;
     let due: { leases: boolean; history: boolean };

@@ -219,7 +219,9 @@ export class Caller {
         } else pool.answered();
         if (verdict.kind === "tls") refusedTls.add(endpoint);
         if (pool.usable.every((each) => refusedTls.has(each))) throw failure();
-        if (!tokenLost && !mayRepeat(call, verdict)) throw failure();
+        const isUnreachable = verdict.kind === "unavailable" || verdict.kind === "tls";
+        const mayRepeat = isUnreachable && (call.repeatable || verdict.applied === "no");
+        if (!tokenLost && !mayRepeat) throw failure();
         const pauseMs = backoffMs(tries - 1, PAUSE_FIRST_MS, PAUSE_MAX_MS, this.#options.random);
         if (clock.monotonic() + pauseMs >= endsAt) throw failure();
         await clock.sleep(pauseMs, this.#closing.signal);
@@ -326,8 +328,4 @@ export interface EtcdCall<Answer> {
    * while closing. Default false.
    */
   readonly continues?: boolean;
-}
-
-function mayRepeat({ repeatable }: EtcdCall<unknown>, { kind, applied }: Verdict): boolean {
-  return (kind === "unavailable" || kind === "tls") && (repeatable || applied === "no");
 }

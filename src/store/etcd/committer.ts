@@ -1,7 +1,6 @@
 /**
- * Sends the store's commits to etcd as transactions. A commit is a list of parts. A `Part` is one
- * conditional transaction: writes that are applied only if its guards (conditions on keys) hold.
- * Each part succeeds or fails independently of the others.
+ * Sends the store's commits to etcd as transactions. Each part succeeds or fails independently of
+ * the others.
  *
  * A commit of several parts is usually tried first in a cheap *flat* form, which works if all
  * guards hold. Otherwise it is sent in the general *nested* form.

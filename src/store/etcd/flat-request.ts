@@ -1,7 +1,6 @@
 /**
- * Builds the cheap form of a commit for etcd. A commit is a list of parts. A `Part` is one
- * conditional transaction: writes that are applied only if its guards (conditions on keys) hold.
- * Normally each part would need a nested etcd transaction of its own.
+ * Builds the cheap form of a commit for etcd. Normally each part would need a nested etcd
+ * transaction of its own.
  */
 import { type Guard, guardRevision, isSameGuard, type Part } from "../part.ts";
 import { compareOf, kvRequestOf } from "./kv.ts";

@@ -92,7 +92,7 @@ export class GrpcTransport implements Transport {
       if (!call.staysOnConnection) reply.send = send;
       send();
       // When a large request or response last made progress on this connection.
-      const heardAt = () => reply.stream?.movedAt ?? 0;
+      const heardAt = () => reply.stream?.lastProgressAt ?? 0;
       cancelTimer = this.#silences.limit({ ms: timeoutMs, heardAt, mostMs }, () => {
         // If data are still flowing, it is the overall limit `mostMs` that was reached.
         const slow = systemClock.monotonic() < heardAt() + timeoutMs;

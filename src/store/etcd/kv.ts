@@ -1,9 +1,11 @@
 /**
  * The `Store` interface ("the contract") in terms of etcd's key-value API.
  *
- * A `Part` is one conditional transaction: writes that are applied only if its guards (conditions
- * on keys) hold. It maps to an etcd transaction: the guards become `compare`, the writes `success`,
- * and the keys to read if a guard fails (`otherwise`) become `failure`.
+ * A part maps to an etcd transaction: the guards become `compare`, the writes `success`, and the
+ * keys to read if a guard fails (`otherwise`) become `failure`.
+ *
+ * Requests never contain a sort order, a revision filter, or a revision within a transaction: each
+ * of these is slow or unsafe on some version of etcd. Keys are returned in order by default.
  */
 import type { Guard, Part, Write } from "../part.ts";
 import type { KeyRange } from "../range.ts";
@@ -23,17 +25,9 @@ import type {
   RangeRequest,
   RangeResponse,
   RequestOp,
-  ResponseOp,
   TxnRequest,
   TxnResponse,
 } from "./proto/generated/etcd.ts";
-
-/**
- * Translates between the store's contract and etcd's messages. Pure functions.
- *
- * Requests never contain a sort order, a revision filter, or a revision within a transaction: each
- * of these is slow or unsafe on some version of etcd. Keys are returned in order by default.
- */
 
 /** The smallest key, where a range with an empty start begins. etcd has no empty key. */
 const FIRST_KEY = "\0";
@@ -161,7 +155,10 @@ export function partResults(parts: readonly Part[], response: TxnResponse): Part
   return answers.map((answer, index) => {
     if (answer === undefined) throw new RangeError("A part of the commit got no response.");
     if (answer.succeeded) return { applied: true, revision, reads: [] };
-    const reads = answer.responses.map((each) => readOf(each));
+    const reads = answer.responses.map(({ responseRange }) => {
+      const kv = responseRange?.kvs[0];
+      return kv && entryOf(kv);
+    });
     const asked = parts[index]?.otherwise?.length ?? 0;
     if (reads.length !== asked)
       throw new RangeError(`Expected ${asked} responses, one per read; got ${reads.length}.`);
@@ -177,11 +174,6 @@ function changesSomething({ succeeded, responses }: TxnResponse): boolean {
         responsePut !== undefined || (responseDeleteRange?.deleted ?? 0) > 0,
     )
   );
-}
-
-function readOf({ responseRange }: ResponseOp): Entry | undefined {
-  const kv = responseRange?.kvs[0];
-  return kv && entryOf(kv);
 }
 
 /** The leases named in a commit, for the text of an error: etcd does not say which one is gone. */

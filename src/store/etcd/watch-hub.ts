@@ -6,8 +6,8 @@
  * tracks its *position*: the revision up to which it has received them. If the buffer is full, the
  * watch is *paused*: it is cancelled at the server until the consumer has caught up.
  *
- * To detect a restore from a backup, received changes are recorded in the *witness*
- * (`proofs.witnessIn`). A *proof* later checks that etcd still has them.
+ * Received changes are also recorded in the witness (`witness.ts`), which later checks that etcd
+ * still has them, and so detects a restore from a backup.
  */
 import { backoffMs } from "../../base/time/backoff.ts";
 import type { Clock } from "../../base/time/clock.ts";
@@ -27,7 +27,7 @@ import {
   type VerdictKind,
   wantsToken,
 } from "./status.ts";
-import type { Headers, RpcError } from "./transport.ts";
+import type { RpcError } from "./transport.ts";
 import {
   type WatchEnd,
   type WatchMessage,
@@ -35,21 +35,21 @@ import {
   type WatchStreamListener,
 } from "./watch-stream.ts";
 
-const PAUSE_FIRST_MS = 50;
-const PAUSE_MAX_MS = 2_000;
+const BACKOFF_FIRST_MS = 50;
+const BACKOFF_MAX_MS = 2_000;
 /** The wait for a new stream's first message doubles with each failure, up to this limit. */
 const FIRST_FRAME_MS_MAX = 30_000;
 /**
  * A created watch lowers the number of failures to this, not to 0: some servers create watches only
- * to end them, and should not be asked again after the shortest pause.
+ * to end them, and should not be asked again after the shortest backoff.
  */
 const CREATED_FAILURES_MAX = 2;
 
 /**
  * # All watches of a store
  *
- * They share one stream. States: *idle* (no watches, no stream), *streaming*, *pausing* (the stream
- * was lost; the next one is opened after a pause with jitter that grows to 2 s). Whatever ends a
+ * They share one stream. States: *idle* (no watches, no stream), *streaming*, *reopening* (the
+ * stream was lost; the next one is opened after a backoff of up to 2 s). Whatever ends a
  * stream, each watch resumes from its own position on the next one, so no event is lost or
  * repeated.
  *
@@ -72,11 +72,14 @@ export class WatchHub implements SubscriptionOwner {
   /** The watches that keep the process alive. */
   readonly #foreground = new Set<Subscription>();
   readonly #listener: WatchStreamListener;
-  /** No stream was open for a time, so the store may have been restored. */
+  /**
+   * Set when no stream was open for a time, in which the store may have been restored. The next
+   * answer of a server then starts a check for lost writes, and either verdict clears it.
+   */
   #mustCheckHistory = false;
   #stream: WatchStream | undefined;
   /** Set while the next stream waits to be opened; aborting it cancels that. */
-  #pause: AbortController | undefined;
+  #reopening: AbortController | undefined;
   /** Counts recent failures of the stream, for the backoff. */
   #failures = 0;
   #closed = false;
@@ -86,14 +89,14 @@ export class WatchHub implements SubscriptionOwner {
     this.#caller = caller;
     this.#options = options;
     options.proofs.epochs.onLoss(({ error }) => {
-      for (const watch of [...this.#watches]) watch.fail(error);
+      this.#failAll(error);
       this.#mustCheckHistory = false;
     });
     this.#listener = {
-      created: (watch, message) => this.#onCreated(watch, message),
-      received: (watch, message) => this.#onReceived(watch, message),
-      ended: (watch, end) => this.#onEnded(watch, end),
-      closed: (reason) => this.#onStreamClosed(reason),
+      onCreated: (watch, message) => this.#onCreated(watch, message),
+      onReceived: (watch, message) => this.#onReceived(watch, message),
+      onEnded: (watch, end) => this.#onEnded(watch, end),
+      onClosed: (reason) => this.#onStreamClosed(reason),
     };
   }
 
@@ -143,20 +146,22 @@ export class WatchHub implements SubscriptionOwner {
     this.#stream?.hold(this.#foreground.size > 0);
   }
 
+  #failAll(error: StoreError): void {
+    for (const watch of [...this.#watches]) watch.fail(error);
+  }
+
   #dropStream(): void {
     this.#stream?.close();
     this.#stream = undefined;
-    this.#pause?.abort();
-    this.#pause = undefined;
+    this.#reopening?.abort();
+    this.#reopening = undefined;
   }
 
-  /**
-   * Adds a watch to the stream, or opens one. During a pause, the next stream picks the watch up.
-   */
+  /** Adds a watch to the stream, or opens one. While reopening, the next stream picks it up. */
   #addToStream(watch: Subscription): void {
     if (isEmptyRange(watch.range)) return;
     if (this.#stream !== undefined) this.#stream.add(watch);
-    else if (this.#pause === undefined) this.#openFirstStream();
+    else if (this.#reopening === undefined) this.#openFirstStream();
   }
 
   /**
@@ -164,21 +169,16 @@ export class WatchHub implements SubscriptionOwner {
    * connection for reads and commits is not proven either, the check for lost writes is due.
    */
   #openFirstStream(): void {
-    this.#mustCheckHistory ||= !this.#options.proofs.isProven(
-      this.#pool.current("kv").transport("kv"),
-    );
+    const { proofs } = this.#options;
+    this.#mustCheckHistory ||= !proofs.isProven(this.#pool.current("kv").transport("kv"));
     this.#openStream();
   }
 
   #openStream(): void {
     const { clock, tryMs, namespace } = this.#options;
     const firstFrameMs = Math.min(FIRST_FRAME_MS_MAX, tryMs * 2 ** Math.min(this.#failures, 10));
-    const stream = new WatchStream(this.#pool.current("watch"), this.#caller.headers, {
-      clock,
-      namespace,
-      firstFrameMs,
-      listener: this.#listener,
-    });
+    const options = { clock, namespace, firstFrameMs, listener: this.#listener };
+    const stream = new WatchStream(this.#pool.current("watch"), this.#caller.headers, options);
     this.#stream = stream;
     this.#updateProcessRef();
     for (const watch of this.#watches) {
@@ -195,6 +195,7 @@ export class WatchHub implements SubscriptionOwner {
       this.#reopenAfter((signal) => this.#checkHistory(signal));
       return;
     }
+    // A watch may skip to the present only when it is first created.
     const { onSkip } = watch;
     watch.onSkip = undefined;
     if (revision < watch.feed.position) {
@@ -216,14 +217,14 @@ export class WatchHub implements SubscriptionOwner {
   }
 
   /**
-   * A server is behind the watch's position `seen`. It may only be lagging, so this reads the
+   * A server is behind the watch's `position`. It may only be lagging, so this reads the
    * revision of the whole cluster, and fails the watch only if that is behind too.
    */
-  async #checkRestored(watch: Subscription, seen: Revision): Promise<void> {
+  async #checkRestored(watch: Subscription, position: Revision): Promise<void> {
     try {
       const { revision } = await this.#options.read(watch.range.start, 0);
-      if (revision >= seen) return;
-      const message = `The store is at revision ${revision}, below ${seen}: was it restored?`;
+      if (revision >= position) return;
+      const message = `The store is at revision ${revision}, below ${position}: was it restored?`;
       watch.fail(new HistoryLostError(message, 0));
     } catch {
       // The cluster is away: the stream will break, and the next one raises the question again.
@@ -259,7 +260,7 @@ export class WatchHub implements SubscriptionOwner {
     } else if (kind !== "unavailable") {
       watch.fail(this.#error(kind, reason, watch.range.start));
     } else {
-      this.#reopenAfterPause(reason || "the server ended a watch");
+      this.#reopenAfterBackoff(reason || "the server ended a watch");
     }
   }
 
@@ -270,33 +271,34 @@ export class WatchHub implements SubscriptionOwner {
     } else if (wantsToken(kind) || kind === "denied" || kind === "refused") {
       for (const watch of [...this.#watches]) watch.fail(this.#error(kind, error.text));
     } else {
-      this.#reopenAfterPause(error.text, !error.moves);
+      this.#reopenAfterBackoff(error.text, !error.moves);
     }
   }
 
   /** Replaces the stream after a backoff. If `failed`, the next stream prefers another server. */
-  #reopenAfterPause(reason: string, failed = true): void {
+  #reopenAfterBackoff(reason: string, failed = true): void {
     const endpoint = this.#stream?.endpoint;
     if (endpoint !== undefined && failed) this.#pool.silent(endpoint, "watch", reason);
-    const pauseMs = this.#nextPauseMs();
-    this.#reopenAfter((signal) => this.#options.clock.sleep(pauseMs, signal));
+    const delayMs = this.#nextBackoffMs();
+    this.#reopenAfter((signal) => this.#options.clock.sleep(delayMs, signal));
   }
 
-  #nextPauseMs(): number {
-    const pauseMs = backoffMs(this.#failures, PAUSE_FIRST_MS, PAUSE_MAX_MS, this.#options.random);
+  #nextBackoffMs(): number {
+    const { random } = this.#options;
+    const delayMs = backoffMs(this.#failures, BACKOFF_FIRST_MS, BACKOFF_MAX_MS, random);
     this.#failures += 1;
-    return pauseMs;
+    return delayMs;
   }
 
   /** Fetches a new authentication token, and opens a new stream with it. */
   #renewAndReopen(): void {
-    const used: Headers = this.#stream?.headers ?? this.#caller.headers;
-    // Without a pause at first, but with one if the new token was refused as well.
-    const again = this.#failures > 0;
-    const pauseMs = this.#nextPauseMs();
+    const refusedHeaders = this.#stream?.headers ?? this.#caller.headers;
+    // Without a backoff at first, but with one if the new token was refused as well.
+    const hasFailedBefore = this.#failures > 0;
+    const delayMs = this.#nextBackoffMs();
     this.#reopenAfter(async (signal) => {
-      if (again) await this.#options.clock.sleep(pauseMs, signal);
-      await this.#caller.renewToken(used);
+      if (hasFailedBefore) await this.#options.clock.sleep(delayMs, signal);
+      await this.#caller.renewToken(refusedHeaders);
     });
   }
 
@@ -313,18 +315,18 @@ export class WatchHub implements SubscriptionOwner {
     // `onSkip` may skip the changes of a moment, but not those of an outage.
     for (const watch of this.#watches) watch.onSkip = undefined;
     this.#mustCheckHistory = this.#options.proofs.hasWitness;
-    const pause = new AbortController();
-    this.#pause = pause;
-    work(pause.signal).then(
+    const reopening = new AbortController();
+    this.#reopening = reopening;
+    work(reopening.signal).then(
       () => {
-        if (pause.signal.aborted) return;
-        this.#pause = undefined;
+        if (reopening.signal.aborted) return;
+        this.#reopening = undefined;
         this.#openStream();
       },
       (error: StoreError) => {
-        if (pause.signal.aborted) return;
-        if (error.code !== "STORE_DENIED") this.#reopenAfterPause(error.message);
-        else for (const watch of [...this.#watches]) watch.fail(error);
+        if (reopening.signal.aborted) return;
+        if (error.code !== "STORE_DENIED") this.#reopenAfterBackoff(error.message);
+        else this.#failAll(error);
       },
     );
   }

@@ -55,22 +55,23 @@ export interface WatchEnd {
 
 /** Receives the events of a stream. */
 export interface WatchStreamListener {
-  created(watch: Subscription, message: WatchMessage): void;
-  received(watch: Subscription, message: WatchMessage): void;
-  ended(watch: Subscription, end: WatchEnd): void;
+  onCreated(watch: Subscription, message: WatchMessage): void;
+  onReceived(watch: Subscription, message: WatchMessage): void;
+  onEnded(watch: Subscription, end: WatchEnd): void;
   /** The stream and all its watches have ended. Not called after {@link WatchStream.close}. */
-  closed(reason: RpcError): void;
+  onClosed(reason: RpcError): void;
 }
 
 /**
  * # One watch stream, many watches
  *
  * Each watch goes through *queued*, *creating*, *live*. One that is removed while it is being
- * created is cancelled with the answer, and later messages for a cancelled number are dropped.
+ * created is cancelled when the server confirms it, and later messages for a cancelled id are
+ * dropped.
  *
  * A refusal does not say which watch it concerns, but etcd answers in order. `etcd grpc-proxy` may
- * not, and ignores the numbers that we choose. So watches are created one at a time until an
- * answer has our number.
+ * not, and ignores the ids that we choose. So watches are created one at a time until an answer has
+ * our id.
  *
  * **Watchdog.** gRPC's keep-alive detects a broken connection within 13 s. Silence reveals a server
  * whose connection lives but whose watches do not: after 10 s a probe, a watch that nobody needs,
@@ -95,12 +96,12 @@ export class WatchStream {
   #creatingMax = 1;
   #nextId = FIRST_ID;
   #open = true;
-  #heardAt: number;
-  /** Probes since the last sign of life. */
-  #probes = 0;
-  #cancelTimer: () => void;
-  /** When the timer checks for silence, unless it waits for the first frame or for a probe. */
-  #checksAt = Number.NEGATIVE_INFINITY;
+  #lastMessageAt: number;
+  #unansweredProbes = 0;
+  /** The watchdog's one timer awaits the first frame, a silence, or the answer to a probe. */
+  #cancelWatchdog: () => void;
+  /** When that timer is due, if it awaits a silence. */
+  #silenceCheckAt: number | undefined;
 
   constructor(endpoint: Endpoint, headers: Headers, options: WatchStreamOptions) {
     this.endpoint = endpoint;
@@ -108,8 +109,8 @@ export class WatchStream {
     this.#clock = options.clock;
     this.#namespace = options.namespace;
     this.#listener = options.listener;
-    this.#heardAt = this.#clock.monotonic();
-    this.#cancelTimer = limitSilence(this.#clock, { ms: options.firstFrameMs }, () => {
+    this.#lastMessageAt = this.#clock.monotonic();
+    this.#cancelWatchdog = limitSilence(this.#clock, { ms: options.firstFrameMs }, () => {
       this.#end(silence(`no frame within ${options.firstFrameMs} ms`));
     });
     this.#transport = endpoint.transport("watch");
@@ -142,7 +143,7 @@ export class WatchStream {
 
   close(): void {
     this.#open = false;
-    this.#cancelTimer();
+    this.#cancelWatchdog();
     this.#duplex.cancel();
   }
 
@@ -150,7 +151,7 @@ export class WatchStream {
     if (!this.#open) return;
     this.close();
     if (isTimeout(reason)) this.endpoint.renew("watch", this.#transport);
-    this.#listener.closed(reason);
+    this.#listener.onClosed(reason);
   }
 
   #createNext(): void {
@@ -185,9 +186,11 @@ export class WatchStream {
 
   #onMessage(message: DecodedWatch): void {
     if (!this.#open) return;
-    this.#heardAt = this.#clock.monotonic();
-    this.#probes = 0;
-    if (this.#heardAt >= this.#checksAt) this.#probeWhenSilent();
+    this.#lastMessageAt = this.#clock.monotonic();
+    this.#unansweredProbes = 0;
+    const checkAt = this.#silenceCheckAt;
+    const isSilenceCheckAhead = checkAt !== undefined && this.#lastMessageAt < checkAt;
+    if (!isSilenceCheckAhead) this.#probeWhenSilent();
     if (message.created) this.#onCreated(message);
     else if (message.watchId >= 0) this.#onLiveMessage(message);
   }
@@ -197,12 +200,13 @@ export class WatchStream {
     // The server has used our id, so it is not a proxy and answers in order.
     if (message.watchId === watchId) this.#creatingMax = CREATING_MAX;
     const refused = message.canceled || message.watchId < 0;
-    if (watch !== undefined && watch !== PROBE && isWanted(watch)) {
+    const isWanted = watch !== undefined && watch !== PROBE && !watch.over && !watch.paused;
+    if (isWanted) {
       if (refused) {
-        this.#listener.ended(watch, message);
+        this.#listener.onEnded(watch, message);
       } else {
         this.#live.set(message.watchId, watch);
-        this.#listener.created(watch, message);
+        this.#listener.onCreated(watch, message);
       }
     } else if (!refused) {
       this.#cancel(message.watchId);
@@ -215,9 +219,9 @@ export class WatchStream {
     if (watch === undefined) return;
     if (message.canceled) {
       this.#live.delete(message.watchId);
-      this.#listener.ended(watch, message);
+      this.#listener.onEnded(watch, message);
     } else {
-      this.#listener.received(watch, message);
+      this.#listener.onReceived(watch, message);
     }
   }
 
@@ -227,32 +231,32 @@ export class WatchStream {
    * message has arrived meanwhile, and if so starts again.
    */
   #probeWhenSilent(): void {
-    this.#cancelTimer();
-    const heardAt = this.#heardAt;
-    this.#checksAt = heardAt + PROBE_MS;
-    this.#cancelTimer = this.#clock.after(this.#checksAt - this.#clock.monotonic(), () => {
-      this.#checksAt = Number.NEGATIVE_INFINITY;
-      if (this.#heardAt > heardAt) this.#probeWhenSilent();
+    this.#cancelWatchdog();
+    const silentSince = this.#lastMessageAt;
+    this.#silenceCheckAt = silentSince + PROBE_MS;
+    this.#cancelWatchdog = this.#clock.after(this.#silenceCheckAt - this.#clock.monotonic(), () => {
+      this.#silenceCheckAt = undefined;
+      if (this.#lastMessageAt > silentSince) this.#probeWhenSilent();
       else this.#probe();
     });
   }
 
   /** Sends a probe on the range of a live watch, or ends the stream if too many went unanswered. */
   #probe(): void {
-    if (this.#probes === PROBES_MAX) {
-      const silentMs = this.#clock.monotonic() - this.#heardAt;
+    if (this.#unansweredProbes === PROBES_MAX) {
+      const silentMs = this.#clock.monotonic() - this.#lastMessageAt;
       this.#end(silence(`no frame for ${Math.round(silentMs)} ms`));
       return;
     }
-    this.#probes += 1;
+    this.#unansweredProbes += 1;
     const [live] = this.#live.values();
     if (this.#creating.length === 0) {
       // Without a live watch no range is known to be readable for this user, and nothing can be
       // missed.
-      if (live === undefined) this.#probes = 0;
+      if (live === undefined) this.#unansweredProbes = 0;
       else this.#create(PROBE, rangeBounds(live.range));
     }
-    this.#cancelTimer = limitSilence(this.#clock, { ms: PROBE_MS }, () => this.#probe());
+    this.#cancelWatchdog = limitSilence(this.#clock, { ms: PROBE_MS }, () => this.#probe());
   }
 }
 
@@ -274,14 +278,6 @@ interface DecodedWatch extends WatchMessage, WatchEnd {
 
 function decodeWatch(bytes: Uint8Array, namespace: string): DecodedWatch {
   const { header, cancelReason, events, ...rest } = decodeWatchResponse(bytes, namespace);
-  return {
-    ...rest,
-    revision: header?.revision ?? 0,
-    reason: cancelReason,
-    events: events.map(eventOf),
-  };
-}
-
-function isWanted(watch: Subscription): boolean {
-  return !watch.over && !watch.paused;
+  const revision = header?.revision ?? 0;
+  return { ...rest, revision, reason: cancelReason, events: events.map(eventOf) };
 }

@@ -6,13 +6,16 @@
  * same cluster id, and a higher revision by then. But history never changes: if a key, read as of
  * the revision of a put, is not what this process has seen, that revision was lost.
  *
- * If that revision is compacted, the key's present entry decides. If it is the put, nothing is
- * lost; if it is older, the put was lost. If it is newer or absent, the key is read as of the
- * highest revision seen, since compaction soon overtakes a process that sees few puts. The verdict
- * is "unknown" only if that revision is compacted too, as after the recommended restore.
+ * Say this process has seen a put at revision 10, and 50 as the highest revision. Its key is read
+ * up to three times, until one read decides:
  *
- * This misses one case: a restore without a revision bump, after which etcd reaches the highest
- * revision seen, and is compacted to between the put and it, before this process is back.
+ * 1. In the present. The same put means "kept", and an older entry "lost".
+ * 2. If the key was overwritten or deleted since: as of 10, where it must be exactly that put.
+ * 3. If 10 is compacted: as of 50. Only an older or a different entry means "lost" there.
+ *
+ * If 50 is compacted too, as after the recommended restore, the verdict is "unknown". One loss goes
+ * unnoticed: a restore without a revision bump, after which etcd reaches 50 again and is compacted
+ * to between 10 and 50, all before this process is back.
  *
  * A proxy that keeps its connections to clients, such as `etcd grpc-proxy`, hides a restore, unless
  * it ends their watches.
@@ -29,12 +32,6 @@ const DELETIONS_MAX = 4;
  * compacted, or the key may not be read.
  */
 export type ReadKey = (key: string, revision: Revision) => Promise<RangePage | undefined>;
-
-/** What a proof has found. */
-export interface WitnessProof {
-  readonly verdict: ProofVerdict;
-  readonly revision: Revision;
-}
 
 /** A write of a key that this process has seen. The value is absent if only the key was read. */
 type Put = Pick<Entry, "key" | "modRevision"> & { readonly value?: Uint8Array };
@@ -90,8 +87,8 @@ export class HistoryWitness {
   }
 
   /**
-   * Notes the results of a commit. Each of its parts is one conditional transaction: an applied
-   * part shows its writes, and a failed one the entries that it has read.
+   * Notes the results of a commit. An applied part shows its writes, and a failed one the entries
+   * that it has read.
    */
   committed(parts: readonly Part[], results: readonly PartResult[]): void {
     for (const [index, { applied, revision: modRevision, reads }] of results.entries()) {
@@ -107,8 +104,9 @@ export class HistoryWitness {
   }
 
   /** Checks that the server still has the noted changes. Throws what `read` throws. */
-  async prove(read: ReadKey): Promise<WitnessProof> {
-    const [put, deletions, seen] = [this.#put, this.#deletions, this.#revision];
+  async prove(read: ReadKey): Promise<{ verdict: ProofVerdict; revision: Revision }> {
+    // Copied, because answers that arrive during the reads change the fields.
+    const [put, deletions, highestSeen] = [this.#put, this.#deletions, this.#revision];
     const keys = [...deletions, ...(put ? [put] : [])].map(({ key }) => key);
     const pages = await Promise.all(keys.map((key) => read(key, 0)));
     const revision = Math.max(0, ...pages.map((page) => page?.revision ?? 0));
@@ -118,9 +116,10 @@ export class HistoryWitness {
     // A deletion was lost if its key exists now and was created before the deletion.
     const isUndone = ({ modRevision }: Deletion, index: number) =>
       (pages[index]?.entries[0]?.createRevision ?? modRevision) < modRevision;
-    if (revision < seen || deletions.some(isUndone)) return { verdict: "lost", revision };
-    const now = pages.at(-1);
-    return { verdict: put && now ? await verdictOn(put, now, seen, read) : "kept", revision };
+    if (revision < highestSeen || deletions.some(isUndone)) return { verdict: "lost", revision };
+    const pageOfPut = pages[deletions.length];
+    if (!put || !pageOfPut) return { verdict: "kept", revision };
+    return { verdict: await verdictOn(put, pageOfPut, highestSeen, read), revision };
   }
 
   #notePut(put: Put): void {
@@ -138,22 +137,19 @@ export class HistoryWitness {
   }
 }
 
-/**
- * Decides whether etcd still has `put`, in the steps that the top of this file describes. `now` is
- * the present read of its key, and `seen` the highest revision that this process has seen.
- */
+/** Decides whether etcd still has `put`, in the three steps at the top of this file. */
 async function verdictOn(
   put: Put,
-  now: RangePage,
-  seen: Revision,
+  presentPage: RangePage,
+  highestSeen: Revision,
   read: ReadKey,
 ): Promise<ProofVerdict> {
-  if (!isReplacedIn(now, put)) return compareWithPut(now, put);
-  const then = await read(put.key, put.modRevision);
-  if (then) return compareWithPut(then, put);
-  const last = await read(put.key, seen);
-  if (!last) return "unknown";
-  return isReplacedIn(last, put) ? "kept" : compareWithPut(last, put);
+  if (!isReplacedIn(presentPage, put)) return compareWithPut(presentPage, put);
+  const pageAtPut = await read(put.key, put.modRevision);
+  if (pageAtPut) return compareWithPut(pageAtPut, put);
+  const pageAtHighest = await read(put.key, highestSeen);
+  if (!pageAtHighest) return "unknown";
+  return isReplacedIn(pageAtHighest, put) ? "kept" : compareWithPut(pageAtHighest, put);
 }
 
 /** Whether the page shows the put's key as absent, or as written again later. */

@@ -3,9 +3,8 @@
  * server: it holds the keys, their history and the leases. {@link MemoryStore} is a client of it,
  * and implements the `Store` interface.
  *
- * A commit is a list of parts. A `Part` is one conditional transaction: writes that are applied
- * only if its guards (conditions on keys) hold. All guards are evaluated first, and the writes of
- * the successful parts then share one new revision.
+ * All guards are evaluated first, and the writes of the successful parts then share one new
+ * revision.
  */
 import { onAbort } from "../../base/async/aborted.ts";
 import { createDeferred } from "../../base/async/deferred.ts";

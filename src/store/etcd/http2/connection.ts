@@ -22,7 +22,7 @@ import {
 } from "./frames.ts";
 import { Holders } from "./holders.ts";
 import { decodeFields } from "./hpack.ts";
-import { PingMonitor, type PulseOwner } from "./ping-monitor.ts";
+import { type MonitoredConnection, PingMonitor } from "./ping-monitor.ts";
 import { type Exchange, Stream, type StreamOwner } from "./stream.ts";
 
 /** Flow-control window: how many unread bytes a server may send, per stream and in total. */
@@ -71,14 +71,13 @@ const PING_PAYLOAD = Buffer.alloc(8);
  * Requests queue at the server's stream limit, and data queues while a flow-control window is full.
  * Frames from the same tick are written together.
  */
-export class Http2Connection implements StreamOwner, PulseOwner {
+export class Http2Connection implements StreamOwner, MonitoredConnection {
   readonly #clock: Clock;
   readonly #socket: Socket;
   readonly #reader = new FrameReader();
   /** The requests that have been started, by stream id. */
   readonly #streams = new Map<number, Stream>();
-  /** The requests that have not been started yet. */
-  readonly #waiting = new Set<Stream>();
+  readonly #unstarted = new Set<Stream>();
   #state: "opening" | "open" | "leaving" | "over" = "opening";
   #lastError: Error | undefined;
   #nextId = 1;
@@ -104,7 +103,7 @@ export class Http2Connection implements StreamOwner, PulseOwner {
    * When a large transfer last made progress: the server acknowledged more of our data, or sent
    * more of an incomplete response. Timeouts of calls count from this time.
    */
-  movedAt: number = Number.NEGATIVE_INFINITY;
+  lastProgressAt: number = Number.NEGATIVE_INFINITY;
   /** The streams that keep the process alive. */
   readonly holders: Holders;
 
@@ -137,8 +136,7 @@ export class Http2Connection implements StreamOwner, PulseOwner {
     return this.#state === "opening" || this.#state === "open";
   }
 
-  /** For the ping monitor: whether any response is outstanding. */
-  get waits(): boolean {
+  get awaitsResponse(): boolean {
     return this.#streams.size > 0;
   }
 
@@ -146,8 +144,7 @@ export class Http2Connection implements StreamOwner, PulseOwner {
     this.#write(FRAME.ping, 0, 0, PING_PAYLOAD);
   }
 
-  /** Called by the ping monitor when the server has not answered a ping. */
-  silent(): void {
+  onPingTimeout(): void {
     this.#end("the server did not answer a ping");
   }
 
@@ -157,15 +154,15 @@ export class Http2Connection implements StreamOwner, PulseOwner {
    */
   request(block: Buffer, body: Buffer | undefined, exchange: Exchange): Stream {
     const stream = new Stream(block, body, exchange, this);
-    this.#waiting.add(stream);
+    this.#unstarted.add(stream);
     this.holders.set(stream, true);
-    this.#startWaiting();
+    this.#startRequests();
     return stream;
   }
 
   /** Accepts no more requests, and closes after the last one under way. */
   leave(): void {
-    if (this.usable) this.#leave("the connection was abandoned", this.#waiting);
+    if (this.usable) this.#leave("the connection was abandoned", this.#unstarted);
   }
 
   /** Sends the stream's unsent data, as far as the flow-control windows allow. */
@@ -179,8 +176,8 @@ export class Http2Connection implements StreamOwner, PulseOwner {
       else stream.unsent[0] = next.subarray(length);
       this.#window -= length;
       stream.window -= length;
-      stream.ended = stream.whole && stream.unsent.length === 0;
-      const flags = stream.ended ? FLAG.endStream : 0;
+      stream.isRequestSent = stream.hasWholeBody && stream.unsent.length === 0;
+      const flags = stream.isRequestSent ? FLAG.endStream : 0;
       this.#write(FRAME.data, flags, stream.id, next.subarray(0, length));
       this.#sendMarkerIfDue(length);
     }
@@ -204,18 +201,18 @@ export class Http2Connection implements StreamOwner, PulseOwner {
   /** Removes a stream, which may let a waiting request start or the connection close. */
   #removeStream(stream: Stream): void {
     this.#streams.delete(stream.id);
-    this.#waiting.delete(stream);
-    this.#startWaiting();
+    this.#unstarted.delete(stream);
+    this.#startRequests();
     this.#endIfDrained();
     this.holders.set(stream, false);
   }
 
   /** Starts waiting requests, as far as the server's limit of concurrent streams allows. */
-  #startWaiting(): void {
+  #startRequests(): void {
     if (this.#state === "opening") return;
-    for (const stream of this.#waiting) {
+    for (const stream of this.#unstarted) {
       if (this.#state !== "open" || this.#streams.size >= this.#streamsMax) return;
-      this.#waiting.delete(stream);
+      this.#unstarted.delete(stream);
       stream.id = this.#nextId;
       stream.window = this.#streamWindow;
       this.#nextId += 2;
@@ -266,7 +263,7 @@ export class Http2Connection implements StreamOwner, PulseOwner {
         return;
       case FRAME.settings:
         if ((frame.flags & FLAG.ack) === 0) this.#onSettings(frame.payload);
-        else this.movedAt = this.#clock.monotonic();
+        else this.lastProgressAt = this.#clock.monotonic();
         return;
       case FRAME.push:
         throw new RangeError("The server sent a PUSH_PROMISE frame, but push is disabled.");
@@ -290,25 +287,24 @@ export class Http2Connection implements StreamOwner, PulseOwner {
     }
     stream?.exchange.onData(withoutPadding(frame));
     // Data of abandoned requests count, too, because other answers queue behind them.
-    if (stream?.exchange.partial !== false) this.movedAt = this.#clock.monotonic();
+    const isTransferUnderWay = stream === undefined || stream.exchange.partial;
+    if (isTransferUnderWay) this.lastProgressAt = this.#clock.monotonic();
     if (stream === undefined) return;
     if (frame.flags & FLAG.endStream) {
       this.#finish(stream);
       return;
     }
-    stream.read += length;
-    if (stream.read < WINDOW_BYTES / 2) return;
-    this.#write(FRAME.window, 0, stream.id, numbers(stream.read));
-    stream.read = 0;
+    stream.bytesSinceUpdate += length;
+    if (stream.bytesSinceUpdate < WINDOW_BYTES / 2) return;
+    this.#write(FRAME.window, 0, stream.id, numbers(stream.bytesSinceUpdate));
+    stream.bytesSinceUpdate = 0;
   }
 
-  /**
-   * Collects a header block, which may span several frames, and delivers it when it is complete.
-   */
+  /** Collects a header block, which may span several frames, and delivers it at its end. */
   #onHeaderFrame(frame: Frame, stream: Stream | undefined): void {
     if (frame.type === FRAME.headers) {
       this.#block = [];
-      if (stream !== undefined) stream.answered = (frame.flags & FLAG.endStream) !== 0;
+      if (stream !== undefined) stream.isLastHeaderBlock = (frame.flags & FLAG.endStream) !== 0;
     }
     const piece = frame.type === FRAME.headers ? withoutPadding(frame) : frame.payload;
     if ((frame.flags & FLAG.endHeaders) === 0) {
@@ -319,7 +315,7 @@ export class Http2Connection implements StreamOwner, PulseOwner {
     if (stream === undefined) return;
     const block = this.#block.length === 0 ? piece : Buffer.concat([...this.#block, piece]);
     stream.exchange.onFields(decodeFields(block));
-    if (stream.answered) this.#finish(stream);
+    if (stream.isLastHeaderBlock) this.#finish(stream);
   }
 
   #onReset(code: number, stream: Stream | undefined): void {
@@ -341,7 +337,7 @@ export class Http2Connection implements StreamOwner, PulseOwner {
     this.#write(FRAME.settings, FLAG.ack, 0, NO_SETTINGS);
     if (this.#state === "opening") this.#state = "open";
     for (const stream of this.#streams.values()) this.pump(stream);
-    this.#startWaiting();
+    this.#startRequests();
   }
 
   /**
@@ -369,7 +365,7 @@ export class Http2Connection implements StreamOwner, PulseOwner {
     const hasErrorCode = payload.readUInt32BE(4) !== 0;
     // Reconnect at once only if the server accepted a request; it may be refusing all connections.
     this.#askedToReconnect = !hasErrorCode && last > 0 && this.#nextId > 1;
-    this.#leave(text, [...unseen, ...this.#waiting]);
+    this.#leave(text, [...unseen, ...this.#unstarted]);
   }
 
   /** Lets requests under way finish, but fails those in `unsent`. */
@@ -395,14 +391,14 @@ export class Http2Connection implements StreamOwner, PulseOwner {
 
   #finish(stream: Stream): void {
     // Reset the stream if the server responded before the whole request was sent.
-    if (stream.ended) this.#removeStream(stream);
+    if (stream.isRequestSent) this.#removeStream(stream);
     else this.drop(stream);
     stream.exchange.onEnd();
   }
 
   #endIfDrained(): void {
-    const left = this.#streams.size === 0 && this.#waiting.size === 0;
-    if (this.#state === "leaving" && left) this.#end("the connection is no longer used");
+    const isDrained = this.#streams.size === 0 && this.#unstarted.size === 0;
+    if (this.#state === "leaving" && isDrained) this.#end("the connection is no longer used");
   }
 
   /** Closes the socket, and fails all requests with `text` as the reason. */
@@ -414,9 +410,9 @@ export class Http2Connection implements StreamOwner, PulseOwner {
     // Do not flush first: a dead server would never read the remaining frames.
     this.#socket.destroy();
     const sent = [...this.#streams.values()];
-    const unsent = [...this.#waiting];
+    const unsent = [...this.#unstarted];
     this.#streams.clear();
-    this.#waiting.clear();
+    this.#unstarted.clear();
     const moves = this.#askedToReconnect;
     for (const { exchange } of sent) exchange.onFailed({ text, sent: true, moves });
     for (const { exchange } of unsent) exchange.onFailed({ text, sent: false, moves });

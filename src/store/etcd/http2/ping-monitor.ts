@@ -14,30 +14,28 @@ const PING_MS = 10_000;
 /** How long the server has to send anything after a ping. */
 const PONG_MS = 3_000;
 
-/** The connection to be checked. */
-export interface PulseOwner {
-  /** Whether an answer of the server is due. */
-  readonly waits: boolean;
+/** What the monitor needs of its connection. */
+export interface MonitoredConnection {
+  readonly awaitsResponse: boolean;
   ping(): void;
-  /** Called when the server does not react. */
-  silent(): void;
+  onPingTimeout(): void;
 }
 
 /** Checks that a server is alive while an answer is due. */
 export class PingMonitor {
   readonly #clock: Clock;
-  readonly #owner: PulseOwner;
+  readonly #connection: MonitoredConnection;
   #heardAt = 0;
   #cancelTimer: CancelTimer | undefined;
 
-  constructor(clock: Clock, owner: PulseOwner) {
+  constructor(clock: Clock, connection: MonitoredConnection) {
     this.#clock = clock;
-    this.#owner = owner;
+    this.#connection = connection;
   }
 
   /** Starts monitoring, unless it is running already or no response is outstanding. */
   begin(): void {
-    if (this.#cancelTimer !== undefined || !this.#owner.waits) return;
+    if (this.#cancelTimer !== undefined || !this.#connection.awaitsResponse) return;
     this.#heardAt = this.#clock.monotonic();
     this.#cancelTimer = this.#clock.after(PING_MS, () => this.#check());
   }
@@ -53,17 +51,17 @@ export class PingMonitor {
 
   #check(): void {
     this.#cancelTimer = undefined;
-    if (!this.#owner.waits) return;
+    if (!this.#connection.awaitsResponse) return;
     const silentMs = this.#clock.monotonic() - this.#heardAt;
     if (silentMs < PING_MS) {
       this.#cancelTimer = this.#clock.after(PING_MS - silentMs, () => this.#check());
       return;
     }
-    this.#owner.ping();
+    this.#connection.ping();
     const heardBeforePing = this.#heardAt;
     this.#cancelTimer = limitSilence(this.#clock, { ms: PONG_MS }, () => {
       this.#cancelTimer = undefined;
-      if (this.#heardAt === heardBeforePing) this.#owner.silent();
+      if (this.#heardAt === heardBeforePing) this.#connection.onPingTimeout();
       else this.begin();
     });
   }

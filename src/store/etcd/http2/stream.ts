@@ -39,7 +39,7 @@ export interface StreamOwner {
    * Time of the last progress: the server read more of our data, or sent more of an incomplete
    * answer. Everything else on the connection may have to wait behind that.
    */
-  readonly movedAt: number;
+  readonly lastProgressAt: number;
   /** The streams that keep the process alive. */
   readonly holders: Holders;
   /** Sends the unsent data of the stream, as far as flow control allows. */
@@ -59,22 +59,22 @@ export class Stream {
   /** Bytes that may still be sent on it. */
   window = 0;
   /** Bytes read since the last window update. */
-  read = 0;
+  bytesSinceUpdate = 0;
   /** Request data that wait for the stream to start, or for flow control. */
   readonly unsent: Buffer[];
   /** Whether the whole body was given at the start, so that the request ends after `unsent`. */
-  readonly whole: boolean;
+  readonly hasWholeBody: boolean;
   /** Whether the request was sent completely, with the END_STREAM flag. */
-  ended = false;
+  isRequestSent = false;
   /** Whether the answer ends with the header block that is arriving. */
-  answered = false;
+  isLastHeaderBlock = false;
 
   constructor(block: Buffer, body: Buffer | undefined, exchange: Exchange, owner: StreamOwner) {
     this.block = block;
     this.exchange = exchange;
     this.#owner = owner;
     this.unsent = body === undefined ? [] : [body];
-    this.whole = body !== undefined;
+    this.hasWholeBody = body !== undefined;
   }
 
   /** Whether the server may know of the stream. */
@@ -82,8 +82,8 @@ export class Stream {
     return this.id > 0;
   }
 
-  get movedAt(): number {
-    return this.#owner.movedAt;
+  get lastProgressAt(): number {
+    return this.#owner.lastProgressAt;
   }
 
   /** Sends more data, as soon as possible. */
