@@ -1,6 +1,6 @@
 /**
- * Starts deferred tasks while no Beat leads. A task is *deferred* when its new run, as after a
- * manual retry, waits for the child tasks of the previous run to end (`broker/retry/deferral.ts`).
+ * Starts deferred tasks while no Beat leads. A task is deferred when its new run, as after a manual
+ * retry, waits for the child tasks of the previous run to end (`broker/retry/deferral.ts`).
  * Normally the leading Beat cancels those children and starts the new run.
  *
  * A worker calls `note` when it comes across such a task: it has deferred the task itself, has

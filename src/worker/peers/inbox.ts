@@ -8,7 +8,7 @@
  *
  * A signal may arrive before the worker knows that it has got the task. So the request is
  * remembered until its signal is deleted, and a signal for a task that does not run here is deleted
- * only after {@link STRAY_MS}.
+ * only after {@link UNMATCHED_MS}.
  *
  * Two other kinds of signal arrive in the same way:
  *
@@ -35,7 +35,7 @@ import { decodeCancel } from "../../task/records/decode.ts";
 import type { CancelRecord } from "../../task/records/records.ts";
 
 /** How long a signal that nobody here has a use for stays before it is deleted. */
-const STRAY_MS = 5_000;
+const UNMATCHED_MS = 5_000;
 
 /** A request to cancel a task. */
 export interface PendingCancel {
@@ -118,10 +118,10 @@ export class CancelInbox {
       await this.#store.commit([answer]);
       return;
     }
-    await pause(this.#runtime, STRAY_MS, signal);
+    await pause(this.#runtime, UNMATCHED_MS, signal);
     const { key, modRevision } = entry;
-    const stray = { guards: [keyUnchanged(key, modRevision)], writes: [del(key)] };
-    if (!signal.aborted) await this.#store.commit([stray]);
+    const deletion = { guards: [keyUnchanged(key, modRevision)], writes: [del(key)] };
+    if (!signal.aborted) await this.#store.commit([deletion]);
   }
 
   /**
@@ -131,7 +131,7 @@ export class CancelInbox {
     const read = () => this.#store.get(taskKey(id, "cancel"));
     const entry = await untilAnswered(read, this.#runtime, signal);
     if (entry && this.#passCancel(id, entry)) return;
-    await pause(this.#runtime, STRAY_MS, signal);
+    await pause(this.#runtime, UNMATCHED_MS, signal);
     if (signal.aborted || this.#events.runs(id)) return;
     this.#cancelRequests.delete(id);
     await this.#store.commit([{ guards: [], writes: [del(key)] }]);
@@ -139,7 +139,7 @@ export class CancelInbox {
 
   /** Handles a cancel without undos: stops the handler, and deletes the signal. */
   async #stopEnded(id: string, entry: Entry, signal: AbortSignal): Promise<void> {
-    if (!this.#passCancel(id, entry)) await pause(this.#runtime, STRAY_MS, signal);
+    if (!this.#passCancel(id, entry)) await pause(this.#runtime, UNMATCHED_MS, signal);
     const part = { guards: [keyUnchanged(entry.key, entry.modRevision)], writes: [del(entry.key)] };
     await untilAnswered(() => this.#store.commit([part]), this.#runtime, signal);
   }

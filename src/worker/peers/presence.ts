@@ -5,9 +5,9 @@
  * The first change is written at once. Further changes are merged and written at most every
  * {@link PAUSE_MS}. Without changes, nothing is written.
  *
- * The writes go through the worker's *session*, which owns the leased key. It repeats a failed
- * write, and guards each one so that none brings the key back after the lease has ended. A late
- * write does no harm, because the record only informs, and no task's outcome depends on it.
+ * The writes go through the worker's session, which owns the leased key. It repeats a failed write,
+ * and guards each one so that none brings the key back after the lease has ended. A late write does
+ * no harm, because the record only informs, and no task's outcome depends on it.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";

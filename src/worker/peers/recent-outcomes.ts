@@ -2,8 +2,8 @@
  * Counts a worker's recent successes and failures, so that `diagnosis/clusters.ts` can tell whether
  * failures concentrate on one worker, tag or node.
  *
- * Counts are kept per *subject*: each task type, and each combination of a type with a tag or a
- * node from its first failure on. A subject's counts are a sliding window of short *periods*.
+ * Counts are kept per subject: each task type, and each combination of a type with a tag or a node
+ * from its first failure on. A subject's counts are a sliding window of short periods.
  *
  * The counts stay in memory while all is well. Once a type keeps failing in any worker, every
  * worker puts its counts of that type into its record in the store, so that they can be compared.
@@ -17,12 +17,12 @@ import { keepsFailing, type OutcomeCounts } from "../../task/records/member-reco
 const PERIOD_MS = 2_000;
 const PERIODS_MAX = 20;
 /** After this many periods without a failure, earlier failures no longer count. */
-const RECOVERED_PERIODS = 10;
+const FORGET_FAILURES_PERIODS = 10;
 /**
  * After this many periods without a failure, the counts name no failed tasks, and so are not seen
  * as failing. Other workers may have dropped the same outage from their counts by then.
  */
-const RECOVERING_PERIODS = 5;
+const STOP_REPORTING_PERIODS = 5;
 const PERIOD_AGE_MS_MAX = 600_000;
 /** The delay before a report, and between two reports. */
 const REPORT_MS = 10_000;
@@ -43,16 +43,16 @@ interface Period extends Tally {
   /** When the period began. */
   readonly at: number;
   /** The totals of the task type when the period began. */
-  readonly before: Tally;
+  readonly typeTotalBefore: Tally;
 }
 
 /** A task type, or its attempts with one tag or on one node. */
 interface Subject {
   readonly name: string;
   /** The tag or node that its attempts have in common; empty for a whole type. */
-  readonly shares: { readonly tag?: string; readonly node?: string };
+  readonly tagOrNode: { readonly tag?: string; readonly node?: string };
   /** All attempts of the type so far; its subjects share this object. */
-  readonly total: Tally;
+  readonly typeTotal: Tally;
   periods: Period[];
   /** The ids of the last few tasks that failed, newest first. */
   tasks: string[];
@@ -84,29 +84,31 @@ export class RecentOutcomes {
   note(
     { id, name, tags }: TaggedTask,
     node: string | undefined,
-    end: keyof Tally,
+    outcome: keyof Tally,
     at: number,
   ): void {
     let type = this.#types.get(name);
     if (!type) {
-      type = { name, shares: {}, total: { succeeded: 0, failed: 0 }, periods: [], tasks: [] };
+      const typeTotal = { succeeded: 0, failed: 0 };
+      type = { name, tagOrNode: {}, typeTotal, periods: [], tasks: [] };
       this.#types.set(name, type);
     }
-    this.#count(type, id, end, at);
-    if (end === "failed" || this.#tagsAndNodes.size > 0) {
-      const all: Subject["shares"][] = tags?.map((tag) => ({ tag })) ?? [];
+    this.#count(type, id, outcome, at);
+    if (outcome === "failed" || this.#tagsAndNodes.size > 0) {
+      const all: Subject["tagOrNode"][] = tags?.map((tag) => ({ tag })) ?? [];
       if (node !== undefined) all.push({ node });
-      for (const shares of all) {
-        const key = `${name} ${shares.node ?? `#${shares.tag}`}`;
+      for (const tagOrNode of all) {
+        const key = `${name} ${tagOrNode.node ?? `#${tagOrNode.tag}`}`;
         let subject = this.#tagsAndNodes.get(key);
-        if (end === "failed") {
-          subject ??= { ...type, shares, periods: [], tasks: [] };
+        if (outcome === "failed") {
+          subject ??= { ...type, tagOrNode, periods: [], tasks: [] };
           remember(this.#tagsAndNodes, key, subject, SUBJECTS_MAX);
         }
-        if (subject) this.#count(subject, id, end, at);
+        if (subject) this.#count(subject, id, outcome, at);
       }
     }
-    type.total[end] += 1;
+    // This comes last, so that a period which began above has the total without this attempt.
+    type.typeTotal[outcome] += 1;
   }
 
   /** Reports soon, and again for as long as anything keeps failing. */
@@ -120,18 +122,30 @@ export class RecentOutcomes {
     this.#cancelReport?.();
   }
 
-  #count(subject: Subject, id: string, end: keyof Tally, at: number): void {
+  #count(subject: Subject, id: string, outcome: keyof Tally, at: number): void {
     let period = subject.periods.at(-1);
     if (!period || Math.abs(at - period.at) >= PERIOD_MS) {
       // The first attempt, or the last period is over. `Math.abs` covers a clock that was set back.
-      period = { at, succeeded: 0, failed: 0, before: { ...subject.total } };
+      period = { at, succeeded: 0, failed: 0, typeTotalBefore: { ...subject.typeTotal } };
       subject.periods = [...subject.periods, period].slice(-PERIODS_MAX);
     }
-    period[end] += 1;
-    if (end === "succeeded") return;
+    period[outcome] += 1;
+    if (outcome === "succeeded") return;
     subject.tasks = [...new Set([id, ...subject.tasks])].slice(0, EXAMPLE_TASKS_MAX);
     // A single task that keeps failing is no reason for a report.
     if (subject.tasks.length > 1) this.wake();
+  }
+
+  /**
+   * Drops tags and nodes that no longer have failures, or that failed along with most others. After
+   * such an outage, a tag without further attempts would stand out against later successes.
+   */
+  #dropUnremarkable(): void {
+    for (const [key, subject] of this.#tagsAndNodes) {
+      const counts = countsOf(subject, this.#deps.clock.now());
+      const isOutage = counts && counts.othersFailed > Math.max(2, counts.othersSucceeded);
+      if (!counts?.failed || isOutage) this.#tagsAndNodes.delete(key);
+    }
   }
 
   /** Reports the counts of the types that keep failing in any worker, if they have changed. */
@@ -139,13 +153,7 @@ export class RecentOutcomes {
     const { clock, ofPeers, report } = this.#deps;
     const countsIn = (subjects: Map<string, Subject>) =>
       [...subjects.values()].flatMap((subject) => countsOf(subject, clock.now()) ?? []);
-    // Drop tags and nodes that no longer have failures, or that failed along with most others.
-    // After such an outage, a tag without further attempts would stand out against later successes.
-    for (const [key, subject] of this.#tagsAndNodes) {
-      const counts = countsOf(subject, clock.now());
-      const isOutage = counts && counts.othersFailed > Math.max(2, counts.othersSucceeded);
-      if (!counts?.failed || isOutage) this.#tagsAndNodes.delete(key);
-    }
+    this.#dropUnremarkable();
     const failingSubsets = countsIn(this.#tagsAndNodes).filter(({ failed }) => failed > 1);
     const all = [...countsIn(this.#types), ...failingSubsets.sort((a, b) => b.failed - a.failed)];
     const failing = new Set([...all, ...ofPeers()].filter(keepsFailing).map(({ name }) => name));
@@ -164,35 +172,34 @@ export class RecentOutcomes {
 
 /** Sums up the periods of a subject; `undefined` if it has no recent ones. */
 function countsOf(subject: Subject, now: number): OutcomeCounts | undefined {
-  const { name, shares, total, tasks } = subject;
+  const { name, tagOrNode, typeTotal, tasks } = subject;
   const fresh = subject.periods.filter(({ at }) => Math.abs(now - at) < PERIOD_AGE_MS_MAX);
   // Once a subject has recovered, count only the periods since. Otherwise a worker with few
   // attempts would still count an outage that busier workers have dropped.
   const afterLastFailure = fresh.slice(fresh.findLastIndex(({ failed }) => failed > 0) + 1);
-  const periods = afterLastFailure.length >= RECOVERED_PERIODS ? afterLastFailure : fresh;
-  const [first] = periods;
-  if (!first) return undefined;
-  const sum = (end: keyof Tally) => periods.reduce((all, period) => all + period[end], 0);
-  const [succeeded, failed] = [sum("succeeded"), sum("failed")];
+  const periods = afterLastFailure.length >= FORGET_FAILURES_PERIODS ? afterLastFailure : fresh;
+  if (periods.length === 0) return undefined;
   // The type's other attempts are counted from the subject's first failure on. With earlier
   // successes, the start of a general outage would look like a problem of this subject.
   const start = periods.findIndex((period) => period.failed > 0);
   const fromFirstFailure = start < 0 ? [] : periods.slice(start);
-  // The growth of the type's total since then, minus the subject's own attempts.
-  const others = (end: keyof Tally) =>
-    fromFirstFailure.reduce(
-      (all, period) => all - period[end],
-      total[end] - (fromFirstFailure[0]?.before ?? total)[end],
-    );
+  const totalThen = fromFirstFailure[0]?.typeTotalBefore ?? typeTotal;
+  const others = (outcome: keyof Tally) =>
+    typeTotal[outcome] - totalThen[outcome] - sumOf(fromFirstFailure, outcome);
+  const failed = sumOf(periods, "failed");
   return {
     name,
-    ...shares,
-    succeeded,
+    ...tagOrNode,
+    succeeded: sumOf(periods, "succeeded"),
     failed,
-    tasks: afterLastFailure.length >= RECOVERING_PERIODS ? [] : tasks.slice(0, failed),
+    tasks: afterLastFailure.length >= STOP_REPORTING_PERIODS ? [] : tasks.slice(0, failed),
     othersSucceeded: others("succeeded"),
     othersFailed: others("failed"),
     failedAt: fromFirstFailure[0]?.at ?? 0,
     succeededAt: periods.findLast((period) => period.succeeded > 0)?.at ?? 0,
   };
+}
+
+function sumOf(periods: readonly Period[], outcome: keyof Tally): number {
+  return periods.reduce((sum, period) => sum + period[outcome], 0);
 }

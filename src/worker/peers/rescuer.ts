@@ -1,6 +1,6 @@
 /**
- * Every worker runs this loop to *rescue* the tasks of workers that have died: to requeue or end
- * them (`broker/moves/rescue-worker.ts`).
+ * Every worker runs this loop to rescue the tasks of workers that have died
+ * (`broker/moves/rescue-worker.ts`).
  *
  * The *roster*, this worker's view of all live workers, reports when a worker's key has vanished. A
  * hash picks one worker to rescue its tasks at once. The others follow about a second later, in

@@ -3,8 +3,7 @@
  *
  * - `concurrency`: its number of slots.
  * - `hanging`: the slots of handlers that go on after their attempts have ended.
- * - `room`: the host's *headroom*, which says whether it has spare capacity for *idle tasks* (those
- *   that run only on such a host).
+ * - `room`: the host's headroom, that is, whether it has spare capacity for idle tasks.
  *
  * A change of the slots is passed to `presence.ts` at once. But the load of a host changes all the
  * time, and every worker reads every change of a record. Headroom matters only to idle tasks, so a

@@ -1,6 +1,5 @@
 /**
- * Calls a workflow's handler in a *dry replay*, which checks new code against the stored history of
- * a workflow without starting or recording anything.
+ * Calls a workflow's handler in a dry replay (`dry-host.ts`).
  *
  * It takes the steps that a worker takes in `run/attempt-stages.ts`: middleware, validation of the
  * input, the handler, and the check that the handler has skipped no recorded step. But the context
@@ -37,10 +36,10 @@ const RELEASED: AttemptReport = { outcome: "released" };
  * Runs the handler inside the app's middleware, and tells `host` how the call ends. Never settles
  * if the engine abandons the handler at a step.
  */
-export async function callDry(host: DryHost, task: RegisteredTask, app: Host): Promise<void> {
+export async function callDry(host: DryHost, task: RegisteredTask, appHost: Host): Promise<void> {
   const context = new AttemptContext(contextRunOf(host), host.spec, {
-    store: app.app.store,
-    host: app,
+    store: appHost.app.store,
+    host: appHost,
   });
   const addHeaders = (headers: MoreHeaders) => {
     context.headers = { ...context.headers, ...addedHeaders(headers) };
@@ -59,11 +58,12 @@ export async function callDry(host: DryHost, task: RegisteredTask, app: Host): P
 async function replay(host: DryHost, task: RegisteredTask, context: AttemptContext): Promise<void> {
   const { spec, attempt, runtime } = host;
   const input = await checkedInput(task, spec, copyJson(spec.input));
-  // A workflow that is being undone is replayed only until its handler has passed all `undo`
-  // functions again. `areGiven` says that none is missing.
+  // A workflow that is being undone is replayed only until its handler has registered every
+  // `undo` function that is needed.
   const undos = isUndoing(attempt.state) ? host.workflow.undos : undefined;
   if (undos?.areGiven || host.giveUp.aborted) return;
   host.calledAt = runtime.clock.monotonic();
+  // As in a worker, this tells the engine that the handler has not reached its first `await`.
   host.isCalling = true;
   const running = runTask(task, input, context);
   host.isCalling = false;
@@ -78,6 +78,7 @@ async function replay(host: DryHost, task: RegisteredTask, context: AttemptConte
 async function replayForUndos({ workflow }: DryHost, running: Promise<unknown>): Promise<void> {
   try {
     await workflow.undos.replayed(running);
+    // If the handler has ended, the engine must check at this position for skipped steps.
     if (workflow.undos.replay?.hasSettled) workflow.returnedAt = workflow.history.last;
   } catch (error) {
     if (!endsWithoutPause(workflow)) await pauseAfter(workflow, error);
@@ -95,7 +96,7 @@ async function replayForUndos({ workflow }: DryHost, running: Promise<unknown>):
 async function judgeThrown(host: DryHost, error: unknown): Promise<void> {
   const { workflow } = host;
   if (await pauseAfter(workflow, error)) return;
-  // Other branches may still request their steps in this turn of the event loop.
+  // Stop the engine's loop. Other branches may still request steps in this turn of the event loop.
   workflow.hasReturned = true;
   await nextTurn(host.runtime.clock);
   if (workflow.misuse || hadPassed(workflow)) host.fail(workflow.misuse ?? error);

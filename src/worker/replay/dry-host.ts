@@ -1,12 +1,12 @@
 /**
- * A *dry replay* checks a deploy: it runs new code against the stored history of a workflow, and
+ * A dry replay checks a deploy: it runs new code against the stored history of a workflow, and
  * reports what a worker with that code would do. The workflow engine normally runs inside a
- * worker's attempt, its *host* (`StepsHost`). {@link DryHost} stands in for that. It only reads,
- * has no lease and no slot, and throws if the engine tries to write or to start a step.
+ * worker's attempt, its host (`StepsHost`). {@link DryHost} stands in for that. It only reads, has
+ * no lease and no slot, and throws if the engine tries to write or to start a step.
  *
- * The engine delivers the recorded *events*, such as the results of steps, to the handler. The
- * replay ends without a problem when the history is used up. It ends with one if the handler
- * *diverges* (skips recorded steps), throws, or hangs at a point that the workflow had passed.
+ * The engine delivers the recorded events, such as the results of steps, to the handler. The replay
+ * ends without a problem when the history is used up. It ends with one if the handler diverges
+ * (skips recorded steps), throws, or hangs at a point that the workflow had passed.
  */
 import { onAbort } from "../../base/async/aborted.ts";
 import type { Revision } from "../../store/store.ts";
@@ -63,30 +63,26 @@ function refuseWrite(): never {
   throw new InvalidCommitError("A replay starts and records nothing.");
 }
 
-const COMMITS: HostCommits = {
-  guardsMax: 1,
-  commit: refuseWrite,
-  start: refuseWrite,
-  lostBy: refuseWrite,
-  declaresUndo: nothing,
-};
-
-const POLICY: HostPolicy = {
-  timeout: undefined,
-  judge: refuseWrite,
-  claimTry: () => false,
-  timedOut: nothing,
-  runs: nothing,
-};
-
 /** The host of one call of a handler. */
 export class DryHost implements StepsHost {
   readonly isDry = true;
   readonly isStopping = false;
   readonly aborted: undefined;
   readonly cancel: undefined;
-  readonly commits: HostCommits = COMMITS;
-  readonly policy: HostPolicy = POLICY;
+  readonly commits: HostCommits = {
+    guardsMax: 1,
+    commit: refuseWrite,
+    start: refuseWrite,
+    lostBy: refuseWrite,
+    declaresUndo: nothing,
+  };
+  readonly policy: HostPolicy = {
+    timeout: undefined,
+    judge: refuseWrite,
+    claimTry: () => false,
+    timedOut: nothing,
+    runs: nothing,
+  };
   readonly nextSequence: StepsHost["nextSequence"] = refuseWrite;
   readonly slot: HostSlot = {
     wait: (pause) => this.#wait(pause),
@@ -167,9 +163,9 @@ export class DryHost implements StepsHost {
   }
 
   /**
-   * The engine calls this before it delivers the event with this revision, and does not deliver it
-   * if the result is true. A dry replay uses that to end before an event which leads only to code
-   * that no earlier call of the handler has finished.
+   * Called before the event with this revision is delivered. If the handler has caught up with its
+   * earlier calls, the event would lead only to code that none of them has finished. Then this ends
+   * the replay and returns true, so that the event is not delivered.
    */
   replays(revision: Revision): boolean {
     const { workflow } = this;
@@ -195,12 +191,13 @@ export class DryHost implements StepsHost {
 
   /**
    * Called when the whole history is replayed. That is a success, unless the workflow is being
-   * undone and the handler has not passed one of the `undo` functions that it needs.
+   * undone and the handler has not registered one of the `undo` functions that it needs.
    */
   leave(): void {
     const { undos, journal } = this.workflow;
-    const [key, undo] =
-      [...undosIn(journal.recordsOf(""))].find(([key]) => undos.awaits(key)) ?? [];
+    // The prefix "" selects the steps of an ordinary task, which has only one input.
+    const recordedUndos = [...undosIn(journal.recordsOf(""))];
+    const [key, undo] = recordedUndos.find(([key]) => undos.awaits(key)) ?? [];
     if (key === undefined) this.end(undefined);
     else this.fail(undoMissing(undo?.record.name ?? key, !undo?.record.unsure, undefined));
   }

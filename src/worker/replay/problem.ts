@@ -1,7 +1,4 @@
-/**
- * A *dry replay* checks a deploy by running the new code against the stored history of a workflow.
- * These are the problems that it can find, with the messages that users see.
- */
+/** The problems that a dry replay (`dry-host.ts`) can find, with the messages that users see. */
 
 import { isEtaskError } from "../../base/errors.ts";
 import type { ReplayDivergedError } from "../../task/define/replay.ts";

@@ -3,9 +3,9 @@
  * and says what a worker with that code would do. The replay reads a snapshot of the store, and
  * starts and records nothing.
  *
- * The first replay is strict, so it pauses at a *divergence*: a point where the code skips a
- * recorded step. If it would pause a task that does not have `replay: "strict"`, a second, lenient
- * replay finds out what would really happen.
+ * The first replay is strict, so it pauses at a divergence: a point where the code skips a recorded
+ * step. If it would pause a task that does not have `replay: "strict"`, a second, lenient replay
+ * finds out what would really happen.
  */
 
 import { onAbort } from "../../base/async/aborted.ts";

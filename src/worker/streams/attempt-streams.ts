@@ -3,34 +3,20 @@
  * is repeated (`docs/guides/streams.md`). For example, a step streams half an answer, fails and is
  * tried again: readers must drop the first half before they get the second answer.
  *
- * So every chunk belongs to a *part*, which here means all that one piece of work has written to
- * one stream. If that work is repeated or discarded, its part is *reset*, which tells readers to
- * drop the part's chunks. A part is in one of three states:
+ * So every chunk belongs to a part: all that one piece of work has written to one stream. If that
+ * work is repeated or discarded, the part is reset, which tells readers to drop its chunks.
+ * `stream-log.ts` stores the parts. The engine reports what the handler does ({@link HostStreams}),
+ * and `#resetObsoleteParts` then judges each part, by the field that says who wrote it:
  *
- * - `counts`: it is valid, and readers get its chunks.
- * - `kept`: it is reset, but its chunks stay stored, because its step may become valid again.
- * - `reset`: it is reset for good.
+ * | field   | the writer                           | the part is judged by          |
+ * |---------|--------------------------------------|--------------------------------|
+ * | `step`  | one try of a step                    | `#stateOfTry`                  |
+ * | `place` | the handler, outside of steps        | `#resetIfObsoleteOutsideSteps` |
+ * | `child` | a child task, whose streams it links | `#isLinkValid`                 |
  *
- * A part's record has one of three fields, which tells who wrote it:
- *
- * - `step`: one *try* of a step, that is, one call of the step's function. The step's stored record
- *   decides whether that try is valid.
- * - `place`: the handler, outside of steps. There is one part for each position in the workflow's
- *   history. A *replay* (a later call of the handler, which gets the recorded results) makes these
- *   writes again, so as many are skipped as the part has already. If the replay passes the position
- *   without writing, the part is reset. Until a handler requests a step it is treated as a plain
- *   task: its part has `once`, and the next call resets it instead of continuing it.
- * - `child`: the part is a link, which shows the streams of a child task among those of this task.
- *
- * The workflow engine reports what the handler does through {@link HostStreams}, and
- * `#resetObsoleteParts` then resets the parts that are no longer valid. `stream-log.ts` stores the
- * result.
- *
- * Other terms: a task's *generation* is 1 plus its manual retries, and its *round* 1 plus the times
- * that it has started over, as after `again()`. The *fence* is the revision that identifies an
- * attempt. A step is *forgotten* when its record is discarded, so that it runs again. A *scope* is
- * a branch of the handler, and `isLost` means that it has lost a race. The *head* is the one record
- * that describes all streams of the task.
+ * Outside of steps, there is one part for each position in the workflow's history. A replay makes
+ * these writes again, so as many are skipped as the part has already. But until a handler requests
+ * a step, it counts as a plain task: its part has `once`, and the next call resets it.
  */
 
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -111,15 +97,15 @@ class HandlerCall {
   /** The parts to which further writes are appended, by {@link identityOf}. */
   readonly parts = new Map<string, LoggedPart>();
   /** The parts of earlier calls, with the number of writes that are still to be skipped. */
-  readonly skips = new Map<LoggedPart, number>();
+  readonly writesToSkip = new Map<LoggedPart, number>();
   /** The parts that the handler has written or skipped outside of steps, with their scopes. */
-  readonly reached = new Map<LoggedPart, Scope | undefined>();
+  readonly reachedParts = new Map<LoggedPart, Scope | undefined>();
   /** The steps whose result or error the handler has received, and after which it has gone on. */
-  readonly handled = new Set<string>();
+  readonly handledSteps = new Set<string>();
   /** The names of the child tasks whose streams the handler shows, by the keys of their steps. */
-  readonly shown = new Map<string, string>();
+  readonly shownChildren = new Map<string, string>();
   /** The key of the last step whose result or error the handler has received. */
-  delivered: string | undefined;
+  lastDeliveredStep: string | undefined;
 
   constructor(input: string) {
     this.input = input;
@@ -134,8 +120,7 @@ export class AttemptStreams implements HostStreams {
   readonly #round: number;
   readonly #bytesMax: number;
   readonly #log: StreamLog;
-  readonly #clock: StreamsDeps["runtime"]["clock"];
-  #call = new HandlerCall("");
+  #handlerCall = new HandlerCall("");
   /** An upper bound of the size of this round's valid chunks; `Infinity` until it is measured. */
   #bytes = Number.POSITIVE_INFINITY;
   #isClosed = false;
@@ -148,7 +133,6 @@ export class AttemptStreams implements HostStreams {
     this.#spec = run.spec as SpecRecord;
     this.#round = roundOf(this.#spec);
     this.#bytesMax = deps.streamBytesMax ?? STREAM_BYTES_DEFAULT;
-    this.#clock = deps.runtime.clock;
     this.#log = new StreamLog(deps, run);
   }
 
@@ -181,6 +165,7 @@ export class AttemptStreams implements HostStreams {
     if (keepsNothing || [...log.parts].some(isDiscarded)) {
       for (const part of log.parts) if (isDiscarded(part)) log.reset(part);
       await log.flush();
+      // Readers skip the rounds before `head.firstRound`. The old parts have their resets now.
       log.head = { ...log.head, firstRound: 1 };
     }
     this.#trim();
@@ -213,17 +198,17 @@ export class AttemptStreams implements HostStreams {
    */
   begin(input: string): void {
     const call = new HandlerCall(input);
-    this.#call = call;
+    this.#handlerCall = call;
     this.#discardRefusals();
-    call.hasSteps = [...this.#records.keys()].some((key) => !isRaceKey(key));
+    call.hasSteps = [...this.#stepRecords.keys()].some((key) => !isRaceKey(key));
     call.hasSteps ||= Boolean(this.#run.workflow?.steps.size);
-    for (const part of this.#isUndoing ? [] : this.#parts) {
+    for (const part of this.#isUndoing ? [] : this.#currentParts) {
       const { place, once } = part.record;
       if (!place) continue;
-      if (once || this.#runsAgain(place.event)) this.#log.reset(part);
+      if (once || this.#isForgottenByRetry(place.event)) this.#log.reset(part);
       else {
         call.parts.set(identityOf(part.record), part);
-        call.skips.set(part, part.count);
+        call.writesToSkip.set(part, part.count);
         call.hasSteps = true;
       }
     }
@@ -232,24 +217,24 @@ export class AttemptStreams implements HostStreams {
 
   /** Returns the writer of a stream, which is valid during the current call of the handler. */
   writer<Value>(name: string): StreamWriter<Value> {
-    const ownCall = this.#call;
+    const creatingCall = this.#handlerCall;
+    const isCurrent = () => creatingCall === this.#handlerCall;
     // A callback may run outside the async context of the step that set it up. Its writes then
     // belong to the step in which the writer was created.
     const creator = this.#context;
     // `call` in a context is the running try, so it is set only inside a step.
     const context = () => {
-      const now = this.#context;
-      return now?.call || !creator?.call ? now : creator;
+      const current = this.#context;
+      return creator?.call && !current?.call ? creator : current;
     };
     return createStreamWriter(name, {
-      add: (json) =>
-        ownCall !== this.#call ? refuseLateWrite(name) : this.#add(name, json, context()),
-      refusals: () => (ownCall === this.#call ? this.#refusalsIn(context()) : undefined),
+      add: (json) => (isCurrent() ? this.#add(name, json, context()) : refuseLateWrite(name)),
+      refusals: () => (isCurrent() ? this.#refusalsIn(context()) : undefined),
       pipes: () => {
-        const call = context()?.call;
-        if (call) return this.#run.signalOfTry?.(call.signal) ?? call.signal;
-        if (this.#call.hasSteps) throw this.#misuse(PIPE_OUTSIDE);
-        this.#call.hasPiped = true;
+        const runningTry = context()?.call;
+        if (runningTry) return this.#run.signalOfTry?.(runningTry.signal) ?? runningTry.signal;
+        if (this.#handlerCall.hasSteps) throw this.#misuse(PIPE_OUTSIDE);
+        this.#handlerCall.hasPiped = true;
         return this.#run.signal;
       },
     });
@@ -261,8 +246,8 @@ export class AttemptStreams implements HostStreams {
   }
 
   /** Rejects if this try, or without one the handler, has ignored the rejection of a write. */
-  requireHandled(call?: RunningTry): Promise<void> | undefined {
-    return this.#refusals.get(call)?.requireHandled(this.#clock);
+  requireHandled(runningTry?: RunningTry): Promise<void> | undefined {
+    return this.#refusals.get(runningTry)?.requireHandled(this.#deps.runtime.clock);
   }
 
   /**
@@ -270,12 +255,14 @@ export class AttemptStreams implements HostStreams {
    * that the handler has gone on after the last result or error that it received.
    */
   requests(): void {
-    const call = this.#call;
+    const call = this.#handlerCall;
     if (call.hasEnded) return;
     if (call.hasPiped) throw this.#misuse(PIPE_OUTSIDE);
-    if (!call.hasSteps) for (const part of call.reached.keys()) this.#log.update(part, { once: 0 });
+    // What the handler wrote before its first step will be replayed after all.
+    if (!call.hasSteps)
+      for (const part of call.reachedParts.keys()) this.#log.update(part, { once: 0 });
     call.hasSteps = true;
-    if (call.delivered) call.handled.add(call.delivered);
+    if (call.lastDeliveredStep) call.handledSteps.add(call.lastDeliveredStep);
     this.#resetObsoleteParts();
   }
 
@@ -284,18 +271,18 @@ export class AttemptStreams implements HostStreams {
    * succeeded and its parts were `kept`, they become valid again.
    */
   delivers(key: string): void {
-    const call = this.#call;
+    const call = this.#handlerCall;
     if (!isRaceKey(key) && !this.#isUndoing) {
-      if (call.delivered) call.handled.add(call.delivered);
-      call.delivered = key;
-      this.#restore((step) => step === key, "succeeded");
+      if (call.lastDeliveredStep) call.handledSteps.add(call.lastDeliveredStep);
+      call.lastDeliveredStep = key;
+      this.#restoreKeptParts((step) => step === key, "succeeded");
     }
     this.#resetObsoleteParts();
   }
 
   /** Shows the streams of this step's child task among those of this task, under the name `as`. */
   shows(step: string, as: string): void {
-    this.#call.shown.set(step, as);
+    this.#handlerCall.shownChildren.set(step, as);
     // A replay reaches a failed child before it knows whether the handler catches the failure. So a
     // link that an earlier call has reset is not added again here; see `end`.
     const hasFailed = Boolean(this.#run.journal?.tasks.get(step)?.failed);
@@ -304,14 +291,14 @@ export class AttemptStreams implements HostStreams {
 
   /** Stops showing the streams of this step's child task, in case an earlier call showed them. */
   hides(step: string): void {
-    if (this.#call.hasEnded || !this.#log.head.shows) return;
+    if (this.#handlerCall.hasEnded || !this.#log.head.shows) return;
     for (const link of this.#linksTo(step)) this.#log.reset(link);
   }
 
   /** Resets what a step's tries wrote. Called before each try, and when another one is planned. */
   repeats(step: string): void {
-    if (this.#call.hasEnded) return;
-    for (const part of this.#parts) if (part.record.step === step) this.#log.reset(part);
+    if (this.#handlerCall.hasEnded) return;
+    for (const part of this.#currentParts) if (part.record.step === step) this.#log.reset(part);
     this.#trim();
   }
 
@@ -322,16 +309,18 @@ export class AttemptStreams implements HostStreams {
 
   /** Ends the current call of the handler: resets what is obsolete by its outcome, and flushes. */
   end(end: HandlerEnd): Promise<void> {
-    if (!this.#call.hasEnded) this.#resetObsoleteParts(end);
-    if (!this.#call.hasEnded && end === "failed" && !this.#isUndoing) {
+    if (this.#handlerCall.hasEnded) return this.flush();
+    this.#resetObsoleteParts(end);
+    if (end === "failed" && !this.#isUndoing) {
       // A failure that seemed to be caught has ended the workflow after all, so its chunks count
       // again.
       const { passed, generation } = this.#run.journal ?? {};
       const isFatal = (step: string) => passed?.fatal?.[step] === generation;
-      this.#restore(isFatal, "failed");
-      for (const [step, as] of this.#call.shown) if (isFatal(step)) this.#link(step, as);
+      this.#restoreKeptParts(isFatal, "failed");
+      for (const [step, as] of this.#handlerCall.shownChildren)
+        if (isFatal(step)) this.#link(step, as);
     }
-    this.#call.hasEnded = true;
+    this.#handlerCall.hasEnded = true;
     return this.flush();
   }
 
@@ -360,8 +349,15 @@ export class AttemptStreams implements HostStreams {
   }
 
   /** The stored records of the steps of the current call, by step key. */
-  get #records(): ReadonlyMap<string, StoredStep> {
-    return this.#run.journal?.recordsOf(this.#call.input) ?? new Map();
+  get #stepRecords(): ReadonlyMap<string, StoredStep> {
+    return this.#run.journal?.recordsOf(this.#handlerCall.input) ?? new Map();
+  }
+
+  /** The fields of a new part that say in which call and run it was written. */
+  get #origin() {
+    const { fence, state } = this.#run.attempt;
+    const { input } = this.#handlerCall;
+    return { input, fence, generation: generationOf(state), round: this.#round };
   }
 
   /** Whether this attempt only runs the undo functions of the task's steps. */
@@ -370,17 +366,17 @@ export class AttemptStreams implements HostStreams {
   }
 
   /** The parts of this round and input that are not reset for good. */
-  get #parts(): LoggedPart[] {
+  get #currentParts(): LoggedPart[] {
     return [...this.#log.parts].filter(
       ({ state, record: { round, input } }) =>
-        state !== "reset" && round === this.#round && input === this.#call.input,
+        state !== "reset" && round === this.#round && input === this.#handlerCall.input,
     );
   }
 
   /** The tracker of rejected writes for the calling code; `undefined` if its work has ended. */
   #refusalsIn(context: Context | undefined): Refusals | undefined {
     const { call: runningTry, scope } = context ?? {};
-    if (this.#isClosed || this.#call.hasEnded || runningTry?.hasEnded || scope?.isLost)
+    if (this.#isClosed || this.#handlerCall.hasEnded || runningTry?.hasEnded || scope?.isLost)
       return undefined;
     // The source of a `ctx.map` is no step, so its rejected writes count as the handler's.
     const work = runningTry?.isSource ? undefined : runningTry;
@@ -400,7 +396,7 @@ export class AttemptStreams implements HostStreams {
    */
   #add(name: string, json: string, context: Context | undefined): Promise<void> | undefined {
     const { call: runningTry, scope } = context ?? {};
-    const call = this.#call;
+    const call = this.#handlerCall;
     const isOver = this.#isClosed || call.hasEnded || this.#log.failure;
     if (isOver || runningTry?.hasEnded || (runningTry && scope?.isLost)) {
       return refuseLateWrite(name, (runningTry ?? this.#run).signal);
@@ -409,7 +405,7 @@ export class AttemptStreams implements HostStreams {
     if (runningTry) return this.#append({ name, step: runningTry.key }, json);
     if (this.#isUndoing || scope?.isLost) return undefined;
     const work = { name, place: this.#positionIn(scope), once: call.hasSteps ? 0 : 1 };
-    if (this.#skipsWrite(work, scope)) return undefined;
+    if (this.#skipIfReplayed(work, scope)) return undefined;
     const writable = this.#append(work, json, scope);
     // A workflow does not wait for the stream's buffer between steps. Steps could end during that
     // wait, but not in a replay, which skips the write, so the two would see events in different
@@ -426,9 +422,9 @@ export class AttemptStreams implements HostStreams {
   }
 
   /** Whether an earlier call has made this write outside of a step. If so, counts it as skipped. */
-  #skipsWrite(work: PartWork, scope: Scope | undefined): boolean {
-    const { parts, skips, reached } = this.#call;
-    if (skips.size === 0) return false;
+  #skipIfReplayed(work: PartWork, scope: Scope | undefined): boolean {
+    const { parts, writesToSkip, reachedParts } = this.#handlerCall;
+    if (writesToSkip.size === 0) return false;
     // After an await of something other than a step (`isLate`), a replay may make the same write at
     // another position in the history. Such a write matches by its branch and stream alone.
     const hasMoved = ({ record: { name, place, generation } }: LoggedPart) =>
@@ -437,41 +433,37 @@ export class AttemptStreams implements HostStreams {
       name === work.name &&
       generation === generationOf(this.#run.attempt.state);
     const exactMatch = parts.get(identityOf(work));
-    const part =
-      exactMatch && skips.has(exactMatch)
-        ? exactMatch
-        : work.place?.isLate && [...skips.keys()].find(hasMoved);
+    let part = exactMatch && writesToSkip.has(exactMatch) ? exactMatch : undefined;
+    if (work.place?.isLate) part ??= [...writesToSkip.keys()].find(hasMoved);
     if (!part) return false;
-    const left = (skips.get(part) ?? 0) - 1;
-    if (left > 0) skips.set(part, left);
-    else skips.delete(part);
-    reached.set(part, scope);
+    const remaining = (writesToSkip.get(part) ?? 0) - 1;
+    if (remaining > 0) writesToSkip.set(part, remaining);
+    else writesToSkip.delete(part);
+    reachedParts.set(part, scope);
     return true;
   }
 
   /** Queues a chunk in the part of this work, and begins a new part if there is no valid one. */
   #append(work: PartWork, json: string, scope?: Scope): Promise<void> | undefined {
-    const { parts, reached, input } = this.#call;
+    const { parts, reachedParts } = this.#handlerCall;
     const bytes = Buffer.byteLength(json);
-    this.#reserve(work.name, bytes);
+    this.#countAgainstLimits(work.name, bytes);
     const identity = identityOf(work);
     let part = parts.get(identity);
-    if (part?.state !== "counts") {
-      const { fence, state } = this.#run.attempt;
-      const generation = generationOf(state);
-      part = this.#log.begin({ ...work, input, fence, generation, round: this.#round });
+    if (part?.state !== "valid") {
+      part = this.#log.begin({ ...work, ...this.#origin });
       parts.set(identity, part);
     }
-    if (work.place) reached.set(part, scope);
+    if (work.place) reachedParts.set(part, scope);
     return this.#log.append(part, json, bytes);
   }
 
   /** Counts a chunk against the limits on bytes and on streams, and throws if it exceeds one. */
-  #reserve(name: string, bytes: number): void {
+  #countAgainstLimits(name: string, bytes: number): void {
     const { head, parts } = this.#log;
     if (this.#bytes + bytes > this.#bytesMax) {
       this.#bytes = [...parts]
-        .filter(({ state, record }) => state === "counts" && record.round === this.#round)
+        .filter(({ state, record }) => state === "valid" && record.round === this.#round)
         .reduce((sum, part) => sum + part.bytes, 0);
     }
     if (this.#bytes + bytes > this.#bytesMax) {
@@ -495,14 +487,14 @@ export class AttemptStreams implements HostStreams {
   /** Resets the parts that are no longer valid. `end` is set once the handler's call has ended. */
   #resetObsoleteParts(end?: HandlerEnd): void {
     // A try's fate is what the step's record tells of it: succeeded, failed, unrecorded or void.
-    const fateOf = fateOfTries(this.#spec, this.#records);
-    for (const part of this.#parts) {
+    const fateOf = fateOfTries(this.#spec, this.#stepRecords);
+    for (const part of this.#currentParts) {
       const { step, fence, place, child } = part.record;
-      if (child && !this.#childCounts(child, fateOf(child, fence), end)) this.#log.reset(part);
+      if (child && !this.#isLinkValid(child, fateOf(child, fence), end)) this.#log.reset(part);
       if (place && !this.#isUndoing) this.#resetIfObsoleteOutsideSteps(part, place, end);
       if (step === undefined) continue;
       const state = this.#stateOfTry(step, fence, fateOf(step, fence), end);
-      if (state !== "counts") this.#log.reset(part, state);
+      if (state !== "valid") this.#log.reset(part, state);
     }
   }
 
@@ -512,13 +504,10 @@ export class AttemptStreams implements HostStreams {
 
   /** Adds a link to a child task, unless there is a valid one or the child's work is discarded. */
   #link(child: string, as: string): void {
-    const { input, hasEnded } = this.#call;
-    if (this.#linksTo(child).some(({ state }) => state === "counts")) return;
-    const { fence, state } = this.#run.attempt;
-    const fate = fateOfTries(this.#spec, this.#records)(child, fence);
-    if (hasEnded || this.#isChildDiscarded(child, fate)) return;
-    const generation = generationOf(state);
-    addLink(this.#log, { child, as, input, fence, generation, round: this.#round });
+    if (this.#linksTo(child).some(({ state }) => state === "valid")) return;
+    const fate = fateOfTries(this.#spec, this.#stepRecords)(child, this.#run.attempt.fence);
+    if (this.#handlerCall.hasEnded || this.#isChildDiscarded(child, fate)) return;
+    addLink(this.#log, { child, as, ...this.#origin });
   }
 
   /**
@@ -534,11 +523,11 @@ export class AttemptStreams implements HostStreams {
    * Whether the link to a child stays valid. It does unless the child's work is discarded or the
    * handler has gone on without its success. The child resets the parts of its own tries.
    */
-  #childCounts(child: string, fate: TryFate, end?: HandlerEnd): boolean {
+  #isLinkValid(child: string, fate: TryFate, end?: HandlerEnd): boolean {
     if (this.#isChildDiscarded(child, fate)) return false;
     const hasSucceeded = this.#run.journal?.tasks.get(child)?.state?.state === "succeeded";
     if (end === "succeeded") return hasSucceeded && !this.#wasOutrun(child);
-    return hasSucceeded || !this.#call.handled.has(child);
+    return hasSucceeded || !this.#handlerCall.handledSteps.has(child);
   }
 
   /**
@@ -546,24 +535,25 @@ export class AttemptStreams implements HostStreams {
    * try.
    */
   #stateOfTry(step: string, fence: number, fate: TryFate, end?: HandlerEnd): LoggedPart["state"] {
+    // `hasLost`: the step is in a branch that has lost a race.
     const { is, hasLost } = fate;
     // The step was undone or forgotten, or a person has supplied its result.
     if (is === "void") return "reset";
     if (is === "succeeded") {
       // The loser of a race is kept, because a manual retry may reopen the race.
-      return hasLost || (end === "succeeded" && this.#wasOutrun(step)) ? "kept" : "counts";
+      return hasLost || (end === "succeeded" && this.#wasOutrun(step)) ? "kept" : "valid";
     }
     if (is === "failed") {
-      if (hasLost || end === "succeeded" || this.#runsAgain(step)) return "reset";
+      if (hasLost || end === "succeeded" || this.#isForgottenByRetry(step)) return "reset";
       // The handler has caught the failure, but may still throw it later.
-      return this.#call.handled.has(step) ? "kept" : "counts";
+      return this.#handlerCall.handledSteps.has(step) ? "kept" : "valid";
     }
     // The try has no record. If it belongs to this attempt and the handler has not ended, it is
     // still running.
-    if (!end && fence === this.#run.attempt.fence) return hasLost ? "kept" : "counts";
+    if (!end && fence === this.#run.attempt.fence) return hasLost ? "kept" : "valid";
     // Otherwise the try was cut off. Its chunks stay only if nothing will repeat it.
     const isLastWork = this.#isUndoing ? !isUndoKey(step) : end === "stopped";
-    return isLastWork && !hasLost ? "counts" : "reset";
+    return isLastWork && !hasLost ? "valid" : "reset";
   }
 
   /**
@@ -571,26 +561,28 @@ export class AttemptStreams implements HostStreams {
    * repeated.
    */
   #resetIfObsoleteOutsideSteps(part: LoggedPart, place: HandlerPosition, end?: HandlerEnd): void {
-    const { reached, skips, hasSteps } = this.#call;
+    const { reachedParts, writesToSkip, hasSteps } = this.#handlerCall;
     const now = this.#positionIn(undefined);
     const ahead = compare(now.position, place.position);
     // The handler has received no event since it wrote the part.
-    const isLatest = reached.has(part) && ahead === 0 && now.event === place.event;
+    const isLatest = reachedParts.has(part) && ahead === 0 && now.event === place.event;
     // The replay has passed the position of the part without writing there.
-    const isMissed = !reached.has(part) && (end === "succeeded" || (ahead > 0 && !place.isLate));
+    const isMissed =
+      !reachedParts.has(part) && (end === "succeeded" || (ahead > 0 && !place.isLate));
     // The next attempt makes these writes anew.
     const isRepeated = isLatest && (end === "retried" || (end === "paused" && !hasSteps));
-    if (isMissed || isRepeated || reached.get(part)?.isLost) {
-      skips.delete(part);
+    if (isMissed || isRepeated || reachedParts.get(part)?.isLost) {
+      writesToSkip.delete(part);
       this.#log.reset(part);
     } else if (isLatest && end === "failed" && hasSteps) {
+      // If the failed task is retried, its next call resets this part instead of continuing it.
       this.#log.update(part, { once: 1 });
     }
   }
 
   /** Whether a manual retry has forgotten a step, or its failure. */
-  #runsAgain(step: string): boolean {
-    const record = this.#records.get(step)?.record;
+  #isForgottenByRetry(step: string): boolean {
+    const record = this.#stepRecords.get(step)?.record;
     if (step !== "" && this.#spec.round && isForgotten(this.#spec, step)) return true;
     return Boolean(record?.error && this.#run.journal?.retry?.forgets(step, generationOf(record)));
   }
@@ -601,15 +593,15 @@ export class AttemptStreams implements HostStreams {
    */
   #wasOutrun(step: string): boolean {
     if (this.#run.workflow?.steps.get(step)?.interest !== "no longer") return false;
-    return racesIn(this.#records).some(({ spared }) => spared?.includes(step));
+    return racesIn(this.#stepRecords).some(({ spared }) => spared?.includes(step));
   }
 
   /** Makes the kept parts of these steps count again, if their try ended as `wanted`. */
-  #restore(matchesStep: (step: string) => boolean, wanted: TryFate["is"]): void {
-    for (const part of this.#parts) {
+  #restoreKeptParts(matchesStep: (step: string) => boolean, wanted: TryFate["is"]): void {
+    for (const part of this.#currentParts) {
       const { step = "", fence } = part.record;
       if (part.state !== "kept" || !matchesStep(step)) continue;
-      const { is, hasLost } = fateOfTries(this.#spec, this.#records)(step, fence);
+      const { is, hasLost } = fateOfTries(this.#spec, this.#stepRecords)(step, fence);
       if (is !== wanted || hasLost) continue;
       this.#log.restore(part);
       this.#bytes += part.bytes;

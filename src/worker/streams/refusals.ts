@@ -1,8 +1,13 @@
 /**
- * Detects a *refusal* that the handler has ignored: a write to a stream whose promise was rejected,
+ * Detects a refusal that the handler has ignored: a write to a stream whose promise was rejected,
  * for example because the chunk is too large. Handlers often do not await `write()`. An ignored
  * refusal must fail its step or attempt (`docs/guides/streams.md`), and must not crash the process
  * as an unhandled rejection.
+ *
+ * ```ts
+ * writer.write(huge).catch(report); // handled
+ * writer.write(huge).then(next); // ignored: the derived promise rejects, and has no handler
+ * ```
  *
  * To learn whether a handler has looked at the write's promise, that promise and each one derived
  * from it get a prototype whose `then` records the call. Any other promise that rejects with the
@@ -40,7 +45,7 @@ export class Refusals {
     this.#unhandled = new LooseFailures(attempt);
   }
 
-  /** Returns a tracked version of a write's promise, to give to the handler. */
+  /** Given the promise of a refused write, returns a tracked version to give to the handler. */
   follow(write: Promise<void>): Promise<void> {
     this.hasNewRefusal = true;
     let refusal: unknown;
@@ -94,8 +99,11 @@ export class Refusals {
 
 let closedRefusals: Refusals | undefined;
 
-/** Wraps a write's promise, so that its rejection has no effect unless the handler awaits it. */
-export function harmless(write: Promise<void>): Promise<void> {
+/**
+ * Wraps a write's promise, so that its rejection has no effect unless the handler awaits it. The
+ * same then holds for every other promise that rejects with that error.
+ */
+export function ignorable(write: Promise<void>): Promise<void> {
   closedRefusals ??= new Refusals().close();
   return closedRefusals.follow(write);
 }

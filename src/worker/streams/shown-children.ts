@@ -1,10 +1,9 @@
 /**
  * A workflow can show the streams of a child task among its own (`task/steps/shown-tasks.ts`). It
- * stores no copy of the child's chunks, only a *link*, which tells readers to read the child too.
+ * stores no copy of the child's chunks, only a link, which tells readers to read the child too.
  *
- * The chunks of a stream are grouped into *parts*, one for each piece of work, and a part is
- * *reset* to make readers drop its chunks. A link is stored as a part whose record names the child,
- * so resetting the link makes readers drop all of the child's output.
+ * A link is stored as a part whose record names the child, so resetting the link makes readers drop
+ * all of the child's output.
  */
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { LINKS } from "../../task/keys/stream-keys.ts";

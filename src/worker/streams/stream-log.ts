@@ -3,11 +3,10 @@
  * `attempt-streams.ts` decides what to write and what to reset, and calls the methods here.
  *
  * Each stream is an append-only log of entries, ordered by offset. An entry is a batch of chunks,
- * or a *reset*, which tells readers to drop the chunks of one part. A *part* is what one piece of
- * work, such as a try of a step, has written to one stream. Each part has a record, and the task
- * has one *head* record for all its streams (`task/steps/stream-records.ts`). For example, a step
- * that is tried twice leaves this log: batch of part A, reset of A, batch of part B. The batches of
- * A are deleted afterwards.
+ * or a reset, which tells readers to drop the chunks of one part. Each part has a record, and the
+ * task has one head record for all its streams (`task/steps/stream-records.ts`). For example, a
+ * step that is tried twice leaves this log: batch of part A, reset of A, batch of part B. The
+ * batches of A are deleted afterwards.
  *
  * Changes are stored in order, one commit at a time, so a crash loses only the end of the queue. A
  * commit applies only if the attempt still holds its task and the head is unchanged. It either
@@ -76,10 +75,10 @@ export interface LoggedPart {
   readonly id: string;
   record: StreamPartRecord;
   /**
-   * `counts`: readers get its chunks. `kept`: it is reset, but its batches stay stored, so that it
-   * can be restored. `reset`: it is reset for good.
+   * `valid`: readers get its chunks. `kept`: it is reset, but its batches stay stored, because its
+   * step may become valid again. `reset`: it is reset for good.
    */
-  state: "counts" | "kept" | "reset";
+  state: "valid" | "kept" | "reset";
   /** The number of its chunks. */
   count: number;
   bytes: number;
@@ -115,7 +114,7 @@ export class StreamLog {
   /** Oldest first. */
   readonly parts: Set<LoggedPart> = new Set();
   /** Assign a new object to have it stored with the next commit. */
-  head: StreamHead;
+  head: StreamHead = { floors: {}, firstRound: 1 };
   /** The error that has ended the queue. Once it is set, nothing more is stored. */
   failure: unknown;
   readonly #deps: StreamLogDeps;
@@ -126,29 +125,28 @@ export class StreamLog {
   #offsetCount: number | undefined;
   /** The revision at which the task was created, which is part of the keys of its streams. */
   #taskCreatedAt: Revision | undefined;
-  #storedHead: StreamHead;
+  #storedHead: StreamHead = this.head;
   #headRevision: Revision = 0;
+  /** The witness of the last commit, which {@link hasGap} checks. */
   #lastWrite: { readonly key: string; readonly revision: Revision } | undefined;
   #queue: Change[] = [];
   #queuedBytes = 0;
   /** The queued batch of each part to which chunks can still be added. */
   readonly #openBatches = new Map<LoggedPart, Batch>();
   /** Parts whose stored records do not count their latest chunks; a flush updates them. */
-  readonly #staleRecords = new Set<LoggedPart>();
-  /** Parts of earlier attempts whose reset is queued. {@link #findEnds} must run for them first. */
-  readonly #lackingEnds: LoggedPart[] = [];
+  readonly #partsWithStaleRecords = new Set<LoggedPart>();
+  /** Parts of earlier attempts whose reset is queued. {@link #readEnds} must run for them first. */
+  readonly #partsLackingEnds: LoggedPart[] = [];
   #isWriting = false;
   /** While the queue is full, the promise that writers wait for. */
   #writable: Promise<void> | undefined;
   /** The chain of background deletions, which run one after another. */
-  #deleting: Promise<void> = Promise.resolve();
+  #deletions: Promise<void> = Promise.resolve();
 
   constructor(deps: StreamLogDeps, run: StreamLogRun) {
     this.#deps = deps;
     this.#run = run;
     this.#offsetRevision = run.attempt.heldAt ?? run.attempt.fence;
-    this.head = { floors: {}, firstRound: 1 };
-    this.#storedHead = this.head;
   }
 
   /** Reads what earlier attempts have stored. Returns whether there is anything. */
@@ -163,7 +161,7 @@ export class StreamLog {
     this.#storedHead = stored.head;
     this.#headRevision = stored.headRevision;
     for (const [id, record] of stored.parts) {
-      const state = record.kept ? "kept" : record.reset ? "reset" : "counts";
+      const state = record.kept ? "kept" : record.reset ? "reset" : "valid";
       const part: LoggedPart = { id, record, state, count: record.count, bytes: record.bytes };
       this.parts.add(part);
       if (state === "reset" && record.count > 0) this.#deleteBatches(part);
@@ -175,7 +173,7 @@ export class StreamLog {
   begin(fields: Omit<StreamPartRecord, "count" | "bytes">): LoggedPart {
     const size = { count: 0, bytes: 0 };
     const record = { ...fields, ...size };
-    const part: LoggedPart = { id: this.#nextOffset(1), record, state: "counts", ...size };
+    const part: LoggedPart = { id: this.#nextOffset(1), record, state: "valid", ...size };
     this.parts.add(part);
     return part;
   }
@@ -192,7 +190,7 @@ export class StreamLog {
     batch.bytes += bytes;
     part.count += 1;
     part.bytes += bytes;
-    if (!isContinued(part)) this.#staleRecords.add(part);
+    if (!isContinuedByReplay(part)) this.#partsWithStaleRecords.add(part);
     this.#queuedBytes += bytes;
     if (this.#queuedBytes < COMMIT_BYTES) return undefined;
     const clearWait = () => {
@@ -211,10 +209,10 @@ export class StreamLog {
   reset(part: LoggedPart, state: "kept" | "reset" = "reset"): void {
     if (part.state === state || part.state === "reset") return;
     // Readers need one reset entry. A kept part has had it, so only its record changes.
-    const is = part.state === "counts" ? "reset" : "record";
+    const is = part.state === "valid" ? "reset" : "record";
     part.state = state;
-    this.#staleRecords.delete(part);
-    if (isContinued(part) && part.record.count === 0) {
+    this.#partsWithStaleRecords.delete(part);
+    if (isContinuedByReplay(part) && part.record.count === 0) {
       // Nothing of the part is stored yet, so it is dropped from the queue. This is common: each
       // replay writes the start of a branch before it learns that the branch has lost its race.
       this.#queue = this.#queue.filter((change) => !("part" in change) || change.part !== part);
@@ -224,7 +222,7 @@ export class StreamLog {
       return;
     }
     if (is === "reset" && revisionOfOffset(part.id) < this.#offsetRevision)
-      this.#lackingEnds.push(part);
+      this.#partsLackingEnds.push(part);
     this.#enqueue({ is, part, fields: { kept: state === "kept" ? 1 : 0 } });
     if (state === "reset") this.#deleteBatches(part);
   }
@@ -243,21 +241,21 @@ export class StreamLog {
   remove(part: LoggedPart): void {
     this.parts.delete(part);
     this.#deleteAfterStored(async () => {
-      await this.#delete((await this.#entriesOf(part)).map(({ key }) => key));
-      await this.#delete([streamHeadKey(this.#prefix) + part.id]);
+      await this.#deleteKeys((await this.#entriesOf(part)).map(({ key }) => key));
+      await this.#deleteKeys([streamHeadKey(this.#prefix) + part.id]);
     });
   }
 
   /** Resolves when all changes so far are stored. Rejects if the attempt has lost its task. */
   flush(): Promise<void> {
-    for (const part of this.#staleRecords) this.update(part, {});
-    this.#staleRecords.clear();
+    for (const part of this.#partsWithStaleRecords) this.update(part, {});
+    this.#partsWithStaleRecords.clear();
     return this.#whenStored();
   }
 
   /** Like {@link flush}, but also waits for deletions. */
   async finish(): Promise<void> {
-    await this.#deleting;
+    await this.#deletions;
     await this.flush();
   }
 
@@ -290,22 +288,22 @@ export class StreamLog {
 
   /** Commits the queue until it is empty. An error ends the log, and rejects all flushes. */
   async #writeQueue(): Promise<void> {
-    const taken: Change[] = [];
+    const dequeued: Change[] = [];
     try {
       // Chunks that are written in the same turn of the event loop share a commit.
       await nextTurn(this.#deps.runtime.clock);
       if (this.#taskCreatedAt === undefined) await this.#readTaskCreatedAt();
       for (let [first] = this.#queue; first; [first] = this.#queue) {
         if (first.is === "copy") await this.#readCopy(first.part, first.from);
-        while (this.#lackingEnds.length > 0) {
-          await mapConcurrent(this.#lackingEnds.splice(0), (part) => this.#findEnds(part));
+        while (this.#partsLackingEnds.length > 0) {
+          await mapConcurrent(this.#partsLackingEnds.splice(0), (part) => this.#readEnds(part));
         }
-        await this.#commit(this.#nextWrites(taken));
-        for (const change of taken.splice(0)) if (change.is === "flush") change.done.resolve();
+        await this.#commit(this.#dequeueWrites(dequeued));
+        for (const change of dequeued.splice(0)) if (change.is === "flush") change.done.resolve();
       }
     } catch (error) {
       this.failure = error;
-      for (const change of [...taken, ...this.#queue.splice(0)]) {
+      for (const change of [...dequeued, ...this.#queue.splice(0)]) {
         if (change.is === "flush") change.done.reject(error);
       }
     }
@@ -321,15 +319,16 @@ export class StreamLog {
   }
 
   /**
-   * Sets the `ends` of a part: the offset of its last chunk in each attempt. They let readers
+   * Sets the `ends` of a part: the offset of its last chunk in each attempt. For example, a part
+   * with chunks at 7.1, 7.2 and 9.1 (attempt.counter) has the ends 7.2 and 9.1. They let readers
    * verify their cursors after the part's batches are deleted.
    */
-  async #findEnds(part: LoggedPart): Promise<void> {
+  async #readEnds(part: LoggedPart): Promise<void> {
     const { last = part.id } = part.record;
     // A part that replays continue may span several attempts, and the `last` offset in its record
     // is exact. Any other part was written by one attempt, but its record may lag, so there may be
     // batches between `last` and the end of that attempt's offsets.
-    const [after, until] = isContinued(part)
+    const [after, until] = isContinuedByReplay(part)
       ? [part.id, last]
       : [last, revisionText(revisionOfOffset(last) + 1)];
     const entries = await this.#entriesBetween(part, after, until);
@@ -338,8 +337,8 @@ export class StreamLog {
     part.record = { ...part.record, ends };
   }
 
-  /** Moves as many changes as fit one commit to `taken`, and returns their writes. */
-  #nextWrites(taken: Change[]): { entries: Write[]; records: Write[] } {
+  /** Moves as many changes as fit one commit to `dequeued`, and returns their writes. */
+  #dequeueWrites(dequeued: Change[]): { entries: Write[]; records: Write[] } {
     const entries: Write[] = [];
     const changed = new Set<LoggedPart>();
     let bytes = 0;
@@ -350,11 +349,12 @@ export class StreamLog {
     for (const change of this.#queue) {
       const isFull = bytes >= COMMIT_BYTES || entries.length + changed.size > WRITES_MAX;
       if (change.is === "copy" || (isFull && change.is !== "flush")) break;
-      taken.push(change);
+      dequeued.push(change);
       if (change.is === "flush") continue;
       const { part } = change;
       const { record } = part;
       if ("fields" in change) {
+        // A record keeps the offset of its reset entry in the field `reset`.
         const reset = change.is === "reset" && this.#nextOffset(1);
         part.record = { ...record, ...change.fields, ...(reset && { reset }) };
         if (reset) add(part, reset, encodeRecord({ count: 0 }));
@@ -372,9 +372,9 @@ export class StreamLog {
       add(part, last, value);
       // A record is stored with the part's first batch. After that it may lag until a flush, unless
       // a replay depends on its count.
-      if (record.count === 0 || isContinued(part)) changed.add(part);
+      if (record.count === 0 || isContinuedByReplay(part)) changed.add(part);
     }
-    this.#queue.splice(0, taken.length);
+    this.#queue.splice(0, dequeued.length);
     const key = streamHeadKey(this.#prefix);
     const records = [...changed].map(({ id, record }) => put(key + id, encodeRecord(record)));
     return { entries, records };
@@ -394,8 +394,7 @@ export class StreamLog {
     const { id } = this.#run.attempt;
     const [head, prefix] = [this.head, this.#prefix];
     const headKey = streamHeadKey(prefix);
-    // The witness is the key whose value shows, after a lost response, whether the commit was
-    // applied. The head gets a nonce for this purpose.
+    // If the head is written, it is the witness, and gets a nonce for that purpose.
     const witness = records.length > 0 || head !== this.#storedHead ? headKey : entries[0]?.key;
     if (witness === undefined) return;
     const guards = [keyUnchanged(headKey, this.#headRevision)];
@@ -407,8 +406,8 @@ export class StreamLog {
       writes.push(cleanupWrite(id, `streams${this.#taskCreatedAt}`, { prefix }));
     for (;;) {
       const { attempt } = this.#run;
-      const part = { guards: [attemptHolds(attempt), ...guards], writes, witness };
-      const revision = await commitHeld(store, part, runtime, giveUp);
+      const guarded = { guards: [attemptHolds(attempt), ...guards], writes, witness };
+      const revision = await commitHeld(store, guarded, runtime, giveUp);
       if (revision !== undefined) {
         this.#lastWrite = { key: witness, revision };
         this.#storedHead = head;
@@ -426,7 +425,7 @@ export class StreamLog {
   /** Deletes the batches of a part that was reset. Its last entry, the reset, stays. */
   #deleteBatches(part: LoggedPart): void {
     this.#deleteAfterStored(async () => {
-      await this.#delete((await this.#entriesOf(part)).slice(0, -1).map(({ key }) => key));
+      await this.#deleteKeys((await this.#entriesOf(part)).slice(0, -1).map(({ key }) => key));
       if (this.parts.has(part)) this.update(part, { count: 0 });
     });
   }
@@ -436,16 +435,16 @@ export class StreamLog {
    * attempt or the task's removal makes up for the deletion.
    */
   #deleteAfterStored(action: () => Promise<void>): void {
-    const ready = Promise.all([this.#deleting, this.#whenStored()]);
-    this.#deleting = outside(() => ready.then(action).catch(() => {}));
+    const ready = Promise.all([this.#deletions, this.#whenStored()]);
+    this.#deletions = outside(() => ready.then(action).catch(() => {}));
   }
 
-  async #delete(keys: string[]): Promise<void> {
-    const parts = [];
+  async #deleteKeys(keys: string[]): Promise<void> {
+    const deletions = [];
     while (keys.length > 0) {
-      parts.push({ guards: [], writes: keys.splice(0, PART_OPS_MAX).map(del) });
+      deletions.push({ guards: [], writes: keys.splice(0, PART_OPS_MAX).map(del) });
     }
-    if (parts.length > 0) await commitEach(this.#deps.store, parts);
+    if (deletions.length > 0) await commitEach(this.#deps.store, deletions);
   }
 
   /** The batches of a part that has ended, followed by its reset if it has one. */
@@ -456,11 +455,11 @@ export class StreamLog {
   #entriesBetween({ id, record }: LoggedPart, after: string, last?: string): Promise<Entry[]> {
     const range = streamEntriesRange(this.#prefix, record.name, after, last);
     return this.#read(async (store) => {
-      const own: Entry[] = [];
+      const ofPart: Entry[] = [];
       for await (const { entries } of pagesOf(store, range, { limit: 200 })) {
-        own.push(...entries.filter(({ key }) => key.endsWith(id)));
+        ofPart.push(...entries.filter(({ key }) => key.endsWith(id)));
       }
-      return own;
+      return ofPart;
     });
   }
 
@@ -490,6 +489,6 @@ export class StreamLog {
  * Whether a later call of the handler continues the part, by skipping as many writes as its stored
  * `count`. That holds for what a workflow writes outside of steps.
  */
-function isContinued({ record }: LoggedPart): boolean {
+function isContinuedByReplay({ record }: LoggedPart): boolean {
   return record.step === undefined && !record.once;
 }

@@ -1,10 +1,8 @@
 /**
  * Bounds how much old stream output a task keeps in the store.
  *
- * The chunks of a stream are grouped into *parts*, one for each piece of work. Two kinds of parts
- * pile up in a task that runs for long: those that were *reset* (withdrawn, because their work was
- * repeated), and those of earlier *rounds*. A task begins a new round when it starts over, as with
- * `again()`. A valid part has the state `counts`.
+ * Two kinds of parts pile up in a task that runs for long: those that were reset, and those of
+ * earlier rounds.
  */
 import { shiftedOffset } from "../../task/keys/stream-keys.ts";
 import { streamFloor } from "../../task/steps/stream-records.ts";
@@ -22,8 +20,9 @@ const RESETS_MAX = 1_000;
  */
 export function trimStreams(log: StreamLog, round: number, tailBytesMax: number): void {
   const newestFirst = [...log.parts].reverse();
+  // A record with `child` is only a link to the streams of a child task.
   const earlier = newestFirst.filter(
-    ({ record, state }) => record.round < round && state === "counts" && !record.child,
+    ({ record, state }) => record.round < round && state === "valid" && !record.child,
   );
   let bytes = 0;
   // The newest part that exceeds a bound. Its round and all before it are removed.
@@ -34,25 +33,27 @@ export function trimStreams(log: StreamLog, round: number, tailBytesMax: number)
   });
   const firstRound = Math.max(log.head.firstRound, (excess?.record.round ?? 0) + 1);
   const resets = newestFirst.filter(({ state, record }) => state === "reset" && record.reset);
-  const old = newestFirst.filter(({ record }) => record.round < firstRound);
-  const gone = new Set([...old, ...resets.slice(RESETS_MAX)]);
-  if (gone.size === 0) return;
-  log.head = { ...log.head, firstRound, floors: raisedFloors(log, gone) };
-  for (const part of gone) log.remove(part);
+  const ofRemovedRounds = newestFirst.filter(({ record }) => record.round < firstRound);
+  const removed = new Set([...ofRemovedRounds, ...resets.slice(RESETS_MAX)]);
+  if (removed.size === 0) return;
+  log.head = { ...log.head, firstRound, floors: raisedFloors(log, removed) };
+  for (const part of removed) log.remove(part);
 }
 
 /**
  * Returns the floors of all streams after these parts are removed. A stream's floor is the offset
- * below which entries may be gone. It rises to the end of the last removed part, and by at least 1.
+ * below which entries may be gone. It rises to the end of the last removed part, and by at least 1,
+ * because a reader notices a removal only by a floor above the one that it knows.
  */
-function raisedFloors({ head }: StreamLog, gone: Iterable<LoggedPart>): Record<string, string> {
+function raisedFloors({ head }: StreamLog, removed: Iterable<LoggedPart>): Record<string, string> {
   const raised = new Map<string, string>();
-  for (const { id, record } of gone) {
+  for (const { id, record } of removed) {
     const floor = streamFloor(head, record.name);
-    const least = raised.get(record.name) ?? (floor ? shiftedOffset(floor, 1) : "");
+    const minimum = raised.get(record.name) ?? (floor ? shiftedOffset(floor, 1) : "");
+    // The offset of the reset entry, or else of the last chunk, or else of the part itself.
     const end = record.reset ?? record.last ?? id;
     // The greater of the two offsets, which sort as text.
-    raised.set(record.name, [least, end].sort()[1] as string);
+    raised.set(record.name, [minimum, end].sort()[1] as string);
   }
   return { ...head.floors, ...Object.fromEntries(raised) };
 }

@@ -1,11 +1,11 @@
 /**
  * The writer that `ctx.stream` returns. It validates each chunk, encodes it as JSON and passes it
- * to a {@link ChunkSink}. Workers use it, and so do *runners*, the threads and processes that run
+ * to a {@link ChunkSink}. Workers use it, and so do runners, the threads and processes that run
  * isolated tasks.
  *
- * Handlers often do not await `write()`, so a rejected write (a *refusal*) must never crash the
+ * Handlers often do not await `write()`, so a rejected write (a refusal) must never crash the
  * process. Its promise is either tracked by `Refusals`, which fails the step or attempt if the
- * handler ignores it, or wrapped by `harmless`, so that it matters only if it is awaited.
+ * handler ignores it, or wrapped by `ignorable`, so that it matters only if it is awaited.
  */
 import { onAbort } from "../../base/async/aborted.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -14,7 +14,7 @@ import { requireNoOptions, shown } from "../../base/values/options.ts";
 import { NotJsonError, outputOf } from "../../base/values/payload.ts";
 import type { StreamWriter } from "../../task/define/stream.ts";
 import { AttemptStaleError } from "../../task/failure.ts";
-import { harmless, type Refusals } from "./refusals.ts";
+import { ignorable, type Refusals } from "./refusals.ts";
 
 const CHUNK_BYTES_MAX = 262_144;
 
@@ -31,7 +31,7 @@ export interface ChunkSink {
 /** Creates the writer of a stream. */
 export function createStreamWriter<Value>(name: string, sink: ChunkSink): StreamWriter<Value> {
   const rules = { what: "chunk", of: `the stream ${name}`, bytesMax: CHUNK_BYTES_MAX };
-  const add = (value: unknown) => {
+  const encodeAndAdd = (value: unknown) => {
     if (value !== undefined) return sink.add(JSON.stringify(outputOf(value, rules, checkGetters)));
     throw new NotJsonError(`A chunk of the stream ${name} is undefined. Skip it, or use null.`);
   };
@@ -39,11 +39,12 @@ export function createStreamWriter<Value>(name: string, sink: ChunkSink): Stream
     try {
       // The wait for the buffer rejects only if the step or attempt has ended or has lost its task.
       // Then nothing is left to fail.
-      const writable = add(value);
-      return writable && harmless(writable);
+      const writable = encodeAndAdd(value);
+      return writable && ignorable(writable);
     } catch (error) {
       const refused = Promise.reject(error);
-      return sink.refusals?.()?.follow(refused) ?? harmless(refused);
+      const tracker = sink.refusals?.();
+      return tracker ? tracker.follow(refused) : ignorable(refused);
     }
   };
   return {
@@ -63,15 +64,15 @@ export function refuseLateWrite(name: string, signal?: AbortSignal): Promise<nev
 }
 
 /** An iterator over the source of a pipe, whose `return` stops the source even during a read. */
-function iteratorOf<Value>(given: unknown): AsyncIterator<Value> {
-  const source = Object(given);
+function iteratorOf<Value>(value: unknown): AsyncIterator<Value> {
+  const source = Object(value);
   // The iterator of a ReadableStream cannot cancel it while a read is pending.
   if (typeof source.getReader === "function") {
     const reader = source.getReader();
     return { next: () => reader.read(), return: (reason) => reader.cancel(reason) };
   }
   if (typeof source[Symbol.asyncIterator] !== "function") {
-    const got = given instanceof Promise ? "a promise. Await it first" : shown(given);
+    const got = value instanceof Promise ? "a promise. Await it first" : shown(value);
     throw new InvalidOptionsError(`pipe takes an async iterable or a ReadableStream; got ${got}.`);
   }
   const iterator = source[Symbol.asyncIterator]();
@@ -86,7 +87,7 @@ function iteratorOf<Value>(given: unknown): AsyncIterator<Value> {
 /** Writes all values of `source` and returns them. An abort or an error stops the source. */
 async function drain<Value>(
   source: AsyncIterator<Value>,
-  add: (value: Value) => Promise<void> | undefined,
+  write: (value: Value) => Promise<void> | undefined,
   signal: AbortSignal,
 ): Promise<Value[]> {
   const copy = async () => {
@@ -95,7 +96,7 @@ async function drain<Value>(
       const next = await source.next();
       if (next.done || signal.aborted) break;
       values.push(next.value);
-      await add(next.value);
+      await write(next.value);
     }
     return values;
   };
@@ -103,8 +104,8 @@ async function drain<Value>(
   try {
     return await new Promise((resolve, reject) => {
       removeListener = onAbort(signal, (reason) => {
-        // As with a late write, this error has no effect unless the pipe is awaited.
-        void harmless(Promise.reject(reason));
+        // This registers `reason`, so that a pipe which nobody awaits does not crash the process.
+        void ignorable(Promise.reject(reason));
         reject(reason);
       });
       copy().then(resolve, reject);

@@ -1,11 +1,10 @@
 /**
  * Saves a worker from watching key ranges that most queues never use.
  *
- * A queue's waiting tasks are stored in *shards*. Ordinary tasks use eight of them. Two more ranges
- * hold tasks that are kept apart: the *rare shards*, for tasks with features such as steps
- * (`task/apart.ts`), and the *subqueues*, for tasks with limits. Both ranges begin as *closed*: the
- * worker does not follow them, and one watch per queue waits for their first task. When one
- * appears, its range becomes *open*, and the worker begins to follow it.
+ * A queue's ordinary tasks use eight shards. Two more ranges hold tasks that are kept apart: the
+ * rare shards, for tasks with features such as steps (`task/apart.ts`), and the subqueues. Both
+ * ranges begin as closed: the worker does not follow them, and one watch per queue waits for their
+ * first task. When one appears, its range becomes open, and the worker begins to follow it.
  *
  * The first read covers the whole queue. If that is empty, the worker need not read each shard.
  */

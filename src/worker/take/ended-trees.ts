@@ -2,14 +2,15 @@
  * Keeps the leftover steps of an ended workflow from delaying other tasks.
  *
  * When a workflow ends or is being cancelled, the child tasks of its steps may still wait in their
- * queues. The store refuses every *take* of them (the commit that would start one on this worker),
- * and the Beat will cancel them soon. Thousands may be ahead of the next useful task. So after one
- * refusal, this worker skips all tasks of that *tree*, which is a workflow with all tasks below it.
- * It skips only tasks that were waiting by then, because later ones may belong to a new run.
+ * queues. The store refuses every take of them, and the Beat will cancel them soon. Thousands may
+ * be ahead of the next useful task. So after one refusal, this worker skips all tasks of that tree:
+ * the workflow and all tasks below it. It skips only tasks that were waiting by then, because later
+ * ones may belong to a new run.
  *
- * A stopped tree is marked in the store by the workflow's cancel request or by its `over/` key.
+ * An ended tree is marked in the store by the workflow's cancel request or by its `over/` key.
  * This file watches those keys. When they are gone, it drops the tree and has the queues read
- * again.
+ * again. A workflow whose new run is deferred until its old tasks have ended is passed on to
+ * `deferredRuns`, which starts that run if no Beat leads.
  */
 
 import { pause, type Runtime } from "../../base/async/loop.ts";
@@ -33,14 +34,13 @@ interface EndedTreesDeps {
   readonly runtime: Runtime;
   /** Called when skipped steps may start again: everything that waits must be read afresh. */
   rescan(): void;
-  /** Is told of a workflow that is *deferred*: its new run waits for its old tasks to end. */
   readonly deferredRuns: { note(id: string): void };
 }
 
 /** The ended trees that this worker knows. */
 export class EndedTrees {
   readonly #deps: EndedTreesDeps;
-  /** By the id of its workflow, the last revision at which each tree was found stopped. */
+  /** By the id of its workflow, the last revision at which each tree was found ended. */
   readonly #endedAt = new Map<string, Revision>();
   readonly #toCheck = new Set<string>();
   readonly #wakeup = new Wakeup();
@@ -49,13 +49,14 @@ export class EndedTrees {
     this.#deps = deps;
   }
 
-  /** Whether to skip a waiting task: it was queued before an ancestor was found stopped. */
+  /** Whether to skip a waiting task: it was queued before an ancestor was found ended. */
   has({ record, modRevision }: Pick<ReadyEntry, "record" | "modRevision">): boolean {
     if (this.#endedAt.size === 0 || !record.parent) return false;
-    return stoppedBy(record, record).some((id) => modRevision <= (this.#endedAt.get(id) ?? 0));
+    const ancestorIds = stoppedBy(record, record);
+    return ancestorIds.some((id) => modRevision <= (this.#endedAt.get(id) ?? 0));
   }
 
-  /** Given some refused takes, remembers the trees of those that a stopped ancestor has caused. */
+  /** Given some refused takes, remembers the trees of those that an ended ancestor has caused. */
   refused(heldBack: readonly HeldBack[]): void {
     for (const { over, revision } of heldBack) {
       if (!over) continue;
@@ -74,13 +75,13 @@ export class EndedTrees {
       await this.#wakeup.wait(signal);
       const ids = [...this.#toCheck].filter((id) => this.#endedAt.has(id));
       this.#toCheck.clear();
-      const over = await mapConcurrent(ids, (id) => this.#watchIfStopped(id, awaited));
-      const noLongerStopped = ids.filter((_, index) => !over[index]);
-      for (const id of noLongerStopped) {
+      const isEnded = await mapConcurrent(ids, (id) => this.#watchIfEnded(id, awaited));
+      const resumedIds = ids.filter((_, index) => !isEnded[index]);
+      for (const id of resumedIds) {
         this.#endedAt.delete(id);
         awaited.delete(id);
       }
-      if (noLongerStopped.length > 0) rescan();
+      if (resumedIds.length > 0) rescan();
       await pause(runtime, PAUSE_MS, signal);
     }
   }
@@ -90,8 +91,8 @@ export class EndedTrees {
     this.#wakeup.wake();
   }
 
-  /** Returns whether a tree is still stopped. If so, watches the keys that would change this. */
-  async #watchIfStopped(id: string, awaited: AwaitedKeys): Promise<boolean> {
+  /** Returns whether a tree is still ended. If so, watches the keys that would change this. */
+  async #watchIfEnded(id: string, awaited: AwaitedKeys): Promise<boolean> {
     const { store, deferredRuns } = this.#deps;
     // The cancel request is read first, because the workflow's end replaces it by the `over/` key.
     // In the other order, both reads could miss.
@@ -101,15 +102,17 @@ export class EndedTrees {
       return true;
     }
     const { entries, revision } = await store.range(keyRange(overKey(id)));
-    const over = entries[0] && (await endedBy(store, entries[0]));
-    if (!over) return false;
-    const keys = [overKey(id), ...(over.task ? [awaitedKeyOf(id)] : [])];
-    if (isDeferred(over.state)) {
+    const endedRun = entries[0] && (await endedBy(store, entries[0]));
+    if (!endedRun) return false;
+    const keys = [overKey(id)];
+    // While the workflow exists, its own state can change too, as by a manual retry.
+    if (endedRun.task) keys.push(awaitedKeyOf(id));
+    if (isDeferred(endedRun.state)) {
       deferredRuns.note(id);
       // The leading Beat starts the deferred run. If that Beat goes, this worker has to.
       if (await store.get(LEADER_KEY)) keys.push(LEADER_KEY);
     }
-    awaited.set(id, keys, Math.min(revision, over.readRevision));
+    awaited.set(id, keys, Math.min(revision, endedRun.readRevision));
     return true;
   }
 }

@@ -1,19 +1,14 @@
 /**
- * Decides which ranges of waiting tasks a worker *follows*, and starts and stops a follower for
- * each. A follower reads the first tasks of its range into memory (its *window*), and keeps them up
- * to date with a watch. The worker takes tasks only from these windows.
+ * Starts and stops the followers of a worker, each of which keeps one window up to date. It follows
  *
- * The waiting tasks of a queue are spread over *shards*, which are divided among the queue's
- * workers. With more workers than shards, each owns a *share* of one shard. A worker follows:
+ * - the shards that it owns, or all shards if the queue has strict order. With more workers than
+ *   shards, it owns only a share of one;
+ * - the queue's subqueues, and its rare shards (for tasks with features such as steps), once
+ *   `ApartGate` has seen a task in them;
+ * - for a while, shards of other workers that it helps with. `arbiter/helping.ts` chooses them
+ *   after a search, which reads the first tasks of those shards.
  *
- * - the shards or shares that it owns, or all shards if the queue has strict order;
- * - the queue's *subqueues*, in which tasks with limits wait, once there are any;
- * - for a while, shards of other workers that it *helps* with. `arbiter/helping.ts` chooses them
- *   after a *search*, which reads the first tasks of the other workers' shards.
- *
- * {@link Followers.assign} recomputes all this when the live workers or the settings of a queue
- * change. The *rare* shards, for tasks with features such as steps, are followed only once
- * `ApartGate` has seen a task in them.
+ * {@link Followers.assign} recomputes this when the live workers or a queue's settings change.
  */
 
 import { isDeepStrictEqual } from "node:util";
@@ -22,7 +17,7 @@ import { pause, type Runtime, runLoop } from "../../base/async/loop.ts";
 import { within } from "../../base/async/within.ts";
 import type { ReadyEntry } from "../../broker/moves/take.ts";
 import { QuietRanges } from "../../coordination/quiet-ranges.ts";
-import type { Revision, Store } from "../../store/store.ts";
+import type { Revision } from "../../store/store.ts";
 import { ALL_QUEUES } from "../../task/keys/names.ts";
 import { isRareShard, readyRange, shardRange } from "../../task/keys/ready-keys.ts";
 import { ApartGate } from "./apart-gate.ts";
@@ -35,6 +30,7 @@ import { findQueues } from "./find-queues.ts";
 import type { PermitView } from "./limits/permit-view.ts";
 import { SubqueueFollower } from "./limits/subqueue-follower.ts";
 import type { QueueSettings } from "./queue-settings.ts";
+import type { FeedDeps } from "./ready-feed.ts";
 import { ShardFollower, type ShardHead } from "./shard-follower.ts";
 import type { TakingSource } from "./taking-source.ts";
 
@@ -49,8 +45,7 @@ const SUBQUEUES_WAIT_MS = 1_000;
  */
 const WATCH_EVERY_MS = 10_000;
 
-interface FollowersDeps {
-  readonly store: Store;
+interface FollowersDeps extends FeedDeps {
   readonly runtime: Runtime;
   readonly queues: readonly string[];
   /** `known`: the list of live workers has been read at least once. */
@@ -63,10 +58,6 @@ interface FollowersDeps {
   readonly retries: Pick<RetryHandoff, "waitMs">;
   /** Most waiting tasks known per shard. */
   readonly capacity: number;
-  /** Whether this worker can run the task at all. */
-  knows(entry: ReadyEntry): boolean;
-  /** Called when there may be more to take. */
-  changed(): void;
 }
 
 interface ShardName {
@@ -83,25 +74,25 @@ interface Followed extends ShardName {
 /** The followers of one worker. */
 export class Followers {
   readonly #deps: FollowersDeps;
+  /** Aborts when the worker stops following. */
   readonly #ends: AbortSignal;
   /** The queues that the worker follows now, each with the controller that stops its loops. */
   readonly #queues = new Map<string, AbortController>();
   /** The queues that have been through {@link assign} before. */
-  readonly #assigned = new Set<string>();
+  readonly #assignedQueues = new Set<string>();
   readonly #gate: ApartGate;
-  readonly #shards = new Map<string, Followed>();
+  readonly #ownShards = new Map<string, Followed>();
   readonly #subqueues = new Map<string, SubqueueFollower>();
   readonly #helped = new Map<string, HelpedShard>();
   readonly #helpStops = new Map<string, AbortController>();
   readonly #loops = new Set<Promise<void>>();
   /** The cached value of {@link followers}; cleared when a follower starts or stops. */
   #followers: readonly TakingSource[] | undefined;
-  #others: readonly ShardToRead[] = [];
+  #othersShards: readonly ShardToRead[] = [];
   /**
-   * Tracks whether the queues of `#others` change. `stop` ends its watches, and `watchedAt` is when
-   * they were last opened.
+   * Tracks whether the queues of `#othersShards` change; `watchedAt` is when its watches opened.
    */
-  #searched: { queues: QuietRanges; stop: AbortController; watchedAt: number } | undefined;
+  #othersWatch: { queues: QuietRanges; stop: AbortController; watchedAt: number } | undefined;
   #followsLimits = false;
 
   /** Follows until `ends` aborts. */
@@ -113,13 +104,13 @@ export class Followers {
       for (const queue of queues) this.#queues.set(queue, new AbortController());
     }
     this.#gate = new ApartGate({ store, runtime: deps.runtime, changed: () => this.assign() });
-    onAbort(ends, () => this.#searched?.stop.abort());
+    onAbort(ends, () => this.#othersWatch?.stop.abort());
   }
 
   /** All running followers: of the worker's own shards, of subqueues, and of helped shards. */
   get followers(): readonly TakingSource[] {
     this.#followers ??= [
-      ...Array.from(this.#shards.values(), ({ follower }) => follower),
+      ...Array.from(this.#ownShards.values(), ({ follower }) => follower),
       ...this.#subqueues.values(),
       ...this.#helped.values(),
     ];
@@ -132,21 +123,21 @@ export class Followers {
    * worker stops.
    */
   get others(): readonly ShardToRead[] {
-    return this.#ends.aborted ? [] : this.#others;
+    return this.#ends.aborted ? [] : this.#othersShards;
   }
 
   /** Whether no task has entered or left the queues of {@link others} since the last search. */
   get areOthersQuiet(): boolean {
-    return this.#searched?.queues.areQuiet ?? false;
+    return this.#othersWatch?.queues.areQuiet ?? false;
   }
 
   /** Notes that a search has read {@link others} at `revision` or later, and watches from there. */
   searchedAt(revision: Revision): void {
-    const searched = this.#searched;
+    const watch = this.#othersWatch;
     const now = this.#deps.runtime.clock.monotonic();
-    if (!searched || now < searched.watchedAt + WATCH_EVERY_MS) return;
-    searched.watchedAt = now;
-    searched.queues.readAt(revision, searched.stop.signal);
+    if (!watch || now < watch.watchedAt + WATCH_EVERY_MS) return;
+    watch.watchedAt = now;
+    watch.queues.readAt(revision, watch.stop.signal);
   }
 
   /** The shards of other workers that this one follows now, by the start key of their range. */
@@ -168,7 +159,7 @@ export class Followers {
     const follower = new ShardFollower(deps, queue, shard, head);
     const helped = new HelpedShard(this.#deps, head.shard, follower, head.revision);
     this.#helped.set(start, helped);
-    this.#helpStops.set(start, this.#start(follower, shard));
+    this.#helpStops.set(start, this.#runFollower(follower, shard));
     this.#followers = undefined;
   }
 
@@ -217,13 +208,13 @@ export class Followers {
       stop.abort();
       for (const shard of this.#gate.shardsOf(queue)) {
         const name = nameOf({ queue, shard });
-        this.#shards.get(name)?.stop.abort();
-        this.#shards.delete(name);
+        this.#ownShards.get(name)?.stop.abort();
+        this.#ownShards.delete(name);
       }
       this.#gate.forget(queue);
       this.#subqueues.delete(queue);
       this.#queues.delete(queue);
-      this.#assigned.delete(queue);
+      this.#assignedQueues.delete(queue);
     }
     for (const queue of queues) {
       if (this.#queues.has(queue)) continue;
@@ -246,7 +237,7 @@ export class Followers {
   /** Reads the tasks in subqueues and in rare shards afresh, or those in `all` shards. */
   rescan(shards: "rare" | "all" = "rare"): void {
     const isSelected = (shard: number) => shards === "all" || isRareShard(shard);
-    for (const { shard, follower } of this.#shards.values()) {
+    for (const { shard, follower } of this.#ownShards.values()) {
       if (isSelected(shard)) follower.rescan();
     }
     for (const { shard, follower } of this.#helped.values()) {
@@ -261,49 +252,49 @@ export class Followers {
     if (!roster.known || !settings.known || this.#ends.aborted) return;
     for (const shard of this.#allShards()) {
       const name = nameOf(shard);
-      const followed = this.#shards.get(name);
+      const followed = this.#ownShards.get(name);
       const share = this.#isStrict(shard.queue)
         ? WHOLE
         : arbiter.candidates.shareOf(shard.queue, shard.shard);
       if (share?.part === followed?.share.part && share?.count === followed?.share.count) continue;
       followed?.stop.abort();
-      if (share) this.#shards.set(name, this.#follow(shard, share));
-      else this.#shards.delete(name);
+      if (share) this.#ownShards.set(name, this.#follow(shard, share));
+      else this.#ownShards.delete(name);
     }
     for (const queue of this.#queues.keys()) {
       if (this.#gate.hasSubqueues(queue) && !this.#subqueues.has(queue))
         this.#followSubqueues(queue);
-      this.#assigned.add(queue);
+      this.#assignedQueues.add(queue);
     }
     this.#followers = undefined;
     // If the shards of other workers have changed, all helping and searching starts afresh.
     const others = this.#shardsOfOthers();
-    if (!isDeepStrictEqual(others, this.#others)) {
+    if (!isDeepStrictEqual(others, this.#othersShards)) {
       for (const { shard } of this.#helped.values()) this.stopHelping(shard);
-      this.#others = others;
-      this.#searched?.stop.abort();
+      this.#othersShards = others;
+      this.#othersWatch?.stop.abort();
       const names = new Set(others.map(({ queue }) => queue));
       const ranges = Array.from(names, (name) => readyRange(name));
       const queues = new QuietRanges(store, ranges);
       const watchedAt = runtime.clock.monotonic();
-      this.#searched = { queues, stop: new AbortController(), watchedAt };
+      this.#othersWatch = { queues, stop: new AbortController(), watchedAt };
     }
     changed();
   }
 
   #follow({ queue, shard }: ShardName, share: Share): Followed {
     const includes = ({ record }: ReadyEntry) => isInShare(share, record.id);
-    const head = this.#assigned.has(queue) ? undefined : this.#headIfEmpty(queue, shard);
+    const head = this.#assignedQueues.has(queue) ? undefined : this.#awaitFirstReads(queue, shard);
     const follower = new ShardFollower({ ...this.#shardDeps(queue), includes }, queue, shard, head);
-    return { queue, shard, share, follower, stop: this.#start(follower, shard) };
+    return { queue, shard, share, follower, stop: this.#runFollower(follower, shard) };
   }
 
   /**
-   * For a queue that is new to this worker: returns an empty first page for the shard if the whole
-   * queue was found empty, which saves the shard's own read. It also waits for the first read of
-   * the subqueues. Otherwise tasks of lower priority from the shards would fill all slots.
+   * For a queue that is new to this worker: waits for its first read and that of its subqueues, so
+   * that less urgent tasks from the shards do not fill all slots first. If the whole queue was
+   * empty, returns an empty first page, which saves the shard's own read.
    */
-  async #headIfEmpty(queue: string, shard: number): Promise<ShardHead | undefined> {
+  async #awaitFirstReads(queue: string, shard: number): Promise<ShardHead | undefined> {
     const revision = await this.#gate.firstRead(queue);
     const subqueues = this.#subqueues.get(queue);
     const limit = { ms: SUBQUEUES_WAIT_MS, clock: this.#deps.runtime.clock, signals: [this.#ends] };
@@ -316,8 +307,9 @@ export class Followers {
     const { retries, arbiter } = this.#deps;
     return {
       ...this.#deps,
-      hiddenMs: (entry: ReadyEntry) => (this.#isStrict(queue) ? 0 : retries.waitMs(entry, "shard")),
-      seen: (revision: Revision) => arbiter.sightings.note(revision),
+      leftToOthersMs: (entry: ReadyEntry) =>
+        this.#isStrict(queue) ? 0 : retries.waitMs(entry, "shard"),
+      onChangeAt: (revision: Revision) => arbiter.sightings.note(revision),
     };
   }
 
@@ -325,7 +317,7 @@ export class Followers {
    * Runs a follower, and returns the controller that stops it. This avoids `AbortSignal.any`, which
    * would leave a reference to each short-lived follower on the worker's signal.
    */
-  #start(follower: ShardFollower, shard: number): AbortController {
+  #runFollower(follower: ShardFollower, shard: number): AbortController {
     const stop = new AbortController();
     const forget = onAbort(this.#ends, () => stop.abort());
     onAbort(stop.signal, forget);
@@ -343,6 +335,7 @@ export class Followers {
     const isStrict = () => this.#isStrict(queue);
     const follower = new SubqueueFollower({ ...this.#deps, isStrict }, queue);
     this.#subqueues.set(queue, follower);
+    // Loop names are published, and "lines" is the stored name of subqueues.
     this.#loop(`lines ${queue}`, this.#stopSignalOf(queue), (signal) => follower.run(signal));
   }
 
@@ -360,7 +353,7 @@ export class Followers {
   /** The shards that this worker does not follow as a whole, in queues that are not paused. */
   #shardsOfOthers(): ShardToRead[] {
     return this.#allShards().flatMap(({ queue, shard }) => {
-      const except = this.#shards.get(nameOf({ queue, shard }))?.share;
+      const except = this.#ownShards.get(nameOf({ queue, shard }))?.share;
       const range = shardRange(queue, shard);
       const { paused } = this.#deps.settings.of(queue).record;
       return except?.count === 1 || paused ? [] : [{ queue, shard, except, ...range }];

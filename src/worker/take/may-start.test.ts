@@ -9,8 +9,9 @@ import { resolveWorkerOptions } from "../worker-options.ts";
 import { type Here, obstacleTo } from "./may-start.ts";
 import { Probation } from "./probation.ts";
 import { QueueSettings } from "./queue-settings.ts";
+import type { SlotTally } from "./slot-tally.ts";
 import { Slots } from "./slots.ts";
-import { type Fit, TaskBatches } from "./task-batches.ts";
+import { TaskBatches } from "./task-batches.ts";
 
 interface Case {
   readonly slotsMax?: number;
@@ -43,7 +44,7 @@ function workerWith({ slotsMax = 4, queue, hasHeadroom = true, running = [] }: C
   };
   for (const its of running) slots.occupy(its);
   const batches = new TaskBatches(here);
-  return { here, newFit: () => batches.fit(slots.free) };
+  return { here, newTally: () => batches.newTally(slots.free) };
 }
 
 function taskOf(
@@ -63,11 +64,11 @@ const IDLE = { idle: true } as const;
 const PAUSED = { paused: { at: 0 } };
 
 /** How many of these tasks may start together, and what stops the next one. */
-function startable(tasks: readonly ReadyEntry[], here: Here, fit: Fit) {
+function startable(tasks: readonly ReadyEntry[], here: Here, tally: SlotTally) {
   for (const [count, task] of tasks.entries()) {
-    const next = obstacleTo(task, here, fit);
+    const next = obstacleTo(task, here, tally);
     if (next) return { count, next };
-    fit.add(task);
+    tally.add(task);
   }
   return { count: tasks.length, next: undefined };
 }
@@ -101,25 +102,25 @@ test.each<readonly [string, ReadyEntry, Case, string | undefined]>([
   ["idle work that cannot give back the only slot", taskOf({}, IDLE), { slotsMax: 1 }, "elsewhere"],
   ["idle work that can", taskOf({ preempt: true }, IDLE), { slotsMax: 1 }, undefined],
 ])("may start: %s", (_what, task, given, code) => {
-  const { here, newFit } = workerWith(given);
-  expect(obstacleTo(task, here, newFit())?.code).toBe(code);
+  const { here, newTally } = workerWith(given);
+  expect(obstacleTo(task, here, newTally())?.code).toBe(code);
 });
 
 test("may start: nothing beside a task that was lost with two workers, until it has ended", () => {
-  const { here, newFit } = workerWith();
+  const { here, newTally } = workerWith();
   here.probation.begin({ id: "killer", name: "t", lost: 2 });
-  const obstacle = obstacleTo(taskOf(), here, newFit());
+  const obstacle = obstacleTo(taskOf(), here, newTally());
   expect(obstacle?.text("q")).toMatch(
     /^starts no other task alongside task killer, which was lost with 2/,
   );
   here.probation.ended("killer");
-  expect(obstacleTo(taskOf(), here, newFit())).toBeUndefined();
+  expect(obstacleTo(taskOf(), here, newTally())).toBeUndefined();
 });
 
 test("may start: of idle tasks so many that one slot of their queue stays free", () => {
-  const { here, newFit } = workerWith({ slotsMax: 10, queue: { concurrency: 3 } });
+  const { here, newTally } = workerWith({ slotsMax: 10, queue: { concurrency: 3 } });
   const idle = Array.from({ length: 5 }, (_, n) => taskOf({ id: `t${n}` }, IDLE));
-  expect(startable(idle, here, newFit())).toMatchObject({
+  expect(startable(idle, here, newTally())).toMatchObject({
     count: 2,
     next: { code: "queue-limit" },
   });

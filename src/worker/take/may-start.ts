@@ -1,19 +1,9 @@
 /**
- * Decides whether a waiting task may start in this worker now. If it may not, the answer is an
- * *obstacle*: a code, and a text for people. An obstacle that has lasted for a second is reported
- * (`unused-slots.ts`).
+ * Decides whether a waiting task may start in this worker now. If it may not, the answer is the
+ * first obstacle that applies. One that has lasted for a second is reported (`unused-slots.ts`).
  *
- * Every task is checked here before its *take*, the commit that makes it run under this worker. The
- * callers are `picker.ts`, for the waiting tasks that the worker has in memory (its *windows*), and
- * `next-taker.ts`, for tasks that become ready in this process. There are three lists of rules: for
- * what this worker never runs, for a whole queue, and for one task. The first obstacle wins.
- *
- * The store checks the conditions of the take again, so a rule with outdated data only costs a
- * refused take.
- *
- * An *idle* task (`when: "idle"`) runs only while the host has *headroom*, that is, spare capacity.
- * It is *preemptible* if it may be stopped and requeued when other tasks need its slot. A
- * {@link Fit} tallies the slots of the tasks that were already chosen for the same take.
+ * `picker.ts` and `next-taker.ts` ask before every take. The store checks the conditions of the
+ * take again, so an answer from outdated data only costs a refused take.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -29,8 +19,8 @@ import type { EndedTrees } from "./ended-trees.ts";
 import type { OldHandlers } from "./old-handlers.ts";
 import type { Probation } from "./probation.ts";
 import type { QueueSettings } from "./queue-settings.ts";
+import type { SlotTally } from "./slot-tally.ts";
 import type { Slots } from "./slots.ts";
-import type { Fit } from "./task-batches.ts";
 
 /** Why a task does not start. */
 export interface StartObstacle {
@@ -57,27 +47,22 @@ export interface WorkerFacts {
 export interface Here extends WorkerFacts {
   readonly slots: Slots;
   readonly settings: QueueSettings;
-  /** Knows whether a *suspect* runs here: a task that may have crashed several workers. */
   readonly probation: Probation;
   /** Tells for how long to leave the retry of a task that has failed here to other workers. */
   readonly retries: Pick<RetryHandoff, "waitMs">;
   /** Queues with strict order that have a take under way. They may have only one at a time. */
   readonly strictTakes: ReadonlySet<string>;
   readonly runtime: Runtime;
-  /** Whether the host has headroom for idle tasks. */
+  /** Whether the host has spare capacity, without which idle tasks do not run. */
   hasHeadroom(): boolean;
 }
-
-type WorkerRule = (task: ReadyEntry, facts: WorkerFacts) => StartObstacle | undefined;
-type QueueRule = (queue: string, here: Here) => StartObstacle | undefined;
-type TaskRule = (task: ReadyEntry, here: Here, fit: Fit) => StartObstacle | undefined;
 
 /** The result of {@link freeSlotsIn} for a queue that starts nothing, not even into a batch. */
 const QUEUE_BLOCKED = -1;
 
-const OVER = obstacle("over", () => "leaves it to the Beat");
-const ELSEWHERE = obstacle("elsewhere", () => "leaves it to other workers");
-const KIND_UNKNOWN = obstacle("kind-unknown", () => "does not know its task type");
+const OBSOLETE = obstacle("over", () => "leaves it to the Beat");
+const LEFT_TO_OTHERS = obstacle("elsewhere", () => "leaves it to other workers");
+const TYPE_UNKNOWN = obstacle("kind-unknown", () => "does not know its task type");
 const PAUSED = obstacle(
   "paused",
   (queue) => `starts no tasks from queue ${queue}, which is paused`,
@@ -93,76 +78,60 @@ const SPARE_SLOT = obstacle("spare-place", () => "reserves its last free slot fo
 const TAKING = obstacle("taking", (queue) => `is taking the first task in queue ${queue}`);
 
 /**
- * The obstacle of tasks that wait for a limit. Such tasks are never offered for a take, so no rule
- * below returns it; `unused-slots.ts` reports it directly.
+ * The obstacle of tasks that wait for a limit. Such tasks are never offered for a take, so no
+ * function below returns it; `unused-slots.ts` reports it directly.
  */
 export const NO_PERMIT: StartObstacle = obstacle(
   "limit",
   (queue) => `cannot start more tasks from queue ${queue} because of their limits`,
 );
 
-/** Rules for tasks that this worker does not run at all. Windows leave such tasks out. */
-const WORKER_RULES: readonly WorkerRule[] = [
-  (entry, { endedTrees }) => (endedTrees.has(entry) ? OVER : undefined),
-  ({ record }, { oldHandlers }) => (oldHandlers.has(record.id) ? ELSEWHERE : undefined),
-  ({ record, position }, { options }) => {
-    if (!position.idle) return undefined;
-    // Idle tasks must leave one slot free. A worker with a single slot cannot do that, so it runs
-    // only preemptible ones.
-    const alone = concurrencyMax(options) === 1 && !isPreemptible(record);
-    return !options.idle || alone ? ELSEWHERE : undefined;
-  },
-  ({ record }, { tasks }) => (tasks.find(record.name) ? undefined : KIND_UNKNOWN),
-];
-
-/** Rules for all tasks of a queue, including those that would join a batch and need no slot. */
-const QUEUE_RULES: readonly QueueRule[] = [
-  (_queue, { probation }) => (probation.suspect ? besideSuspect(probation.suspect) : undefined),
-  (queue, { settings }) => (settings.of(queue).record.paused ? PAUSED : undefined),
-  (queue, { strictTakes }) => (strictTakes.has(queue) ? TAKING : undefined),
-];
-
-/** Rules for one task, given the tasks that were already chosen for the same take. */
-const TASK_RULES: readonly TaskRule[] = [
-  (task, { runtime }) => (isTooLate(task, runtime.clock.now()) ? OVER : undefined),
-  ({ position }, here) => (position.idle && !here.hasHeadroom() ? NO_IDLE_HOST : undefined),
-  slotObstacle,
-  (task, here) =>
-    isStrict(task.position.queue, here) && here.retries.waitMs(task, "head") > 0
-      ? ELSEWHERE
-      : undefined,
-];
-
-/** The first obstacle to starting a task now, in addition to the tasks in `fit`, if any. */
-export function obstacleTo(task: ReadyEntry, here: Here, fit: Fit): StartObstacle | undefined {
-  const found = foreign(task, here) ?? obstacleIn(task.position.queue, here);
-  if (found) return found;
-  for (const rule of TASK_RULES) {
-    const blocked = rule(task, here, fit);
-    if (blocked) return blocked;
-  }
-  return undefined;
+/** The first obstacle to starting a task now, in addition to the tasks in `tally`, if any. */
+export function obstacleTo(
+  task: ReadyEntry,
+  here: Here,
+  tally: SlotTally,
+): StartObstacle | undefined {
+  const { queue, idle } = task.position;
+  const general = foreign(task, here) ?? queueObstacle(queue, here);
+  if (general) return general;
+  if (isTooLate(task, here.runtime.clock.now())) return OBSOLETE;
+  if (idle && !here.hasHeadroom()) return NO_IDLE_HOST;
+  return slotObstacle(task, here, tally) ?? strictRetryObstacle(task, here);
 }
 
 /**
  * Why a task is not for this worker at all; `undefined` if it is. Windows skip such tasks, and see
  * them again only when they are read afresh.
  */
-export function foreign(task: ReadyEntry, facts: WorkerFacts): StartObstacle | undefined {
-  for (const rule of WORKER_RULES) {
-    const blocked = rule(task, facts);
-    if (blocked) return blocked;
+export function foreign(task: ReadyEntry, worker: WorkerFacts): StartObstacle | undefined {
+  const { record, position } = task;
+  if (worker.endedTrees.has(task)) return OBSOLETE;
+  if (worker.oldHandlers.has(record.id)) return LEFT_TO_OTHERS;
+  if (position.idle) {
+    // Idle tasks must leave one slot free. A worker with a single slot cannot do that, so it runs
+    // only preemptible ones, which it can stop and requeue when another task needs the slot.
+    const wouldBlockOnlySlot = concurrencyMax(worker.options) === 1 && !isPreemptible(record);
+    if (!worker.options.idle || wouldBlockOnlySlot) return LEFT_TO_OTHERS;
   }
-  return undefined;
+  return worker.tasks.find(record.name) ? undefined : TYPE_UNKNOWN;
 }
 
-/** The obstacle that keeps all tasks of a queue from starting now; `undefined`: none. */
-export function obstacleIn(queue: string, here: Here): StartObstacle | undefined {
-  for (const rule of QUEUE_RULES) {
-    const blocked = rule(queue, here);
-    if (blocked) return blocked;
-  }
-  return undefined;
+/** What keeps all tasks of a queue from starting now, even those that would join a batch. */
+export function queueObstacle(queue: string, here: Here): StartObstacle | undefined {
+  const { suspect } = here.probation;
+  if (suspect) return besideSuspect(suspect);
+  if (here.settings.of(queue).record.paused) return PAUSED;
+  return here.strictTakes.has(queue) ? TAKING : undefined;
+}
+
+/**
+ * The retry of a task that has failed here is left to other workers for a moment. A window normally
+ * hides it meanwhile. That of a strict queue does not, because the next task would pass it.
+ */
+function strictRetryObstacle(task: ReadyEntry, here: Here): StartObstacle | undefined {
+  if (!isStrict(task.position.queue, here)) return undefined;
+  return here.retries.waitMs(task, "head") > 0 ? LEFT_TO_OTHERS : undefined;
 }
 
 /**
@@ -171,7 +140,7 @@ export function obstacleIn(queue: string, here: Here): StartObstacle | undefined
  * an obstacle blocks the whole queue.
  */
 export function freeSlotsIn(queue: string, here: Here, idle = false): number {
-  if (obstacleIn(queue, here)) return QUEUE_BLOCKED;
+  if (queueObstacle(queue, here)) return QUEUE_BLOCKED;
   const { concurrency = Number.POSITIVE_INFINITY } = here.settings.of(queue).record;
   const spare = idle && concurrency !== 1 ? 1 : 0;
   return Math.max(0, concurrency - here.slots.used(queue) - spare);
@@ -206,22 +175,23 @@ export function hasSlotForIdle(here: Here): boolean {
  * ordinary task need not wait. There are two exceptions: a preemptible task may use a worker's only
  * slot, and any idle task may use a queue's limit of one.
  */
-function slotObstacle(task: ReadyEntry, here: Here, fit: Fit): StartObstacle | undefined {
+function slotObstacle(task: ReadyEntry, here: Here, tally: SlotTally): StartObstacle | undefined {
   const { queue, idle } = task.position;
-  const kind = fit.kindOf(task);
-  if (fit.joins(kind)) return undefined;
+  const batchKind = tally.kindOf(task);
+  if (tally.hasSpaceFor(batchKind)) return undefined;
   const { slots } = here;
-  if (freeSlotsIn(queue, here, idle) <= fit.slotsIn(queue)) return QUEUE_LIMIT;
-  // Most tasks may be taken shortly before a slot is free. Three kinds may not:
+  if (freeSlotsIn(queue, here, idle) <= tally.slotsIn(queue)) return QUEUE_LIMIT;
+  // Most tasks may be taken shortly before a slot is free. These may not:
   //
   // - the first task of a batch, because a batch might keep other tasks waiting for long;
   // - a task of a strict queue, because another worker would start the next one meanwhile;
   // - a rate-limited task of a slow type, because it would begin later than was recorded.
-  const needsFree =
-    kind !== undefined || isStrict(queue, here) || !slots.quickTypes.mayTakeAhead(task.record);
-  if (fit.slots >= (needsFree ? Math.min(fit.most, slots.free) : fit.most)) return SLOTS_TAKEN;
+  const needsFreeSlot =
+    batchKind !== undefined || isStrict(queue, here) || !slots.quickTypes.mayTakeAhead(task.record);
+  const slotsMax = needsFreeSlot ? Math.min(tally.slotsMax, slots.free) : tally.slotsMax;
+  if (tally.slots >= slotsMax) return SLOTS_TAKEN;
   const spare = slots.capacity === 1 && isPreemptible(task.record) ? 0 : 1;
-  return idle && slots.free - fit.slots <= spare ? SPARE_SLOT : undefined;
+  return idle && slots.free - tally.slots <= spare ? SPARE_SLOT : undefined;
 }
 
 function besideSuspect(suspect: NonNullable<Probation["suspect"]>): StartObstacle {

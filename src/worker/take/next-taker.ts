@@ -1,34 +1,19 @@
 /**
  * A shortcut that starts a task without a trip through its queue. Normally one commit makes a task
- * ready, and a second one, the *take*, makes it run under a worker. If this worker has a free slot
+ * ready, and a second one, the take, makes it run under a worker. If this worker has a free slot
  * and sends the first commit itself, it adds the take to it (`broker/moves/take-next.ts`). That
  * happens when this process enqueues a task, when a workflow starts a step, and when the end of a
  * step starts the next one or wakes its workflow. Likewise, a task that succeeds can pass its
- * limit's permit to the task that waits for it, its *successor* (`limits/successor.ts`).
+ * limit's permit to the task that waits for it, its successor (`limits/successor.ts`).
  *
- * Terms: a `Part` is one conditional transaction, of guards and writes. A worker's *windows* are
- * the waiting tasks that it has in memory, from the *shards* (partitions of a queue) that it owns.
- * A *search* is its periodic read of the other workers' shards. A *suspect* is a task that may have
- * crashed several workers.
- *
- * The shortcut saves a commit, but no other task may wait longer for it. So all of these must hold:
- *
- * 1. The worker knows of no waiting task that it could start: none is in its windows, and its last
- *    search saw none. Once the next search is due, tasks go through the queue until it is done. So
- *    a chain of steps never keeps a slot from a task that waits elsewhere.
- * 2. The task replaces one that ends or waits for it here, or no other worker could run it. So new
- *    tasks and fan-outs are still spread over the workers, and so are chains while the event loop
- *    is busy. Each end takes only one task.
- * 3. The task needs only a slot: no other permits, no batch, no idle host and no strict order. It
- *    is no suspect, and no retry that this worker leaves to others.
- * 4. The worker is recording few outcomes; see {@link RECORDING_MAX}.
+ * The shortcut saves a commit, but no other task may wait longer for it. So it is used only if
+ * `#hasCapacity`, `#nothingWaits` and `#mayStart` all allow it, and for one task per commit.
  *
  * If the answer to the commit is lost, the take may have been applied, or a delayed copy of the
  * commit may still apply it. The task would then count as running although nobody runs it. So the
  * worker makes the store refuse all further copies, and then reads whether the task was taken.
  */
 
-import type { Runtime } from "../../base/async/loop.ts";
 import { nextTurn } from "../../base/time/clock.ts";
 import { settleRefused } from "../../broker/moves/refused-takes.ts";
 import { isSuspect } from "../../broker/moves/suspects.ts";
@@ -38,7 +23,7 @@ import type { Session } from "../../coordination/session.ts";
 import { tiedTo } from "../../store/epochs.ts";
 import { PART_OPS_MAX } from "../../store/limits.ts";
 import type { Part } from "../../store/part.ts";
-import type { PartResult, Revision, Store } from "../../store/store.ts";
+import type { PartResult, Revision } from "../../store/store.ts";
 import { StoreError } from "../../store/store-errors.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
@@ -61,14 +46,12 @@ const RECORDING_MAX = 2;
 const DELAY_MS_MAX = 10;
 
 interface NextTakerDeps extends PickerDeps, ReservationDeps {
-  readonly store: Store;
-  readonly runtime: Runtime;
   readonly session: Session;
   readonly takenBatches: TakenBatches;
   readonly picker: Picker;
   readonly guards: TakeGuards;
   /** Called when a take has occupied a slot, before its commit. */
-  occupied(): void;
+  onSlotOccupied(): void;
   eventLoopDelayMs(): number;
   /** The revision at which this worker's app last put a task into a queue. */
   enqueuedAt(): Revision;
@@ -85,11 +68,11 @@ interface Take {
   readonly entry: ReadyEntry;
   readonly reservation: Reservation;
   /** The original part extended by the take, and a way to get the attempt from its result. */
-  readonly end: EndWithNext;
+  readonly extended: EndWithNext;
   /** This worker's id, and the guards under which it sent the take. */
   readonly taker: TakerFacts;
   /** The number of the take's in-flight list, by which others find the task if this worker dies. */
-  readonly hand: number;
+  readonly listId: number;
 }
 
 /** Commits the parts that make tasks ready, and takes those tasks. */
@@ -107,10 +90,10 @@ export class NextTaker {
    * means that the new task runs instead of one that ends or waits for it. It is false for a step
    * that would run beside other steps of its workflow.
    */
-  commit(part: Part, commit: Commit, replaces = true): Promise<PartResult> {
+  commit(part: Part, send: Commit, replaces = true): Promise<PartResult> {
     const take = this.#planTake(part, replaces);
-    if (!take) return commit(part);
-    return this.#commitWith(take, part, commit, (attempt) => this.#start(take, attempt));
+    if (!take) return send(part);
+    return this.#commitWith(take, part, send, (attempt) => this.#start(take, attempt));
   }
 
   /**
@@ -118,12 +101,12 @@ export class NextTaker {
    * successor starts in a later turn of the event loop, so listeners and middleware learn of the
    * success first.
    */
-  passPermit(attempt: Attempt, part: Part, commit: Commit): Promise<PartResult> {
+  passPermit(attempt: Attempt, part: Part, send: Commit): Promise<PartResult> {
     const next =
       this.#hasCapacity() && this.#nothingWaits() && successorOf(attempt, part, this.#deps);
     const take = next && this.#mayStart(next.entry, true) && this.#buildTake(next.entry, part);
-    if (!take) return commit(part);
-    return this.#commitWith(take, part, commit, (taken) => {
+    if (!take) return send(part);
+    return this.#commitWith(take, part, send, (taken) => {
       // A worker that has begun to stop would not wait for a later turn of the event loop.
       if (this.#deps.isOpen()) this.#track(this.#startSuccessor(take, taken, next));
       else this.#start(take, taken, false);
@@ -135,12 +118,12 @@ export class NextTaker {
    * so the caller has its answer first. `undefined` if this worker does not take the task now; then
    * nothing was committed.
    */
-  enqueue(part: Part, commit: Commit): Promise<PartResult> | undefined {
+  enqueue(part: Part, send: Commit): Promise<PartResult> | undefined {
     const take = this.#planTake(part, false);
     if (!take) return undefined;
     const beginLater = (attempt: Attempt) =>
       this.#track(nextTurn(this.#deps.runtime.clock).then(() => this.#start(take, attempt)));
-    const committed = this.#commitWith(take, part, commit, beginLater);
+    const committed = this.#commitWith(take, part, send, beginLater);
     this.#track(committed);
     return committed;
   }
@@ -171,16 +154,16 @@ export class NextTaker {
   #buildTake(next: ReadyEntry, part: Part): Take | undefined {
     const { takenBatches, runtime } = this.#deps;
     const taker = this.#deps.guards.current();
-    const hand = takenBatches.begin();
-    const end = endWithNext(part, next, taker, { hand, at: runtime.clock.now() });
+    const listId = takenBatches.begin();
+    const extended = endWithNext(part, next, taker, { hand: listId, at: runtime.clock.now() });
     // If many steps end in one join, the part has many guards already.
-    if (end.part.guards.length <= PART_OPS_MAX) {
-      // A successor inherits its permit, so the reservation has no permit to release.
-      const { permits: _notReserved, ...task } = next;
-      return { entry: next, reservation: new Reservation(this.#deps, task), end, taker, hand };
+    if (extended.part.guards.length > PART_OPS_MAX) {
+      takenBatches.failed(listId);
+      return undefined;
     }
-    takenBatches.taken(hand, []);
-    return undefined;
+    // A successor inherits its permit, so the reservation has no permit to release.
+    const { permits: _notReserved, ...task } = next;
+    return { entry: next, reservation: new Reservation(this.#deps, task), extended, taker, listId };
   }
 
   #hasCapacity(): boolean {
@@ -188,14 +171,18 @@ export class NextTaker {
     return isOpen() && slots.free > 0 && slots.recording <= RECORDING_MAX;
   }
 
-  /** Whether no other task is known to wait, in this worker's windows or in other shards. */
+  /**
+   * Whether no task waits in this worker's windows, and its last search of the other shards saw
+   * none. This is false once the next search is due, so a chain of steps never keeps a slot from a
+   * task that waits elsewhere.
+   */
   #nothingWaits(): boolean {
     const { picker, helping, enqueuedAt } = this.#deps;
     return picker.nothingWaits(enqueuedAt()) && helping.nothingWaits;
   }
 
   /** Whether the event loop is busy, and more tasks than the committing one compete for it. */
-  #isCrowded(): boolean {
+  #isEventLoopBusy(): boolean {
     const { slots, eventLoopDelayMs } = this.#deps;
     return slots.used() + slots.recording > 1 && eventLoopDelayMs() >= DELAY_MS_MAX;
   }
@@ -204,45 +191,46 @@ export class NextTaker {
   #mayStart(next: ReadyEntry, replaces: boolean): boolean {
     const { slots, tasks, followers, batches, retries, arbiter } = this.#deps;
     const { record, position } = next;
-    // New work, and any work on a busy event loop, is spread over the workers by the queue.
-    if ((!replaces || this.#isCrowded()) && arbiter.hasPeerFor(next)) return false;
+    // The queue spreads new tasks and fan-outs over the workers, and chains too under load.
+    const shouldSpread = !replaces || this.#isEventLoopBusy();
+    if (shouldSpread && arbiter.hasPeerFor(next)) return false;
     if (position.idle || tasks.find(record.name)?.batch) return false;
     if (isSuspect(record) || isStrict(position.queue, this.#deps)) return false;
     if (!followers().some(({ queue }) => queue === position.queue)) return false;
-    if (obstacleTo(next, this.#deps, batches.fit(slots.free))) return false;
+    if (obstacleTo(next, this.#deps, batches.newTally(slots.free))) return false;
     return retries.waitMs(next, next.permits ? "head" : "shard") === 0;
   }
 
   /**
-   * Commits `part` with the take, and calls `begin` with the new attempt. If that commit is
+   * Commits `part` with the take, and calls `onTaken` with the new attempt. If that commit is
    * refused, commits `part` alone.
    */
   async #commitWith(
     take: Take,
     part: Part,
-    commit: Commit,
-    begin: (attempt: Attempt) => void,
+    send: Commit,
+    onTaken: (attempt: Attempt) => void,
   ): Promise<PartResult> {
     const { slots, store } = this.#deps;
     take.reservation.occupy();
     const endTiming = slots.timeTake();
-    this.#deps.occupied();
+    this.#deps.onSlotOccupied();
     let result: PartResult;
     try {
       // After the store has lost writes, an enqueue or the outcome of an `atMostOnce` task may
       // still be committed, but the take must not. `tiedTo` makes it fail in that case.
-      result = await commit(tiedTo(store.epochs?.current, take.end.part));
+      result = await send(tiedTo(store.epochs?.current, take.extended.part));
     } catch (error) {
       endTiming();
       if (mayBeApplied(error)) this.#track(this.#resolveDoubt(take));
-      else this.#notTaken(take);
+      else this.#releaseUntaken(take);
       throw error;
     }
     endTiming();
     if (result.resent) this.#track(this.#resolveDoubt(take));
-    else if (result.applied) begin(take.end.attempt(result.revision) as Attempt);
-    else this.#notTaken(take);
-    return result.applied ? result : commit(part);
+    else if (result.applied) onTaken(take.extended.attempt(result.revision) as Attempt);
+    else this.#releaseUntaken(take);
+    return result.applied ? result : send(part);
   }
 
   /**
@@ -254,22 +242,23 @@ export class NextTaker {
     const attempt = await this.#findAttemptOf(take).catch(() => undefined);
     // A successor is requeued instead: by now another task may be first in line for the permit.
     if (attempt) this.#start(take, attempt, this.#deps.isOpen() && !take.entry.permits);
-    else this.#notTaken(take);
+    else this.#releaseUntaken(take);
   }
 
   /** Makes the store refuse further copies of the take, and reads whether one was applied. */
-  async #findAttemptOf({ entry, end: { take }, taker }: Take): Promise<Attempt | undefined> {
+  async #findAttemptOf({ entry, extended: { take }, taker }: Take): Promise<Attempt | undefined> {
     const { store, runtime, session, guards } = this.#deps;
     const held = [
       { entry, mayHavePermits: entry.permits !== undefined, wasResent: true, revision: 0 },
     ];
-    const late = await settleRefused(store, runtime, taker, { take, held, lost: session.lost });
-    guards.voided(late.refusedAt);
-    return late.attempts[0];
+    const settled = await settleRefused(store, runtime, taker, { take, held, lost: session.lost });
+    guards.voided(settled.refusedAt);
+    return settled.attempts[0];
   }
 
-  #start({ reservation, hand }: Take, attempt: Attempt, mayRun = true): void {
-    this.#deps.takenBatches.taken(hand, [attempt.id]);
+  /** Runs the taken task, or gives it back if `mayRun` is false. */
+  #start({ reservation, listId }: Take, attempt: Attempt, mayRun = true): void {
+    this.#deps.takenBatches.taken(listId, [attempt.id]);
     reservation.start(attempt, mayRun);
   }
 
@@ -280,8 +269,8 @@ export class NextTaker {
     this.#start(take, attempt, wasFirst && this.#deps.isOpen());
   }
 
-  #notTaken({ reservation, hand }: Take): void {
-    this.#deps.takenBatches.taken(hand, []);
+  #releaseUntaken({ reservation, listId }: Take): void {
+    this.#deps.takenBatches.failed(listId);
     reservation.release("gone");
   }
 }

@@ -4,8 +4,8 @@ import type { Revision } from "../../store/store.ts";
 const PICKED_MAX = 4_096;
 
 /**
- * Identifies a *ready entry*, the key that lists a waiting task in its queue. If a task returns to
- * the same key, as for a retry, its new entry has a later revision.
+ * Identifies a ready entry. If a task returns to the same key, as for a retry, its new entry has a
+ * later revision.
  */
 export interface EntryVersion {
   readonly key: string;
@@ -15,9 +15,9 @@ export interface EntryVersion {
 /**
  * Keeps a worker from trying to take the same task twice.
  *
- * The worker *picks* a task from its in-memory copy of the queue, and then commits the take, which
- * deletes the task's ready entry. Meanwhile a late watch event or a read may still show the entry.
- * So picked entries are remembered here, until the watch reports their deletion.
+ * The worker picks a task, and then commits the take, which deletes the task's ready entry.
+ * Meanwhile a late watch event or a read may still show the entry. So picked entries are remembered
+ * here, until the watch reports their deletion.
  */
 export class PickedEntries {
   /** The revision of each picked entry, by key. */

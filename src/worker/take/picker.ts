@@ -1,25 +1,17 @@
 /**
- * Chooses which waiting tasks a worker takes next. The worker has the first tasks of each shard and
- * set of subqueues in memory, in *windows*. {@link Picker.pick} merges all windows into one order
- * and removes tasks from the front; the caller then takes them in the store.
+ * Chooses which waiting tasks a worker takes next, by merging all its windows into one order:
  *
- * Priority comes first, and idle tasks (`when: "idle"`) come after all others. Among tasks of one
- * priority, queues are served round-robin, so that a flood in one does not delay the others. Within
- * a queue, the oldest task comes first, except that *keyed* tasks, whose limits are per key,
- * alternate with the others (`limits/alternation.ts`). Nothing is picked if an unread part of a
- * shard may contain a task that goes first. A queue is skipped if it is paused, or if this worker
- * runs as many of its tasks as it may. If a task waits for a slot, no other task that needs one
- * passes it.
+ * 1. Priority comes first, and idle tasks (`when: "idle"`) come after all others.
+ * 2. Within a priority, queues take turns, so that a flood in one does not delay the others.
+ * 3. Within a queue, the oldest task comes first, except that tasks whose limits are per key
+ *    alternate with the others (`limits/alternation.ts`).
  *
- * `may-start.ts` decides whether the next task may start, and the *arbiter* whether this worker or
- * another one should take it. A window that leaves tasks to other workers has the method
- * `claimAbove`, by which this worker *claims* such a task after all, rather than take one of lower
- * priority.
- *
- * A task's *order* is text that sorts by priority and then by age, and its *level* is the priority
- * part of that text. In both, smaller means more urgent.
+ * Nothing is picked while an unread part of a shard may contain a task that goes first.
+ * `may-start.ts` decides whether a task may start, and the arbiter whether this worker or another
+ * one should take it. `taking-source.ts` explains `order`, `level` and `claimAbove`.
  */
 
+import { groupBy } from "../../base/collections/group-by.ts";
 import type { ReadyEntry } from "../../broker/moves/take.ts";
 import { limitsOf } from "../../store/limits.ts";
 import type { Revision, Store } from "../../store/store.ts";
@@ -27,8 +19,9 @@ import { idlePrefix, isIdleOrder, readyLevel } from "../../task/keys/ready-keys.
 import type { Arbiter } from "./arbiter/arbiter.ts";
 import type { Helping } from "./arbiter/helping.ts";
 import { freeSlotsIn, type Here, isStrict, obstacleTo } from "./may-start.ts";
-import type { KindAlternation, NextTask, TakingSource, TakingWindow } from "./taking-source.ts";
-import type { Fit, TaskBatches } from "./task-batches.ts";
+import type { SlotTally } from "./slot-tally.ts";
+import type { KindAlternation, NextTask, TakingSource } from "./taking-source.ts";
+import type { TaskBatches } from "./task-batches.ts";
 
 /**
  * The most tasks in one take. Together with the list of their ids (`hand/`), they fill two thirds
@@ -49,7 +42,7 @@ export interface PickerDeps extends Here {
   readonly store: Store;
   readonly batches: TaskBatches;
   readonly arbiter: Arbiter;
-  /** Knows what waits in the shards of other workers, from periodic reads (*searches*). */
+  /** Knows what waits in the shards of other workers, from periodic reads. */
   readonly helping: Pick<Helping, "mayFindBefore" | "nothingWaits">;
   /** The shards and subqueues that this worker follows now. */
   followers(): readonly TakingSource[];
@@ -72,6 +65,12 @@ export interface Pressure {
   readonly permits?: { has(permit: string): boolean };
 }
 
+/**
+ * What to do with the next task. `drop`: it has expired, or its workflow has ended.
+ * `wait-for-slot`: skip its queue, and let no later task get a slot before it.
+ */
+type HeadAction = "pick" | "drop" | "skip-queue" | "wait-for-slot" | "stop";
+
 /** Picks the next tasks from all windows. */
 export class Picker {
   readonly #deps: PickerDeps;
@@ -91,6 +90,7 @@ export class Picker {
     const followers = this.#deps.followers();
     if (!followers.some(({ revision }) => revision >= since)) return false;
     return followers.every(({ queue, window }) => {
+      // A task that was left to other workers counts too, so the window must claim it first.
       window.claimAbove?.(IDLE_LEVEL);
       const { ordinary, knownBefore } = window;
       const isRead = knownBefore === undefined || isIdleOrder(knownBefore);
@@ -105,39 +105,30 @@ export class Picker {
   pick(slotsMax: number, withIdle: boolean): Picked[] {
     const followers = this.#deps.followers();
     if (followers.every(({ window }) => window.size === 0 && !window.claimAbove)) return [];
-    const shared = followers.filter(({ window }) => window.claimAbove);
-    // `fit` tallies the slots of the picked tasks. Tasks that join a batch need none.
-    const fit = this.#deps.batches.fit(slotsMax);
+    const claimers = followers.filter(({ window }) => window.claimAbove);
+    const tally = this.#deps.batches.newTally(slotsMax);
     const skippedQueues = new Set<string>();
     const isOpen = (queue: string) => {
-      const free = skippedQueues.has(queue)
-        ? -1
-        : freeSlotsIn(queue, this.#deps) - fit.slotsIn(queue);
-      return free > 0 || (free === 0 && fit.gathers(queue));
+      if (skippedQueues.has(queue)) return false;
+      const free = freeSlotsIn(queue, this.#deps) - tally.slotsIn(queue);
+      return free > 0 || (free === 0 && tally.hasBatchSpace(queue));
     };
-    const openQueues = () => byQueue(followers.filter(({ queue }) => isOpen(queue)));
+    const openSources = () => followers.filter(({ queue }) => isOpen(queue));
+    const openQueues = () => groupBy(openSources(), ({ queue }) => queue);
     let queues = openQueues();
     const picked = new Map<string, Picked>();
-    const most = pickedMax(this.#deps.store);
-    let hasSkipped = false;
-    while (picked.size < most && (fit.slots < fit.most || fit.gathers())) {
-      const next = this.#nextOrClaimed(queues, shared, fit);
+    const tasksMax = pickedMax(this.#deps.store);
+    let hasDropped = false;
+    while (picked.size < tasksMax && (tally.slots < tally.slotsMax || tally.hasBatchSpace())) {
+      const next = this.#nextOrClaimed(queues, claimers, tally);
       const head = next?.window.head;
       if (!next || !head) break;
       const { window, alternation } = next;
-      const { queue, idle } = head.position;
-      const obstacle = obstacleTo(head, this.#deps, fit);
-      // An obsolete task has expired, or its workflow has ended. It is dropped from its window.
-      const isObsolete = obstacle?.code === "over";
-      if (idle && !withIdle && !isObsolete) break;
-      if (obstacle && !isObsolete) {
-        // If the task waits for one of the worker's slots, no later task may get a slot first.
-        if (obstacle.code !== "queue-limit" && obstacle.code !== "elsewhere") fit.close();
-        skippedQueues.add(queue);
-        queues = openQueues();
-        continue;
-      }
-      if (!isObsolete && !this.#isEligible(window, head, fit)) {
+      const { queue } = head.position;
+      const action = this.#actionFor(window, head, tally, withIdle);
+      if (action === "stop") break;
+      if (action === "wait-for-slot") tally.allowNoMoreSlots();
+      if (action === "wait-for-slot" || action === "skip-queue") {
         skippedQueues.add(queue);
         queues = openQueues();
         continue;
@@ -145,12 +136,12 @@ export class Picker {
       if (this.#deps.helping.mayFindBefore(queue, next.order)) break;
       const entry = window.takeHead();
       if (!entry) continue;
-      if (isObsolete) {
+      if (action === "drop") {
         window.pass(entry);
-        hasSkipped = true;
+        hasDropped = true;
         continue;
       }
-      const undoCount = alternation && !joinsBatch(entry, fit) && alternation.count(entry);
+      const undoCount = alternation && !joinsBatch(entry, tally) && alternation.count(entry);
       const putBack = () => {
         if (undoCount) undoCount();
         window.putBack(entry);
@@ -161,19 +152,31 @@ export class Picker {
         break;
       }
       picked.set(entry.record.id, { entry, putBack });
-      this.#picks += 1;
-      if (this.#lastPicks.size > QUEUES_MAX) this.#lastPicks.clear();
-      this.#lastPicks.set(queue, this.#picks);
-      fit.add(entry);
+      this.#notePick(queue);
+      tally.add(entry);
       if (!isOpen(queue)) queues = openQueues();
     }
     // Dropping tasks may have emptied a window, and no take may follow that would refill it.
-    if (hasSkipped) for (const follower of followers) follower.refillSoon();
+    if (hasDropped) for (const follower of followers) follower.refillSoon();
     return [...picked.values()];
   }
 
+  #actionFor(window: NextTask, head: ReadyEntry, tally: SlotTally, withIdle: boolean): HeadAction {
+    const code = obstacleTo(head, this.#deps, tally)?.code;
+    if (code === "over") return "drop";
+    if (head.position.idle && !withIdle) return "stop";
+    if (code === undefined) return this.#isEligible(window, head, tally) ? "pick" : "skip-queue";
+    return code === "queue-limit" || code === "elsewhere" ? "skip-queue" : "wait-for-slot";
+  }
+
+  #notePick(queue: string): void {
+    this.#picks += 1;
+    if (this.#lastPicks.size > QUEUES_MAX) this.#lastPicks.clear();
+    this.#lastPicks.set(queue, this.#picks);
+  }
+
   /** Whether this worker takes the first task of a window now, rather than another worker. */
-  #isEligible(window: NextTask, head: ReadyEntry, fit: Fit): boolean {
+  #isEligible(window: NextTask, head: ReadyEntry, tally: SlotTally): boolean {
     const { arbiter, slots } = this.#deps;
     // A window without `claimAbove` is of a shard that this worker owns, or of a strict queue.
     if (!window.claimAbove) {
@@ -181,20 +184,20 @@ export class Picker {
     }
     // Without a free slot, the task would wait here. So it is left to another worker if that one is
     // first in line for it and some worker has a free slot.
-    const hasSlot = fit.slots < slots.free || joinsBatch(head, fit);
+    const hasSlot = tally.slots < slots.free || joinsBatch(head, tally);
     return hasSlot || !window.isHeadOfOthers || !arbiter.hasPeerWithCapacity(head);
   }
 
   /**
-   * The window to take from. First, the `shared` windows get the chance to claim tasks that they
-   * had left to other workers and that have a higher priority than the current choice.
+   * The window to take from. First, the `claimers` get the chance to claim tasks that they had left
+   * to other workers and that have a higher priority than the current choice.
    */
-  #nextOrClaimed(queues: Windows, shared: readonly TakingSource[], fit: Fit): Choice | undefined {
-    let next = this.#nextChoice(queues, fit);
-    for (const { queue, window } of shared) {
+  #nextOrClaimed(queues: ByQueue, claimers: Sources, tally: SlotTally): Choice | undefined {
+    let next = this.#nextChoice(queues, tally);
+    for (const { queue, window } of claimers) {
       let level = next?.level;
       while (queues.has(queue) && window.claimAbove?.(level)) {
-        next = this.#nextChoice(queues, fit);
+        next = this.#nextChoice(queues, tally);
         const claimed = next?.level;
         if (claimed === level) break;
         level = claimed;
@@ -204,12 +207,12 @@ export class Picker {
   }
 
   /** The window to take from; `undefined` if the first task may not have been read yet. */
-  #nextChoice(queues: Windows, fit: Fit): Choice | undefined {
+  #nextChoice(queues: ByQueue, tally: SlotTally): Choice | undefined {
     let next: Choice | undefined;
     // The most urgent level at which some queue may have a task that was not read yet.
     let unread: string | undefined;
-    for (const [queue, windows] of queues) {
-      const { window, order = "", knownBefore, alternation } = firstInOrder(windows, fit);
+    for (const [queue, sources] of queues) {
+      const { window, order = "", knownBefore, alternation } = firstInOrder(sources, tally);
       if (window?.headOrder !== undefined) {
         const level = readyLevel(window.headOrder);
         const lastPick = this.#lastPicks.get(queue) ?? 0;
@@ -256,18 +259,8 @@ export class Picker {
   }
 }
 
-/** Windows of shards, by queue. */
-type Windows = ReadonlyMap<string, readonly TakingWindow[]>;
-
-function byQueue(followers: readonly TakingSource[]): Windows {
-  const queues = new Map<string, TakingWindow[]>();
-  for (const { queue, window } of followers) {
-    const windows = queues.get(queue);
-    if (windows) windows.push(window);
-    else queues.set(queue, [window]);
-  }
-  return queues;
-}
+type Sources = readonly TakingSource[];
+type ByQueue = ReadonlyMap<string, Sources>;
 
 /** The next task of a queue. */
 interface Choice {
@@ -280,8 +273,8 @@ interface Choice {
   readonly alternation: KindAlternation | undefined;
 }
 
-function joinsBatch(entry: ReadyEntry, fit: Fit): boolean {
-  return fit.joins(fit.kindOf(entry));
+function joinsBatch(entry: ReadyEntry, tally: SlotTally): boolean {
+  return tally.hasSpaceFor(tally.kindOf(entry));
 }
 
 /** What {@link firstInOrder} finds in the windows of one queue. */
@@ -296,20 +289,20 @@ interface FirstOfQueue {
 }
 
 /** Finds the next task of one queue among its windows. */
-function firstInOrder(windows: readonly TakingWindow[], fit: Fit): FirstOfQueue {
+function firstInOrder(sources: Sources, tally: SlotTally): FirstOfQueue {
   let window: NextTask | undefined;
   let alternation: KindAlternation | undefined;
   let order: string | undefined;
   let knownBefore: string | undefined;
-  for (const each of windows) {
-    const { headOrder, knownBefore: known } = each;
+  for (const { window: each } of sources) {
+    const { headOrder, knownBefore: readUpTo } = each;
     alternation ??= each.alternation;
     if (headOrder !== undefined && (order === undefined || headOrder < order)) {
       window = each;
       order = headOrder;
     }
-    if (known !== undefined && (knownBefore === undefined || known < knownBefore)) {
-      knownBefore = known;
+    if (readUpTo !== undefined && (knownBefore === undefined || readUpTo < knownBefore)) {
+      knownBefore = readUpTo;
     }
   }
   const isFirst = order !== undefined && (knownBefore === undefined || order < knownBefore);
@@ -318,7 +311,7 @@ function firstInOrder(windows: readonly TakingWindow[], fit: Fit): FirstOfQueue 
     order = knownBefore;
   }
   if (alternation && order !== undefined) {
-    window = alternation.choose(window, order, (entry) => joinsBatch(entry, fit));
+    window = alternation.choose(window, order, (entry) => joinsBatch(entry, tally));
   }
   return { window, order, knownBefore, alternation };
 }

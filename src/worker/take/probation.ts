@@ -3,7 +3,7 @@ import { aloneMs, isSuspect } from "../../broker/moves/suspects.ts";
 import type { ReadyRecord } from "../../task/records/records.ts";
 
 /**
- * Finds out whether a task crashes its workers. A *suspect* is a task that was running on several
+ * Finds out whether a task crashes its workers. A suspect is a task that was running on several
  * workers when those died, and so may be the cause. After a worker takes a suspect, it takes
  * nothing else until the suspect has ended or its probation time (`aloneMs`) is over. If the worker
  * dies in that time, the suspect is known to be the last task that it started.

@@ -3,11 +3,10 @@
  * keys under `queue/` and then watches them. Before the first listing, the worker takes nothing.
  * While the store is unreachable, the copy stays as it is.
  *
- * The copy may be outdated, and that is safe. Each *take* (the commit that starts a task on this
- * worker) applies only if its queue's settings still have the revision in this copy. So a pause
- * holds from its revision on, even if a worker has not seen it yet. A refused take returns the
- * current settings, which are passed to {@link QueueSettings.note}, so a lost watch event does not
- * stop a queue.
+ * The copy may be outdated, and that is safe. Each take applies only if its queue's settings still
+ * have the revision in this copy. So a pause holds from its revision on, even if a worker has not
+ * seen it yet. A refused take returns the current settings, which are passed to {@link
+ * QueueSettings.note}, so a lost watch event does not stop a queue.
  */
 
 import { publish } from "../../base/events/events.ts";

@@ -7,8 +7,7 @@ import type { ReadyRecord } from "../../task/records/records.ts";
 const QUICK_MS_MAX = 25;
 
 /**
- * Decides which tasks with a rate limit or a budget may be *taken ahead*, that is, taken from the
- * store before a slot is free for them.
+ * Decides which tasks with a rate limit or a budget may be taken before a slot is free for them.
  *
  * A worker with quick handlers takes tasks ahead, so that its slots are not empty during a round
  * trip to the store. But a rate limit counts a task from the moment it is taken, so the task is
@@ -21,7 +20,7 @@ export class QuickTypes {
   readonly #names = new Set<string>();
 
   /** Notes how long the handler of a task with a rate limit or a budget has run. */
-  ran(name: string, ms: number): void {
+  noteRunTime(name: string, ms: number): void {
     if (ms <= QUICK_MS_MAX) this.#names.add(name);
     else this.#names.delete(name);
   }

@@ -8,8 +8,8 @@ import { decodeReady } from "../../task/records/decode.ts";
 import { openLimits } from "../../task/records/index-entries.ts";
 
 /**
- * Decodes a *ready entry*, the key and value that list a waiting task in its queue. If the entry is
- * damaged, or etask would not have written it, publishes an event and returns `undefined`.
+ * Decodes a ready entry. If the entry is damaged, or etask would not have written it, publishes an
+ * event and returns `undefined`.
  */
 export function readReady(entry: Entry): ReadyEntry | undefined {
   const position = parseReadyKey(entry.key);

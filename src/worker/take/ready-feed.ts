@@ -1,8 +1,6 @@
 /**
- * Keeps a *window* filled: the worker's in-memory copy of the first waiting tasks in a key range.
- * The window holds all tasks up to a key, its *horizon*; what lies beyond has not been read. The
- * owner of a feed passes it the events of a watch, and calls `refill` to read beyond the horizon
- * when the window runs low.
+ * Keeps a window filled. The owner of a feed passes it the events of a watch, and calls `refill` to
+ * read beyond the horizon when the window runs low.
  *
  * Tasks that this worker cannot run are skipped and left to other workers. Damaged entries are
  * reported and skipped. If a read finds only entries to skip, the next one is twice as large.
@@ -25,7 +23,7 @@ export interface FeedDeps {
   readonly store: Store;
   /** Whether this worker can run the task at all. */
   knows(entry: ReadyEntry): boolean;
-  /** Called after each refill. */
+  /** Called when there may be more to take, as after a refill. */
   changed(): void;
 }
 
@@ -85,7 +83,9 @@ export class ReadyFeed {
   /** Adds an entry if it belongs in the window. Pass `decoded` if it was decoded already. */
   insert(entry: Entry, decoded?: ReadyEntry): void {
     if (!this.window.wants(entry)) {
-      if (entry.key >= this.window.horizon) this.#noteBeyond(entry);
+      if (entry.key < this.window.horizon) return;
+      this.window.countBeyond();
+      this.#firstAddedBeyond = smallerKey(entry.key, this.#firstAddedBeyond);
       return;
     }
     const ready = decoded ?? readReady(entry);
@@ -112,12 +112,6 @@ export class ReadyFeed {
       this.#readSizeMin = skippedAll ? Math.min(2 * wanted, RANGE_LIMIT_MAX) : 0;
     }
     this.#deps.changed();
-  }
-
-  #noteBeyond({ key }: Entry): void {
-    this.window.countBeyond();
-    if (this.#firstAddedBeyond === undefined || key < this.#firstAddedBeyond)
-      this.#firstAddedBeyond = key;
   }
 }
 

@@ -18,18 +18,16 @@ export function windowSize(concurrency: number, tasks: readonly RegisteredTask[]
 /**
  * A worker's in-memory copy of the first waiting tasks in one key range, such as a shard of a
  * queue. Keys sort in the order in which tasks start, so the window is a sorted list of the
- * smallest keys, at most `capacity` of them. `ready-feed.ts` fills it, and the worker *picks* tasks
- * from it: it removes them here, and then tries to take them in the store.
+ * smallest keys, at most `capacity` of them. `ready-feed.ts` fills it.
  *
- * The *horizon* is the key up to which the range has been read. Every task below it that this
- * worker may run is in the window or was picked. What lies beyond is unknown, and is read when the
- * window runs low. So memory does not grow with the backlog, and a change beyond the horizon costs
- * nothing.
+ * Every task below the horizon that this worker may run is in the window or was picked. What lies
+ * beyond is unknown, and is read when the window runs low. So memory does not grow with the
+ * backlog, and a change beyond the horizon costs nothing.
  *
  * A stale entry starts nothing, because the store refuses to take it. If a task returns to the key
  * from which it was taken, its revision distinguishes it from a late event about the earlier entry.
  *
- * An *order* (`readyOrder`) is the end of a key, priority and age, which compares across windows.
+ * An order (`readyOrder`) is the end of a key, priority and age, which compares across windows.
  */
 export class ReadyWindow implements TakingWindow {
   readonly range: KeyRange;

@@ -1,15 +1,11 @@
 /**
  * Tracks everything that a worker sets aside for one task, so that it is freed exactly once,
- * however the task ends. A reservation is created when the worker *picks* the task from its
- * *window* (its in-memory copy of the queue's first tasks). It lasts through the *take* (the commit
- * that makes the task run under this worker) until the outcome is recorded.
+ * however the task ends. It lasts from the pick until the outcome is recorded, and covers the entry
+ * in the window, a slot or a place in a batch, and the permits.
  *
- * It covers the task's entry in the window, a slot or a place in a batch, its *permits* (one unit
- * of each of its limits), and the precautions for a task that has lost a worker before.
- *
- * It also covers the task's *start* under rate limits and budgets. The take records that start with
- * a time slightly in the future, by a *margin*. The handler must begin by that time; otherwise the
- * task is *given back* (requeued without using an attempt), and the start is refunded.
+ * Rate limits and budgets count a task from the time that its take has stored in `attempt.start`.
+ * That time is a margin ahead, say 25 ms. If the handler has not begun by then, the task is given
+ * back, and the start is refunded.
  *
  * | stage      | the task                                             | reached by |
  * |------------|------------------------------------------------------|------------|
@@ -78,7 +74,7 @@ export class Reservation implements SlotWaiter {
   #attempt: Attempt | undefined;
   #stopKeepingLease: (() => void) | undefined;
   /** Only under a rate limit or a budget: the margin, and when the task was picked and taken. */
-  readonly #startTimes:
+  readonly #rateLimitTimes:
     | { readonly marginMs: number; readonly pickedAt: number; takenAt: number }
     | undefined;
   /** When the handler began, by the monotonic clock; only under a rate limit or a budget. */
@@ -94,16 +90,11 @@ export class Reservation implements SlotWaiter {
     this.#putBack = putBack;
     if (!hasDatedStart(entry)) return;
     const pickedAt = deps.runtime.clock.monotonic();
-    this.#startTimes = {
-      marginMs: deps.permits.margins.of(entry.record),
-      pickedAt,
-      takenAt: pickedAt,
-    };
+    const marginMs = deps.permits.margins.of(entry.record);
+    this.#rateLimitTimes = { marginMs, pickedAt, takenAt: pickedAt };
   }
 
-  /**
-   * Whether the take is under way, so that it is not yet known whether this worker gets the task.
-   */
+  /** Whether the take is under way, so it is not yet known whether this worker gets the task. */
   get isTaking(): boolean {
     return this.#stage === "taking";
   }
@@ -128,7 +119,7 @@ export class Reservation implements SlotWaiter {
     const { slots, permits } = this.#deps;
     this.#stage = "taken";
     this.#attempt = attempt;
-    if (this.#startTimes) this.#startTimes.takenAt = this.#deps.runtime.clock.monotonic();
+    if (this.#rateLimitTimes) this.#rateLimitTimes.takenAt = this.#deps.runtime.clock.monotonic();
     if (this.entry.permits) permits.taken(this.entry.permits, attempt.fence);
     if (!mayRun) this.missedSlot();
     else if (this.#batch) this.gotSlot();
@@ -142,8 +133,8 @@ export class Reservation implements SlotWaiter {
     const { id, position } = attempt;
     const batch = this.#batch;
     batch?.enter(id);
-    const left = () => this.#leftSlot();
-    const slot = batch ? sharedSlot(batch, id, left) : ownSlot(slots, position.queue, left);
+    const onLeave = () => this.#onLeftSlot();
+    const slot = batch ? sharedSlot(batch, id, onLeave) : ownSlot(slots, position.queue, onLeave);
     // This method is called in the async context of whichever task or caller freed or filled the
     // slot. `outside` keeps the handler from inheriting that context.
     outside(() => run(attempt, slot, this)).finally(() => (batch ?? slots).recorded());
@@ -162,9 +153,9 @@ export class Reservation implements SlotWaiter {
    */
   isLate(): boolean {
     const { start } = this.#attempt as Attempt;
-    if (!start || !this.#startTimes || this.#stage !== "taken") return false;
+    if (!start || !this.#rateLimitTimes || this.#stage !== "taken") return false;
     const { runtime, permits } = this.#deps;
-    const { marginMs, pickedAt, takenAt } = this.#startTimes;
+    const { marginMs, pickedAt, takenAt } = this.#rateLimitTimes;
     const setupMs = runtime.clock.monotonic() - takenAt;
     const times = { marginMs, takeMs: takenAt - pickedAt, setupMs, batchMs: this.#batch?.waitMs };
     permits.margins.measured(this.entry.record, times);
@@ -216,7 +207,7 @@ export class Reservation implements SlotWaiter {
   }
 
   /**
-   * Refunds an unused start, and returns the permits that the worker had *lent* to the task from
+   * Refunds an unused start, and returns the permits that the worker had lent to the task from
    * its own stock. This runs after the outcome is recorded, so that a task which was given back is
    * in its queue again, and is the first to get the refunded start.
    */
@@ -241,19 +232,19 @@ export class Reservation implements SlotWaiter {
   /**
    * Called when the handler has left its slot. Ends a probation, and reports the handler's time.
    */
-  #leftSlot(): void {
+  #onLeftSlot(): void {
     const { slots, probation, runtime } = this.#deps;
     const { id, name } = this.entry.record;
     probation.ended(id);
     if (this.#beganAt === undefined) return;
-    slots.quickTypes.ran(name, runtime.clock.monotonic() - this.#beganAt);
+    slots.quickTypes.noteRunTime(name, runtime.clock.monotonic() - this.#beganAt);
   }
 
   /** Undoes {@link occupy} for a task that never had its slot. */
   #undoOccupy(): void {
     const { slots, probation } = this.#deps;
     probation.ended(this.entry.record.id);
-    if (this.#batch) this.#batch.missed();
+    if (this.#batch) this.#batch.cancelPlace();
     else slots.release(this.entry.position.queue);
   }
 }

@@ -1,12 +1,11 @@
 /**
- * Keeps a worker's in-memory copy of one shard up to date. A *shard* is a partition of a queue's
- * waiting tasks, and the copy is its *window*, which holds only the first tasks. The follower reads
- * the first page of the shard (its *head*), and then watches the shard from that revision.
- * `ReadyFeed` applies the events to the window, and reads more when the window runs low.
+ * Keeps the window of one shard up to date. The follower reads the first page of the shard, and
+ * then watches the shard from that revision. `ReadyFeed` applies the events to the window, and
+ * reads more when the window runs low.
  *
  * Three kinds of tasks stay out of the window: those in another worker's share of the shard, those
  * that this worker cannot run (`skipped`), and for a short time the retries of tasks that have
- * failed here (*hidden*), so that another worker gets them.
+ * failed here (`#hidden`), so that another worker gets them.
  *
  * If the store is unreachable, `run` throws and the caller runs it again.
  */
@@ -29,9 +28,9 @@ interface ShardDeps extends FeedDeps {
   /** Whether a task is in the share of the shard that this follower is responsible for. */
   includes(entry: ReadyEntry): boolean;
   /** For how long a task stays out of the window, because it is left to other workers. */
-  hiddenMs(entry: ReadyEntry): number;
-  /** Called with each revision at which tasks were seen. */
-  seen(revision: Revision): void;
+  leftToOthersMs(entry: ReadyEntry): number;
+  /** Called with the revision of each batch of events that may change which task is next. */
+  onChangeAt(revision: Revision): void;
 }
 
 /** The first entries of a shard. */
@@ -73,12 +72,7 @@ export class ShardFollower {
     this.#initialHead = head;
     this.#deps = deps;
     this.queue = queue;
-    const knows = (entry: ReadyEntry) => {
-      if (!deps.includes(entry)) return false;
-      if (deps.knows(entry)) return !this.#hideIfLeftToOthers(entry);
-      this.skipped += 1;
-      return false;
-    };
+    const knows = (entry: ReadyEntry) => this.#admit(entry);
     this.#feed = new ReadyFeed({ ...deps, knows }, shardRange(queue, shard), deps.capacity);
     this.#retrySoon = retrySoon(deps.runtime.clock, deps.changed);
   }
@@ -91,10 +85,10 @@ export class ShardFollower {
   /** Follows until `signal` aborts; throws what the store throws. */
   run(signal: AbortSignal): Promise<void> {
     const { range } = this.window;
-    return this.#follower.run(range, signal, async (ends) => {
-      await this.#restart(ends);
-      if (ends.aborted) return;
-      const options = { after: this.revision, signal: ends };
+    return this.#follower.run(range, signal, async (passSignal) => {
+      await this.#restart(passSignal);
+      if (passSignal.aborted) return;
+      const options = { after: this.revision, signal: passSignal };
       for await (const batch of this.#deps.store.watch(range, options)) this.#apply(batch);
     });
   }
@@ -104,33 +98,42 @@ export class ShardFollower {
     this.#follower.relist();
   }
 
+  /** Returns whether a task enters the window now. If not, it may be `skipped` or hidden. */
+  #admit(entry: ReadyEntry): boolean {
+    if (!this.#deps.includes(entry)) return false;
+    if (this.#deps.knows(entry)) return !this.#hideIfLeftToOthers(entry);
+    this.skipped += 1;
+    return false;
+  }
+
   /** Applies a batch of the watch to the window. */
   #apply({ events, revision }: WatchBatch): void {
-    const { runtime, changed, seen } = this.#deps;
+    const { runtime, changed, onChangeAt } = this.#deps;
     this.revision = revision;
-    let isNew = false;
-    let count = 0;
+    let mayChangeNext = false;
+    let takenCount = 0;
     for (const event of events) {
-      const matters = this.#feed.apply(event);
-      isNew ||= matters;
+      const affectsWindow = this.#feed.apply(event);
+      mayChangeNext ||= affectsWindow;
       if (event.type === "put") continue;
       this.#forgetHidden(event.key);
-      // A deletion "matters" if its task was still in the window, so someone else removed it. Any
-      // other deletion may be that of a skipped task.
-      if (matters) count += 1;
+      // If the task was still in the window, someone else has removed it. Any other deletion may
+      // be that of a skipped task.
+      if (affectsWindow) takenCount += 1;
       else if (this.skipped > 0) this.skipped -= 1;
     }
-    if (count > 0) this.takenByOthers = { at: runtime.clock.monotonic(), count };
-    if (isNew) seen(revision);
-    if (isNew) changed();
+    if (takenCount > 0) this.takenByOthers = { at: runtime.clock.monotonic(), count: takenCount };
+    if (!mayChangeNext) return;
+    onChangeAt(revision);
+    changed();
   }
 
   /** Replaces the content of the window. Until the head has been read, the old content is used. */
   async #restart(signal: AbortSignal): Promise<void> {
     const { store, changed } = this.#deps;
     const { range, capacity } = this.window;
-    const given = this.#initialHead;
-    let head = given instanceof Promise ? await within(given, { signals: [signal] }) : given;
+    const first = this.#initialHead;
+    let head = first instanceof Promise ? await within(first, { signals: [signal] }) : first;
     if (signal.aborted) return;
     this.#initialHead = undefined;
     head ??= headIn(await store.range(range, { limit: capacity }), range);
@@ -139,7 +142,8 @@ export class ShardFollower {
     this.#feed.restart();
     this.window.extend(head.horizon);
     for (const entry of head.entries) this.#feed.insert(entry);
-    if (head !== given) changed();
+    // Only a head that the caller had read itself is no news to it.
+    if (head !== first) changed();
   }
 
   /**
@@ -147,7 +151,7 @@ export class ShardFollower {
    * then inserts it, unless the task is deleted first.
    */
   #hideIfLeftToOthers(entry: ReadyEntry): boolean {
-    const ms = this.#deps.hiddenMs(entry);
+    const ms = this.#deps.leftToOthersMs(entry);
     this.#forgetHidden(entry.key);
     if (ms === 0) return false;
     const show = () => {

@@ -2,8 +2,8 @@ import type { Slots } from "./slots.ts";
 import type { TaskBatch } from "./task-batch.ts";
 
 /**
- * The slot of one handler, as the attempt that runs it sees it. A slot is the worker's capacity for
- * one running task. A handler has a slot of its own, shares that of its batch, or needs none.
+ * The slot of one handler, as the attempt that runs it sees it. A handler has a slot of its own,
+ * shares that of its batch, or needs none.
  */
 export interface SlotHandle {
   /** The batch whose tasks share the slot. */
@@ -22,49 +22,49 @@ export interface SlotHandle {
 }
 
 /**
- * The slot of a batch, which the batch's tasks share and never lend. `left` is called once, when
+ * The slot of a batch, which the batch's tasks share and never lend. `onLeave` is called once, when
  * the task with this id leaves.
  */
-export function sharedSlot(batch: TaskBatch, id: string, left: () => void): SlotHandle {
+export function sharedSlot(batch: TaskBatch, id: string, onLeave: () => void): SlotHandle {
   let isOver = false;
   const leave = () => {
     if (isOver) return;
     isOver = true;
-    left();
-    batch.left(id);
+    onLeave();
+    batch.leave(id);
   };
   return { batch, leave, lend: () => {}, regain: async () => true, hang: () => batch.hang() };
 }
 
-/** A slot that the handler has alone. `left` is called once, when the handler leaves it. */
-export function ownSlot(slots: Slots, queue: string, left: () => void): SlotHandle {
+/** A slot that the handler has alone. `onLeave` is called once, when the handler leaves it. */
+export function ownSlot(slots: Slots, queue: string, onLeave: () => void): SlotHandle {
   let isLent = false;
   let isOver = false;
   // Set while the slot counts as hanging; ends that.
-  let unhang: (() => void) | undefined;
+  let endHanging: (() => void) | undefined;
   return {
     leave: () => {
       if (isOver) return;
       isOver = true;
-      unhang?.();
-      left();
+      endHanging?.();
+      onLeave();
       slots.handlerEnded(queue, !isLent);
     },
     lend: () => {
       if (isLent || isOver) return;
       isLent = true;
-      unhang?.();
-      unhang = undefined;
-      slots.lend(queue);
+      endHanging?.();
+      endHanging = undefined;
+      slots.vacate(queue);
     },
     hang: () => {
-      if (!isLent && !isOver) unhang ??= slots.hang();
+      if (!isLent && !isOver) endHanging ??= slots.hang();
     },
     regain: async () => {
       if (!isLent || isOver) return !isOver;
       if (!(await slots.regain(queue))) return false;
       // If the handler has ended during the wait, the slot is freed again at once.
-      if (isOver) slots.lend(queue);
+      if (isOver) slots.vacate(queue);
       else isLent = false;
       return !isOver;
     },

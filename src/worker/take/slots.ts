@@ -1,30 +1,22 @@
 /**
- * Counts the slots of a worker, so that no more than `capacity` are given out. A task normally
- * passes through four calls: `occupy` when the worker begins to take it from the store, `assign`
- * when it is taken, `handlerEnded`, and `recorded` when its outcome is stored.
+ * Counts the slots of a worker, so that no more than `capacity` are given out. After the capacity
+ * has shrunk, more may be in use until their handlers end.
  *
- * The slot is free from `handlerEnded` on, so that the next handler need not wait for the store.
- * The number of unrecorded outcomes is bounded, so the worker stops taking tasks during a store
- * outage.
+ * | call           | from then on, the task                             | counted in       |
+ * |----------------|----------------------------------------------------|------------------|
+ * | `occupy`       | is being taken; `release` undoes this              | `used`           |
+ * | `assign`       | is taken, and runs as soon as a slot is free       | `used`           |
+ * | `vacate`       | waits for steps without a slot, until `regain`     |                  |
+ * | `handlerEnded` | has no slot, and its outcome is being stored       | `recording`      |
+ * | `recorded`     | is done                                            |                  |
+ *
+ * Unrecorded outcomes are bounded, so the worker stops taking tasks during a store outage.
  *
  * If handlers are quick, more tasks are taken than there are free slots ({@link TakeAhead}). They
- * wait for a slot in the order in which they were taken. When slots no longer become free quickly,
- * tasks that have waited for {@link HELD_MS_MAX} are given back, so that another worker can run
- * them.
+ * get slots in order, or are given back after {@link HELD_MS_MAX} for another worker to run.
  *
- * A handler that continues after its attempt was ended is a zombie. It leaves its slot as well,
- * unless `capacity` zombies have done so already. In that case it keeps the slot, which counts as
- * hanging. So does the slot of a handler that keeps running after the worker's lease was lost. The
- * worker's record reports such slots.
- *
- * A handler that waits for steps lends its slot to other tasks, and gets the next free one when it
- * goes on.
- *
- * A batch has one slot for all its tasks (`task-batch.ts`). Tasks are also counted by queue,
- * because a queue may have a limit of its own.
- *
- * The capacity may change. After it has shrunk, more slots than that may be in use until their
- * handlers have ended.
+ * Up to `capacity` zombies may leave their slots. A further one keeps its slot, as does a handler
+ * that runs on after the worker's lease was lost. The worker reports such slots as `hanging`.
  */
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
 import { QuickTypes } from "./quick-types.ts";
@@ -44,26 +36,21 @@ export interface SlotWaiter {
   missedSlot(): void;
 }
 
-interface Waiting {
-  readonly waiter: SlotWaiter;
-  readonly since: number;
-}
-
 /** The slots of one worker. */
 export class Slots {
   /** Knows which rate-limited task types may be taken before a slot is free. */
   readonly quickTypes: QuickTypes = new QuickTypes();
   readonly #clock: Clock;
-  readonly #onFree: () => void;
+  readonly #onChange: () => void;
   readonly #ahead: TakeAhead;
-  readonly #waiting: Waiting[] = [];
-  /** Handlers that have lent their slot, and wait for one to continue. */
+  readonly #waiting: { readonly waiter: SlotWaiter; readonly since: number }[] = [];
+  /** Handlers that have vacated their slot, and wait for one to continue. */
   readonly #returning = new Set<() => void>();
   #cancelTimer: CancelTimer | undefined;
   #capacity: number;
   /** Tasks that are being taken, wait for a slot or have one, by queue and in total. */
   readonly #byQueue = new Map<string, number>();
-  #taken = 0;
+  #used = 0;
   /** Tasks that have a slot. */
   #running = 0;
   #recording = 0;
@@ -71,12 +58,12 @@ export class Slots {
   #hanging = 0;
   #peak = 0;
 
-  /** `onFree` is called whenever there may be a free slot. */
-  constructor(capacity: number, clock: Clock, onFree: () => void) {
+  /** `onChange` is called whenever there may be a free slot, or one more hangs. */
+  constructor(capacity: number, clock: Clock, onChange: () => void) {
     this.#clock = clock;
     this.#ahead = new TakeAhead(clock);
     this.#capacity = capacity;
-    this.#onFree = onFree;
+    this.#onChange = onChange;
   }
 
   get capacity(): number {
@@ -105,7 +92,7 @@ export class Slots {
 
   /** Tasks that are being taken, wait for a slot or have one, of one queue or in total. */
   used(queue?: string): number {
-    return queue === undefined ? this.#taken : (this.#byQueue.get(queue) ?? 0);
+    return queue === undefined ? this.#used : (this.#byQueue.get(queue) ?? 0);
   }
 
   /** The queues that have tasks counted in {@link used}. */
@@ -114,18 +101,18 @@ export class Slots {
   }
 
   resize(capacity: number): void {
-    const more = capacity > this.#capacity;
+    const hasGrown = capacity > this.#capacity;
     this.#capacity = capacity;
-    if (more) this.#freed();
+    if (hasGrown) this.#onSlotFreed();
   }
 
   /** Notes that a task of this queue is being taken. One must be {@link takeable}. */
   occupy(queue: string): void {
     if (this.takeable === 0) throw new RangeError("A slot was requested, but none is free.");
-    this.#occupy(queue);
+    this.#incrementUsed(queue);
   }
 
-  /** Starts timing a *take*, the commit that takes tasks. Call the result when it is answered. */
+  /** Starts timing a take. Call the result when it is answered. */
   timeTake(): () => void {
     return this.#ahead.begin();
   }
@@ -138,8 +125,8 @@ export class Slots {
 
   /** Undoes {@link occupy} for a task that needs no slot after all. */
   release(queue: string): void {
-    this.#leave(queue);
-    this.#freed();
+    this.#decrementUsed(queue);
+    this.#onSlotFreed();
   }
 
   /** Gives a taken task a slot as soon as one is free. */
@@ -158,29 +145,29 @@ export class Slots {
 
   /**
    * Frees the slot of a finished handler while its outcome is being recorded. `hadSlot` is false if
-   * the handler had already released the slot with {@link lend}.
+   * the handler had already released the slot with {@link vacate}.
    */
   handlerEnded(queue: string, hadSlot = true): void {
     this.#recording += 1;
     if (!hadSlot) return;
     this.#ahead.handlerEnded();
-    this.lend(queue);
+    this.vacate(queue);
   }
 
-  /** Frees the slot of a handler that waits for steps. */
-  lend(queue: string): void {
-    this.#leave(queue);
+  /** Frees the slot of a handler that has ended, or that waits for steps. */
+  vacate(queue: string): void {
+    this.#decrementUsed(queue);
     this.#running -= 1;
     if (this.#running === 0) this.#ahead.idle();
-    this.#freed();
+    this.#onSlotFreed();
   }
 
   /**
-   * Gets a slot back after {@link lend}, ahead of tasks that have not started. Resolves to `false`
-   * if none became free within {@link REGAIN_MS_MAX}.
+   * Gets a slot back after {@link vacate}, ahead of tasks that have not started. Resolves to
+   * `false` if none became free within {@link REGAIN_MS_MAX}.
    */
   regain(queue: string): Promise<boolean> {
-    this.#occupy(queue);
+    this.#incrementUsed(queue);
     return new Promise((resolve) => {
       const returning = () => {
         cancel();
@@ -205,7 +192,7 @@ export class Slots {
   /** Notes that an outcome was recorded, or given up. */
   recorded(): void {
     this.#recording -= 1;
-    this.#onFree();
+    this.#onChange();
   }
 
   /** Slots that handlers keep although their attempts are over. */
@@ -216,7 +203,7 @@ export class Slots {
   /** Counts a slot as {@link hanging} until the returned function is called. */
   hang(): () => void {
     this.#hanging += 1;
-    this.#onFree();
+    this.#onChange();
     return () => {
       this.#hanging -= 1;
     };
@@ -235,7 +222,7 @@ export class Slots {
   /** Returns the peak number of slots in use since the last call. */
   takePeak(): number {
     const peak = Math.min(this.#peak, this.#capacity);
-    this.#peak = this.#taken;
+    this.#peak = this.#used;
     return peak;
   }
 
@@ -244,25 +231,25 @@ export class Slots {
    * nothing, and each one beyond that uses up a slot.
    */
   #remainingOf(slots: number): number {
-    return Math.max(0, Math.min(slots, 2 * slots - this.#recording) - this.#taken);
+    return Math.max(0, Math.min(slots, 2 * slots - this.#recording) - this.#used);
   }
 
-  #occupy(queue: string): void {
+  #incrementUsed(queue: string): void {
     this.#byQueue.set(queue, this.used(queue) + 1);
-    this.#taken += 1;
-    this.#peak = Math.max(this.#peak, this.#taken);
+    this.#used += 1;
+    this.#peak = Math.max(this.#peak, this.#used);
   }
 
-  #leave(queue: string): void {
+  #decrementUsed(queue: string): void {
     const left = this.used(queue) - 1;
     if (left > 0) this.#byQueue.set(queue, left);
     else this.#byQueue.delete(queue);
-    this.#taken -= 1;
+    this.#used -= 1;
   }
 
-  #freed(): void {
+  #onSlotFreed(): void {
     this.#assignWaiting();
-    this.#onFree();
+    this.#onChange();
   }
 
   /** Gives free slots first to handlers that want theirs back, then to tasks that were taken. */

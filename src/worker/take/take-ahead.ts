@@ -15,11 +15,11 @@ const TAKE_MS_MAX = 50;
 /**
  * Estimates how many tasks a worker should take in addition to its free slots.
  *
- * A *take*, the commit that moves tasks to the worker, needs a round trip to the store. Quick
- * handlers may end meanwhile, and their slots would be empty until the next take. So the worker
- * takes as many more tasks as can end during one take, and each waits about that long for its slot.
- * For example, if a take lasts 10 ms and a handler ends every 2 ms, the count is 5. If handlers are
- * slow, none ends during a take, and the count is 0.
+ * A take needs a round trip to the store. Quick handlers may end meanwhile, and their slots would
+ * be empty until the next take. So the worker takes as many more tasks as can end during one take,
+ * and each waits about that long for its slot. For example, if a take lasts 10 ms and a handler
+ * ends every 2 ms, the count is 5. If handlers are slow, none ends during a take, and the count is
+ * 0.
  *
  * The rate of ends is the number of handlers that have ended, divided by the time in which any
  * handler ran. Time in which all slots were empty is left out, because it does not depend on the

@@ -1,7 +1,5 @@
 /**
- * Carries out one *take*: the commit that makes some chosen tasks run under this worker. Each task
- * comes with a `Reservation`, which holds its slot and its permits (one unit of each of its
- * limits).
+ * Carries out one take of several tasks, each of which has a `Reservation`.
  *
  * The take charges the tasks' budgets and commits. The store accepts or refuses each task
  * separately, and the reservation is then started or released:
@@ -10,17 +8,14 @@
  * - It has left its queue, usually for another worker: the reservation is released.
  * - It does not fit its budget, or its queue's settings have changed: the reservation is released,
  *   and the task keeps waiting.
- * - It lacks a permit, or its workflow has ended: the task is *in doubt*. These causes may pass,
+ * - It lacks a permit, or its workflow has ended: the task is in doubt. These causes may go away,
  *   and a delayed duplicate of the commit could then take the task after all. `settleRefused` rules
  *   that out and finds which of the three cases above holds, while the other tasks already run.
  *
- * The commit also stores an *in-flight list* (`hand/`) of its tasks, by which other workers rescue
- * them if this one dies. `hand` is the number of that list.
- *
  * A commit whose answer was lost is sent again, until the answer is known or the worker has lost
- * its lease (its *session*). In the second case, another worker rescues whatever was taken. If the
- * commit fails for another reason, its tasks are offered again after a pause, and the worker's
- * audit of its in-flight lists finds those that an earlier copy of the commit has taken.
+ * its session. In the second case, another worker rescues whatever was taken. If the commit fails
+ * for another reason, its tasks are offered again after a pause, and the worker's audit of its
+ * in-flight lists finds those that an earlier copy of the commit has taken.
  */
 import { pause } from "../../base/async/loop.ts";
 import { publish } from "../../base/events/events.ts";
@@ -62,7 +57,8 @@ export interface TakeCommitDeps extends ReservationDeps {
 interface Answered {
   /** This worker's id, and the guards under which it sent the take. */
   readonly taker: TakerFacts;
-  readonly hand: number;
+  /** The number of the take's in-flight list, by which others rescue its tasks. */
+  readonly listId: number;
   readonly take: TakeBatch;
   readonly results: readonly PartResult[];
 }
@@ -128,65 +124,68 @@ export class TakeCommit {
     const { store, runtime, session, guards, takenBatches, arbiter } = this.#deps;
     const settingsRevision = (queue: string) => this.#pickedUnder.get(queue) ?? 0;
     const taker = { ...guards.current(), settingsRevision };
-    const hand = takenBatches.begin();
+    const listId = takenBatches.begin();
     try {
-      const take = takeBatch(taker, hand, entries, runtime.clock.now());
+      const take = takeBatch(taker, listId, entries, runtime.clock.now());
       const results = await commitUntilKnown(store, take.parts, runtime, session.lost);
       arbiter.storeTimes.took(runtime.clock.monotonic() - this.#pickedAt);
-      return { taker, hand, take, results };
+      return { taker, listId, take, results };
     } catch (error) {
-      takenBatches.failed(hand);
+      takenBatches.failed(listId);
       throw error;
     }
   }
 
   /** Starts or releases all tasks but those in doubt, which it returns. */
-  #applyAnswer({ hand, take, results }: Answered): readonly HeldBack[] {
+  #applyAnswer({ listId, take, results }: Answered): readonly HeldBack[] {
     const attempts = take.attempts(results);
     // Held back: the take was refused, although the task may still be waiting.
     const heldBack = take.heldBack(results);
     const inDoubt = heldBack.filter(mayPass);
     const ids = [...attempts.map(({ id }) => id), ...inDoubt.map(idOf)];
-    this.#tidy(this.#deps.takenBatches.taken(hand, ids));
+    this.#deleteList(this.#deps.takenBatches.taken(listId, ids));
     const isCertain = ({ entry }: Reservation) => !inDoubt.some((held) => held.entry === entry);
-    const waiting = heldBack.filter((held) => !mayPass(held));
-    this.#startOrRelease(this.#undecided().filter(isCertain), attempts, waiting);
+    const stillWaiting = heldBack.filter((held) => !mayPass(held));
+    this.#startOrRelease(this.#undecided().filter(isCertain), attempts, stillWaiting);
     return inDoubt;
   }
 
   /** Finds out what became of the tasks in doubt, and starts or releases them. */
-  async #resolveDoubts({ taker, hand, take }: Answered, held: readonly HeldBack[]): Promise<void> {
+  async #resolveDoubts(answered: Answered, inDoubt: readonly HeldBack[]): Promise<void> {
     const { store, runtime, session, guards, permits, endedTrees, takenBatches } = this.#deps;
-    const late = await settleRefused(store, runtime, taker, { take, held, lost: session.lost });
+    const { taker, listId, take } = answered;
+    const doubts = { take, held: inDoubt, lost: session.lost };
+    const settled = await settleRefused(store, runtime, taker, doubts);
     // The refusal has revealed newer guards and permits than this worker knew.
-    guards.voided(late.refusedAt);
-    permits.note(late.found, late.foundAt);
-    const taken = new Set(late.attempts.map(({ id }) => id));
+    guards.voided(settled.refusedAt);
+    permits.note(settled.found, settled.foundAt);
+    const taken = new Set(settled.attempts.map(({ id }) => id));
     // `isGone`: the session was lost before anything was found out. The tasks then stay in the
     // in-flight list, so that another worker can rescue them.
-    const refused = late.isGone ? [] : held.filter((each) => !taken.has(idOf(each)));
-    const waiting = refused.filter(({ waits }) => waits);
-    endedTrees.refused(waiting);
-    for (const each of refused) this.#tidy(takenBatches.ended(hand, idOf(each), false));
-    this.#startOrRelease(this.#undecided(), late.attempts, waiting);
+    const notTaken = settled.isGone ? [] : inDoubt.filter((each) => !taken.has(idOf(each)));
+    const stillWaiting = notTaken.filter(({ waits }) => waits);
+    endedTrees.refused(stillWaiting);
+    // No outcome is recorded for these tasks, so none can delete the list.
+    for (const each of notTaken) this.#deleteList(takenBatches.ended(listId, idOf(each), false));
+    this.#startOrRelease(this.#undecided(), settled.attempts, stillWaiting);
   }
 
   /**
    * Starts the reservations whose tasks are among `attempts`, and releases the others. A task that
-   * is not among `waiting` either has left its queue.
+   * is not among `stillWaiting` either has left its queue.
    */
   #startOrRelease(
     reservations: readonly Reservation[],
     attempts: readonly Attempt[],
-    waiting: readonly HeldBack[],
+    stillWaiting: readonly HeldBack[],
   ): void {
-    for (const { entry, settings, revision, refusedAt } of waiting) {
+    for (const { entry, settings, revision, refusedAt } of stillWaiting) {
       this.#deps.guards.voided(refusedAt);
       this.#deps.settings.note(entry.position.queue, settings, revision);
     }
     const attemptsById = new Map<string, Attempt>();
     for (const attempt of attempts) attemptsById.set(attempt.id, attempt);
-    const waitingIds = new Set(waiting.map(idOf));
+    const waitingIds = new Set(stillWaiting.map(idOf));
     for (const reservation of reservations) {
       const id = idOf(reservation);
       const attempt = attemptsById.get(id);
@@ -196,7 +195,7 @@ export class TakeCommit {
   }
 
   /** Deletes a finished in-flight list. This may fail: a list that names too much is harmless. */
-  #tidy(parts: readonly Part[]): void {
+  #deleteList(parts: readonly Part[]): void {
     if (parts.length > 0) this.#deps.store.commit(parts).catch(() => {});
   }
 }

@@ -12,13 +12,12 @@ export interface TakeGuardsDeps {
 }
 
 /**
- * Supplies the *guards* (conditions that the store checks) for each *take*, the commit that makes
- * tasks run under this worker. A take applies only if
+ * Supplies the guards of each take. A take applies only if
  *
- * - the worker's session is alive, that is, its lease has not expired;
+ * - the worker's session is alive;
  * - the settings of the task's queue are those that the worker knows;
- * - the worker's `refused` key is unchanged. The worker rewrites this key to *void* all takes that
- *   it has sent so far, so that a delayed duplicate of a refused take cannot apply later
+ * - the worker's `refused` key is unchanged. The worker rewrites this key to void all takes that it
+ *   has sent so far, so that a delayed duplicate of a refused take cannot apply later
  *   (`broker/moves/refused-takes.ts`).
  */
 export class TakeGuards {

@@ -1,20 +1,14 @@
 /**
- * The loop that decides when a worker takes tasks, and how many. A *take* is one commit that moves
- * some waiting tasks to this worker. Each time the loop is woken, it
+ * The loop that decides when a worker takes tasks, and how many. Each time the loop is woken, it
  *
- * 1. picks tasks for the free slots from the *windows*, the heads of the queues that it has in
- *    memory (`picker.ts`), reserves what they need (`reservation.ts`) and commits
- *    (`take-commit.ts`);
+ * 1. picks tasks for the free slots from its windows (`picker.ts`), reserves what they need
+ *    (`reservation.ts`) and commits (`take-commit.ts`);
  * 2. looks for tasks that other workers leave waiting, and tells them if it is full (`arbiter/`);
  * 3. preempts idle tasks (`when: "idle"`) whose slots or permits other tasks wait for;
  * 4. reports why a slot stays free (`unused-slots.ts`).
  *
  * A few takes are in flight at a time. A queue with strict order has only one, because takes can
  * overtake each other.
- *
- * Terms: a *permit* is one unit of a limit, and a *semaphore* is all permits of one limit and key.
- * Idle tasks run only while the host has *headroom*, that is, spare capacity. The *busy flag* is
- * the stored key by which a worker tells the others that it is full.
  */
 import { onAbort } from "../../base/async/aborted.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
@@ -70,20 +64,21 @@ export class Taker {
   readonly #strictTakes = new Set<string>();
   /** Looks for waiting tasks in the shards of other workers. */
   readonly #helping: Helping;
+  /** Asks other workers for the permits that their idle tasks hold. */
   readonly #permitRequests: PermitAsks;
   readonly #unusedSlots: UnusedSlots;
-  #isTaking = false;
+  #isLoopRunning = false;
 
   constructor(deps: TakerDeps) {
     const wake = () => this.wake();
-    const own = {
+    const components = {
       batches: new TaskBatches(deps),
       guards: new TakeGuards(deps),
       probation: new Probation(deps.runtime.clock, wake),
       strictTakes: this.#strictTakes,
     };
-    this.#helping = new Helping({ ...deps, ...own }, wake);
-    this.#deps = { ...deps, ...own, helping: this.#helping };
+    this.#helping = new Helping({ ...deps, ...components }, wake);
+    this.#deps = { ...deps, ...components, helping: this.#helping };
     this.#picker = new Picker(this.#deps);
     this.#unusedSlots = new UnusedSlots(this.#deps);
     const taking = () => [...this.#takes.values()].flat().map(({ entry }) => entry);
@@ -95,8 +90,8 @@ export class Taker {
     this.next = new NextTaker({
       ...this.#deps,
       picker: this.#picker,
-      occupied: () => this.#updateBusyFlag(true),
-      isOpen: () => this.#isTaking && deps.settings.known,
+      onSlotOccupied: () => this.#updateBusyFlag(true),
+      isOpen: () => this.#isLoopRunning && deps.settings.known,
     });
   }
 
@@ -121,11 +116,11 @@ export class Taker {
   /** Takes until `signal` aborts, then waits for the takes under way. */
   async run(signal: AbortSignal): Promise<void> {
     const stop = () => {
-      this.#isTaking = false;
+      this.#isLoopRunning = false;
     };
     // Registered before the loop, so that each wait below need not add and remove a listener.
     const removeListener = onAbort(signal, stop);
-    this.#isTaking = !signal.aborted;
+    this.#isLoopRunning = !signal.aborted;
     try {
       while (!signal.aborted) {
         this.#iterate(signal);
@@ -163,7 +158,7 @@ export class Taker {
     if (canPreempt()) this.#preemptIdleTasks();
     this.#askForPermits();
 
-    if (this.#takes.size === 0) this.#unusedSlots.look();
+    if (this.#takes.size === 0) this.#unusedSlots.update();
   }
 
   get #takesMax(): number {
@@ -172,13 +167,14 @@ export class Taker {
 
   /**
    * Whether to start a take now. A small take costs as much as a large one. So while quick handlers
-   * run and another take is in flight, the worker waits until several slots are free.
+   * run and another take is in flight, the worker waits until it can take a quarter of the
+   * tasks that it may hold, or as many as fit one commit.
    */
   #isWorthTaking(): boolean {
-    const wanted = Math.min(pickedMax(this.#deps.store), this.#deps.slots.takenMax / 4);
+    const worthwhile = Math.min(pickedMax(this.#deps.store), this.#deps.slots.takenMax / 4);
     const takeable = this.#takeable + this.#deps.batches.remaining;
     const mayWait = this.#takes.size > 0 && !this.#deps.slots.hasSlowHandlers;
-    return takeable > 0 && (!mayWait || takeable >= wanted);
+    return takeable > 0 && (!mayWait || takeable >= worthwhile);
   }
 
   /**
@@ -201,7 +197,7 @@ export class Taker {
     this.#takeFromWindows(false, signal);
     if (this.#deps.hasHeadroom()) this.#takeFromWindows(true, signal);
     // A batch stops gathering if its tasks hold permits that waiting tasks need.
-    this.#deps.batches.hurryHolders((semaphore) =>
+    this.#deps.batches.stopGatheringIfHolding((semaphore) =>
       this.#deps.followers().some(({ window }) => window.waitsFor?.(semaphore)),
     );
   }
@@ -228,7 +224,7 @@ export class Taker {
       else reservation.release("waits");
     }
     // Nothing else is taken during a suspect's probation, so batches cannot fill up any more.
-    if (probation.suspect) batches.hurry();
+    if (probation.suspect) batches.stopGathering();
     return reservations.filter(({ isTaking }) => isTaking);
   }
 
@@ -245,19 +241,20 @@ export class Taker {
     this.#takes.set(take, reservations);
   }
 
-  /** Tells the other workers whether this one is full. `isTaking`: a take has just begun. */
-  #updateBusyFlag(isTaking: boolean): void {
+  /** Tells the other workers whether this one is full. */
+  #updateBusyFlag(hasBegunTake: boolean): void {
     const { busyFlag, slots, hasHeadroom } = this.#deps;
     // Skipped if no other worker reads the flag, or if a take only waits for a read of the other
     // workers' shards and will change the flag in a moment.
     if (!busyFlag.isShared || this.#helping.delaysTake) return;
     const queues = fullQueues(this.#deps);
     const takesIdle = hasHeadroom() && hasSlotForIdle(this.#deps);
-    // With quick handlers, slots are filled and freed faster than a busy flag reaches the others.
-    const isQuick = slots.takenMax > slots.capacity;
-    // The flag is written at once only if it can share the commit of a take or an outcome.
-    const joinsCommit = !isQuick && (isTaking || slots.recording > 0);
+    // The flag is written at once only if it can share the commit of a take or an outcome, and
+    // never for quick handlers, whose slots change faster than the flag reaches the others.
+    const takesAhead = slots.takenMax > slots.capacity;
+    const joinsCommit = !takesAhead && (hasBegunTake || slots.recording > 0);
     const leavesIdle = busyFlag.leavesIdleTasks(takesIdle);
+    // `idle: 1` tells the others that this worker leaves idle tasks to them.
     busyFlag.set(leavesIdle ? { queues, idle: 1 } : { queues }, joinsCommit);
   }
 

@@ -1,53 +1,16 @@
 /**
- * The common interface of the three sources from which a worker takes tasks: the *shards*
- * (partitions of a queue) that it owns, shards of other workers that it helps with, and a queue's
- * *subqueues*, where tasks with limits wait, one subqueue for each combination of limits and keys.
- * `picker.ts` merges all sources into one order.
+ * The common interface of the three sources from which a worker takes tasks: the shards that it
+ * owns, the shards that it helps with, and a queue's subqueues. `picker.ts` merges their windows.
  *
- * Each source has a *window*: its first tasks, in memory. The first of them is the *head*. A task's
- * *order* is text that sorts by priority and then by age, and its *level* is the priority part of
- * that text. In both, smaller means more urgent.
- *
- * A task with limits needs a *permit* of each to start. A *semaphore* names the permits of one
- * limit and key. Only the window of subqueues has the members that deal with them.
+ * A task's `order` is text that sorts by priority and then by age, and its `level` is the priority
+ * part of that text. In both, smaller means more urgent.
  */
 import type { ReadyEntry } from "../../broker/moves/take.ts";
 import type { Revision } from "../../store/store.ts";
 import type { LimitRecord } from "../../task/records/limit-record.ts";
 
-/** The next tasks of one source, in order. */
-export interface TakingWindow {
-  /** Approximate number of tasks in it. */
-  readonly size: number;
-  /** The number of its tasks that are not idle (`when: "idle"`). These come first. */
-  readonly ordinary: number;
-  readonly head: ReadyEntry | undefined;
-  /** The order of {@link head}. */
-  readonly headOrder: string | undefined;
-  /** All tasks before this order have been read; `undefined` if all tasks have. */
-  readonly knownBefore: string | undefined;
-  /**
-   * Removes and returns the head, so that the worker can take it in the store. Returns `undefined`
-   * if the head can no longer start; another task is the head then.
-   */
-  takeHead(): ReadyEntry | undefined;
-  /** Puts back a task that could not be taken from the store. */
-  putBack(entry: ReadyEntry): void;
-  /** Drops a task that {@link takeHead} has returned but that is obsolete, as an expired one is. */
-  pass(entry: ReadyEntry): void;
-  /**
-   * Only in the window of subqueues. It decides when *keyed* tasks, whose limits are per key, go
-   * before the queue's other tasks. By their order alone they would come last in their priority.
-   */
-  readonly alternation?: KindAlternation;
-  /** Whether another worker is first in line for {@link head}. */
-  readonly isHeadOfOthers?: boolean;
-  /**
-   * Only in windows that leave some tasks to other workers. The worker calls it before it takes a
-   * task of `level`, or with `undefined` if it has found no task. The window may then make one of
-   * the left tasks its head, if that is more urgent. Returns whether it did.
-   */
-  claimAbove?(level: string | undefined): boolean;
+/** Only the window of subqueues has these. A `semaphore` names the permits of one limit and key. */
+interface PermitQueries {
   /** Whether tasks in it can start only when a permit of this semaphore is given back. */
   waitsFor?(semaphore: string): boolean;
   /** False if it is certain that no task in it would take a free permit of this semaphore. */
@@ -67,6 +30,42 @@ export interface TakingWindow {
   leftToOthers?(): Iterable<readonly LimitRecord[]>;
 }
 
+/** The next tasks of one source, in order. */
+export interface TakingWindow extends PermitQueries {
+  /** Approximate number of tasks in it. */
+  readonly size: number;
+  /** The number of its tasks that are not idle (`when: "idle"`). These come first. */
+  readonly ordinary: number;
+  /** Its first task. */
+  readonly head: ReadyEntry | undefined;
+  /** The order of {@link head}. */
+  readonly headOrder: string | undefined;
+  /** All tasks before this order have been read; `undefined` if all tasks have. */
+  readonly knownBefore: string | undefined;
+  /**
+   * Removes and returns the head, so that the worker can take it in the store. Returns `undefined`
+   * if the head can no longer start; another task is the head then.
+   */
+  takeHead(): ReadyEntry | undefined;
+  /** Puts back a task that could not be taken from the store. */
+  putBack(entry: ReadyEntry): void;
+  /** Drops a task that {@link takeHead} has returned but that is obsolete, as an expired one is. */
+  pass(entry: ReadyEntry): void;
+  /**
+   * Only in the window of subqueues. It decides when keyed tasks, whose limits are per key, go
+   * before the queue's other tasks. By their order alone they would come last in their priority.
+   */
+  readonly alternation?: KindAlternation;
+  /** Whether another worker is first in line for {@link head}. */
+  readonly isHeadOfOthers?: boolean;
+  /**
+   * Only in windows that leave some tasks to other workers. The worker calls it before it takes a
+   * task of `level`, or with `undefined` if it has found no task. The window may then make one of
+   * the left tasks its head, if that is more urgent. Returns whether it did.
+   */
+  claimAbove?(level: string | undefined): boolean;
+}
+
 /** The part of a window that is needed to take its head. */
 export type NextTask = Pick<
   TakingWindow,
@@ -78,6 +77,7 @@ export interface KindAlternation {
   /**
    * Returns `first`, the first task of the queue, or a keyed task that goes before it. `order` is
    * the position of `first`, or the earliest that it can have if it has not been read yet.
+   * `joinsBatch` tells whether a task needs no slot, because a batch has space for it.
    */
   choose(
     first: NextTask | undefined,

@@ -6,16 +6,13 @@
  * A batch has one slot of its worker, from the moment its first task is taken until the handlers of
  * all its tasks have ended. It goes through these stages:
  *
- * 1. It *gathers* tasks until it is full, or until `wait` has passed since its first task. Tasks
- *    that are being taken from the store at that time are still waited for. Attempts begin only
- *    after this stage, so gathering does not count against their time limits.
- * 2. The attempts *meet*: each runs as usual (loading the task, middleware, check of the input) up
- *    to the handler, where it calls `join` and waits for the others. A task that fails on the way
- *    leaves the batch. The wait lasts {@link MEET_MS_MAX} at most, because the code around an
- *    attempt may let only a few pass at a time. Under a rate limit it is shorter, so that the tasks
- *    start in time.
- * 3. The handler is called for all tasks that have arrived. Tasks that arrive later are in the next
- *    call, which begins after this one.
+ * 1. `gathering`: it collects tasks until it is full, or until `wait` has passed since the first.
+ *    For each task, `reservePlace` precedes the take, and `enter` or `cancelPlace` follows it.
+ *    Takes under way are waited for. The attempts wait in `gathered`, outside their time limits.
+ * 2. `running`: each attempt runs as usual up to the handler, where it calls `join`. The handler is
+ *    called when all have arrived or failed, or after {@link ARRIVAL_MS_MAX}, because middleware
+ *    may let only a few pass at a time. Tasks that arrive later are in the next call.
+ * 3. `over`: all tasks have called `leave`, so the slot is free. `recorded` follows each outcome.
  *
  * Each task has its own abort signal, with the same effects as for any other task:
  *
@@ -32,8 +29,8 @@
  *   outcome.
  * - A task that is retried goes back to its queue and joins a later batch.
  *
- * A handler that continues after all of its tasks have ended counts as one *zombie* (a handler that
- * outlives its attempt), however many tasks it had.
+ * A handler that continues after all of its tasks have ended counts as one zombie, however many
+ * tasks it had.
  */
 
 import { outside } from "../../base/events/outside.ts";
@@ -44,28 +41,26 @@ import type { BatchLimits } from "../../task/define/batch-limits.ts";
 import type { AbortReason } from "../../task/failure.ts";
 
 /** Longest time that tasks wait for others on their way to the handler. */
-const MEET_MS_MAX = 1_000;
+const ARRIVAL_MS_MAX = 1_000;
 
 /** What a batch reports to its owner. */
 export interface BatchEvents {
   /** It accepts no more tasks. */
-  closed(): void;
+  onClosed(): void;
   /** Its attempts are over, but its handler keeps the slot. */
-  hangs(): void;
+  onHang(): void;
   /** The handlers of all its tasks have ended. */
-  handlersEnded(): void;
+  onHandlersEnded(): void;
   /** All its outcomes are recorded as well. */
-  recorded(): void;
+  onRecorded(): void;
 }
 
 /** One task of a batch, until its handler has ended. */
 interface Member {
-  /**
-   * Lets the task's attempt begin, or with `false` has it requeued. Set while the batch gathers.
-   */
+  /** Lets the attempt begin, or with `false` has it requeued. Set while the batch gathers. */
   begin?: (willRun: boolean) => void;
   /** Whether the batch still waits for the task to reach the handler. */
-  expected: boolean;
+  isArriving: boolean;
   isAborted: boolean;
   /** The task's requests for the next call. There are several if middleware repeats the handler. */
   calls: BatchedCall[];
@@ -74,7 +69,7 @@ interface Member {
 /** A call of the handler that is under way. */
 interface ActiveCall {
   /** The ids of the call's tasks that have not ended, and were not told to stop. */
-  readonly going: Set<string>;
+  readonly running: Set<string>;
   /** The ids of those that were told to stop, and have not ended. */
   readonly stopping: Set<string>;
   readonly abort: AttemptAbort;
@@ -86,22 +81,22 @@ export class TaskBatch implements BatchMeeting {
   readonly #clock: Clock;
   readonly #events: BatchEvents;
   readonly #members = new Map<string, Member>();
-  #stage: "gathers" | "meets" | "over" = "gathers";
+  #stage: "gathering" | "running" | "over" = "gathering";
   /** The number of tasks that the worker is taking from the store for this batch. */
   #beingTaken = 0;
   /** The number of tasks whose outcomes are not stored yet. */
   #unrecorded = 0;
   /** Number of members on their way to the handler. */
-  #expected = 0;
+  #arriving = 0;
   /** Number of members' calls that wait for the next call of the handler. */
-  #readyCalls = 0;
+  #queuedCalls = 0;
   /** Calls the user's handler for a list of tasks. */
   #callTogether: CallTogether | undefined;
   #activeCall: ActiveCall | undefined;
   /** Why a member was last told to stop. */
-  #reason: AbortReason = "cancelled";
-  /** Whether the time to wait in this stage is over. */
-  #timeUp = false;
+  #abortReason: AbortReason = "cancelled";
+  /** Whether this stage has waited long enough: for more tasks, or for them to arrive. */
+  #isWaitOver = false;
   #cancelTimer: CancelTimer | undefined;
   /** When the wait for tasks on their way to the handler ends, by the monotonic clock. */
   #callAt = Number.POSITIVE_INFINITY;
@@ -114,7 +109,7 @@ export class TaskBatch implements BatchMeeting {
 
   /** How many more tasks may be taken for the batch. */
   get remaining(): number {
-    if (this.#stage !== "gathers" || this.#timeUp) return 0;
+    if (this.#stage !== "gathering" || this.#isWaitOver) return 0;
     return this.#limits.size - this.#beingTaken - this.#members.size;
   }
 
@@ -125,7 +120,7 @@ export class TaskBatch implements BatchMeeting {
 
   /** Whether its attempts have not begun, because it waits for more tasks. */
   get gathers(): boolean {
-    return this.#stage === "gathers";
+    return this.#stage === "gathering";
   }
 
   /** Whether a call of its handler is under way, whose end a further task would have to await. */
@@ -138,8 +133,8 @@ export class TaskBatch implements BatchMeeting {
     return this.#members.size;
   }
 
-  /** Notes that a task is being taken for the batch. {@link enter} or {@link missed} follows. */
-  expect(): void {
+  /** Reserves a place for a task that is being taken. */
+  reservePlace(): void {
     this.#beingTaken += 1;
   }
 
@@ -148,45 +143,45 @@ export class TaskBatch implements BatchMeeting {
     if (ms < this.#limits.waitMs) this.#limits = { ...this.#limits, waitMs: ms };
   }
 
-  /** Notes that an expected task does not come, usually because another worker got it. */
-  missed(): void {
+  /** Frees the place of a task that was not taken, usually because another worker got it. */
+  cancelPlace(): void {
     this.#beingTaken -= 1;
     this.#advance();
   }
 
-  /** Adds an expected task that was taken. The first one starts the timer for gathering. */
+  /** Adds a task that was taken. The first one starts the timer for gathering. */
   enter(id: string): void {
     this.#beingTaken -= 1;
     this.#unrecorded += 1;
-    this.#expected += 1;
-    this.#members.set(id, { expected: true, isAborted: false, calls: [] });
-    this.#cancelTimer ??= this.#clock.after(this.#limits.waitMs, () => this.hurry());
+    this.#arriving += 1;
+    this.#members.set(id, { isArriving: true, isAborted: false, calls: [] });
+    this.#cancelTimer ??= this.#clock.after(this.#limits.waitMs, () => this.stopGathering());
     this.#advance();
   }
 
   /** Stops gathering, and continues with the tasks that are there. */
-  hurry(): void {
-    if (this.#stage !== "gathers") return;
-    this.#timeUp = true;
-    this.#events.closed();
+  stopGathering(): void {
+    if (this.#stage !== "gathering") return;
+    this.#isWaitOver = true;
+    this.#events.onClosed();
     this.#advance();
   }
 
   /** Waits at most this long for the tasks that are still on their way to the handler. */
   callWithin(ms: number): void {
     const at = this.#clock.monotonic() + ms;
-    if (this.#stage !== "meets" || at >= this.#callAt) return;
+    if (this.#stage !== "running" || at >= this.#callAt) return;
     this.#callAt = at;
     this.#cancelTimer?.();
     this.#cancelTimer = this.#clock.after(ms, () => {
-      this.#timeUp = true;
+      this.#isWaitOver = true;
       this.#advance();
     });
   }
 
   /** Has the tasks requeued if the batch is still gathering. Called when the worker stops. */
-  dissolve(): void {
-    if (this.#stage === "gathers") this.#beginAttempts(false);
+  giveBackIfGathering(): void {
+    if (this.#stage === "gathering") this.#beginAttempts(false);
   }
 
   /**
@@ -196,7 +191,7 @@ export class TaskBatch implements BatchMeeting {
   gathered(id: string): Promise<boolean> {
     const member = this.#members.get(id);
     return new Promise((resolve) => {
-      if (member && !member.isAborted && this.#stage === "gathers") member.begin = resolve;
+      if (member && !member.isAborted && this.#stage === "gathering") member.begin = resolve;
       else resolve(true);
     });
   }
@@ -210,8 +205,8 @@ export class TaskBatch implements BatchMeeting {
     }
     this.#callTogether = callTogether;
     member.calls.push(call);
-    this.#readyCalls += 1;
-    this.#stopExpecting(member);
+    this.#queuedCalls += 1;
+    this.#stopWaitingFor(member);
     this.#advance();
   }
 
@@ -221,20 +216,20 @@ export class TaskBatch implements BatchMeeting {
     if (!member || member.isAborted) return;
     member.isAborted = true;
     member.begin?.(true);
-    this.#readyCalls -= member.calls.length;
+    this.#queuedCalls -= member.calls.length;
     for (const { context, reject } of member.calls.splice(0)) reject(context.signal.reason);
-    if (this.#activeCall?.going.delete(id)) this.#activeCall.stopping.add(id);
-    this.#reason = reason;
+    if (this.#activeCall?.running.delete(id)) this.#activeCall.stopping.add(id);
+    this.#abortReason = reason;
     this.#abortCallIfAllStopped();
   }
 
   /** Notes that the handler of a task has ended, as far as that task is concerned. */
-  left(id: string): void {
+  leave(id: string): void {
     const member = this.#members.get(id);
     if (!member) return;
     this.#members.delete(id);
-    this.#stopExpecting(member);
-    this.#activeCall?.going.delete(id);
+    this.#stopWaitingFor(member);
+    this.#activeCall?.running.delete(id);
     this.#activeCall?.stopping.delete(id);
     this.#abortCallIfAllStopped();
     this.#advance();
@@ -242,18 +237,18 @@ export class TaskBatch implements BatchMeeting {
 
   /** Notes that its handler goes on although the attempts are over. */
   hang(): void {
-    if (this.#stage !== "over") this.#events.hangs();
+    if (this.#stage !== "over") this.#events.onHang();
   }
 
   /** Notes that the outcome of a task was recorded, or given up. */
   recorded(): void {
     this.#unrecorded -= 1;
-    if (this.#stage === "over" && this.#unrecorded === 0) this.#events.recorded();
+    if (this.#stage === "over" && this.#unrecorded === 0) this.#events.onRecorded();
   }
 
-  #stopExpecting(member: Member): void {
-    if (member.expected) this.#expected -= 1;
-    member.expected = false;
+  #stopWaitingFor(member: Member): void {
+    if (member.isArriving) this.#arriving -= 1;
+    member.isArriving = false;
   }
 
   /** Goes on to the next stage or call if it is time. */
@@ -264,50 +259,47 @@ export class TaskBatch implements BatchMeeting {
       this.#end();
       return;
     }
-    if (this.#stage === "gathers") {
+    if (this.#stage === "gathering") {
       const isFull = size === this.#limits.size;
-      if (isFull || (this.#timeUp && this.#beingTaken === 0)) this.#beginAttempts(true);
-    } else if (
-      this.#readyCalls > 0 &&
-      !this.#activeCall &&
-      (this.#timeUp || this.#expected === 0)
-    ) {
-      this.#call();
+      if (isFull || (this.#isWaitOver && this.#beingTaken === 0)) this.#beginAttempts(true);
+      return;
     }
+    const mayCall = this.#isWaitOver || this.#arriving === 0;
+    if (mayCall && this.#queuedCalls > 0 && !this.#activeCall) this.#call();
   }
 
   #beginAttempts(willRun: boolean): void {
-    this.#stage = "meets";
-    this.#events.closed();
-    this.#timeUp = false;
-    this.callWithin(MEET_MS_MAX);
+    this.#stage = "running";
+    this.#events.onClosed();
+    this.#isWaitOver = false;
+    this.callWithin(ARRIVAL_MS_MAX);
     for (const { begin } of this.#members.values()) begin?.(willRun);
   }
 
   /** Calls the handler for all tasks that have arrived, and checks for others afterwards. */
   #call(): void {
     const calls = [...this.#members.values()].flatMap((member) => member.calls.splice(0));
-    this.#readyCalls = 0;
-    const going = new Set(calls.map(({ context }) => context.id));
-    const work: ActiveCall = { going, stopping: new Set(), abort: new AttemptAbort() };
-    this.#activeCall = work;
+    this.#queuedCalls = 0;
+    const running = new Set(calls.map(({ context }) => context.id));
+    const activeCall: ActiveCall = { running, stopping: new Set(), abort: new AttemptAbort() };
+    this.#activeCall = activeCall;
     // The shared call belongs to no single task, so it runs outside of their async contexts.
-    outside(() => this.#callTogether?.(calls, work.abort))?.then(() => {
+    outside(() => this.#callTogether?.(calls, activeCall.abort))?.then(() => {
       this.#activeCall = undefined;
       this.#advance();
     });
   }
 
   #abortCallIfAllStopped(): void {
-    const { going, stopping, abort } = this.#activeCall ?? {};
-    if (going?.size === 0 && stopping?.size) abort?.abort(this.#reason);
+    const { running, stopping, abort } = this.#activeCall ?? {};
+    if (running?.size === 0 && stopping?.size) abort?.abort(this.#abortReason);
   }
 
   #end(): void {
-    if (this.#stage === "gathers") this.#events.closed();
+    if (this.#stage === "gathering") this.#events.onClosed();
     this.#stage = "over";
     this.#cancelTimer?.();
-    this.#events.handlersEnded();
-    if (this.#unrecorded === 0) this.#events.recorded();
+    this.#events.onHandlersEnded();
+    if (this.#unrecorded === 0) this.#events.onRecorded();
   }
 }

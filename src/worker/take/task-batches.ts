@@ -1,21 +1,17 @@
 /**
- * Puts the tasks that a worker is taking into batches. A task type with `batch` has one handler
- * call for many tasks. Such a task joins the batch that is *gathering* (still collecting tasks) for
- * its *kind*, or opens a new one. Only a new batch needs a slot. So the worker takes only as many
- * of these tasks as fit into batches in its slots.
+ * Puts the tasks that a worker is taking into batches. A task whose type has `batch` joins the open
+ * batch of its kind, or opens a new one. Only a new batch needs a slot. So the worker takes only as
+ * many of these tasks as fit into batches in its slots.
  *
  * A kind is one task type in one queue, because a queue's own limit counts slots too. Idle tasks
  * (`when: "idle"`) are kinds of their own, so that their batch can be stopped and requeued as a
  * whole.
- *
- * {@link Fit} does the same arithmetic without side effects, while the worker is still choosing
- * tasks.
  */
 import type { Clock } from "../../base/time/clock.ts";
 import { hasDatedStart, isPreemptible, type ReadyEntry } from "../../broker/moves/take.ts";
-import type { BatchLimits } from "../../task/define/batch-limits.ts";
 import type { Registry } from "../../task/define/registry.ts";
 import { MARGIN_MS_MAX } from "./limits/start-margins.ts";
+import { type BatchKind, type BatchSpace, SlotTally } from "./slot-tally.ts";
 import type { Slots } from "./slots.ts";
 import { TaskBatch } from "./task-batch.ts";
 
@@ -24,24 +20,12 @@ import { TaskBatch } from "./task-batch.ts";
  * must begin within {@link MARGIN_MS_MAX} of the take, so after a longer wait they would be late
  * and requeued every time.
  */
-const DATED_WAIT_MS_MAX = MARGIN_MS_MAX / 2;
+const RATE_LIMITED_WAIT_MS_MAX = MARGIN_MS_MAX / 2;
 
 interface TaskBatchesDeps {
   readonly slots: Slots;
   readonly runtime: { readonly clock: Clock };
   readonly tasks: Pick<Registry, "find">;
-}
-
-/** Identifies the tasks that can share a batch. */
-export interface BatchKind {
-  readonly name: string;
-  readonly limits: BatchLimits;
-}
-
-interface Gathering {
-  readonly queue: string;
-  /** How many more tasks fit in. */
-  remaining: number;
 }
 
 /** The batches of one worker that still gather. */
@@ -50,8 +34,8 @@ export class TaskBatches {
   /** By the name of each kind, the batch that its next task joins. */
   readonly #open = new Map<string, { readonly queue: string; readonly batch: TaskBatch }>();
   /**
-   * The batches that gather, each with the limits (*semaphores*) of which its tasks hold a permit
-   * while they run.
+   * All batches that gather, each with the semaphores of which its tasks hold a permit. Unlike
+   * `#open`, this includes a batch that has no space left but waits for the takes of its tasks.
    */
   readonly #gathering = new Map<TaskBatch, Set<string>>();
 
@@ -66,13 +50,13 @@ export class TaskBatches {
     return remaining;
   }
 
-  /** Starts an empty selection of tasks, which may use `most` slots and the gathering batches. */
-  fit(most: number): Fit {
-    const gathering = new Map<string, Gathering>();
+  /** Starts an empty tally, whose tasks may use `slotsMax` slots and the open batches. */
+  newTally(slotsMax: number): SlotTally {
+    const spaces = new Map<string, BatchSpace>();
     for (const [kind, { queue, batch }] of this.#open) {
-      if (batch.remaining > 0) gathering.set(kind, { queue, remaining: batch.remaining });
+      if (batch.remaining > 0) spaces.set(kind, { queue, remaining: batch.remaining });
     }
-    return new Fit(most, gathering, (entry) => this.#kindOf(entry));
+    return new SlotTally(slotsMax, spaces, (entry) => this.#kindOf(entry));
   }
 
   /**
@@ -84,32 +68,33 @@ export class TaskBatches {
     if (!kind) return undefined;
     const open = this.#open.get(kind.name)?.batch;
     const batch = open && open.remaining > 0 ? open : this.#create(kind, entry.position.queue);
-    batch.expect();
-    if (hasDatedStart(entry)) batch.waitAtMost(DATED_WAIT_MS_MAX);
+    batch.reservePlace();
+    if (hasDatedStart(entry)) batch.waitAtMost(RATE_LIMITED_WAIT_MS_MAX);
     for (const permit of entry.permits?.wanted ?? []) {
+      // The permit of a rate limit or a budget ("starts") does not return when its task ends.
       if (permit.kind !== "starts") this.#gathering.get(batch)?.add(permit.semaphore);
     }
     return batch;
   }
 
   /** Lets all gathering batches begin, because nothing more is taken for now. */
-  hurry(): void {
-    for (const batch of this.#gathering.keys()) batch.hurry();
+  stopGathering(): void {
+    for (const batch of this.#gathering.keys()) batch.stopGathering();
   }
 
   /**
    * Ends the gathering of batches that hold permits which other tasks wait for. Those tasks cannot
    * join until the batch has run, so waiting for them would be useless.
    */
-  hurryHolders(isWaitedFor: (semaphore: string) => boolean): void {
+  stopGatheringIfHolding(isWaitedFor: (semaphore: string) => boolean): void {
     for (const [batch, semaphores] of this.#gathering) {
-      if ([...semaphores].some(isWaitedFor)) batch.hurry();
+      if ([...semaphores].some(isWaitedFor)) batch.stopGathering();
     }
   }
 
   /** Requeues the tasks of all batches that are still gathering. */
   clear(): void {
-    for (const batch of this.#gathering.keys()) batch.dissolve();
+    for (const batch of this.#gathering.keys()) batch.giveBackIfGathering();
   }
 
   #kindOf({ record, position }: ReadyEntry): BatchKind | undefined {
@@ -123,89 +108,23 @@ export class TaskBatches {
   #create({ name, limits }: BatchKind, queue: string): TaskBatch {
     const { slots, runtime } = this.#deps;
     slots.reserve(queue);
-    let unhang: (() => void) | undefined;
+    let endHanging: (() => void) | undefined;
     const batch: TaskBatch = new TaskBatch(limits, runtime.clock, {
-      closed: () => {
+      onClosed: () => {
         this.#gathering.delete(batch);
         if (this.#open.get(name)?.batch === batch) this.#open.delete(name);
       },
-      hangs: () => {
-        unhang ??= slots.hang();
+      onHang: () => {
+        endHanging ??= slots.hang();
       },
-      handlersEnded: () => {
-        unhang?.();
+      onHandlersEnded: () => {
+        endHanging?.();
         slots.handlerEnded(queue);
       },
-      recorded: () => slots.recorded(),
+      onRecorded: () => slots.recorded(),
     });
     this.#gathering.set(batch, new Set());
     this.#open.set(name, { queue, batch });
     return batch;
-  }
-}
-
-/**
- * A tally of the slots that a selection of tasks would need, with batches taken into account. The
- * worker adds each task that it chooses for one take. Adding a task does not take it.
- */
-export class Fit {
-  readonly #gathering: Map<string, Gathering>;
-  /** The kind of batch that a task joins; `undefined` if it runs by itself. */
-  readonly kindOf: (entry: ReadyEntry) => BatchKind | undefined;
-  readonly #byQueue = new Map<string, number>();
-  #slots = 0;
-  #most: number;
-
-  constructor(most: number, gathering: Map<string, Gathering>, kindOf: Fit["kindOf"]) {
-    this.#most = most;
-    this.#gathering = gathering;
-    this.kindOf = kindOf;
-  }
-
-  /** Slots that the selected tasks need. */
-  get slots(): number {
-    return this.#slots;
-  }
-
-  /** The most slots that the selected tasks may use. */
-  get most(): number {
-    return this.#most;
-  }
-
-  /** Slots that the selected tasks of one queue need. */
-  slotsIn(queue: string): number {
-    return this.#byQueue.get(queue) ?? 0;
-  }
-
-  /** Allows no further slots. Called when a task must wait for a slot, so that none passes it. */
-  close(): void {
-    this.#most = this.#slots;
-  }
-
-  /** Whether a batch has space for another task, in one queue or in any. */
-  gathers(queue?: string): boolean {
-    for (const each of this.#gathering.values()) {
-      if (each.remaining > 0 && (queue === undefined || each.queue === queue)) return true;
-    }
-    return false;
-  }
-
-  /** Whether a task needs no slot, because a batch of its kind has capacity. */
-  joins(kind: BatchKind | undefined): boolean {
-    return kind !== undefined && (this.#gathering.get(kind.name)?.remaining ?? 0) > 0;
-  }
-
-  /** Adds a task, which either joins a batch or uses a slot. */
-  add(entry: ReadyEntry): void {
-    const { queue } = entry.position;
-    const kind = this.kindOf(entry);
-    const gathering = kind && this.#gathering.get(kind.name);
-    if (gathering && gathering.remaining > 0) {
-      gathering.remaining -= 1;
-      return;
-    }
-    this.#slots += 1;
-    this.#byQueue.set(queue, this.slotsIn(queue) + 1);
-    if (kind) this.#gathering.set(kind.name, { queue, remaining: kind.limits.size - 1 });
   }
 }

@@ -1,20 +1,18 @@
 /**
  * Reports why a worker leaves a slot free while a task waits, for example because the queue is
- * paused. The reason is called an *obstacle*. It is stored in the worker's record, where people can
- * see it.
+ * paused. This obstacle is stored in the worker's record, where people can see it.
  *
- * The worker calls {@link UnusedSlots.look} whenever it has taken all it can and no take is under
+ * The worker calls {@link UnusedSlots.update} whenever it has taken all it can and no take is under
  * way. An obstacle is reported once it has lasted for a second, and withdrawn after there was none
  * for {@link WITHDRAW_AFTER_MS}. The delays are needed because each change is written to the store,
  * and at a limit that is just reached, obstacles come and go constantly.
  *
- * During the probation of a *suspect*, a task that may have crashed other workers (`probation.ts`),
- * a worker takes nothing else and does not even follow the shards of others. So that obstacle is
- * reported even if no waiting task is known.
+ * During the probation of a suspect (`probation.ts`), a worker takes nothing else and does not even
+ * follow the shards of others. So that obstacle is reported even if no waiting task is known.
  */
 import type { CancelTimer } from "../../base/time/clock.ts";
 import { OBSTACLE_CODES, type ObstacleRecord } from "../../task/records/member-records.ts";
-import { NO_PERMIT, obstacleIn, obstacleTo, type StartObstacle } from "./may-start.ts";
+import { NO_PERMIT, obstacleTo, queueObstacle, type StartObstacle } from "./may-start.ts";
 import type { PickerDeps } from "./picker.ts";
 
 const REPORT_AFTER_MS = 1_000;
@@ -43,7 +41,7 @@ export class UnusedSlots {
   }
 
   /** Checks for an obstacle, and reports a change that has lasted long enough. */
-  look(): void {
+  update(): void {
     const { clock } = this.#deps.runtime;
     const found = this.#findObstacle();
     if (found?.text !== this.#current?.text) {
@@ -61,7 +59,7 @@ export class UnusedSlots {
     // Look again within a second: a new obstacle may appear during the wait for a withdrawal.
     this.#cancelTimer = clock.after(Math.min(leftMs, REPORT_AFTER_MS), () => {
       this.#cancelTimer = undefined;
-      this.look();
+      this.update();
     });
   }
 
@@ -74,11 +72,13 @@ export class UnusedSlots {
     const { slots, probation, batches, followers, options } = this.#deps;
     if (slots.free === 0) return undefined;
     const [first = ""] = options.queues;
-    if (probation.suspect) return obstacleFrom(obstacleIn(first, this.#deps), first);
+    if (probation.suspect) return obstacleFrom(queueObstacle(first, this.#deps), first);
     for (const { queue, window } of followers()) {
       const { head } = window;
-      const found = head && obstacleTo(head, this.#deps, batches.fit(slots.free));
-      const blocked = window.lacksPermit ? (obstacleIn(queue, this.#deps) ?? NO_PERMIT) : undefined;
+      const found = head && obstacleTo(head, this.#deps, batches.newTally(slots.free));
+      const blocked = window.lacksPermit
+        ? (queueObstacle(queue, this.#deps) ?? NO_PERMIT)
+        : undefined;
       const reported = obstacleFrom(found ?? blocked, queue);
       if (reported) return reported;
     }
