@@ -8,13 +8,6 @@ export type { Callbacks } from "./app/callbacks.ts";
 export type { EraseOptions, EraseReport, LeftItem, LeftReason } from "./app/erase/report.ts";
 export type { Findings, LastingFinding } from "./app/findings.ts";
 export { Backend, Broker, type TaskPage } from "./app/model.ts";
-export type {
-  BackendWatchOptions,
-  FollowLogOptions,
-  TaskItems,
-  Tasks,
-  Workers,
-} from "./app/nouns.ts";
 export type { PollOptions, TaskOperations } from "./app/operations/table.ts";
 export type {
   ReplayCheckOptions,
@@ -22,6 +15,13 @@ export type {
   ReplayProgress,
   ReplayReport,
 } from "./app/replay/report.ts";
+export type {
+  BackendWatchOptions,
+  FollowLogOptions,
+  TaskItems,
+  Tasks,
+  Workers,
+} from "./app/tasks-and-workers.ts";
 export type { StepView, TaskTree, WholeTree } from "./backend/task-tree.ts";
 export type { ProgressUpdate } from "./backend/update-progress.ts";
 export type { ChangeKind, ChangePage, TaskChange } from "./backend/watch-tasks.ts";

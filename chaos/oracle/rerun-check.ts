@@ -5,7 +5,7 @@
 import { HistoryCheck } from "../../sim/oracle/history-check.ts";
 import { isNoted, type TaskStep } from "../../sim/oracle/task-step.ts";
 import type { WatchBatch } from "../../src/store/store.ts";
-import { currentState, isUndoing, ownDueAt } from "../../src/task/records/current.ts";
+import { continuesAt, currentState, isUndoing } from "../../src/task/records/current.ts";
 import type { SpecRecord } from "../../src/task/records/records.ts";
 import { isFinal } from "../../src/task/records/state.ts";
 import type { StateRecord } from "../../src/task/records/state-record.ts";
@@ -134,7 +134,7 @@ function wayOf({ before, next }: TaskStep, last: SpecRecord, spec: SpecRecord): 
   if (spec.name === CART) return "signal";
   if (editionOf(spec) !== editionOf(last)) return "input";
   if (spec.limits?.some(({ kind }) => kind === "unfinished")) return "limit";
-  if (ownDueAt(next) !== undefined) return "delay";
+  if (continuesAt(next) !== undefined) return "delay";
   return spec.forgot?.quote === last.forgot?.quote ? "retry" : "from";
 }
 

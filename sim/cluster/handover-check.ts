@@ -1,5 +1,5 @@
 /** M5: no subqueue keeps a permit that another subqueue waits for. */
-import { isSubqueueKey, semaphoreOf, subqueueRange } from "../../src/task/keys/limit-keys.ts";
+import { isSubqueueKey, rangeOfOwnSubqueue, semaphoreOf } from "../../src/task/keys/limit-keys.ts";
 import type { Journal, Waiting } from "./journal.ts";
 import { PROMPT_MS } from "./slot-check.ts";
 
@@ -24,5 +24,5 @@ export function checkHandovers(journal: Journal): void {
 }
 
 function subqueueOf({ key }: Waiting): string | undefined {
-  return isSubqueueKey(key) ? subqueueRange(key).start : undefined;
+  return isSubqueueKey(key) ? rangeOfOwnSubqueue(key).start : undefined;
 }

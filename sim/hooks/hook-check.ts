@@ -4,7 +4,7 @@ import { fieldsIn } from "../../src/base/values/json.ts";
 import type { WatchBatch } from "../../src/store/store.ts";
 import { parseTaskKey } from "../../src/task/keys/keyspace.ts";
 import { isUndoing } from "../../src/task/records/current.ts";
-import type { CancelFacts, SpecRecord } from "../../src/task/records/records.ts";
+import type { CancelDetails, SpecRecord } from "../../src/task/records/records.ts";
 import { isFinal } from "../../src/task/records/state.ts";
 import type { StateRecord } from "../../src/task/records/state-record.ts";
 import { isForgotten, stepOfTask } from "../../src/task/steps/forgotten-steps.ts";
@@ -102,7 +102,7 @@ export class HookCheck implements HookScene {
       ...requests,
       ...moves.map(({ id, state }) => ({ id, ...state })),
     ]) {
-      const { reason = "" } = (cancel ?? {}) as CancelFacts;
+      const { reason = "" } = (cancel ?? {}) as CancelDetails;
       if (reason.endsWith("retried or resolved")) this.#cancels.cancelled(id, batch.revision);
     }
     const failed = moves.filter(({ id, from, to }) => {

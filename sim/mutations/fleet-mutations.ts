@@ -27,7 +27,7 @@ export const FLEET_MUTATIONS: readonly Mutation[] = [
     source: "etask 0.5.0",
     edits: [
       {
-        file: "src/kinds/rpc/stray-calls.ts",
+        file: "src/kinds/rpc/lost-calls.ts",
         find: 'call.abort("superseded");',
         replace: ";",
       },
@@ -42,7 +42,7 @@ export const FLEET_MUTATIONS: readonly Mutation[] = [
     source: "etask 0.5.0",
     edits: [
       {
-        file: "src/kinds/rpc/stray-calls.ts",
+        file: "src/kinds/rpc/lost-calls.ts",
         find: "this.#deps.report(tasks)",
         replace: "this.#deps.report([])",
       },

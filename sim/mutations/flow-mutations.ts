@@ -244,7 +244,7 @@ export const FLOW_MUTATIONS: readonly Mutation[] = [
     source: "found by this simulation",
     edits: [
       {
-        file: "src/broker/moves/forgotten.ts",
+        file: "src/broker/moves/lost-wake-ups.ts",
         find: "    if (stateNow?.modRevision === task.stateRevision) {",
         replace: "    if (stateNow) {",
       },

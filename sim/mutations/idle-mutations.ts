@@ -38,7 +38,7 @@ export const IDLE_MUTATIONS: readonly Mutation[] = [
     source: "considered during development",
     edits: [
       {
-        file: "src/worker/take/limits/permit-asks.ts",
+        file: "src/worker/take/limits/permit-requester.ts",
         find: "writes: [del(wantKey(permit))]",
         replace: "writes: []",
       },
@@ -53,7 +53,7 @@ export const IDLE_MUTATIONS: readonly Mutation[] = [
     source: "seed 36 of this simulation",
     edits: [
       {
-        file: "src/worker/take/limits/permit-asks.ts",
+        file: "src/worker/take/limits/permit-requester.ts",
         find: "if (!deps.permits.wants.any()) return;",
         replace: "return;",
       },

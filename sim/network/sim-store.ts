@@ -23,7 +23,7 @@ import {
   StoreUnavailableError,
 } from "../../src/store/store-errors.ts";
 import type { StoreUpkeep } from "../../src/store/upkeep.ts";
-import { subqueuesRange } from "../../src/task/keys/limit-keys.ts";
+import { allSubqueuesRange } from "../../src/task/keys/limit-keys.ts";
 import { undeclaredIn } from "../../test/support/declared-keys.ts";
 import { commitMoments, readMoment } from "../aim/moments.ts";
 import { type Ask, SimInbox } from "../requests/sim-inbox.ts";
@@ -103,7 +103,7 @@ export class SimStore implements Store {
   range(range: KeyRange, asked: RangeOptions = {}): Promise<RangePage> {
     const { storage, subqueuesPage } = this.#network;
     const isCut =
-      subqueuesPage && range.end === subqueuesRange(range.start.split("/")[1] ?? "").end;
+      subqueuesPage && range.end === allSubqueuesRange(range.start.split("/")[1] ?? "").end;
     const options = isCut
       ? { ...asked, limit: Math.min(subqueuesPage, asked.limit ?? subqueuesPage) }
       : asked;

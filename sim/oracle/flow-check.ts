@@ -10,7 +10,11 @@ import { decodeSpec } from "../../src/task/records/decode.ts";
 import { isFinal } from "../../src/task/records/state.ts";
 import type { StateRecord } from "../../src/task/records/state-record.ts";
 import { currentKey, ownKey } from "../../src/task/steps/forgotten-steps.ts";
-import { decodeStep, PASSED_STEPS, type StepRecord } from "../../src/task/steps/step-record.ts";
+import {
+  decodeStep,
+  HISTORY_NOTES_KEY,
+  type StepRecord,
+} from "../../src/task/steps/step-record.ts";
 import type { FlowInput, Row } from "../world/flows.ts";
 import type { Ledger } from "../world/ledger.ts";
 import type { Finding, Invariant } from "./finding.ts";
@@ -119,7 +123,7 @@ export class FlowCheck {
       return;
     }
     // This record is not a step, and grows.
-    if (key.endsWith(`#${PASSED_STEPS}`)) return;
+    if (key.endsWith(`#${HISTORY_NOTES_KEY}`)) return;
     const next = decodeStep(event.entry.value);
     this.#steps.set(key, next);
     if (before?.kind === "task" && !next.done) {

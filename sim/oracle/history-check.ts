@@ -20,8 +20,8 @@ import {
   decodeSpec,
   decodeState,
 } from "../../src/task/records/decode.ts";
-import { decodeWorker } from "../../src/task/records/decode-members.ts";
-import type { WorkerRecord } from "../../src/task/records/member-records.ts";
+import type { WorkerRecord } from "../../src/task/records/process-records.ts";
+import { decodeWorker } from "../../src/task/records/process-records.ts";
 import { decodeQueue } from "../../src/task/records/queue-record.ts";
 import { isFinal, mayFollow } from "../../src/task/records/state.ts";
 import type { StateRecord } from "../../src/task/records/state-record.ts";

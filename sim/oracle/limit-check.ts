@@ -7,8 +7,8 @@
  */
 import type { WatchBatch, WatchEvent } from "../../src/store/store.ts";
 import { parsePermitKey, semaphoreOf } from "../../src/task/keys/limit-keys.ts";
-import { decodePermit } from "../../src/task/records/decode-limit.ts";
 import type { LimitRecord, PermitRecord } from "../../src/task/records/limit-record.ts";
+import { decodePermit } from "../../src/task/records/limit-record.ts";
 import { isFinal } from "../../src/task/records/state.ts";
 import type { StateRecord } from "../../src/task/records/state-record.ts";
 import { formatOf } from "../../src/task/records/task-format.ts";

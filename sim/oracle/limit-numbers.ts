@@ -1,12 +1,12 @@
 import type { WatchEvent } from "../../src/store/store.ts";
 import { isHeartbeatKey, nameOfKey } from "../../src/task/keys/keyspace.ts";
 import { LIMITS_RANGE } from "../../src/task/keys/limit-keys.ts";
-import { decodeLimit } from "../../src/task/records/decode-limit.ts";
 import type {
   LimitNumber,
   LimitRecord,
   LimitSettings,
 } from "../../src/task/records/limit-record.ts";
+import { decodeLimit } from "../../src/task/records/limit-record.ts";
 
 /** The stored settings of limits. */
 export class LimitNumbers {

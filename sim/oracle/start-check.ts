@@ -8,8 +8,8 @@
 import type { WatchBatch } from "../../src/store/store.ts";
 import { isHeartbeatKey, nameOfKey } from "../../src/task/keys/keyspace.ts";
 import { isDeferred } from "../../src/task/records/current.ts";
-import { decodeWorker } from "../../src/task/records/decode-members.ts";
-import type { WorkerRecord } from "../../src/task/records/member-records.ts";
+import type { WorkerRecord } from "../../src/task/records/process-records.ts";
+import { decodeWorker } from "../../src/task/records/process-records.ts";
 import { decodeQueue, type QueueRecord } from "../../src/task/records/queue-record.ts";
 import type { SpecRecord } from "../../src/task/records/records.ts";
 import { isFinal } from "../../src/task/records/state.ts";

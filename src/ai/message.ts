@@ -1,7 +1,7 @@
 /** Builds the assistant's message that `runAgent` returns and saves, from the SDK's UI events. */
 
+import { repairParts } from "./repair-message.ts";
 import { ai, jsonCopy } from "./sdk.ts";
-import { repairParts } from "./valid-parts.ts";
 
 type Part = ai.UIMessage["parts"][number];
 

@@ -7,11 +7,11 @@
 import { InvalidOptionsError } from "../base/errors.ts";
 import { durationMs } from "../base/time/duration.ts";
 import { requireInteger, requireKnownKeys, requireText, shown } from "../base/values/options.ts";
-import { unmarked } from "../client/chat-parts.ts";
+import { withoutHiddenMarks } from "../client/chat-parts.ts";
 import type { Duration, StoredRetryOptions } from "../index.ts";
 import { defineStream } from "../task/define/stream.ts";
+import { repairHistory } from "./repair-message.ts";
 import { ai, type SdkCall, validated } from "./sdk.ts";
-import { validHistory } from "./valid-parts.ts";
 
 /** Options of {@link runAgent}. */
 export interface RunAgentOptions<Message extends ai.UIMessage = ai.UIMessage> {
@@ -154,7 +154,7 @@ async function withModelMessages(input: object, tools = Object(input).tools): Pr
   const { messages } = Object(input);
   const isUi = Array.isArray(messages) && messages.some((message) => "parts" in Object(message));
   if (!isUi) return { ...input } as SdkCall;
-  const history = validHistory(messages.map(unmarked));
+  const history = repairHistory(messages.map(withoutHiddenMarks));
   return { ...input, messages: await ai.convertToModelMessages(history, { tools }) } as SdkCall;
 }
 

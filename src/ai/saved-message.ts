@@ -9,7 +9,7 @@
  * - As far as it got, in an undo, if the workflow is cancelled or fails (`saveOnUndo`).
  */
 
-import { hidden, isReasoning, isTransient } from "../client/chat-parts.ts";
+import { isReasoning, isTransient, markHidden } from "../client/chat-parts.ts";
 import { storedSteps, withLateResults } from "./late-results.ts";
 import { uiMessageOf } from "./message.ts";
 import type { ai } from "./sdk.ts";
@@ -127,7 +127,7 @@ export class SavedMessage {
     const { transcript, options } = this.turn;
     const message = await uiMessageOf(transcript.id, structuredClone(chunks));
     if (options.sendReasoning !== false) return message;
-    const parts = message.parts.map((part) => (isReasoning(part) ? hidden(part) : part));
+    const parts = message.parts.map((part) => (isReasoning(part) ? markHidden(part) : part));
     return { ...message, parts };
   }
 }

@@ -8,7 +8,7 @@
  * false`, only the app's chunks are stored, and are merged into the loop's (`readUnstreamed`).
  */
 
-import { isAddition, unpacked } from "../client/chat-parts.ts";
+import { isDataOrMetadata, unpackMetadata } from "../client/chat-parts.ts";
 import { CHAT_STREAM, type ChatChunk, chatChunks } from "../client/chat-stream.ts";
 import type { StreamEvent } from "../index.ts";
 import type { ai } from "./sdk.ts";
@@ -44,7 +44,7 @@ export async function finishedChunks(turn: Turn, loopChunks: readonly Chunk[]): 
   // The stream lacks this message's responses, or has others mixed in: parallel calls of `runAgent`
   // have shared it, or a test has supplied the result of a model's step. So use the loop's chunks,
   // and take only the data parts and metadata from the stream.
-  return [...loopChunks.flatMap(unpacked), ...stored.filter(isAddition)] as UiChunk[];
+  return [...loopChunks.flatMap(unpackMetadata), ...stored.filter(isDataOrMetadata)] as UiChunk[];
 }
 
 /** Reads the chunks from this message's `start` to the next, and puts its reasoning back in. */
@@ -91,7 +91,7 @@ async function claimEarlyAppChunks({ ctx, transcript }: Turn): Promise<Chunk[]> 
     else if (messageId !== transcript.id) sinceLastClaim = [];
     else break;
   }
-  const chunks = chatChunks(sinceLastClaim).filter(isAddition);
+  const chunks = chatChunks(sinceLastClaim).filter(isDataOrMetadata);
   const claim = { type: CLAIM_MARKER, messageId: transcript.id };
   if (chunks.length > 0) await ctx.stream(CHAT_STREAM).write(claim);
   return chunks;

@@ -60,12 +60,12 @@ import { type PlainStore, sameView } from "../store/views.ts";
 import { decodingStore } from "../task/codec/decoding-store.ts";
 import { encodingStore } from "../task/codec/encoding-store.ts";
 import { APP_OVERRIDE, appDefinitionOf, DEFINITION } from "../task/define/app-definition.ts";
-import { addHost, bindComing } from "../task/define/bindings.ts";
+import { addHost, bindUnopened } from "../task/define/bindings.ts";
 import type { DelayOptions } from "../task/define/enqueue-options.ts";
 import type { TaskHandle, WaitOptions } from "../task/define/handle.ts";
 import type { Registry } from "../task/define/registry.ts";
 import type { RegisteredTask } from "../task/define/task.ts";
-import { factsOf } from "../task/enqueue/published-definition.ts";
+import { optionsToPublish } from "../task/enqueue/published-definition.ts";
 import { readyRange } from "../task/keys/ready-keys.ts";
 import { LayoutMonitor } from "../task/processes/layout-monitor.ts";
 import { reportLosses } from "../task/processes/loss-report.ts";
@@ -91,7 +91,6 @@ import type { EraseOptions, EraseReport } from "./erase/report.ts";
 import { Findings } from "./findings.ts";
 import { developmentSite, replaceReloaded, type Site } from "./hot-reload.ts";
 import { Backend, Broker } from "./model.ts";
-import { Tasks, Workers } from "./nouns.ts";
 import { type OpenTest, testFor } from "./open-tests.ts";
 import { openForSchedules } from "./opening.ts";
 import { addMethods } from "./operations/operation.ts";
@@ -99,6 +98,7 @@ import { OPERATIONS, type TaskOperations } from "./operations/table.ts";
 import { REPLAY, STAND_INS } from "./replay/on-demand.ts";
 import type { ReplayedApp } from "./replay/replay.ts";
 import { TaskServices } from "./task-services.ts";
+import { Tasks, Workers } from "./tasks-and-workers.ts";
 import { testStoreWarner } from "./test-store.ts";
 import { Workforce } from "./workforce.ts";
 
@@ -421,7 +421,7 @@ export class App implements AsyncDisposable {
     const services = { store, stored, payloadBytesMax, nextSequence, enqueue, noteSqlCall };
     const hasTags = (name: string) => {
       const task = this.registry.find(name);
-      return task && factsOf(task, false).tags !== undefined;
+      return task && optionsToPublish(task, false).tags !== undefined;
     };
     const hasHook = (name: string) => Boolean(this.registry.find(name)?.onFailed);
     return { ...this.#runtime, ...services, hasTags, hasHook };
@@ -568,7 +568,7 @@ function lazyAppOf(plan: AppPlan): AppPromise<App> {
   };
   // Until the app is open, `task.delay()` goes through this enqueuer, which opens it.
   const enqueuer = enqueuerOnFirstUse(open, plan);
-  const unbinds = plan.registry.served.map((task) => bindComing(task, enqueuer));
+  const unbinds = plan.registry.served.map((task) => bindUnopened(task, enqueuer));
   // `next build` imports every route, and its schedules are not deployed yet.
   const isBuild = process.env.NEXT_PHASE === "phase-production-build";
   const opensNow = plan.schedules.length > 0 && !isBuild;

@@ -3,7 +3,7 @@
  * `ctx.callback`.
  *
  * The token names the workflow and its waiting step. The value is stored like a signal, together
- * with a record for the answer (at `sentKey`). A worker validates the value, and writes into that
+ * with a record for the answer (at `signalIdKey`). A worker validates the value, and writes into that
  * record whether it accepts it. `complete` watches the record until then. If the callback closes
  * first, the value is withdrawn.
  */
@@ -29,7 +29,7 @@ import { taskKey } from "../task/keys/keyspace.ts";
 import { racesRange, stepKey } from "../task/keys/step-keys.ts";
 import { inputOf } from "../task/read/task-payloads.ts";
 import { readOr, readRecords } from "../task/read/task-reader.ts";
-import { decodeSent } from "../task/records/mail.ts";
+import { decodeSent } from "../task/records/signal-records.ts";
 import { addressOfToken } from "../task/steps/callback-token.ts";
 import type { TaskServices } from "./task-services.ts";
 

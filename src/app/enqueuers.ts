@@ -14,7 +14,7 @@ import type { Clock } from "../base/time/clock.ts";
 import type { BytesMax } from "../base/values/payload.ts";
 import type { HandleMaker } from "../broker/enqueue/enqueue-many.ts";
 import { givenUp } from "../store/bounded-store.ts";
-import { type Host, hostFor } from "../task/define/bindings.ts";
+import { type Host, openHostFor } from "../task/define/bindings.ts";
 import type { HandlerApp } from "../task/define/context.ts";
 import type { EnqueuedCount, EnqueueRequest, Enqueuer } from "../task/define/enqueuer.ts";
 import type { TaskHandle, WaitOptions } from "../task/define/handle.ts";
@@ -37,12 +37,12 @@ export class AppHost implements Host {
   readonly takeOver: Host["takeOver"];
   /**
    * The number of the app's running handlers that have no async context to name their app.
-   * `runFor` in `task/define/bindings.ts` keeps it, to decide where their `task.delay()` goes.
+   * `runInHost` in `task/define/bindings.ts` keeps it, to decide where their `task.delay()` goes.
    */
   unmarked = 0;
   readonly #enqueues = new PendingCalls();
   /** The services that a handle needs. They are looked up for each use, as the app may close. */
-  readonly #handleDeps = () => hostFor(this).app.services.parts;
+  readonly #handleDeps = () => openHostFor(this).app.services.parts;
 
   constructor(app: HandlerApp, payloadBytesMax: BytesMax, takeOver: Host["takeOver"]) {
     this.app = app;
@@ -56,7 +56,7 @@ export class AppHost implements Host {
    * under way have ended. `undefined` if there is nothing to wait for.
    */
   get outliving(): Promise<unknown> | undefined {
-    const isReplaced = hostFor(this) !== this;
+    const isReplaced = openHostFor(this) !== this;
     return isReplaced ? this.#enqueues.drained() : undefined;
   }
 
@@ -88,9 +88,9 @@ export class AppHost implements Host {
     return this.app.services.handle({ id, revision: 0, created: false }, this.#handleDeps);
   }
 
-  /** `hostFor` replaces a closed app, and the getter `app.host` replaces an app during a test. */
+  /** `openHostFor` replaces a closed app, and the getter `app.host` replaces an app during a test. */
   get #activeHost(): Host {
-    return hostFor(this).app.host;
+    return openHostFor(this).app.host;
   }
 }
 

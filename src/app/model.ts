@@ -4,8 +4,8 @@
  * `TaskServices`, the producer, editor and other services that all of an app's APIs share.
  */
 
-import type { OwnWorker } from "../backend/attendance.ts";
-import type { BackendHandle, HandleFacts } from "../backend/backend-handle.ts";
+import type { BackendHandle, HandleReceipt } from "../backend/backend-handle.ts";
+import type { LocalWorker } from "../backend/no-worker-warning.ts";
 import { type ProgressUpdate, updateProgress } from "../backend/update-progress.ts";
 import type { Runtime } from "../base/async/loop.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
@@ -33,14 +33,14 @@ import type {
   TaskControl,
 } from "../task/define/control.ts";
 import type { DelayOptions } from "../task/define/enqueue-options.ts";
-import type { Coming, EnqueuedCount, EnqueueRequest } from "../task/define/enqueuer.ts";
+import type { EnqueuedCount, EnqueueRequest, ValueOrPromise } from "../task/define/enqueuer.ts";
 import type { TaskHandle, WaitOptions } from "../task/define/handle.ts";
 import type { Middleware } from "../task/define/middleware.ts";
 import { Registry } from "../task/define/registry.ts";
 import type { ListOptions } from "../task/query/filter.ts";
 import type { ProgressView, TaskView } from "../task/read/view.ts";
-import { listTasks, type TaskItems, Tasks, type TasksDeps } from "./nouns.ts";
 import { TaskServices } from "./task-services.ts";
+import { listTasks, type TaskItems, Tasks, type TasksDeps } from "./tasks-and-workers.ts";
 
 /** One page of `backend.list`. */
 export interface TaskPage extends Omit<TaskItems, "items"> {
@@ -107,7 +107,7 @@ export class Broker implements TaskControl {
 
   /** @internal Use `app.tasks.enqueueMany`. */
   enqueueMany(
-    requests: Iterable<Coming<EnqueueRequest>>,
+    requests: Iterable<ValueOrPromise<EnqueueRequest>>,
     handleOf: HandleMaker,
     wait?: WaitOptions,
   ): Promise<TaskHandle[]> {
@@ -230,7 +230,7 @@ export class Backend {
     from: Store | TaskServices,
     runtime: Runtime,
     control: TaskControl,
-    workers?: () => Iterable<OwnWorker>,
+    workers?: () => Iterable<LocalWorker>,
   ) {
     requireInternalCall("Backend", from, runtime);
     // `control` writes all payloads, so these services need no size limit of their own.
@@ -304,7 +304,7 @@ export class Backend {
   }
 
   /** @internal */
-  handle(receipt: HandleFacts): BackendHandle {
+  handle(receipt: HandleReceipt): BackendHandle {
     if (typeof receipt?.id !== "string") {
       throw new InvalidOptionsError(
         "backend.handle expects the receipt that broker.enqueue returned; got " +

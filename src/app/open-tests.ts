@@ -12,7 +12,7 @@ import { processWide } from "../base/process/process-wide.ts";
 import type { Clock } from "../base/time/clock.ts";
 import type { Store } from "../store/store.ts";
 import { appDefinitionOf } from "../task/define/app-definition.ts";
-import { hostHere } from "../task/define/bindings.ts";
+import { callerHost } from "../task/define/bindings.ts";
 import type { HandlerApp } from "../task/define/context.ts";
 import type { AppOptions, AppPlan } from "./app-options.ts";
 
@@ -45,5 +45,5 @@ export function testFor({ given, definition, isReal }: AppPlan): OpenTest | unde
   // An app that is already on a test's store is not replaced.
   if (open.some(({ store }) => store === given)) return undefined;
   const tests = open.filter(({ app }) => isReal || appDefinitionOf(app) === definition);
-  return tests.find(({ store }) => store === hostHere()?.place) ?? tests.at(-1);
+  return tests.find(({ store }) => store === callerHost()?.place) ?? tests.at(-1);
 }

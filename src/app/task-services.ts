@@ -11,12 +11,12 @@
  *     encoded    without the codec, for the services that read values as they are stored
  */
 
-import { Attendance, type OwnWorker } from "../backend/attendance.ts";
 import {
   BackendHandle,
   type BackendHandleDeps,
-  type HandleFacts,
+  type HandleReceipt,
 } from "../backend/backend-handle.ts";
+import { type LocalWorker, NoWorkerWarning } from "../backend/no-worker-warning.ts";
 import { OwnWrites } from "../backend/own-writes.ts";
 import { StreamWatch } from "../backend/stream-watch.ts";
 import { Waiters } from "../backend/waiters.ts";
@@ -52,7 +52,7 @@ interface ServiceOptions {
   /** With a codec: its coder, and the store below it. */
   readonly codec?: { readonly coder: Coder; readonly stored: EncodedStore };
   /** Returns the app's workers in this process. */
-  readonly workers?: (() => Iterable<OwnWorker>) | undefined;
+  readonly workers?: (() => Iterable<LocalWorker>) | undefined;
   /** Performs the changes that handles offer, such as `cancel`. Default: `editor`. */
   readonly control?: TaskControl;
 }
@@ -118,7 +118,7 @@ export class TaskServices {
     const waiters = new Waiters(encoded, runtime, this.writes);
     this.byName = new CallsByName(encoded, clock, coder.encodes);
     // Warns if a task that the app waits for has no worker to run it.
-    const attendance = new Attendance(encoded, runtime, () => this.#awaited(), workers);
+    const attendance = new NoWorkerWarning(encoded, runtime, () => this.#awaited(), workers);
     const streams = new StreamWatch(encoded, runtime);
     // A handle lists its id in `watched` while it watches the task.
     this.parts = { store, streams, coder, clock, control, waiters, attendance, watched: [] };
@@ -138,7 +138,7 @@ export class TaskServices {
    * Creates a handle from the receipt of an enqueue. The handle calls `deps` each time it is used,
    * so it can switch to another app's services after this app has closed.
    */
-  handle(receipt: HandleFacts, deps = (): BackendHandleDeps => this.parts): BackendHandle {
+  handle(receipt: HandleReceipt, deps = (): BackendHandleDeps => this.parts): BackendHandle {
     const { created, deposited, revision } = receipt;
     // A task that was just created is known to be unfinished at that revision. That does not hold
     // if it was enqueued in a user's transaction (`deposited`), or if the write may have been lost.

@@ -8,7 +8,7 @@
  * they cannot react to a child's cancel.
  */
 
-import { holdsSuccessor } from "../broker/moves/release-successor.ts";
+import { blocksSuccessor } from "../broker/moves/release-successor.ts";
 import type { Store } from "../store/store.ts";
 import type { CancelOptions } from "../task/define/control.ts";
 import type { ManyOptions, ManyReport } from "../task/query/act-on-many.ts";
@@ -70,7 +70,7 @@ async function hasOpenWork({ id, state }: TaskView, store: Store): Promise<boole
   if (!isFinal(state)) return true;
   const ended = await readOutline(store, id);
   if (!ended) return false;
-  if (await holdsSuccessor(store, ended.spec)) return true;
+  if (await blocksSuccessor(store, ended.spec)) return true;
   for await (const { task } of tasksBelow(store, id)) {
     if (isUnfinished(task)) return true;
     for (const hook of task.state?.hooks ?? [])

@@ -9,7 +9,7 @@
 
 import { within } from "../base/async/within.ts";
 import { publish } from "../base/events/events.ts";
-import { leaveAtSignals } from "../base/process/leave-at-signals.ts";
+import { stopAtSignals } from "../base/process/stop-at-signals.ts";
 import type { Clock } from "../base/time/clock.ts";
 import type { Beat } from "../beat/beat.ts";
 import type { BeginNew } from "../broker/enqueue/enqueue.ts";
@@ -145,7 +145,7 @@ export class Workforce {
   }
 
   #handleSignals(): void {
-    this.#removeSignalListeners ??= leaveAtSignals(this.#clock, async (signal) => {
+    this.#removeSignalListeners ??= stopAtSignals(this.#clock, async (signal) => {
       for (const { id: worker, running } of this.#workers) {
         if (worker !== undefined) publish("etask:worker:stopping", { worker, signal, running });
       }

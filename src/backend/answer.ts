@@ -15,7 +15,7 @@ import type { Entry, Revision, Store, WatchEvent } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
 import { TaskNotFoundError } from "../task/failure.ts";
 import { readOr } from "../task/read/task-reader.ts";
-import { decodeSent, type SentRecord } from "../task/records/mail.ts";
+import { decodeSent, type SentRecord } from "../task/records/signal-records.ts";
 
 /** The read of the history gives up when the store has sent nothing for this long. */
 const SILENCE_MS = 1_000;
@@ -23,7 +23,7 @@ const LOST =
   "The store may have lost the signal in a failover or restore. Ask again with the same id.";
 
 /** A signal that was sent. */
-export interface Asked {
+export interface SentSignalRef {
   /** The key of the signal's record. */
   readonly key: string;
   /** The revision at which the signal was sent. */
@@ -38,20 +38,22 @@ export interface Asked {
  */
 export function answerBeforeEnd(
   deps: { readonly store: Store; readonly clock: Clock },
-  asked: Asked,
+  asked: SentSignalRef,
   signal: AbortSignal,
   untilTaskEnds: (signal: AbortSignal) => Promise<unknown>,
 ): Promise<SentRecord["answer"]> {
   const decided = new AbortController();
   const until = AbortSignal.any([signal, decided.signal]);
   // The task may have answered just before it ended or was removed, so read once more then.
-  const readOnce = () => answerUnder(deps, asked);
+  const readOnce = () => readSignalAnswer(deps, asked);
   const answerAtEnd = untilTaskEnds(until).then(readOnce, async (error: unknown) => {
     const answer = error instanceof TaskNotFoundError && (await readOnce());
     return answer || Promise.reject(error);
   });
   // If the watch stops without an answer, the other wait supplies the result or the error.
-  const watchedAnswer = answerUnder(deps, asked, until).then((answer) => answer ?? answerAtEnd);
+  const watchedAnswer = readSignalAnswer(deps, asked, until).then(
+    (answer) => answer ?? answerAtEnd,
+  );
   return Promise.race([watchedAnswer, answerAtEnd]).finally(() => decided.abort());
 }
 
@@ -62,9 +64,9 @@ export function answerBeforeEnd(
  * @throws HistoryLostError (`HISTORY_LOST`) if the record is gone and the store has lost writes
  * since the signal was sent.
  */
-export async function answerUnder(
+export async function readSignalAnswer(
   deps: { readonly store: Store; readonly clock: Clock },
-  asked: Asked,
+  asked: SentSignalRef,
   until?: AbortSignal,
 ): Promise<SentRecord["answer"]> {
   const { store, clock } = deps;
@@ -86,6 +88,6 @@ export async function answerUnder(
   } catch (error) {
     if (!(error instanceof HistoryLostError)) throw error;
     // The watch has missed changes, so read the record again.
-    return answerUnder(deps, asked, until);
+    return readSignalAnswer(deps, asked, until);
   }
 }

@@ -41,7 +41,7 @@ import type {
 import type { AskOptions, Settlement, TaskHandle, WaitOptions } from "../task/define/handle.ts";
 import { type SendSignalOptions, type Signal, SignalRefusedError } from "../task/define/signal.ts";
 import type { StreamOptions, StreamReader, TaskStream } from "../task/define/stream.ts";
-import { type DepositedCall, requireOwnTask } from "../task/enqueue/same-name.ts";
+import { type CallInTransaction, requireOwnTask } from "../task/enqueue/join-check.ts";
 import {
   shownFailure,
   TaskCancelledError,
@@ -52,7 +52,7 @@ import {
 } from "../task/failure.ts";
 import { taskKey } from "../task/keys/keyspace.ts";
 import {
-  isOpen,
+  isTaskUnfinished,
   type Located,
   locateTask,
   notFound,
@@ -63,8 +63,8 @@ import { type TaskView, viewOf } from "../task/read/view.ts";
 import { isFinal } from "../task/records/state.ts";
 import type { StateRecord } from "../task/records/state-record.ts";
 import { answerBeforeEnd } from "./answer.ts";
-import type { Attendance } from "./attendance.ts";
 import { uncommittedTask, untilTransactionEnds } from "./deposited.ts";
+import type { NoWorkerWarning } from "./no-worker-warning.ts";
 import type { StreamEvents } from "./stream-pass.ts";
 import { readerOfEvents, streamEvents } from "./stream-reader.ts";
 import type { StreamWatch } from "./stream-watch.ts";
@@ -85,21 +85,21 @@ export interface BackendHandleDeps {
   readonly streams: StreamWatch;
   readonly coder: Coder;
   /** Warns if somebody waits for a task that no worker will take. */
-  readonly attendance: Attendance;
+  readonly attendance: NoWorkerWarning;
   /** The ids of the tasks on which a handle's `watch` is running. */
   readonly watched: string[];
   readonly control: TaskControl;
 }
 
 /** What an enqueue reports about its task, from which the handle is made. */
-export interface HandleFacts {
+export interface HandleReceipt {
   readonly id: string;
   /** The revision of the enqueue; 0 for a handle that was made from an id alone. */
   readonly revision: Revision;
   readonly created: boolean;
   readonly replaced?: boolean;
   /** Describes the enqueue, if it was made in a user's transaction. */
-  readonly deposited?: DepositedCall;
+  readonly deposited?: CallInTransaction;
   /** Whether the enqueue is a request that has yet to be carried out. */
   readonly requested?: boolean;
 }
@@ -121,7 +121,7 @@ export class BackendHandle implements TaskHandle {
    * An enqueue in a user's transaction, until the stored task is known to be the one that it made.
    * Another enqueue may have got the id first.
    */
-  #unverifiedEnqueue: DepositedCall | undefined;
+  #unverifiedEnqueue: CallInTransaction | undefined;
   /** Whether a request with this id is waiting; `"maybe"` for a handle made from an id alone. */
   #hasRequest: "yes" | "maybe" | "no";
   /**
@@ -133,7 +133,7 @@ export class BackendHandle implements TaskHandle {
 
   constructor(
     backend: () => BackendHandleDeps,
-    { id, revision, created, replaced = false, deposited, requested }: HandleFacts,
+    { id, revision, created, replaced = false, deposited, requested }: HandleReceipt,
     unfinishedAt: Revision | undefined,
     epoch: Epoch | undefined,
   ) {
@@ -224,7 +224,7 @@ export class BackendHandle implements TaskHandle {
     attendance.begin();
     try {
       if (store.inbox) await handle.#awaitTransaction(backend, signal);
-      const options = { signal, openAt: () => handle.#validUnfinishedAt };
+      const options = { signal, unfinishedAt: () => handle.#validUnfinishedAt };
       const changes = watchTask(store, handle.id, options);
       for await (const task of awaited(changes, signal)) {
         yield task;
@@ -345,7 +345,8 @@ export class BackendHandle implements TaskHandle {
       // While the request waits, its task does not exist yet. An ended task with this id is an
       // earlier run, and must not be mistaken for it.
       const awaitsCreation = found.isRequested && (!found.value || this.#hasRequest === "yes");
-      if (awaitsCreation && !(await isOpen(backend.store, found.id))) throw notFound(found);
+      if (awaitsCreation && !(await isTaskUnfinished(backend.store, found.id)))
+        throw notFound(found);
       await this.#verifyEnqueue(backend.store, found.isRequested, undefined);
       return found.value;
     });

@@ -7,31 +7,31 @@
  */
 import { Heap } from "../base/collections/heap.ts";
 import type { ShownTask } from "../task/steps/shown-tasks.ts";
-import { ShownLog } from "./shown-log.ts";
+import { MergedLog } from "./merged-log.ts";
 import { LAST_POSITION } from "./stream-position.ts";
 
 /** A tree of logs, which also knows their order. Call {@link reindex} after changing a log. */
 export class MergedLogTree {
-  readonly root: ShownLog;
+  readonly root: MergedLog;
   readonly #streamName: string;
   /** For each log, its child logs by link id. */
-  readonly #children = new Map<ShownLog, Map<string, ShownLog>>();
+  readonly #children = new Map<MergedLog, Map<string, MergedLog>>();
   /** A task that is included again after a reset has several links, and so several logs. */
-  readonly #byTask = new Map<string, Set<ShownLog>>();
+  readonly #byTask = new Map<string, Set<MergedLog>>();
   /**
    * The logs by next position (`key`). When a log moves, its old item stays in the heap, and is
    * dropped once it reaches the top and disagrees with `#positions`.
    */
-  readonly #heap = new Heap<{ readonly key: string; readonly log: ShownLog }>();
-  readonly #positions = new Map<ShownLog, string>();
-  readonly #nonEmpty = new Set<ShownLog>();
+  readonly #heap = new Heap<{ readonly key: string; readonly log: MergedLog }>();
+  readonly #positions = new Map<MergedLog, string>();
+  readonly #nonEmpty = new Set<MergedLog>();
 
   constructor(task: ShownTask, name: string) {
     this.#streamName = name;
-    this.root = this.#add(new ShownLog(task, name));
+    this.root = this.#add(new MergedLog(task, name));
   }
 
-  get all(): ShownLog[] {
+  get all(): MergedLog[] {
     return [...this.#children.keys()];
   }
 
@@ -40,7 +40,7 @@ export class MergedLogTree {
   }
 
   /** The log with the lowest next position, if any has one. */
-  get first(): ShownLog | undefined {
+  get first(): MergedLog | undefined {
     for (let item = this.#heap.first; item; item = this.#heap.first) {
       if (this.#positions.get(item.log) === item.key) return item.log;
       this.#heap.removeFirst();
@@ -48,16 +48,16 @@ export class MergedLogTree {
     return undefined;
   }
 
-  has(log: ShownLog): boolean {
+  has(log: MergedLog): boolean {
     return this.#children.has(log);
   }
 
-  ofTask(id: string): ShownLog[] {
+  ofTask(id: string): MergedLog[] {
     return [...(this.#byTask.get(id) ?? [])];
   }
 
   /** Updates the indexes after the log's next position or its buffer has changed. */
-  reindex(log: ShownLog): void {
+  reindex(log: MergedLog): void {
     const key = log.next;
     if (key !== LAST_POSITION && key !== this.#positions.get(log)) this.#heap.add({ key, log });
     this.#positions.set(log, key);
@@ -66,7 +66,7 @@ export class MergedLogTree {
   }
 
   /** Updates a log and its descendants for a reader at `position`, and adds each to `updated`. */
-  update(log: ShownLog, position: string, updated: Set<ShownLog>): void {
+  update(log: MergedLog, position: string, updated: Set<MergedLog>): void {
     if (!this.has(log) || updated.has(log)) return;
     updated.add(log);
     log.update(position);
@@ -80,7 +80,7 @@ export class MergedLogTree {
    * Brings the child log under one link in line with the task's records: creates, replaces, removes
    * or updates it. Does nothing if `link` is the id of an ordinary part of the stream.
    */
-  updateLink(log: ShownLog, link: string, position: string, updated: Set<ShownLog>): void {
+  updateLink(log: MergedLog, link: string, position: string, updated: Set<MergedLog>): void {
     const below = this.#children.get(log);
     const [existing, child] = [below?.get(link), log.owner.children.get(link)];
     if (existing && existing.owner !== child) {
@@ -89,18 +89,18 @@ export class MergedLogTree {
     }
     if (!below || !child) return;
     const shown =
-      below.get(link) ?? this.#add(new ShownLog(child, this.#streamName, { log, link }));
+      below.get(link) ?? this.#add(new MergedLog(child, this.#streamName, { log, link }));
     below.set(link, shown);
     this.update(shown, position, updated);
   }
 
-  #add(log: ShownLog): ShownLog {
+  #add(log: MergedLog): MergedLog {
     this.#children.set(log, new Map());
     this.#byTask.set(log.owner.id, (this.#byTask.get(log.owner.id) ?? new Set()).add(log));
     return log;
   }
 
-  #remove(log: ShownLog, updated: Set<ShownLog>): void {
+  #remove(log: MergedLog, updated: Set<MergedLog>): void {
     updated.add(log);
     for (const each of this.#children.get(log)?.values() ?? []) this.#remove(each, updated);
     for (const each of [this.#children, this.#positions, this.#nonEmpty]) each.delete(log);

@@ -11,7 +11,7 @@ import { streamsPrefix } from "../task/keys/stream-keys.ts";
 import { readTask, type StoredTask } from "../task/read/task-reader.ts";
 import { roundOf } from "../task/records/current.ts";
 import { readAllSteps } from "../task/steps/step-record.ts";
-import { fateOfTries, readStreamHead, readStreams } from "../task/steps/stream-records.ts";
+import { readStreamHead, readStreams, tryOutcomesIn } from "../task/steps/stream-records.ts";
 
 /** The ids of the parts in a stream of a succeeded task that should have been reset. */
 export async function partsWithoutReset(
@@ -24,7 +24,7 @@ export async function partsWithoutReset(
   const hasWorkerReset = head?.settledBy === state?.takenAt && !state?.resolved;
   if (!head || hasWorkerReset) return [];
   const { parts } = await readStreams(store, prefix);
-  const outcomeOfTry = fateOfTries(spec, (await readAllSteps(store, id)).records);
+  const outcomeOfTry = tryOutcomesIn(spec, (await readAllSteps(store, id)).records);
   // What was read may belong to a retry, whose worker does the resets.
   if ((await readTask(store, id))?.stateRevision !== stateRevision) return [];
   return [...parts].flatMap(([part, { name, round, reset, step, fence, once, input }]) => {

@@ -8,7 +8,7 @@ import { tasksBelow } from "../task/read/steps-of.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 import { hasSteps } from "../task/records/current.ts";
 import { isFinal } from "../task/records/state.ts";
-import { takeForgotten } from "../task/steps/forgotten-steps.ts";
+import { extractForgotten } from "../task/steps/forgotten-steps.ts";
 import { readRaces } from "../task/steps/step-record.ts";
 import { undosIn } from "../task/steps/undo.ts";
 
@@ -38,7 +38,7 @@ async function openUndosOf(store: Store, { id, spec, state }: StoredTask) {
   // Undo records are stored in the same key range as the records of races.
   const records = new Map((await readRaces(store, id)).steps);
   // Removes the records of steps that were discarded so that they run again.
-  takeForgotten(spec, records);
+  extractForgotten(spec, records);
   return [...undosIn(records)]
     .filter(([, { record }]) => !record.done)
     .sort(([, one], [, other]) => other.created - one.created)

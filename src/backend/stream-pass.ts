@@ -27,7 +27,7 @@ import {
   streamsPrefix,
 } from "../task/keys/stream-keys.ts";
 import { readTask, type StoredTask } from "../task/read/task-reader.ts";
-import { malformed } from "../task/records/record-members.ts";
+import { malformed } from "../task/records/record-schema.ts";
 import { type FinalState, isFinal } from "../task/records/state.ts";
 import {
   decodeStreamEntry,
@@ -36,9 +36,9 @@ import {
   streamFloor,
 } from "../task/steps/stream-records.ts";
 import { partsWithoutReset } from "./missing-resets.ts";
-import { type MergeDeps, StreamMerge } from "./shown-reading.ts";
 import { wasStored } from "./stored-offset.ts";
 import type { StreamCursor } from "./stream-cursor.ts";
+import { type MergeDeps, StreamMerge } from "./stream-merge.ts";
 import { StreamSubscription, type StreamWatch } from "./stream-watch.ts";
 import type { Waiters } from "./waiters.ts";
 

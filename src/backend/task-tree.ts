@@ -25,16 +25,16 @@ import { type ShownState, shownStateOf } from "../task/read/summary.ts";
 import { isBeingRemoved, readTask, type StoredTask } from "../task/read/task-reader.ts";
 import { type ResolvedView, resolvedOf, type TaskView, viewOf } from "../task/read/view.ts";
 import { currentState, hasSteps } from "../task/records/current.ts";
-import { inOrder } from "../task/records/mail.ts";
 import { amendedEnd } from "../task/records/next-state.ts";
 import type { SpecRecord } from "../task/records/records.ts";
+import { inOrder } from "../task/records/signal-records.ts";
 import { isFinal, type TaskState } from "../task/records/state.ts";
 import { isCallbackSeed } from "../task/steps/callback-token.ts";
 import { isDiscarded } from "../task/steps/discarded-signals.ts";
-import { stepOfTask, takeForgotten } from "../task/steps/forgotten-steps.ts";
+import { extractForgotten, stepOfTask } from "../task/steps/forgotten-steps.ts";
 import {
   chunkKey,
-  type PassedSteps,
+  type HistoryNotes,
   racesIn,
   readJournal,
   readRaces,
@@ -119,7 +119,7 @@ interface Node {
   steps: ReadonlyMap<string, StoredStep>;
   racesAndUndos: ReadonlyMap<string, StoredStep>;
   /** The recorded steps that the handler no longer asks for, because its code has changed. */
-  obsoleteSteps: PassedSteps["steps"];
+  obsoleteSteps: HistoryNotes["steps"];
   unread: readonly string[];
 }
 
@@ -174,12 +174,12 @@ async function loadSteps(store: Store, node: Node, revision: Revision): Promise<
   ]);
   const [steps, racesAndUndos] = [new Map(journal.steps), new Map(races.steps)];
   // These calls delete the discarded records from the maps.
-  const discarded = new Map(takeForgotten(spec, steps));
-  takeForgotten(spec, racesAndUndos);
+  const discarded = new Map(extractForgotten(spec, steps));
+  extractForgotten(spec, racesAndUndos);
   const children = node.children.filter(
     ({ stored }) => !discarded.has(stepOfTask(stored.id.slice(id.length + 1), journal.steps)),
   );
-  const obsoleteSteps = journal.passed.steps;
+  const obsoleteSteps = journal.notes.steps;
   Object.assign(node, { children, steps, racesAndUndos, obsoleteSteps, unread });
 }
 

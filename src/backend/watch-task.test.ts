@@ -34,7 +34,7 @@ function setup(signal: AbortSignal) {
   write(0);
   const seen: number[] = [];
   const follow = async () => {
-    for await (const { spec } of watchTask(store, "t", { signal, openAt: () => undefined })) {
+    for await (const { spec } of watchTask(store, "t", { signal, unfinishedAt: () => undefined })) {
       seen.push(spec.priority);
     }
   };

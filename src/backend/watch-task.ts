@@ -21,7 +21,7 @@ import { isFinal } from "../task/records/state.ts";
 interface WatchTaskOptions {
   readonly signal: AbortSignal | undefined;
   /** A revision at which the task is known to exist and not to have ended. */
-  openAt(): Revision | undefined;
+  unfinishedAt(): Revision | undefined;
 }
 
 /** How far a task has been followed. The revision means nothing once its epoch has ended. */
@@ -74,7 +74,7 @@ function isUnchanged(before: StoredTask, now: StoredTask): boolean {
 async function* watchOnce(
   store: Store,
   id: string,
-  { signal = new AbortController().signal, openAt }: WatchTaskOptions,
+  { signal = new AbortController().signal, unfinishedAt }: WatchTaskOptions,
   position: Position,
 ): AsyncGenerator<StoredTask | undefined, void> {
   const range = taskRange(id);
@@ -88,7 +88,7 @@ async function* watchOnce(
   const advanceTo = (revision: Revision, records: readonly Entry[]) => {
     throwIfHistoryLost();
     position.revision = revision;
-    return taskToReport(id, joinTask(records, readRevision), revision < (openAt() ?? 0));
+    return taskToReport(id, joinTask(records, readRevision), revision < (unfinishedAt() ?? 0));
   };
   for (const revision of await missedRevisions(store, range, entries, position.revision)) {
     const options = { limit: TASK_KEYS_MAX, revision };

@@ -27,7 +27,7 @@ import type { LayoutMonitor } from "../task/processes/layout-monitor.ts";
 import { LAYOUT_MAX } from "../task/records/meta.ts";
 import { encodeRecord } from "../task/records/records.ts";
 import { type BeatOptions, type ResolvedBeatOptions, resolveBeatOptions } from "./beat-options.ts";
-import { aheadOfOthers, DOUBT_MS, noteDoubt, rest } from "./clock-doubt.ts";
+import { aheadOfOthers, DOUBT_MS, recordClockDoubt, rest } from "./clock-doubt.ts";
 import { runDeclaring } from "./declaring.ts";
 import type { Loops } from "./leader.ts";
 import { OWN_LEADERS } from "./leadership.ts";
@@ -229,6 +229,6 @@ export class Beat implements AsyncDisposable {
     doubted.abort();
     publish("etask:beat:clock-ahead", { leader, aheadMs });
     // A failure is ignored: this record is only informational, and the log has the same fact.
-    noteDoubt(this.#store, aheadMs).catch(() => {});
+    recordClockDoubt(this.#store, aheadMs).catch(() => {});
   }
 }

@@ -36,15 +36,15 @@ import {
   selects,
 } from "../task/nodes/node-selector.ts";
 import { mustKeepEntries, readOr, readRecords } from "../task/read/task-reader.ts";
-import { decodeAgent, decodeUnreachable } from "../task/records/decode-members.ts";
-import type { AgentRecord } from "../task/records/member-records.ts";
 import { positionOf } from "../task/records/position.ts";
+import type { AgentRecord } from "../task/records/process-records.ts";
+import { decodeAgent, decodeUnreachable } from "../task/records/process-records.ts";
 import { formatOf } from "../task/records/task-format.ts";
 import { DrainedWaitlist } from "./drained-waitlist.ts";
 import { type ActingSink, followAndAct } from "./follow-and-act.ts";
 import { handoverOf } from "./handover.ts";
-import type { Stopwatches } from "./leader-waits.ts";
 import type { BeatDeps } from "./leadership.ts";
+import type { Stopwatches } from "./stopwatches.ts";
 
 /** Pause between two groups of tasks for an agent that still has capacity. */
 const PACE_MS = 1_000;

@@ -97,7 +97,7 @@ export async function rest(runtime: Runtime, signal: AbortSignal): Promise<void>
 }
 
 /** Tells `etask doctor` about the doubt, in a leased key that expires after {@link DOUBT_MS}. */
-export async function noteDoubt(store: Store, aheadMs: number): Promise<void> {
+export async function recordClockDoubt(store: Store, aheadMs: number): Promise<void> {
   const { id } = await store.grant(DOUBT_MS);
   const value = encodeRecord({ host: hostname(), pid: process.pid, aheadMs });
   await store.commit([{ guards: [], writes: [put(DOUBT_KEY, value, id)] }]);

@@ -34,7 +34,7 @@ import { type BeatOptions, type ResolvedBeatOptions, resolveBeatOptions } from "
 import { deleteDenial, recordDenial } from "./denied-compaction.ts";
 import { type Handover, handoverOf } from "./handover.ts";
 import type { BeatDeps } from "./leadership.ts";
-import { noteChoice, warnOfKeptHistory, whyHistoryIsKept } from "./shared-history.ts";
+import { storeCompactionChoice, warnOfKeptHistory, whyHistoryIsKept } from "./shared-history.ts";
 
 const SAMPLE_MS = 10_000;
 const PRESSURE_KEEP_MS = 30_000;
@@ -58,7 +58,7 @@ export async function runCompactor(
   const { store, clock } = beat;
   const { compactionMs, isCompactionSet = false } = beat.options;
   const { upkeep } = store;
-  await noteChoice(store, isCompactionSet);
+  await storeCompactionChoice(store, isCompactionSet);
   if (!upkeep || compactionMs === undefined) return;
   // `COMPACTION_KEY` records that compaction was denied. If the right has been granted since,
   // delete the key now to end the warning. A full store may refuse that, and must still be
@@ -147,5 +147,5 @@ function recordDenialOf({ store, clock }: BeatDeps, sample: Sample, isHalfFull: 
   const now = clock.now();
   const ageMs = clock.monotonic() - at;
   const milestone = { revision, at: Math.round(now - ageMs) };
-  return recordDenial(store, milestone, { now, hurried: isHalfFull });
+  return recordDenial(store, milestone, { now, isHalfFull: isHalfFull });
 }

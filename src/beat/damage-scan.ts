@@ -11,7 +11,7 @@
 import { pause, runLoop } from "../base/async/loop.ts";
 import type { Clock } from "../base/time/clock.ts";
 import { idPrefixAt } from "../base/time/ids.ts";
-import { wakeIfForgotten } from "../broker/moves/forgotten.ts";
+import { repairLostWakeUp } from "../broker/moves/lost-wake-ups.ts";
 import { isUnlisted, relist } from "../broker/moves/relist.ts";
 import { firstChange, ignoreLostHistory, untilKeys } from "../coordination/until-keys.ts";
 import { readBounded } from "../store/bounded-reads.ts";
@@ -93,7 +93,7 @@ export class DamagePass {
     const entry = part === "state" ? await store.get(key) : undefined;
     if (!entry) return keyBytes;
     const state = readOr(entry, decodeState);
-    if (state?.asleep) await wakeIfForgotten(store, id, state.asleep, this.#clock.now());
+    if (state?.asleep) await repairLostWakeUp(store, id, state.asleep, this.#clock.now());
     if (state?.state === "running" && (await isUnlisted(store, id, state, entry.modRevision))) {
       orphanIds.push(id);
     }

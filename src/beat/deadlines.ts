@@ -16,10 +16,10 @@
  */
 
 import { runLoop } from "../base/async/loop.ts";
-import { holderOf } from "../broker/moves/claim-holder.ts";
-import { claimWrites, DEBOUNCE_POLL_MS } from "../broker/moves/claim-part.ts";
+import { readClaimHolder } from "../broker/moves/claim-holder.ts";
+import { CLAIM_POLL_MS, claimWrites } from "../broker/moves/claim-part.ts";
 import { endOverdue, forceAt, overdueState } from "../broker/moves/overdue.ts";
-import { wakeForMail } from "../broker/moves/signal.ts";
+import { cleanUpUnreadSignals } from "../broker/moves/signal.ts";
 import { readBounded } from "../store/bounded-reads.ts";
 import { del, keyAbsent, keyUnchanged, type Part } from "../store/part.ts";
 import type { Entry, Store } from "../store/store.ts";
@@ -30,7 +30,7 @@ import { parseClaimDeadlineKey, parseClaimKey } from "../task/keys/claim-keys.ts
 import { deadlineRange, mayHaveSteps, parseDeadlineKey } from "../task/keys/keyspace.ts";
 import { isId } from "../task/keys/names.ts";
 import { idOfSignalCheckKey } from "../task/keys/signal-keys.ts";
-import { overKey } from "../task/keys/step-keys.ts";
+import { treeStopKey } from "../task/keys/step-keys.ts";
 import { awaitedKeyOf } from "../task/read/awaited-keys.ts";
 import {
   mustKeepEntries,
@@ -40,9 +40,9 @@ import {
 } from "../task/read/task-reader.ts";
 import { hasSteps } from "../task/records/current.ts";
 import { decodeClaim } from "../task/records/decode.ts";
-import { isNewerRecord } from "../task/records/record-members.ts";
+import { isNewerRecord } from "../task/records/record-schema.ts";
 import { isFinal } from "../task/records/state.ts";
-import { overWrite } from "../task/steps/over.ts";
+import { treeStopWrite } from "../task/steps/over.ts";
 import type { BeatDeps } from "./leadership.ts";
 import { type DueCheck, looksParked, type Park, ParkedChecks } from "./parked-checks.ts";
 import { checkUniqueClaim } from "./replaced-claims.ts";
@@ -121,7 +121,9 @@ async function checkTask({ store, entry, now, findDefinition, park }: DueCheck):
   if (overdue) return endOverdue(store, task, overdue, endsAt, findDefinition, [del(entry.key)]);
   const marksEnd = hasSteps(task?.state) && isFinal(task.state.state) && task.state.at === at;
   if (marksEnd) return ensureOverKey(store, entry, read, at);
-  const signalCheckAt = mayHaveSteps(entry.key) ? await wakeForMail(store, read, now) : undefined;
+  const signalCheckAt = mayHaveSteps(entry.key)
+    ? await cleanUpUnreadSignals(store, read, now)
+    : undefined;
   const waitsForChange = signalCheckAt !== undefined && task?.state?.state !== "running";
   if (waitsForChange && park([awaitedKeyOf(id)], read.readRevision)) return true;
   const [result] = await store.commit([dropOrPostponePart(entry, read, now, signalCheckAt)]);
@@ -136,9 +138,9 @@ async function checkTask({ store, entry, now, findDefinition, park }: DueCheck):
 async function ensureOverKey(store: Store, entry: Entry, read: TaskRecords, at: number) {
   const { key, modRevision } = entry;
   const { id } = read;
-  if (await store.get(overKey(id))) return true;
-  const guards = [keyUnchanged(key, modRevision), ...taskAsRead(read), keyAbsent(overKey(id))];
-  await store.commit([{ guards, writes: [overWrite(id, at)] }]);
+  if (await store.get(treeStopKey(id))) return true;
+  const guards = [keyUnchanged(key, modRevision), ...taskAsRead(read), keyAbsent(treeStopKey(id))];
+  await store.commit([{ guards, writes: [treeStopWrite(id, at)] }]);
   return true;
 }
 
@@ -160,10 +162,10 @@ async function checkTimedClaim(
   ];
   const writes = [del(entry.key)];
   if (claimEntry && record && record.until === at) {
-    const holder = await holderOf(store, claimEntry, now);
+    const holder = await readClaimHolder(store, claimEntry, now);
     if (holder?.task && park([awaitedKeyOf(holder.id)], holder.task.readRevision)) return true;
     if (!holder) writes.push(del(claim));
-    else writes.push(...claimWrites(claim, { ...record, until: now + DEBOUNCE_POLL_MS }));
+    else writes.push(...claimWrites(claim, { ...record, until: now + CLAIM_POLL_MS }));
   }
   const [result] = await store.commit([{ guards, writes }]);
   return result?.applied === true;

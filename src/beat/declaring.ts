@@ -57,5 +57,5 @@ async function checkInSession(
   const options = { key, value: encodeRecord(record), ttlMs, here: true };
   await using session = await openSession(beat.store, beat, options);
   const ends = AbortSignal.any([signal, session.lost]);
-  await Promise.all([check.first(ends), check.repeat(ends)]);
+  await Promise.all([check.checkAtStart(ends), check.checkPeriodically(ends)]);
 }

@@ -17,8 +17,8 @@ import type { Entry, Store, WatchBatch } from "../store/store.ts";
 import { WORKERS_RANGE } from "../task/keys/keyspace.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 import type { Handover } from "./handover.ts";
-import type { Stopwatches } from "./leader-waits.ts";
 import type { BeatDeps } from "./leadership.ts";
+import type { Stopwatches } from "./stopwatches.ts";
 
 /** The deferred runs of one loop, by their entries under `over/`. */
 export class DeferredStarter implements AsyncDisposable {

@@ -49,7 +49,7 @@ export interface CompactionRecord extends Milestone {
 export interface Situation {
   readonly now: number;
   /** Whether the store is half full. */
-  readonly hurried: boolean;
+  readonly isHalfFull: boolean;
 }
 
 /**
@@ -76,10 +76,10 @@ export async function recordDenial(
 }
 
 /** Whether somebody should have compacted a piece of history that still exists. */
-export function isOverdue({ by, at }: CompactionRecord, { now, hurried }: Situation): boolean {
+export function isOverdue({ by, at }: CompactionRecord, { now, isHalfFull }: Situation): boolean {
   const age = now - at;
-  if (by === "others") return age >= (hurried ? WARN_AFTER_MS : OTHERS_WAIT_MS);
-  return hurried || age >= WARN_AFTER_MS;
+  if (by === "others") return age >= (isHalfFull ? WARN_AFTER_MS : OTHERS_WAIT_MS);
+  return isHalfFull || age >= WARN_AFTER_MS;
 }
 
 /** Removes the record, because the Beat may compact. */

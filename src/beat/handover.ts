@@ -19,7 +19,7 @@ import type { Entry, Revision, Store } from "../store/store.ts";
 import { PREFIX } from "../task/keys/families.ts";
 import { heartbeatKey } from "../task/keys/keyspace.ts";
 import { encodeRecord } from "../task/records/records.ts";
-import { Stopwatches } from "./leader-waits.ts";
+import { Stopwatches } from "./stopwatches.ts";
 
 const HANDOVER_KEY = heartbeatKey(PREFIX.beat);
 /** A shorter leadership may end before each loop has had its first round. */

@@ -27,7 +27,7 @@ import { isBeingRemoved, readOr } from "../task/read/task-reader.ts";
 import { isDeferred } from "../task/records/current.ts";
 import { type RemovedTree, removalOf, removingTree } from "../task/removal/remove-tree.ts";
 import { tasksBetween } from "../task/steps/above.ts";
-import { decodeOver, overDeletes } from "../task/steps/over.ts";
+import { decodeOver, treeStopDeletes } from "../task/steps/over.ts";
 import type { DeferredStarter } from "./deferred-starter.ts";
 import type { Handover } from "./handover.ts";
 import type { BeatDeps } from "./leadership.ts";
@@ -119,7 +119,7 @@ export async function advanceLeftover(
     return canWatch ? { ...next, awaitedKeys: [...workflowKeys, ...keysOfSteps(id, steps)] } : next;
   }
   const guards = [keyUnchanged(entry.key, entry.modRevision)];
-  await store.commit([{ guards, writes: overDeletes(id, record) }]);
+  await store.commit([{ guards, writes: treeStopDeletes(id, record) }]);
   return undefined;
 }
 

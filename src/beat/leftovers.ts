@@ -14,7 +14,7 @@
 
 import { pause } from "../base/async/loop.ts";
 import { Wakeup } from "../base/async/wakeup.ts";
-import { endedBy } from "../broker/moves/over.ts";
+import { verifyOrDeleteStopKey } from "../broker/moves/stop-keys.ts";
 import { readBounded } from "../store/bounded-reads.ts";
 import type { Entry, Store, WatchBatch } from "../store/store.ts";
 import { OVER_RANGE } from "../task/keys/step-keys.ts";
@@ -131,7 +131,7 @@ class Leftovers implements ActingSink, AsyncDisposable {
     if (this.#jobs.delete(key)) this.#jobs.set(key, job);
     job.dueAt = VISITING;
     // `undefined` if the key was obsolete. A workflow whose records are unreadable is left alone.
-    const ended = await endedBy(store, entry);
+    const ended = await verifyOrDeleteStopKey(store, entry);
     const hasWork = ended && !mustKeepEntries(ended);
     const next = hasWork && (await advanceLeftover({ ...this.#deps, store, entry, ended }, state));
     // The task was retried meanwhile, and its new key has its own job.

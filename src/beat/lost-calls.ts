@@ -31,7 +31,7 @@ import { AGENTS_RANGE, workerKey } from "../task/keys/keyspace.ts";
 import {
   type Acceptance,
   acceptanceAsRead,
-  isDown,
+  hasLeftNodeDown,
   isOfEdition,
   judgeCall,
   listAcceptances,
@@ -42,13 +42,13 @@ import { mustKeepEntries, readRecords, type StoredTask } from "../task/read/task
 import { editionOf } from "../task/records/current.ts";
 import { isFinal } from "../task/records/state.ts";
 import { handoverOf } from "./handover.ts";
-import type { Stopwatches } from "./leader-waits.ts";
 import type { BeatDeps } from "./leadership.ts";
+import type { Stopwatches } from "./stopwatches.ts";
 
 /** Interval of the checks while there are records, and while there are none. */
 const POLL_MS = 2_000;
 const QUIET_MS = 10_000;
-/** How long an unregistered agent may merely be cut off, as in `kinds/rpc/whereabouts.ts`. */
+/** How long an unregistered agent may merely be cut off, as in `kinds/rpc/agent-status.ts`. */
 const ABSENT_MS = 20_000;
 /** How long the record of a lost call waits for a late result. */
 const LATE_MS = 86_400_000;
@@ -108,7 +108,7 @@ async function checkCall(
 ) {
   const { store, clock } = beat;
   const { end, incarnation, at } = call.record;
-  if (isDown(call)) {
+  if (hasLeftNodeDown(call)) {
     // The node is late from a reboot. Once its agent is back, `judgeCall` records the success.
     if (agent !== "restarted") return UNTIL_CHANGED;
     await judgeCall(store, call, undefined, clock.now());

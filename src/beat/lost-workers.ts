@@ -7,7 +7,7 @@ import { listAll } from "../coordination/follower.ts";
 import { del } from "../store/part.ts";
 import { LOST_RANGE } from "../task/keys/keyspace.ts";
 import { readOr } from "../task/read/task-reader.ts";
-import { decodeLost } from "../task/records/decode-members.ts";
+import { decodeLost } from "../task/records/process-records.ts";
 import type { BeatDeps } from "./leadership.ts";
 
 const PAUSE_MS = 3_600_000;

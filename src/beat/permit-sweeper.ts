@@ -30,12 +30,11 @@ import { isHeartbeatKey } from "../task/keys/keyspace.ts";
 import { budgetSemaphore, PERMITS_RANGE, parsePermitKey } from "../task/keys/limit-keys.ts";
 import { readOr } from "../task/read/task-reader.ts";
 import { decodeBudget } from "../task/records/budget-record.ts";
-import { decodePermit } from "../task/records/decode-limit.ts";
-import { numberFor } from "../task/records/limit-record.ts";
+import { decodePermit, numberFor } from "../task/records/limit-record.ts";
 import { encodeRecord } from "../task/records/records.ts";
 import { handoverOf } from "./handover.ts";
-import type { Stopwatches } from "./leader-waits.ts";
 import type { BeatDeps } from "./leadership.ts";
+import type { Stopwatches } from "./stopwatches.ts";
 
 const SWEEP_MS = 60_000;
 const PERMITS_AT_ONCE = 1_000;

@@ -15,7 +15,7 @@
  * do nothing. If the process dies, another promoter continues; without any, entries wait.
  */
 
-import { sleepOnPart } from "../broker/moves/forgotten.ts";
+import { keepSleepingPart } from "../broker/moves/lost-wake-ups.ts";
 import { endOverdue, overdueState } from "../broker/moves/overdue.ts";
 import { dropDuePart, failDuePart, promotePart } from "../broker/moves/promote.ts";
 import { stayDeferredPart } from "../broker/retry/deferral.ts";
@@ -119,7 +119,7 @@ async function promotionPart(
     // A deferred task waits for other tasks to end. Its due time is only a check.
     if (isDeferred(task.state)) return stayDeferredPart(store, task, now);
     // A workflow that waits for its steps is also only checked, and normally goes on waiting.
-    return (await sleepOnPart(store, due, task, now)) ?? promotePart(due, task, now);
+    return (await keepSleepingPart(store, due, task, now)) ?? promotePart(due, task, now);
   }
   // The spec is missing or damaged, so the task fails.
   const { failedMs } = DEFAULT_RETENTION;

@@ -13,14 +13,18 @@
  * Where another check is pointless until some task changes, the Beat watches those tasks instead
  * (`parked-checks.ts`). `broker/moves/earlier-holders.ts` explains how a doubt arises.
  */
-import { holderOf, restoredClaim } from "../broker/moves/claim-holder.ts";
-import { claimWrites, earlyCheck, nextCheck } from "../broker/moves/claim-part.ts";
+import { readClaimHolder, readOrRestoreClaim } from "../broker/moves/claim-holder.ts";
 import {
+  checkTimeAfterDue,
+  checkTimeWhileStopping,
+  claimWrites,
+} from "../broker/moves/claim-part.ts";
+import {
+  classifyEarlierHolders,
   endOfDoubt,
-  refuses,
+  mustFailByDoubt,
+  replacedTooLateFailure,
   staleMarkerDeletes,
-  standingsOf,
-  tooLate,
 } from "../broker/moves/earlier-holders.ts";
 import { endOverdue } from "../broker/moves/overdue.ts";
 import { keysOfOpenTree } from "../broker/retry/deferral.ts";
@@ -29,9 +33,9 @@ import type { Entry, Store } from "../store/store.ts";
 import { claimOf } from "../task/define/claim.ts";
 import { awaitedKeyOf } from "../task/read/awaited-keys.ts";
 import { readOr, readRecords, type StoredTask } from "../task/read/task-reader.ts";
-import { currentState, generationOf, hasBegun, ownDueAt } from "../task/records/current.ts";
+import { continuesAt, currentState, generationOf, hasBegun } from "../task/records/current.ts";
 import { decodeClaim } from "../task/records/decode.ts";
-import { isNewerRecord } from "../task/records/record-members.ts";
+import { isNewerRecord } from "../task/records/record-schema.ts";
 import type { ClaimRecord } from "../task/records/records.ts";
 import { isFinal } from "../task/records/state.ts";
 import type { DueCheck } from "./parked-checks.ts";
@@ -42,7 +46,7 @@ export async function checkUniqueClaim(
   { at, claim }: { readonly at: number; readonly claim: string },
 ): Promise<boolean> {
   const { store, entry, now } = check;
-  const claimEntry = await restoredClaim(store, claim, now);
+  const claimEntry = await readOrRestoreClaim(store, claim, now);
   const record = claimEntry && readOr(claimEntry, decodeClaim);
   // A record of a newer etask is left alone.
   if (claimEntry && !record && isNewerRecord(claimEntry.value)) return true;
@@ -70,7 +74,12 @@ async function advanceClaim(
   record: ClaimRecord,
 ): Promise<ClaimRecord | "parked" | undefined> {
   const { id } = record;
-  const { earlier, doubt } = await standingsOf(store, claimEntry.key, record.earlier ?? [], record);
+  const { earlier, doubt } = await classifyEarlierHolders(
+    store,
+    claimEntry.key,
+    record.earlier ?? [],
+    record,
+  );
   const read = await readRecords(store, id);
   const task = read.task && claimOf(read.task.spec) === claimEntry.key ? read.task : undefined;
   const next = { id, earlier, ...doubt };
@@ -79,27 +88,27 @@ async function advanceClaim(
   if (earlier.length > 0) {
     const keys = isListCurrent && (await keysOfHolders(store, earlier));
     if (keys && park(keys, read.readRevision)) return "parked";
-    return { ...next, checkAt: earlyCheck(now, task?.spec.createdAt) };
+    return { ...next, checkAt: checkTimeWhileStopping(now, task?.spec.createdAt) };
   }
-  if (task && refuses(doubt, task.spec) && awaitsFirstStart(task)) {
+  if (task && mustFailByDoubt(doubt, task.spec) && awaitsFirstStart(task)) {
     const why = "a task that it replaces may have done the work";
-    const end = { to: "failed", why, facts: tooLate(id, doubt.inDoubt) } as const;
+    const end = { to: "failed", why, fields: replacedTooLateFailure(id, doubt.inDoubt) } as const;
     const hasFailed = await endOverdue(store, task, end, now, findDefinition);
     // Further calls with this key inherit the doubt until the failed task would have been due. That
     // time is stored in the claim, because retention may remove the task long before.
     // If `next` already has a `doubtUntil`, that one stays.
     const firstRefusal = hasFailed && { doubtUntil: task.spec.dueAt ?? 0 };
-    return { ...firstRefusal, ...next, checkAt: earlyCheck(now) };
+    return { ...firstRefusal, ...next, checkAt: checkTimeWhileStopping(now) };
   }
   const doubtUntil = (doubt && endOfDoubt(doubt, task)) ?? now;
-  if (doubtUntil > now) return { ...next, doubtUntil, checkAt: nextCheck(now, doubtUntil) };
-  if (!(await holderOf(store, claimEntry, now))) return undefined;
-  const dueAt = task && ownDueAt(currentState(task.spec, task.state));
+  if (doubtUntil > now) return { ...next, doubtUntil, checkAt: checkTimeAfterDue(now, doubtUntil) };
+  if (!(await readClaimHolder(store, claimEntry, now))) return undefined;
+  const dueAt = task && continuesAt(currentState(task.spec, task.state));
   // The task is active and waits for no particular time, so nothing tells when to check again.
   const isOpenEnded =
     task && !isFinal(task.state?.state ?? "pending") && isListCurrent && dueAt === undefined;
   if (isOpenEnded && park([awaitedKeyOf(id)], read.readRevision)) return "parked";
-  return { ...next, checkAt: nextCheck(now, dueAt) };
+  return { ...next, checkAt: checkTimeAfterDue(now, dueAt) };
 }
 
 /**

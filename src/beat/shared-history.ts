@@ -70,7 +70,7 @@ export async function warnOfKeptHistory(
 }
 
 /** Records whether the leader has `compaction` set. */
-export async function noteChoice(store: Store, isChosen: boolean): Promise<void> {
+export async function storeCompactionChoice(store: Store, isChosen: boolean): Promise<void> {
   if (!store.upkeep?.sharing) return;
   const policy = await readHistoryPolicy(store);
   if (isChosen === (policy.note === "chosen")) return;

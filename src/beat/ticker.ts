@@ -25,7 +25,7 @@ import { within } from "../base/async/within.ts";
 import { publish } from "../base/events/events.ts";
 import { createIdSource, type IdSource } from "../base/time/ids.ts";
 import { cancelTask } from "../broker/moves/cancel.ts";
-import { dropClaimPart, holderOf } from "../broker/moves/claim-holder.ts";
+import { dropClaimPart, readClaimHolder } from "../broker/moves/claim-holder.ts";
 import { type StoredSchedule, storedOf } from "../schedule/change-schedule.ts";
 import {
   hasBuffered,
@@ -342,7 +342,7 @@ class Ticker implements ActingSink, AsyncDisposable {
     claim: Entry,
   ): Promise<CachedSchedule | undefined> {
     const now = this.#deps.clock.now();
-    const holder = await holderOf(this.#deps.store, claim, now);
+    const holder = await readClaimHolder(this.#deps.store, claim, now);
     if (!holder) {
       await this.#commit(dropClaimPart(claim));
       return this.#cache(stored);

@@ -10,7 +10,7 @@
 import { CLOCKS_APART_MS, isFromAhead } from "../base/time/clock.ts";
 import { INSTANT_MS_MAX } from "../base/time/date.ts";
 import { readSchedules } from "../schedule/change-schedule.ts";
-import { setBack } from "../schedule/reckoning.ts";
+import { setBack } from "../schedule/next-tick.ts";
 import { InvalidScheduleError } from "../schedule/schedule-errors.ts";
 import type { ScheduleRecord } from "../schedule/schedule-record.ts";
 import type { Store } from "../store/store.ts";

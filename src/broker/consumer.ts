@@ -35,24 +35,30 @@ import { refusedKey } from "../task/processes/stopping-key.ts";
 import { bytesMaxOf, resultOf } from "../task/read/task-payloads.ts";
 import { readOr, readTask } from "../task/read/task-reader.ts";
 import { decodeReady } from "../task/records/decode.ts";
-import { openLimits, waitingKey } from "../task/records/index-entries.ts";
+import { limitsToPass, waitingKey } from "../task/records/index-entries.ts";
 import { LAYOUT_MAX } from "../task/records/meta.ts";
 import { positionOf } from "../task/records/position.ts";
 
 import { encodeRecord, type SpecRecord } from "../task/records/records.ts";
 import { permitsFor } from "./limits/permits-of.ts";
 import type { Outcome } from "./moves/attempt-outcome.ts";
-import { heldByReplaced } from "./moves/earlier-holders.ts";
+import { outcomeIfReplacedBlocks } from "./moves/earlier-holders.ts";
 import { withOwnExpiry } from "./moves/expiry.ts";
 import { type EndingCommit, endAttempt } from "./moves/finish.ts";
 import { withPublishedHook } from "./moves/hook.ts";
 import { createsSteps } from "./moves/next-steps.ts";
-import { endedBy } from "./moves/over.ts";
 import { Parents } from "./moves/parents.ts";
 import { freePermits, freeUnusedStart, permitsIn } from "./moves/permits.ts";
 import { settleRefused } from "./moves/refused-takes.ts";
-import { forgetInFlightPart, outcomeUnknown } from "./moves/rescue.ts";
-import { isTooLate, mayPass, type ReadyEntry, takeBatch, waiterOf } from "./moves/take.ts";
+import { deleteInFlightPart, outcomeUnknown } from "./moves/rescue.ts";
+import { verifyOrDeleteStopKey } from "./moves/stop-keys.ts";
+import {
+  budgetWaiterOf,
+  isTooLate,
+  mayApplyLater,
+  type ReadyEntry,
+  takeBatch,
+} from "./moves/take.ts";
 import { readQueueSettings, type StoredSettings } from "./queues/queue-settings.ts";
 
 const SESSION_TTL_MS = 15_000;
@@ -171,12 +177,12 @@ export class Consumer {
     if (!permits) return undefined;
     const context = { ...(await this.#currentSession()), spec: task.spec, settings };
     const { costs } = permits;
-    const waiter = costs && waiterOf(waiting, this.#runtime.clock.now());
+    const waiter = costs && budgetWaiterOf(waiting, this.#runtime.clock.now());
     if (costs && !(await costs.charge(waiter, START_MARGIN_MS))) {
       await costs.close();
       return undefined;
     }
-    const hasLimits = openLimits(record, record).length > 0;
+    const hasLimits = limitsToPass(record, record).length > 0;
     return this.#commitTake(hasLimits ? { ...waiting, permits } : waiting, context);
   }
 
@@ -200,18 +206,19 @@ export class Consumer {
     // After a refusal, a copy of the commit that was sent earlier may still apply. `settleRefused`
     // rules that out, and returns the attempt if it has applied already.
     const refusals = take.heldBack(results);
-    const unsettled = { take, held: refusals.filter(mayPass), lost: session.lost };
+    const unsettled = { take, held: refusals.filter(mayApplyLater), lost: session.lost };
     const settled = await settleRefused(this.#store, this.#runtime, taker, unsettled);
     this.#refusedAt.set(worker, settled.refusedAt);
     const [attempt] = [...take.attempts(results), ...settled.attempts];
     if (attempt) return this.#handOutOrRelease(attempt, context);
     if (entry.permits?.costs) await entry.permits.costs.close();
     // If this delete fails, the list names a task that is not held, which is harmless. If the
-    // session has ended (`isGone`), the take may have been applied, so the rescuer needs the list.
+    // session has ended (`hasSessionEnded`), the take may have been applied, so the rescuer needs the list.
     const deleteList = { guards: [], writes: [del(inFlightKey(worker, batch))] };
-    if (!settled.isGone) this.#store.commit([deleteList]).catch(() => {});
-    const { waits: isStillPending, over: ancestorMarker } = refusals[0] ?? {};
-    const hasAncestorEnded = ancestorMarker && (await endedBy(this.#store, ancestorMarker));
+    if (!settled.hasSessionEnded) this.#store.commit([deleteList]).catch(() => {});
+    const { isStillPending, stopKey: ancestorMarker } = refusals[0] ?? {};
+    const hasAncestorEnded =
+      ancestorMarker && (await verifyOrDeleteStopKey(this.#store, ancestorMarker));
     return isStillPending && !hasAncestorEnded ? "again" : undefined;
   }
 
@@ -229,7 +236,7 @@ export class Consumer {
     cancel();
     await open?.session.close();
     const { worker = "" } = open ?? {};
-    const refused = forgetInFlightPart(refusedKey(worker), worker);
+    const refused = deleteInFlightPart(refusedKey(worker), worker);
     if (this.#refusedAt.get(worker)) await this.#store.commit([refused]).catch(() => {});
   }
 
@@ -279,7 +286,7 @@ export class Consumer {
     const { start, costs } = attempt;
     const { spec, session } = context;
     const deps = { store: this.#store, runtime: this.#runtime, giveUp: session.lost };
-    const replacedOutcome = spec.replace && (await heldByReplaced(attempt, spec, deps));
+    const replacedOutcome = spec.replace && (await outcomeIfReplacedBlocks(attempt, spec, deps));
     const isLate = start !== undefined && this.#runtime.clock.now() > start.by;
     if (!replacedOutcome && !isLate) return this.#createHandle(attempt, context);
     const refunded = costs ? attemptWith(attempt, { paid: await costs.close() }) : attempt;

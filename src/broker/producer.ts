@@ -28,10 +28,10 @@ import type { PlainStore } from "../store/views.ts";
 import { explainedIfTooLarge } from "../task/changes/too-large.ts";
 import { claimOf } from "../task/define/claim.ts";
 import type {
-  Coming,
   EnqueuedCount,
   EnqueuedKind,
   EnqueueRequest,
+  ValueOrPromise,
 } from "../task/define/enqueuer.ts";
 import type { TaskHandle, WaitOptions } from "../task/define/handle.ts";
 import { refuseTransaction } from "../task/define/inputs.ts";
@@ -69,7 +69,7 @@ import {
   idOf,
   requireSource,
   resolveTimes,
-  type SpecFacts,
+  type SpecStamp,
   withAdditions,
 } from "./enqueue/spec.ts";
 import { UsedLimits } from "./limits/used-limits.ts";
@@ -183,7 +183,7 @@ export class Producer {
    * @throws EnqueuePartialError (`ENQUEUE_PARTIAL`) when some of them were not confirmed.
    */
   enqueueMany(
-    requests: Iterable<Coming<EnqueueRequest>>,
+    requests: Iterable<ValueOrPromise<EnqueueRequest>>,
     handleOf: HandleMaker,
     wait?: WaitOptions,
   ): Promise<TaskHandle[]> {
@@ -267,7 +267,7 @@ export class Producer {
   async enqueueRequested(
     requestDeletion: ExtrasFor,
     request: EnqueueRequest,
-    stamp: SpecFacts,
+    stamp: SpecStamp,
     startSignal?: SentSignal,
     draft?: Store & EnqueueExtras["draft"],
   ): Promise<EnqueueReceipt> {
@@ -282,7 +282,7 @@ export class Producer {
   async enqueueOn(
     on: Store,
     request: EnqueueRequest,
-    stamp: SpecFacts,
+    stamp: SpecStamp,
     startSignal?: SentSignal,
   ): Promise<EnqueueReceipt> {
     const { limits } = request.options.settings;

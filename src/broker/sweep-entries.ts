@@ -26,7 +26,7 @@ import { formatOf } from "../task/records/task-format.ts";
 import { readBelongings, withBelongings } from "../task/removal/belongings.ts";
 import { DELETIONS_MAX, hidingWrites, removeTree } from "../task/removal/remove-tree.ts";
 import { readStartSignals, startsAgain } from "../task/steps/unread-signals.ts";
-import { keepDoubt } from "./moves/earlier-holders.ts";
+import { prepareRemovalOfChildren } from "./moves/earlier-holders.ts";
 import { sweepParts } from "./moves/sweep.ts";
 
 /**
@@ -108,7 +108,7 @@ async function sweepWorkflows(sweep: Sweep, entries: readonly Entry[]): Promise<
  * Removes the top-level workflow of the ended task `id` at once, if that has ended with a retention
  * of 0. The workflow stays while any descendant has not ended.
  */
-export async function sweepUnkept(
+export async function sweepIfRetentionZero(
   store: Store,
   runtime: Runtime,
   id: string,
@@ -117,7 +117,7 @@ export async function sweepUnkept(
   const task = await readTask(store, id);
   if (!task?.state || !isFinal(task.state.state)) return;
   const { spec, state } = task;
-  if (spec.parent) return sweepUnkept(store, runtime, spec.parent.id, signal);
+  if (spec.parent) return sweepIfRetentionZero(store, runtime, spec.parent.id, signal);
   if (state.expireAt !== state.at) return;
   const entry = await store.get(formatOf(spec, state, true).expireKey(state.at, id));
   if (entry) await sweepEntries(store, runtime, [entry], signal);
@@ -130,10 +130,14 @@ async function removalInOnePart(entry: Entry, store: Store): Promise<Removal | n
   const [ownPart] = sweepParts(entry);
   if (!isId(id) || !ownPart) return null;
   const belongings = await readBelongings(store, id, PART_OPS_MAX);
-  if (!belongings?.ended) return null;
+  if (!belongings?.isRemovable) return null;
   // With `unique.replace`, a successor may need to know whether this workflow did its work.
-  // `keepDoubt` stores that before the child tasks, which show it, are deleted.
-  if (belongings.hasClaim && !(await keepDoubt(store, id).catch(skipIfStoreFull))) return null;
+  // `prepareRemovalOfChildren` stores that before the child tasks, which show it, are deleted.
+  if (
+    belongings.isBelowReplace &&
+    !(await prepareRemovalOfChildren(store, id).catch(skipIfStoreFull))
+  )
+    return null;
   const hasStartSignals = belongings.keys.includes(startKey(id));
   if (hasStartSignals && (await awaitsRestart(store, id))) return null;
   // compat(data): a version without steps may have retried the task and left its entry in place. So
@@ -165,8 +169,8 @@ async function removeBelongings(store: Store, entry: Entry): Promise<Removal | n
   // These writes hide the task from readers while it is half deleted. The expire entry stays until
   // the end, so the next sweep finishes an interrupted removal.
   const hiding = task && task.stateRevision === stateEntry?.modRevision ? hidingWrites(task) : [];
-  if (task?.spec.replace && !(await keepDoubt(store, id))) return null;
-  if (!(await removeTree(store, { id, guards, intent: hiding })).isEmpty) return null;
+  if (task?.spec.replace && !(await prepareRemovalOfChildren(store, id))) return null;
+  if (!(await removeTree(store, { id, guards, intent: hiding })).areBelongingsGone) return null;
   return { entry, parts: sweepParts(entry).map((part) => ({ ...part, guards })) };
 }
 

@@ -45,14 +45,14 @@ import { cancelTask, resolveCancel } from "./moves/cancel.ts";
 import { isOtherInput } from "./moves/change-spec.ts";
 import { type Edit, editPart, editText, resolveEdit, resolveReschedule } from "./moves/edit.ts";
 import { resolveNewInput } from "./moves/new-input.ts";
-import { releaseSuccessorOfGone } from "./moves/release-successor.ts";
+import { releaseSuccessorOfRemoved } from "./moves/release-successor.ts";
 import { keyOfSent, sendSignal, signalOf } from "./moves/signal.ts";
 import { requestChange } from "./requests/leave-request.ts";
 import { removeRequests } from "./requests/remove-requests.ts";
 import type { RequestOrder } from "./requests/request-order.ts";
 import { endBackoffs, withStepsDue } from "./retry/backoffs.ts";
 import { readEndedRun } from "./retry/ended-run.ts";
-import { planAndRetry, resolveManualRetry } from "./retry/retry.ts";
+import { parseRetryOptions, planAndRetry } from "./retry/retry.ts";
 
 /** The changes to one task that both `app.tasks` and handles offer. */
 export class TaskEditor implements TaskControl {
@@ -140,7 +140,7 @@ export class TaskEditor implements TaskControl {
       // `undo: false` lets a task that replaces this one stop waiting for its hanging handler.
       if (!(error instanceof TaskNotFoundError)) throw error;
       const mayRelease = rest.undo === false && !isMeant;
-      const hasReleasedSuccessor = mayRelease && (await releaseSuccessorOfGone(this.#store, id));
+      const hasReleasedSuccessor = mayRelease && (await releaseSuccessorOfRemoved(this.#store, id));
       if (!hasDeletedRequest && !hasReleasedSuccessor) throw error;
       const outcome = hasDeletedRequest ? "cancelled" : "ended";
       return { id, outcome, state: "cancelled", revision: await currentRevision(this.#store) };
@@ -180,7 +180,7 @@ export class TaskEditor implements TaskControl {
   retry(id: string, options?: RetryPlanOptions): Promise<ManualRetryReceipt | RetryPlan>;
   async retry(id: string, options: RetryPlanOptions = {}): Promise<ManualRetryReceipt | RetryPlan> {
     const { clock } = this.#runtime;
-    const requested = this.#withCopiedInput(resolveManualRetry(options, clock.now()));
+    const requested = this.#withCopiedInput(parseRetryOptions(options, clock.now()));
     const sequence = this.#nextSequence();
     const decide = async (task: StoredTask) => {
       const edit = await this.#withNewInput(task, requested, "retry");

@@ -10,7 +10,7 @@ import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { CANVAS } from "../base/values/canvas-names.ts";
 import { hash } from "../base/values/hash.ts";
-import { bindLike } from "../task/define/bindings.ts";
+import { bindToSources } from "../task/define/bindings.ts";
 import type { TaskContext } from "../task/define/context.ts";
 import {
   type DelayOptions,
@@ -51,7 +51,7 @@ export class CanvasTask<In, Out> extends BaseTask<In, Out> {
     this.#canvas = canvas;
     this.input = canvas.input;
     // The canvas is enqueued through the app that its parts belong to.
-    bindLike(this, canvas.parts);
+    bindToSources(this, canvas.parts);
   }
 
   /**

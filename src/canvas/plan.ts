@@ -75,10 +75,10 @@ export function isCanvas(
 }
 
 /** Number of single tasks in a plan, and number of lists of tasks. */
-export function partsOf(plan: Plan): { readonly tasks: number; readonly lists: number } {
+export function countPlanTasks(plan: Plan): { readonly tasks: number; readonly lists: number } {
   if ("task" in plan) return { tasks: 1, lists: 0 };
   if ("each" in plan) return { tasks: 0, lists: 1 };
-  const counts = Object.values("chain" in plan ? plan.chain : plan.group).map(partsOf);
+  const counts = Object.values("chain" in plan ? plan.chain : plan.group).map(countPlanTasks);
   const sum = (of: "tasks" | "lists") => counts.reduce((total, count) => total + count[of], 0);
   return { tasks: sum("tasks"), lists: sum("lists") };
 }

@@ -1,7 +1,7 @@
 /** What happens before every command: env files are loaded, and `--app` gets its default. */
 import type { Command } from "commander";
 import { loadEnvFiles } from "../env/env-file.ts";
-import { firstWarning, loadProcessEnv } from "../env/store-warnings.ts";
+import { claimWarning, loadProcessEnv } from "../env/store-warnings.ts";
 import type { Cli, GlobalOptions } from "./cli.ts";
 import { envFilesFor, findRecordedApp } from "./recorded-app.ts";
 
@@ -25,7 +25,7 @@ export function applyGlobalOptions(cli: Cli, program: Command, command: Command)
     const files = usesProject ? envFilesFor(options) : undefined;
     const recorded = loadProcessEnv(files, cli.env, store);
     for (const warning of [...named, ...recorded.warnings]) cli.output.note(warning);
-    const modeWarning = store === undefined ? firstWarning(recorded.modeWarning) : undefined;
+    const modeWarning = store === undefined ? claimWarning(recorded.modeWarning) : undefined;
     if (modeWarning !== undefined) cli.output.note(modeWarning);
   }
   if (store !== undefined || app !== undefined || !usesProject) return;

@@ -7,7 +7,7 @@ import { counted } from "../base/text/counted.ts";
 import { firstFew } from "../base/text/first-few.ts";
 import { ageText } from "../base/time/duration.ts";
 import { judgeNode } from "../broker/nodes/judge-node.ts";
-import { type NodeFailures, signsOfNode } from "../broker/nodes/list.ts";
+import { flagsOfNode, type NodeFailures } from "../broker/nodes/list.ts";
 import type { ForgetNodeReport, NodeDetails, NodeView } from "../index.ts";
 import type { Cli } from "./cli.ts";
 
@@ -19,7 +19,7 @@ const LABEL_WIDTH = 13;
 export function stateText(node: NodeView, now: number): string {
   const { state, reboot, drain } = node;
   if (!reboot) {
-    if (judgeNode(signsOfNode(node)).condition !== "down") return state;
+    if (judgeNode(flagsOfNode(node)).condition !== "down") return state;
     return `${state === "off" ? state : "unreachable"}${drain ? ", drained" : ""}`;
   }
   const { since, until, overdue } = reboot;

@@ -15,7 +15,7 @@ import type { LogLevel as Level } from "../base/events/event-texts.ts";
 import { printableJson } from "../base/text/printable.ts";
 import type { Clock } from "../base/time/clock.ts";
 import type { Colour, Output } from "./output.ts";
-import { TaskTimeline, withoutTimelineEvents } from "./task-story.ts";
+import { TaskTimeline, withoutTimelineEvents } from "./task-timeline.ts";
 
 /** Log levels; `silent` turns the log off. */
 export type WorkerLogLevel = Level | "silent";

@@ -11,7 +11,7 @@ interface Typed {
 }
 
 /** Whether a chunk is a data part or metadata that stays in its message. */
-export function isAddition(chunk: Typed): boolean {
+export function isDataOrMetadata(chunk: Typed): boolean {
   return chunk.type === "message-metadata" || (isData(chunk) && !isTransient(chunk));
 }
 
@@ -35,7 +35,7 @@ export function withMetadata<Chunk extends Typed>(chunk: Chunk, values: readonly
 }
 
 /** Reverses {@link withMetadata}: returns the chunk and a `message-metadata` chunk per value. */
-export function unpacked<Chunk extends Typed>(chunk: Chunk): Chunk[] {
+export function unpackMetadata<Chunk extends Typed>(chunk: Chunk): Chunk[] {
   const { etaskMetadata: values, ...rest } = Object(chunk);
   if (!Array.isArray(values)) return [chunk];
   const metadata = values.map((messageMetadata) => ({ type: "message-metadata", messageMetadata }));
@@ -51,13 +51,13 @@ export function isReasoning({ type }: Typed): boolean {
 /**
  * Marks a message part as hidden, in `providerMetadata` because the SDK's validation keeps that.
  */
-export function hidden<Part extends Typed>(part: Part): Part {
+export function markHidden<Part extends Typed>(part: Part): Part {
   const { providerMetadata } = Object(part);
   return { ...part, providerMetadata: { ...providerMetadata, etask: { hidden: true } } };
 }
 
-/** A stored message as a model gets it: without the markers of {@link hidden}. */
-export function unmarked<Message>(message: Message): Message {
+/** A stored message as a model gets it: without the markers of {@link markHidden}. */
+export function withoutHiddenMarks<Message>(message: Message): Message {
   const { parts } = Object(message);
   if (!Array.isArray(parts)) return message;
   const bare = parts.map((part) => {

@@ -11,7 +11,7 @@ import type { ChatFollower } from "./chat-follower.ts";
 import { ShownHistory } from "./chat-history.ts";
 import type { ChatHeaders } from "./chat-requests.ts";
 import type { ChatChunk } from "./chat-stream.ts";
-import type { TurnView } from "./chat-turn.ts";
+import type { TurnReader } from "./chat-turn.ts";
 
 /** Options of {@link DurableChatTransport}. */
 export interface DurableChatOptions {
@@ -38,7 +38,7 @@ export interface ClientState {
   lastSend?: Promise<unknown>;
 
   // Each new reader of a turn replaces these two.
-  lastReader?: TurnView;
+  lastReader?: TurnReader;
   /** The approvals and tool outputs that the server was known to have when that reader began. */
   serverAnswers?: readonly ChatChunk[];
 

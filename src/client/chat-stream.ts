@@ -13,7 +13,7 @@
  */
 
 import type { StreamEvent } from "../task/define/stream.ts";
-import { isAddition, isData, isTransient, unpacked } from "./chat-parts.ts";
+import { isData, isDataOrMetadata, isTransient, unpackMetadata } from "./chat-parts.ts";
 import { ToolPreviews } from "./chat-previews.ts";
 
 /** The name of the stream. */
@@ -135,7 +135,8 @@ export class ChatLog {
     const chunk = this.#chunkOf(group, event.value);
     if (!chunk) return [];
     // An event without a `step` comes from the turn itself, any other from a child task.
-    if (step === undefined) return unpacked(chunk).flatMap((each) => this.#append(group, each));
+    if (step === undefined)
+      return unpackMetadata(chunk).flatMap((each) => this.#append(group, each));
     if (isData(chunk) && this.#previews.hasCallFor(step)) return this.#append(group, chunk);
     const isText = chunk.type === "text-delta" || chunk.type === "etask-text";
     return isText ? this.#previews.addText(step, group, chunk.delta) : [];
@@ -145,7 +146,7 @@ export class ChatLog {
   #append(group: string, chunk: ChatChunk): ChatChunk[] {
     if (isTransient(chunk)) return [chunk];
     const held = this.#beforeStart;
-    if (held && isAddition(chunk)) {
+    if (held && isDataOrMetadata(chunk)) {
       held.push({ group, chunk });
       return [];
     }

@@ -3,7 +3,7 @@
  * server's `createChatHandler`. It does not import the SDK.
  *
  * When the user sends a message, the transport posts it, and the server starts a *turn*: the
- * workflow that replies to the message. A reader (`TurnView`) then passes the turn's chunks to the
+ * workflow that replies to the message. A reader (`TurnReader`) then passes the turn's chunks to the
  * SDK. If the turn pauses for an approval or a browser tool, the reader closes the SDK's stream.
  * The SDK later sends these *answers*, and a new reader continues.
  *
@@ -36,7 +36,7 @@ import {
   statesOfChat,
 } from "./chat-state.ts";
 import { CHAT_STREAM, type ChatChunk } from "./chat-stream.ts";
-import { TURN_FAILED, TurnView } from "./chat-turn.ts";
+import { TURN_FAILED, TurnReader } from "./chat-turn.ts";
 import { checkClientOptions } from "./events.ts";
 import { FollowError, followTasks } from "./follow-task.ts";
 import { readerOfFrames } from "./followed-stream.ts";
@@ -258,11 +258,11 @@ export class DurableChatTransport {
     state.follower?.setShownTurn(id, false);
     const tokens = this.#tokenSource(call, signal, token);
     const query = { stream: CHAT_STREAM, id };
-    state.lastReader = new TurnView({
+    state.lastReader = new TurnReader({
       // Unlike `followStream`, this does not start over after lost events: the chat is reloaded.
       events: readerOfFrames(() => subscribe(this.#options.api, tokens, query, { signal })),
-      answered: state.serverAnswers,
-      own: justSent,
+      serverAnswers: state.serverAnswers,
+      justSent: justSent,
       previousGroupsWithData: state.lastReader?.groupsWithData,
       disconnect,
       isFollowed: () => state.follower !== undefined,

@@ -14,7 +14,7 @@
  */
 
 import { OpenCalls } from "./chat-calls.ts";
-import { isAddition } from "./chat-parts.ts";
+import { isDataOrMetadata } from "./chat-parts.ts";
 import { browserCallsIn, type ChatChunk, ChatLog, isResult, subjectOf } from "./chat-stream.ts";
 import { waitOrAbort } from "./events.ts";
 import type { StreamEvent, StreamReader } from "./follow-task.ts";
@@ -27,12 +27,12 @@ const OUTDATED = "The answer has changed. Reload the page.";
 const INTERRUPTED = { type: "finish", finishReason: "interrupted" };
 
 /** How to read a turn. */
-export interface TurnReading {
+export interface TurnReaderOptions {
   readonly events: StreamReader;
   /** Answers that are known to be in the stream, or on their way there. */
-  readonly answered: readonly ChatChunk[];
+  readonly serverAnswers: readonly ChatChunk[];
   /** The answers that the page has just given. It already shows the turn up to their pause. */
-  readonly own: readonly ChatChunk[];
+  readonly justSent: readonly ChatChunk[];
   /** The previous reader's `groupsWithData`, to detect a reset between the two readers. */
   readonly previousGroupsWithData?: ReadonlySet<string> | undefined;
   /** Whether the chat has a `ChatFollower`, which reloads it when the page is outdated. */
@@ -48,13 +48,13 @@ export interface TurnReading {
 }
 
 /** One pass over a turn's stream. It may go on after `stream` has closed, to notice changes. */
-export class TurnView {
+export class TurnReader {
   readonly stream: ReadableStream<ChatChunk>;
   /** The turn's tool calls that have no result yet. */
   readonly calls: OpenCalls = new OpenCalls();
   /** The groups whose data parts or metadata the page shows. */
   readonly groupsWithData: Set<string> = new Set();
-  readonly #options: TurnReading;
+  readonly #options: TurnReaderOptions;
   /** The answers that the server is known to have, by the id of their approval or tool call. */
   readonly #knownAnswers: Map<unknown, ChatChunk>;
   /** The ids of the approvals and tool calls whose answers have not appeared in the stream yet. */
@@ -65,10 +65,10 @@ export class TurnView {
   #batch: ChatChunk[] = [];
   #isSkipping: boolean;
 
-  constructor(options: TurnReading) {
+  constructor(options: TurnReaderOptions) {
     this.#options = options;
-    this.#knownAnswers = new Map(options.answered.map((chunk) => [subjectOf(chunk), chunk]));
-    this.#isSkipping = options.own.length > 0;
+    this.#knownAnswers = new Map(options.serverAnswers.map((chunk) => [subjectOf(chunk), chunk]));
+    this.#isSkipping = options.justSent.length > 0;
     this.stream = new ReadableStream({
       start: (page) => {
         this.#controller = page;
@@ -125,7 +125,7 @@ export class TurnView {
       // This happens when one tool fails while another waits: its data parts are discarded.
       if (event.type === "reset" && chunks?.length !== 0) return "outdated";
     } else if (event.type === "reset") this.groupsWithData.delete(event.part);
-    else if (chunks?.some(isAddition)) this.groupsWithData.add(event.part);
+    else if (chunks?.some(isDataOrMetadata)) this.groupsWithData.add(event.part);
     const wasSkipping = this.#isSkipping;
     for (const chunk of chunks ?? []) {
       // A pause among these chunks may close the page's stream.
@@ -158,7 +158,9 @@ export class TurnView {
     for (const each of this.calls.add(chunk)) if (isForwarded) this.#enqueue(each);
     // A `finish` chunk marks a pause or the end.
     if (chunk.type !== "finish") return;
-    const isAnsweredPause = this.#options.own.some((each) => this.#awaitedIds.has(subjectOf(each)));
+    const isAnsweredPause = this.#options.justSent.some((each) =>
+      this.#awaitedIds.has(subjectOf(each)),
+    );
     if (isAnsweredPause) this.#isSkipping = false;
     if (this.#isSkipping) return;
     if (isForwarded && browserCallIds.length > 0) void this.#requestOutputs(browserCallIds);

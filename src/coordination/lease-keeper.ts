@@ -25,7 +25,7 @@ import { createDeferred } from "../base/async/deferred.ts";
 import type { Runtime } from "../base/async/loop.ts";
 import { Wakeup } from "../base/async/wakeup.ts";
 import { publish } from "../base/events/events.ts";
-import type { LastWait } from "../base/process/last-acts.ts";
+import type { ExitWait } from "../base/process/exit-hooks.ts";
 import type { Lease, Revision, Store } from "../store/store.ts";
 import { LeaseLostError, StoreClosedError, StoreRefusedError } from "../store/store-errors.ts";
 import { type LastWrite, type Renewer, renewInThread } from "./lease-thread-link.ts";
@@ -59,7 +59,7 @@ export interface LeaseKeeper {
    * lease thread, which performs such writes in order. Returns functions that block until the write
    * has ended. Does nothing if the lease is renewed on this thread.
    */
-  writeNow(write: LastWrite): readonly LastWait[];
+  writeNow(write: LastWrite): readonly ExitWait[];
   /** Stops renewing; the lease then expires unless it is revoked. Idempotent. */
   stop(): Promise<void>;
 }

@@ -12,7 +12,7 @@
 import { MessageChannel, type MessagePort, type Worker as Thread } from "node:worker_threads";
 import { createDeferred } from "../base/async/deferred.ts";
 import { within } from "../base/async/within.ts";
-import type { LastWait } from "../base/process/last-acts.ts";
+import type { ExitWait } from "../base/process/exit-hooks.ts";
 import { startThread } from "../base/thread.ts";
 import type { Clock } from "../base/time/clock.ts";
 import { LEASE_TTL_MS_MIN } from "../store/limits.ts";
@@ -80,7 +80,7 @@ export type LeaseAnswer = "gone" | "ping";
 export interface Renewer {
   readonly gone: Promise<void>;
   keep(lease: Lease, blockedKey?: string): void;
-  writeNow(write: LastWrite): readonly LastWait[];
+  writeNow(write: LastWrite): readonly ExitWait[];
   stop(): Promise<void>;
 }
 

@@ -30,8 +30,8 @@
 import { onAbort } from "../base/async/aborted.ts";
 import type { Runtime } from "../base/async/loop.ts";
 import { sharedAbort } from "../base/async/shared-abort.ts";
+import type { ExitWait } from "../base/process/exit-hooks.ts";
 import { hasExternalWork } from "../base/process/external-work.ts";
-import type { LastWait } from "../base/process/last-acts.ts";
 import type { CancelTimer } from "../base/time/clock.ts";
 import {
   type Guard,
@@ -158,7 +158,7 @@ export class Session implements AsyncDisposable {
   }
 
   /** Commits while the process exits; see {@link LeaseKeeper.writeNow}. */
-  writeNow(part: Part): readonly LastWait[] {
+  writeNow(part: Part): readonly ExitWait[] {
     return this.#keeper.writeNow(part);
   }
 
@@ -167,7 +167,7 @@ export class Session implements AsyncDisposable {
    * If a command or an isolated handler may still be running, the lease is left to expire instead,
    * so that the permits of their limits are not released early.
    */
-  endNow(): readonly LastWait[] {
+  endNow(): readonly ExitWait[] {
     if (this.#closed || hasExternalWork()) return [];
     return this.#keeper.writeNow({ revoke: this.lease });
   }

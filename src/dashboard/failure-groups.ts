@@ -9,7 +9,7 @@ import { groupBy } from "../base/collections/group-by.ts";
 import { commonMessage } from "../base/text/common-message.ts";
 import type { DeadLetter, Store } from "../index.ts";
 import { readBounded } from "../store/bounded-reads.ts";
-import { redactedLetter } from "../task/query/dead-letter.ts";
+import { redactedDeadLetter } from "../task/query/dead-letter.ts";
 import type { Redaction } from "./redaction.ts";
 import { isWithin, type RangeMs } from "./time-range.ts";
 
@@ -49,7 +49,7 @@ export async function groupFailures(
   // Reading every task would cost too much, so the newest one represents its group.
   const newest = groups.slice(0, GROUPS_SHOWN_MAX);
   const shown = await readBounded(store, newest, async ({ last, failures }, store) => {
-    const redacted = await redactedLetter(store, last, redact);
+    const redacted = await redactedDeadLetter(store, last, redact);
     return redacted ? [groupOf(redacted, failures)] : [];
   });
   return mergeGroups(shown.flat());

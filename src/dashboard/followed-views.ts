@@ -6,7 +6,7 @@
 import { publish } from "../base/events/events.ts";
 import type { Clock } from "../base/time/clock.ts";
 import { refusedWith } from "./refusal.ts";
-import type { ViewAnswer } from "./viewer.ts";
+import type { ViewAnswer } from "./view-cache.ts";
 
 /** How often the cache is polled. The cache decides how often a view is recomputed. */
 const TICK_MS = 300;

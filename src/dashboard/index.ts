@@ -23,7 +23,7 @@ import {
 } from "./node-adapter.ts";
 import type { Redact } from "./redaction.ts";
 import { failedAnswer, Responder } from "./responder.ts";
-import { Viewer } from "./viewer.ts";
+import { ViewCache } from "./view-cache.ts";
 
 export type { Right } from "../base/security/rights.ts";
 export { type ChatHandler, createChatHandler } from "./chat/handler.ts";
@@ -102,7 +102,7 @@ export function createDashboard<Own = OwnRequest>(
   const answer = async (request: Request, own: unknown, isCutOnClose: boolean) => {
     try {
       const open = await appOf();
-      responder ??= new Responder(open, new Viewer(open, systemClock, redact), rightsOf, label);
+      responder ??= new Responder(open, new ViewCache(open, systemClock, redact), rightsOf, label);
     } catch (error) {
       return failedAnswer(error);
     }

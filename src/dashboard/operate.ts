@@ -44,7 +44,7 @@ export function operationNamed(name: string): Operation {
 const AUTHOR_LENGTH_MAX = 100;
 
 /** @throws Forbidden, and what the operation throws. */
-export async function operate<Result>(
+export async function runOperation<Result>(
   requester: Requester,
   name: string,
   given: unknown,

@@ -26,12 +26,12 @@ import { PAGE_COOKIE, requireSameOrigin } from "./csrf.ts";
 import { followViews } from "./followed-views.ts";
 import { EventConnections, type LiveSource, shortLived, streamLifetimeMs } from "./live.ts";
 import { openApiDocument } from "./openapi.ts";
-import { operate, operationNamed, type Requester, requireQueueKnown } from "./operate.ts";
+import { operationNamed, type Requester, requireQueueKnown, runOperation } from "./operate.ts";
 import { chunkCheck } from "./redaction.ts";
 import { Forbidden, NotFound, refusedWith } from "./refusal.ts";
 import { readBody } from "./request-body.ts";
 import { cursorIn, openFrames, streamFrames } from "./stream-frames.ts";
-import type { Viewer, ViewRequest } from "./viewer.ts";
+import type { ViewCache, ViewRequest } from "./view-cache.ts";
 import { VIEWS } from "./views/views.ts";
 
 const STREAMS_MAX = 200;
@@ -43,7 +43,7 @@ const IDS_PUBLISHED = 20;
 /** Answers all requests to a dashboard. */
 export class Responder {
   readonly #app: App;
-  readonly #views: Viewer;
+  readonly #views: ViewCache;
   readonly #authorize: Authorize<unknown>;
   readonly #label: string | undefined;
   readonly #connections = new EventConnections(STREAMS_MAX, clock, () =>
@@ -51,7 +51,12 @@ export class Responder {
   );
   #operations = 0;
 
-  constructor(app: App, viewer: Viewer, authorize: Authorize<unknown>, label: string | undefined) {
+  constructor(
+    app: App,
+    viewer: ViewCache,
+    authorize: Authorize<unknown>,
+    label: string | undefined,
+  ) {
     this.#app = app;
     this.#views = viewer;
     this.#authorize = authorize;
@@ -86,7 +91,7 @@ export class Responder {
     if (name === "stream") return this.#stream(request, visitor, isCutOnClose);
     if (name === "follow") return this.#follow(searchParams, visitor, isCutOnClose);
     const view = viewRequestOf(name, searchParams, visitor);
-    return json((await this.#views.look(view, request.signal)).text);
+    return json((await this.#views.read(view, request.signal)).text);
   }
 
   /**
@@ -170,7 +175,7 @@ export class Responder {
       const given = Object(input);
       if (operation.right === "enqueue") requireQueueKnown(this.#app, given);
       const requester = { ...this.#requester(visitor), signal: request.signal };
-      const result = Object(await operate(requester, name, input));
+      const result = Object(await runOperation(requester, name, input));
       if (!onlyReads(operation) && !given.dryRun) {
         const ids = changedIdsOf(result, given);
         const done = { count: ids.length, ids: ids.slice(0, IDS_PUBLISHED) };

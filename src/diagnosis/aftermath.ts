@@ -6,7 +6,7 @@
  */
 import { ageText } from "../base/time/duration.ts";
 import type { Store } from "../store/store.ts";
-import { withoutRoutine, wordOfKind } from "../task/failure-kind.ts";
+import { excludingNoAlert, kindLabelOf } from "../task/failure-kind.ts";
 import { incidentCommand } from "./ended-advice.ts";
 import { readEnds } from "./ends.ts";
 import { type Incident, LATELY_MS } from "./finding.ts";
@@ -23,16 +23,16 @@ export async function readAftermath(
 ): Promise<{ readonly message: string; readonly advice: string } | undefined> {
   const { name, reason, error, state = "failed", since } = incident.filter;
   const ends = await readEnds(store, { from: Date.parse(since), now });
-  // The filter's error may have the prefix that `withoutRoutine` adds, so both get it.
+  // The filter's error may have the prefix that `excludingNoAlert` adds, so both get it.
   const matching = ends.filter(
     (end) =>
       end.name === name &&
       end.code === state &&
       (reason === undefined || end.reason === reason) &&
-      (error === undefined || withoutRoutine(end.error ?? "") === withoutRoutine(error)),
+      (error === undefined || excludingNoAlert(end.error ?? "") === excludingNoAlert(error)),
   );
   const isTruncated = ends.some(({ code, more }) => more && code === state);
-  const subject = `${name}${error ? ` (${wordOfKind(error)})` : ""}`;
+  const subject = `${name}${error ? ` (${kindLabelOf(error)})` : ""}`;
   const noNewEndsText = `${subject}: no new ${state === "failed" ? "failures" : "expiries"}`;
   if (matching.length === 0 && !isTruncated) {
     return { message: `${noNewEndsText}, and no task is still ${state}`, advice: "" };

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { noteDoubt } from "../beat/clock-doubt.ts";
+import { recordClockDoubt } from "../beat/clock-doubt.ts";
 import { whyNoBeat } from "../broker/why/why-no-beat.ts";
 import { createMemoryStorage } from "../store/memory/index.ts";
 import { put } from "../store/part.ts";
@@ -62,7 +62,7 @@ test("space: reports how full the store is, and when new tasks are refused", () 
 
 test("doctor: a Beat that does not lead because of its clock is named", async () => {
   const store = createMemoryStorage({ clock: createVirtualClock(NOW) }).open();
-  await noteDoubt(store, 8 * 86_400_000);
+  await recordClockDoubt(store, 8 * 86_400_000);
   const says = /the Beat on .* does not lead, because its clock seems to be ahead by 8d/;
   const doubt = { code: "beat-clock", message: expect.stringMatching(says) };
   expect(await checkBeat(store, () => NOW)).toMatchObject([doubt]);

@@ -14,7 +14,7 @@ import { PREFIX } from "../task/keys/families.ts";
 import { heartbeatKey, LEADER_KEY } from "../task/keys/keyspace.ts";
 import { EFFECTS_OF_NO_BEAT } from "./causes.ts";
 import { seconds } from "./clocks.ts";
-import { advise, FACTS, type Finding, ok, warning } from "./finding.ts";
+import { advise, type Finding, INTERNAL, ok, warning } from "./finding.ts";
 
 /** How late a heartbeat may be seen: a busy store, a pause of the leader. */
 const LATE_MS_MAX = 10_000;
@@ -43,7 +43,7 @@ export async function checkBeat(store: Store, now: () => number): Promise<readon
   const badClock = { ...warning("beat-clock", headline, `${DOUBT_ADVICE}.`), key: "doubted Beat" };
   if (leader) return [leadership, badClock];
   // The suspect clock is why nobody leads, so it is reported in place of the missing Beat.
-  return [{ ...badClock, [FACTS]: { explains: EFFECTS_OF_NO_BEAT } }];
+  return [{ ...badClock, [INTERNAL]: { explains: EFFECTS_OF_NO_BEAT } }];
 }
 
 /** An old heartbeat means that the leader is stuck, or that its clock is behind. */
@@ -70,7 +70,7 @@ function leaderFinding(leader: Entry | undefined, ageMs: number): Finding {
       `Its clock is behind, or the process is stuck. Compare the clocks, then ${BEAT_RESTART}.`,
     );
     const headlineIfNoWrites = `${who} is the leader, but cannot write its heartbeat`;
-    return { ...silent, [FACTS]: { headlineIfNoWrites } };
+    return { ...silent, [INTERNAL]: { headlineIfNoWrites } };
   }
   return ok("beat", `${who} is the leader`);
 }

@@ -3,9 +3,9 @@ import { CHANGES } from "../broker/why/changes.ts";
 import type { TaskFailure } from "../task/failure.ts";
 import type { TaskView } from "../task/read/view.ts";
 import { NO_WRITES, withCauses } from "./causes.ts";
-import { advise, error, FACTS, warning } from "./finding.ts";
-import { failurePrefix, gistOf, nodeOf, withoutRepeat } from "./gist.ts";
-import { failingLinks } from "./group-facts.ts";
+import { advise, error, INTERNAL, warning } from "./finding.ts";
+import { classAndCodes, failurePrefix, nodeOf, withoutRepeat } from "./gist.ts";
+import { failingLinks } from "./group-links.ts";
 import { nodesAway, type Trait } from "./traits.ts";
 
 function failedTask(name: string, error: TaskFailure, agent?: string): TaskView {
@@ -15,16 +15,16 @@ function failedTask(name: string, error: TaskFailure, agent?: string): TaskView 
 function failed(name: string, code: string, { message = "", agent = "" } = {}) {
   const task = failedTask(name, { name: "Error", code, message }, agent || undefined);
   const finding = { level: "warning", check: "failures", code: "failed", message: name } as const;
-  return { ...finding, key: name, [FACTS]: failingLinks([task], undefined) };
+  return { ...finding, key: name, [INTERNAL]: failingLinks([task], undefined) };
 }
 
 test("causes: a store without writes removes only the advice of its consequences", () => {
   const silent = warning("beat-silent", "old by this clock", advise("Restart it:", "etask beat"));
   const found = withCauses([
-    { ...silent, [FACTS]: { headlineIfNoWrites: "cannot write" } },
+    { ...silent, [INTERNAL]: { headlineIfNoWrites: "cannot write" } },
     error("undo-failed", "not undone", "Retry it."),
-    { ...error("etcd-alarm", "a is full", "Free space."), [FACTS]: NO_WRITES },
-    { ...error("etcd-alarm", "b is full", "Free space."), [FACTS]: NO_WRITES },
+    { ...error("etcd-alarm", "a is full", "Free space."), [INTERNAL]: NO_WRITES },
+    { ...error("etcd-alarm", "b is full", "Free space."), [INTERNAL]: NO_WRITES },
   ]);
   expect(found.map((each) => [each.message, each.causedBy, each.command ?? each.advice])).toEqual([
     ["cannot write", "etcd-alarm", undefined],
@@ -38,9 +38,12 @@ test("causes: a store without writes removes only the advice of its consequences
 test("causes: a node explains only what has happened on it", () => {
   const failing = (node: string) => ({
     ...warning("failures-on-node", node, ""),
-    [FACTS]: { traits: [`node ${node}`, "unreached"] satisfies Trait[] },
+    [INTERNAL]: { traits: [`node ${node}`, "unreached"] satisfies Trait[] },
   });
-  const down = { ...error("node-not-back", "down", ""), [FACTS]: { explains: nodesAway(["a"]) } };
+  const down = {
+    ...error("node-not-back", "down", ""),
+    [INTERNAL]: { explains: nodesAway(["a"]) },
+  };
   const found = withCauses([failing("a"), failing("b"), down]);
   expect(found.map(({ causedBy }) => causedBy)).toEqual(["node-not-back", undefined, undefined]);
 });
@@ -77,7 +80,7 @@ test("causes: tasks that expired for another cause are not said to need more slo
   const fix = CHANGES.retryIncident({ name: "a", state: "expired", since: "1h" });
   const retry = fix.command;
   const [, expired] = withCauses([
-    { ...error("disk-full", "cause", ""), [FACTS]: { explains: [["code expired"]] } },
+    { ...error("disk-full", "cause", ""), [INTERNAL]: { explains: [["code expired"]] } },
     { level: "warning", check: "", code: "expired", message: "", ...advise("Add slots:", fix) },
   ]);
   expect(expired).toMatchObject({ advice: `Fix the cause, then retry: ${retry}`, command: retry });
@@ -105,22 +108,23 @@ test.each([
   [{ message: "a.sh was killed by SIGKILL." }, "killed by SIGKILL"],
 ])("gist: the fields of %j come before its message", (given, end) => {
   const failure = { name: "Error", code: "COMMAND_FAILED", ...given };
-  expect(gistOf(failure)).toBe(`Error (COMMAND_FAILED, ${end})`);
+  expect(classAndCodes(failure)).toBe(`Error (COMMAND_FAILED, ${end})`);
 });
 
 test("gist: the number of a gRPC status is left out", () => {
   const cause = { name: "Error", message: "", code: "14" };
-  expect(gistOf({ ...cause, code: "RPC_DENIED", cause })).toBe("Error (RPC_DENIED)");
+  expect(classAndCodes({ ...cause, code: "RPC_DENIED", cause })).toBe("Error (RPC_DENIED)");
 });
 
 test.each(["EACCES", "ERR_HTTP2_ERROR", "503", "42P01", "P2002", "card_declined", "NoSuchKey"])(
   "gist: %s is a plain code",
-  (code) => expect(gistOf({ name: "Error", message: "secret", code })).toBe(`Error (${code})`),
+  (code) =>
+    expect(classAndCodes({ name: "Error", message: "secret", code })).toBe(`Error (${code})`),
 );
 
 test.each(["a@b.example", "sk_live_4eC39H", "AKIAIOSFODNN7EXAMPLE", "4111111111111111", "no way"])(
   "gist: %s is neither a code nor a class",
-  (text) => expect(gistOf({ name: text, message: text, code: text })).toBe("Error"),
+  (text) => expect(classAndCodes({ name: text, message: text, code: text })).toBe("Error"),
 );
 
 test.each([
@@ -130,7 +134,7 @@ test.each([
   ["450 EUR is over the limit", "Error"],
   ["512 rows were rejected", "Error"],
 ])("gist: a number at the start of %j", (message, gist) => {
-  expect(gistOf({ name: "Error", message })).toBe(gist);
+  expect(classAndCodes({ name: "Error", message })).toBe(gist);
 });
 
 test("gist: a sentence starts with what the end of a long message says", () => {

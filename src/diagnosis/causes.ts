@@ -9,7 +9,7 @@
 
 import { CHANGES } from "../broker/why/changes.ts";
 import type { FindingCode } from "./codes.ts";
-import { advise, FACTS, type Finding, type FindingFacts, withKeys } from "./finding.ts";
+import { advise, type Finding, type FindingInternals, INTERNAL, withKeys } from "./finding.ts";
 import type { Trait } from "./traits.ts";
 
 type Codes = readonly (FindingCode | undefined)[];
@@ -51,7 +51,7 @@ const MISLEADING_IF_CAUSED: Codes = [
 export const EFFECTS_OF_NO_BEAT: readonly Trait[][] = [["code no-beat"], ["code due"], ["due"]];
 
 /** What a finding explains by its code alone. */
-const EXPLAINED_BY_CODE: Partial<Record<FindingCode, FindingFacts["explains"]>> = {
+const EXPLAINED_BY_CODE: Partial<Record<FindingCode, FindingInternals["explains"]>> = {
   "disk-full": [["error code ENOSPC", "no node"]],
   "workers-missing": [["code beat-missing"], ["code worker-gone"]],
   "worker-lost": [["end worker-lost"]],
@@ -60,7 +60,7 @@ const EXPLAINED_BY_CODE: Partial<Record<FindingCode, FindingFacts["explains"]>> 
 };
 
 /** Marks a finding that says why the store accepts no writes. */
-export const NO_WRITES: FindingFacts = {
+export const NO_WRITES: FindingInternals = {
   explains: EFFECTS_OF_NO_WRITES.map((code) => [`code ${code}`]),
   stopsWrites: true,
 };
@@ -84,10 +84,10 @@ export function withCauses(unlinked: readonly Finding[]): Finding[] {
 
 /** `roots` maps each finding that was visited earlier to its root cause. */
 function findRoot(finding: Finding, roots: ReadonlyMap<Finding, Finding>): Finding {
-  const traits = new Set([`code ${finding.code}`, ...(finding[FACTS]?.traits ?? [])]);
+  const traits = new Set([`code ${finding.code}`, ...(finding[INTERNAL]?.traits ?? [])]);
   const hasAllTraits = (list: readonly Trait[]) => list.every((trait) => traits.has(trait));
   for (const [earlier, root] of roots) {
-    const { explains = [], explainsIfRoot = [] } = earlier[FACTS] ?? {};
+    const { explains = [], explainsIfRoot = [] } = earlier[INTERNAL] ?? {};
     const byCode = (earlier.code && EXPLAINED_BY_CODE[earlier.code]) ?? [];
     if (explains.some(hasAllTraits) || byCode.some(hasAllTraits)) return root;
     if (earlier === root && explainsIfRoot.some(hasAllTraits)) return root;
@@ -99,8 +99,8 @@ function linkedToRoot(finding: Finding, root: Finding): Finding {
   const causedBy = root.key;
   if (causedBy === undefined || causedBy === finding.key) return finding;
   const { advice: _words, hint: _hint, command: _command, fix, ...withoutAdvice } = finding;
-  if (root[FACTS]?.stopsWrites) {
-    const headline = finding[FACTS]?.headlineIfNoWrites;
+  if (root[INTERNAL]?.stopsWrites) {
+    const headline = finding[INTERNAL]?.headlineIfNoWrites;
     return { ...withoutAdvice, causedBy, ...(headline && { headline, message: headline }) };
   }
   // The usual advice for expired tasks, to add capacity, misses this cause. Only its retry is kept.

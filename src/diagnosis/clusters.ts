@@ -31,10 +31,17 @@ import { readOutlines } from "../task/read/outline.ts";
 import { readEachRelease } from "../task/read/read-statistics.ts";
 import { readReleases } from "../task/read/releases.ts";
 import { type AttemptView, type TaskView, viewOf } from "../task/read/view.ts";
-import { keepsFailing } from "../task/records/member-records.ts";
+import { keepsFailing } from "../task/records/process-records.ts";
 import { alertingCount, type KindStatistics } from "../task/records/statistics.ts";
 import { adviseDrain } from "./drain-advice.ts";
-import { type Advice, advise, FACTS, type Finding, type Scene, warning } from "./finding.ts";
+import {
+  type Advice,
+  advise,
+  type CheckContext,
+  type Finding,
+  INTERNAL,
+  warning,
+} from "./finding.ts";
 import { codesOf, isUnreached } from "./gist.ts";
 import { errorTrait, type Trait } from "./traits.ts";
 
@@ -47,7 +54,7 @@ const FAILURES = ["failed", "retry", "timeout"] as const;
 
 /** One finding for each release, worker, node or tag on which failures cluster. */
 export async function checkClusters(
-  context: Scene,
+  context: CheckContext,
   workers: readonly LiveWorker[],
 ): Promise<Finding[]> {
   const rows = outcomeRows(workers);
@@ -108,7 +115,7 @@ interface Deploy {
 
 /** The latest deploy of a release that fails. */
 async function readDeploy(
-  { store, now }: Scene,
+  { store, now }: CheckContext,
   rows: readonly OutcomeRow[],
 ): Promise<Deploy | undefined> {
   const failing = rows.filter(keepsFailing).flatMap(({ worker }) => worker.release ?? []);
@@ -166,7 +173,7 @@ function failureIn({ attempts, error }: TaskView, { kind, subject, rows }: Failu
 }
 
 async function findingOf(
-  context: Scene,
+  context: CheckContext,
   cluster: FailureCluster,
   ofOtherTypes: readonly FailureCluster[],
 ): Promise<Finding> {
@@ -191,13 +198,13 @@ async function findingOf(
     ...warning(`failures-on-${kind}`, statement, advice),
     key: keyOf(cluster),
     ...(view && { task: view.id, queue: view.queue }),
-    [FACTS]: linksOf(cluster, ofOtherTypes, view),
+    [INTERNAL]: linksOf(cluster, ofOtherTypes, view),
   };
 }
 
 /** Where the attempts of a cluster fail, and what to do about it. */
 async function describeLocation(
-  { store }: Scene,
+  { store }: CheckContext,
   { kind, subject }: FailureCluster,
   { worker, tasks }: OutcomeRow,
   task: TaskView | undefined,

@@ -16,7 +16,7 @@ const KEYS_MAX = 100;
 /** Collects damaged or foreign records that are reported while it listens. */
 export interface RecordListener extends Disposable {
   /** Their keys and the problem with each, at most 100. */
-  readonly met: ReadonlyMap<string, string>;
+  readonly reasons: ReadonlyMap<string, string>;
 }
 
 /** Starts to listen; every reader reports records that it cannot read. */
@@ -27,17 +27,17 @@ export function listenForRecords(): RecordListener {
     if (met.size < KEYS_MAX) met.set(key, reason);
   };
   subscribe(CHANNEL, onEvent);
-  return { met, [Symbol.dispose]: () => void unsubscribe(CHANNEL, onEvent) };
+  return { reasons: met, [Symbol.dispose]: () => void unsubscribe(CHANNEL, onEvent) };
 }
 
 /** The result of the check. `tasks` is the number of tasks that were read, for the message. */
-export function recordFindings({ met }: RecordListener, tasks: number): Finding {
-  if (met.size === 0) return ok("records", `no damaged records in ${counted(tasks, "task")}`);
-  const [first = ""] = met.values();
-  const least = met.size < KEYS_MAX ? "" : ", possibly more";
+export function recordFindings({ reasons }: RecordListener, tasks: number): Finding {
+  if (reasons.size === 0) return ok("records", `no damaged records in ${counted(tasks, "task")}`);
+  const [first = ""] = reasons.values();
+  const least = reasons.size < KEYS_MAX ? "" : ", possibly more";
   return warning(
     "damaged-records",
-    `damaged or not written by etask: ${firstFew([...met.keys()], 3)}${least} (${first})`,
+    `damaged or not written by etask: ${firstFew([...reasons.keys()], 3)}${least} (${first})`,
     "etask ignores these records, and other tasks are not affected. Delete the keys if you " +
       "do not need them, unless a newer etask wrote them.",
   );

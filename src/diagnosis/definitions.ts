@@ -11,7 +11,7 @@ import {
   type Declarer,
   type Difference,
   isStored,
-  obstacleToReturn,
+  reasonNotToRestore,
 } from "../broker/declarations/rule.ts";
 import { isSetByHand } from "../broker/limits/declare-limits.ts";
 import { readLimit } from "../broker/limits/limit-settings.ts";
@@ -23,7 +23,7 @@ import { nameOfKey } from "../task/keys/keyspace.ts";
 import { ALL_QUEUES } from "../task/keys/names.ts";
 import { type LiveWorker, readWorkers } from "../task/read/live-workers.ts";
 import type { DeclaredHistory } from "../task/records/declarations.ts";
-import { FACTS, type Finding, firstFindings, ok, warning } from "./finding.ts";
+import { type Finding, firstFindings, INTERNAL, ok, warning } from "./finding.ts";
 
 const RECORDS_MAX = 1_000;
 /** The differences that a rolling deploy causes for a while. Their alerts are delayed. */
@@ -91,7 +91,7 @@ async function checkLimit(record: DeclaredRecord): Promise<Finding[]> {
 function compareWithStored(what: string, stored: DeclaredHistory, record: DeclaredRecord) {
   const agrees: Agrees = (declarer) => declarer !== undefined && isStored(declarer, stored);
   const obstacleOf = (declarer: Declarer): Difference =>
-    obstacleToReturn(declarer, stored, record.declarers) ?? { is: "next-check" };
+    reasonNotToRestore(declarer, stored, record.declarers) ?? { is: "next-check" };
   return judgeDeclarers(what, record, agrees, obstacleOf);
 }
 
@@ -119,7 +119,7 @@ async function judgeDeclarers(
     const isNewerRunning = obstacle.is === "lower-version" && differing.length < declarers.length;
     const mayBeDeploy = isNewerRunning || NORMAL_DURING_DEPLOY.includes(obstacle.is);
     const finding = findingOf(what, conflicting, obstacle);
-    return [mayBeDeploy ? { ...finding, [FACTS]: { graceMs: DEPLOY_GRACE_MS } } : finding];
+    return [mayBeDeploy ? { ...finding, [INTERNAL]: { graceMs: DEPLOY_GRACE_MS } } : finding];
   }
   const note = `${what} is not stored as ${first.process} declares it, whose release has its own queues`;
   return [ok("definitions", note)];

@@ -8,7 +8,7 @@ import { isEtaskError } from "../base/errors.ts";
 import { counted } from "../base/text/counted.ts";
 import type { Clock } from "../base/time/clock.ts";
 import { listNodes } from "../broker/nodes/list.ts";
-import type { See } from "../broker/why/reason.ts";
+import type { RedactTask } from "../broker/why/reason.ts";
 import { type HeldWork, viewHeldWork } from "../broker/why/why-queue.ts";
 import type { Store } from "../store/store.ts";
 import { checkAbandonedCalls } from "./abandoned-calls.ts";
@@ -27,7 +27,7 @@ import { refusalFindings } from "./postgres.ts";
 import { checkStuckRequests } from "./requests.ts";
 import { checkRestarts } from "./restarts.ts";
 import { checkSchedules } from "./schedules.ts";
-import { checkServers, withoutEffects } from "./servers.ts";
+import { checkServers, withoutEffectsOfNoWrites } from "./servers.ts";
 import { checkUnreadSignals } from "./signals.ts";
 import { checkSqlCalls } from "./sql-calls.ts";
 import { checkTasks } from "./tasks.ts";
@@ -36,7 +36,7 @@ import { checkBlockedWorkers, checkLostWorkers, forgottenPause, workerFinding } 
 /** Options of {@link checkWork}. */
 export interface DiagnoseOptions {
   /** Reduces a task to what the reader may see. Default: everything. */
-  readonly see?: See;
+  readonly see?: RedactTask;
   /** The queues and workers, if the caller has just read them. */
   readonly work?: HeldWork;
   /** The time to judge by, if several diagnoses share their reads. Default: now. */
@@ -71,7 +71,7 @@ export async function outageFindings(
 
 /** Leaves out the findings that are ok, puts errors first, and sets keys and causes. */
 export function problemsIn(findings: readonly Finding[]): Finding[] {
-  const problems = withoutEffects(findings).filter(({ level }) => level !== "ok");
+  const problems = withoutEffectsOfNoWrites(findings).filter(({ level }) => level !== "ok");
   return errorsFirst(withCauses(problems));
 }
 

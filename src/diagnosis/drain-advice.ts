@@ -1,6 +1,6 @@
 import type { NodeFaults } from "../broker/nodes/faults.ts";
 import { judgeNode } from "../broker/nodes/judge-node.ts";
-import { type NodeView, signsOfNode } from "../broker/nodes/list.ts";
+import { flagsOfNode, type NodeView } from "../broker/nodes/list.ts";
 import { CHANGES } from "../broker/why/changes.ts";
 import { type Advice, type AdviceWords, advise } from "./finding.ts";
 
@@ -17,7 +17,7 @@ export function adviseDrain(
 ): Advice {
   const node = nodes.find((each) => each.name === name);
   if (!node) return "The node has been forgotten, so nothing is left to do.";
-  const { advice: action } = judgeNode({ ...signsOfNode(node), ...fault });
+  const { advice: action } = judgeNode({ ...flagsOfNode(node), ...fault });
   if (action) return advise(words, CHANGES[action](name));
   return advise(
     ["The node is drained. Repair it before you resume it", ". For the tasks that need it, run:"],

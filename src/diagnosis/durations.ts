@@ -12,7 +12,7 @@ import { ageText } from "../base/time/duration.ts";
 import { cancelAdvice } from "../broker/why/cancel-advice.ts";
 import { CHANGES, type CheckedRemedy } from "../broker/why/changes.ts";
 import { withRemedy } from "../broker/why/reason.ts";
-import { OWN_TIME } from "../broker/why/rules.ts";
+import { SLOW_TASK_RULES } from "../broker/why/rules.ts";
 import type { ProblemStatement } from "../broker/why/statement.ts";
 import { type Allowance, allowanceOf } from "../broker/why/too-long.ts";
 import { reasonsOf } from "../broker/why/why.ts";
@@ -24,7 +24,14 @@ import { sampleScheduled } from "../task/read/scheduled-sample.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 import { readTimesByType } from "../task/read/usual-times.ts";
 import { viewOf } from "../task/read/view.ts";
-import { advise, countedWithVerb, FACTS, type Finding, type Scene, warning } from "./finding.ts";
+import {
+  advise,
+  type CheckContext,
+  countedWithVerb,
+  type Finding,
+  INTERNAL,
+  warning,
+} from "./finding.ts";
 import { checkHeldCalls } from "./held-calls.ts";
 import { readExisting, readWithinBudget } from "./light-reads.ts";
 import { sampleRunning } from "./running-sample.ts";
@@ -45,7 +52,7 @@ type LateTask = Allowance & { readonly task: StoredTask };
 
 /** At most one finding for each task type and way of being late, and the tasks that were read. */
 export async function checkDurations(
-  context: Scene,
+  context: CheckContext,
   work: HeldWork,
 ): Promise<{ readonly findings: Finding[]; readonly tasks: readonly StoredTask[] }> {
   const { store, now } = context;
@@ -94,7 +101,7 @@ export async function checkDurations(
 
 /** The warning for one group of late tasks, oldest first. `more` means that there may be others. */
 async function lateFinding(
-  { store, now, see }: Scene,
+  { store, now, see }: CheckContext,
   lateTasks: readonly LateTask[],
   more: boolean,
 ): Promise<Finding | undefined> {
@@ -103,7 +110,7 @@ async function lateFinding(
   const { id, spec } = task;
   const [reason] = await reasonsOf(store, now, task, see);
   if (!reason) return undefined;
-  const rule = OWN_TIME[code];
+  const rule = SLOW_TASK_RULES[code];
   const isSilent = reason.code === "worker-silent";
   const cancel = rule.cancels && !isSilent ? await cancelAdvice(store, task) : undefined;
   const isSeveral = lateTasks.length > 1;
@@ -135,7 +142,7 @@ async function lateFinding(
     task: id,
     queue: viewOf(task).queue,
     reason: advisedReason,
-    [FACTS]: { traits, explains },
+    [INTERNAL]: { traits, explains },
   };
 }
 

@@ -5,7 +5,7 @@
  * says about a few of them.
  */
 import { shellOption } from "../base/text/shell-word.ts";
-import { CHANGES, type Look } from "../broker/why/changes.ts";
+import { CHANGES, type ReadOnlyCommand } from "../broker/why/changes.ts";
 import { type EndedSelection, selectionText } from "../broker/why/fix.ts";
 import { NEEDS_CHECK, type WhyReason } from "../broker/why/reason.ts";
 import { type Advice, type AdviceWords, advise, type Incident } from "./finding.ts";
@@ -72,7 +72,7 @@ export function incidentCommand({ filter, mayRetry }: Incident): string {
   return mayRetry ? CHANGES.retryIncident(filter).remedy : listCommand(filter);
 }
 
-function listCommand(filter: EndedSelection): Look {
+function listCommand(filter: EndedSelection): ReadOnlyCommand {
   if (!filter.state) return `etask tasks failed ${selectionText(filter)}`;
   const { name, since } = filter;
   return `etask tasks list ${shellOption("--name", name)} --state expired --since ${since}`;

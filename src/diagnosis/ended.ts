@@ -9,21 +9,21 @@ import { groupBy } from "../base/collections/group-by.ts";
 import type { EndedSelection } from "../broker/why/fix.ts";
 import { because } from "../broker/why/reason.ts";
 import type { TaskFailure } from "../task/failure.ts";
-import { plainKindOf, withoutRoutine, wordOfKind } from "../task/failure-kind.ts";
+import { excludingNoAlert, kindLabelOf, safeKindOf } from "../task/failure-kind.ts";
 import { readOutline } from "../task/read/outline.ts";
 import { viewOf } from "../task/read/view.ts";
 import { endedAdvice } from "./ended-advice.ts";
 import { type End, readBeginnings, readEnds } from "./ends.ts";
 import { type AlikeFailures, ERROR_GROUPS_MAX, errorGroups } from "./error-groups.ts";
-import { LATELY_MS, type Scene } from "./finding.ts";
-import { sampleOf } from "./group-facts.ts";
+import { type CheckContext, LATELY_MS } from "./finding.ts";
+import { sampleOf } from "./group-links.ts";
 import { GROUPS_MAX, type Group, withReason } from "./task-groups.ts";
 
 /** Most failed steps of one group whose retries are examined. */
 const STEPS_MAX = 4;
 
 /** The groups by type, reason and error. */
-export async function ended(context: Scene): Promise<Group[]> {
+export async function ended(context: CheckContext): Promise<Group[]> {
   const { store, now } = context;
   const from = now - LATELY_MS;
   const ends = (await readEnds(store, { from, now })).sort((a, b) => a.at - b.at);
@@ -68,7 +68,7 @@ function formerSubjectsOf(ends: readonly End[]): Map<End | undefined, string> {
 
 /** Explains a group by its newest task, and adds advice. Empty if no reason fits that task. */
 async function describeGroup(
-  context: Scene,
+  context: CheckContext,
   { subject, items }: AlikeFailures<End>,
   beganAt: number,
 ): Promise<Group[]> {
@@ -113,23 +113,27 @@ function selectsNoAlertToo({ reason, error }: EndedSelection, { isAmongNoAlert }
  * A filter for the tasks that ended like `end`, including future ones. It names the error only if
  * the reader may see it.
  */
-async function selectionOf(context: Scene, end: End, since: string): Promise<EndedSelection> {
+async function selectionOf(
+  context: CheckContext,
+  end: End,
+  since: string,
+): Promise<EndedSelection> {
   const { name, reason, error } = end;
   if (!reason) return { name, state: "expired", since };
   if (end.isUnknown) return { name, error: "OUTCOME_UNKNOWN", since };
   if (!error || !(await maySeeError(context, end))) return { name, reason, since };
-  return { name, reason, error: end.isAmongNoAlert ? withoutRoutine(error) : error, since };
+  return { name, reason, error: end.isAmongNoAlert ? excludingNoAlert(error) : error, since };
 }
 
 /** Whether the reader may see the code or name that tells this end from others. */
 async function maySeeError(
-  { store, see }: Scene,
+  { store, see }: CheckContext,
   { id, failure, error = "" }: End,
 ): Promise<boolean> {
   const task = await readOutline(store, id);
-  const word = wordOfKind(error);
+  const word = kindLabelOf(error);
   const shows = (each: TaskFailure | undefined): boolean =>
     each !== undefined &&
-    (each.code === word || each.name === word || plainKindOf(each) === error || shows(each.cause));
+    (each.code === word || each.name === word || safeKindOf(each) === error || shows(each.cause));
   return task !== undefined && shows(see({ ...viewOf(task), error: failure }).error);
 }

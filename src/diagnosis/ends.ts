@@ -14,13 +14,13 @@ import { countIn, firstOfEach } from "../store/range.ts";
 import { sampleSize } from "../store/sampling.ts";
 import type { Entry, KeyRange, Store } from "../store/store.ts";
 import type { TaskFailure } from "../task/failure.ts";
-import { filteredKindOf } from "../task/failure-kind.ts";
+import { safeKindForReason } from "../task/failure-kind.ts";
 import {
   failedKey,
   failedRange,
   parseFailedKey,
-  parseTroubleKey,
-  troubleRange,
+  parseProblemKey,
+  problemRange,
 } from "../task/keys/keyspace.ts";
 import { readOr } from "../task/read/task-reader.ts";
 import { decodeDue, decodeFailed } from "../task/records/decode.ts";
@@ -92,7 +92,7 @@ export async function readEnds(
   return ends.flat().map((end) => (isAmongNoAlert ? { ...end, isAmongNoAlert } : end));
 }
 
-const expiredIndex: RangeFromTime = (from) => troubleRange("expired", from, INSTANT_MS_MAX);
+const expiredIndex: RangeFromTime = (from) => problemRange("expired", from, INSTANT_MS_MAX);
 
 function failedIndex(queue: string): RangeFromTime {
   return (from) => ({ start: failedKey(queue, from, ""), end: failedRange(queue).end });
@@ -157,12 +157,12 @@ function endOf(entry: Entry, more: boolean): End | undefined {
   const failed = parseFailedKey(entry.key);
   const failedRecord = failed && readOr(entry, decodeFailed);
   const record = failed ? failedRecord : readOr(entry, decodeDue);
-  const parsed = failed ?? parseTroubleKey(entry.key);
+  const parsed = failed ?? parseProblemKey(entry.key);
   if (!parsed || record?.name === undefined) return undefined;
   const { name } = record;
   const code = failed ? "failed" : "expired";
   const { reason, error: failure } = failedRecord ?? {};
-  const error = failure && filteredKindOf(failure, reason);
+  const error = failure && safeKindForReason(failure, reason);
   const isUnknown = error === "OUTCOME_UNKNOWN";
   const kind = error && !isUnknown ? ` ${digestOf(error)}` : "";
   const subject = `${name} ${isUnknown ? "unknown" : (reason ?? code)}${kind}`;

@@ -14,7 +14,7 @@ import type { EtcdEndpointStatus, EtcdSilentMember } from "../store/etcd/cluster
 import type { Store } from "../store/store.ts";
 import type { EtcdLocation } from "../store/store-url.ts";
 import { NO_WRITES } from "./causes.ts";
-import { error, FACTS, type Finding, ok, warning } from "./finding.ts";
+import { error, type Finding, INTERNAL, ok, warning } from "./finding.ts";
 import { mebibytes, OTHERS_ADVICE, takenByOthers } from "./space.ts";
 
 const QUOTA_SHARE = 0.75;
@@ -118,7 +118,7 @@ function spaceFindings(server: Answered, ownBytes: number | undefined): Finding[
   if (alarms.includes("CORRUPT")) {
     const advice = "Stop writing, and restore the member from the others or from a backup.";
     const alarm = error("etcd-alarm", about(endpoint, `${endpoint} has a CORRUPT alarm`), advice);
-    findings.push({ ...alarm, key: `corrupt ${endpoint}`, [FACTS]: NO_WRITES });
+    findings.push({ ...alarm, key: `corrupt ${endpoint}`, [INTERNAL]: NO_WRITES });
   }
   if (alarms.includes("NOSPACE")) findings.push(outOfSpace(server, ownBytes));
   else if (isNearQuota(server)) findings.push(nearQuota(server, quota.bytes ?? 0, ownBytes));
@@ -146,7 +146,7 @@ function outOfSpace(server: Answered, ownBytes: number | undefined): Finding {
     "run `etcdctl alarm disarm`.";
   const statement = about(endpoint, `${endpoint} has a NOSPACE alarm and rejects new tasks`);
   const alarm = error("etcd-alarm", { ...statement, ...others }, advice);
-  return { ...alarm, key: `no space ${endpoint}`, [FACTS]: NO_WRITES };
+  return { ...alarm, key: `no space ${endpoint}`, [INTERNAL]: NO_WRITES };
 }
 
 function nearQuota(server: Answered, quotaBytes: number, ownBytes: number | undefined): Finding {

@@ -21,7 +21,7 @@ import { checkWork, type DiagnoseOptions } from "./diagnose.ts";
 import { checkEtcd } from "./etcd.ts";
 import { advise, error, type Finding, ok } from "./finding.ts";
 import { checkPostgres } from "./postgres.ts";
-import { checkDisk, withoutEffects } from "./servers.ts";
+import { checkDisk, withoutEffectsOfNoWrites } from "./servers.ts";
 import { checkSharing } from "./sharing.ts";
 import { checkSilentWorkers } from "./silent-workers.ts";
 import { checkSpace } from "./space.ts";
@@ -110,7 +110,7 @@ function layoutFinding(layout: number): Finding {
 
 /** The findings of both examinations, each cause followed by its consequences. */
 export function causesFirst(findings: readonly Finding[]): Finding[] {
-  const groups = byCause(withCauses(withoutEffects(findings)), ({ key }) => key);
+  const groups = byCause(withCauses(withoutEffectsOfNoWrites(findings)), ({ key }) => key);
   return groups.flatMap(({ cause, consequences }) => [cause, ...consequences]);
 }
 

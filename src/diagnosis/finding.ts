@@ -9,9 +9,9 @@
 import { interleave } from "../base/collections/fair-share.ts";
 import { groupBy } from "../base/collections/group-by.ts";
 import { counted } from "../base/text/counted.ts";
-import type { CheckedRemedy, Look } from "../broker/why/changes.ts";
+import type { CheckedRemedy, ReadOnlyCommand } from "../broker/why/changes.ts";
 import type { EndedSelection, Fix } from "../broker/why/fix.ts";
-import type { See, WhyReason } from "../broker/why/reason.ts";
+import type { RedactTask, WhyReason } from "../broker/why/reason.ts";
 import {
   type ProblemSeverity,
   type ProblemStatement,
@@ -27,10 +27,10 @@ import type { Trait } from "./traits.ts";
  * The property that holds a finding's internal data. It is a symbol so that JSON omits it, because
  * the data can name things that `redact` hides.
  */
-export const FACTS: unique symbol = Symbol("facts");
+export const INTERNAL: unique symbol = Symbol("facts");
 
 /** Internal data of a finding, mainly to link it to its cause (`causes.ts`) and for alerts. */
-export interface FindingFacts {
+export interface FindingInternals {
   /** What most of its tasks have in common, such as `node n1`. */
   readonly traits?: readonly Trait[];
   /** Another finding that has all traits of one of these lists is a consequence of this one. */
@@ -42,14 +42,14 @@ export interface FindingFacts {
   /** Replaces its headline and message if its cause is a finding that `stopsWrites`. */
   readonly headlineIfNoWrites?: string;
   /** The start of the message that names an error, and the error that the message quotes later. */
-  readonly quotes?: { readonly prefix: string; readonly error: TaskFailure };
+  readonly quotedError?: { readonly prefix: string; readonly error: TaskFailure };
   /** The error behind it as it is stored, whatever the reader may see. */
   readonly failure?: TaskFailure | undefined;
   readonly incident?: Incident | undefined;
   /** The types of its tasks, if its subject does not name them. */
   readonly types?: readonly string[] | undefined;
   /** For an "N more" finding: the keys of the findings that it stands for, which are still open. */
-  readonly counts?: readonly string[];
+  readonly summarizedKeys?: readonly string[];
   /** The problem is normal for this long, so its alert is delayed by this time. */
   readonly graceMs?: number;
   /** compat(data): the key under which 0.7.0 may have stored an open alert about it. */
@@ -100,7 +100,7 @@ export interface Finding extends Partial<ProblemStatement> {
   readonly dismiss?: string;
   /** If it follows from another finding: the key of that one. */
   readonly causedBy?: string;
-  readonly [FACTS]?: FindingFacts;
+  readonly [INTERNAL]?: FindingInternals;
 }
 
 /** Gives each finding a key: by default its code and subject, numbered if several share those. */
@@ -117,10 +117,10 @@ export function withKeys(findings: readonly Finding[]): Finding[] {
 }
 
 /** What is diagnosed: a store at one moment, as far as the reader may see its tasks. */
-export interface Scene {
+export interface CheckContext {
   readonly store: Store;
   readonly now: number;
-  readonly see: See;
+  readonly see: RedactTask;
 }
 
 /** How long something that has happened stays a finding. */
@@ -149,7 +149,7 @@ export type AdviceWords = string | readonly [hint: string, connector: string];
  */
 export function advise(
   words: AdviceWords | undefined,
-  action: Look | CheckedRemedy | WhyReason,
+  action: ReadOnlyCommand | CheckedRemedy | WhyReason,
 ): AdviceFields {
   if (typeof action === "string") return { ...adviceTexts(words, action), command: action };
   const { remedy, command, fix } = action;
@@ -222,6 +222,6 @@ export function firstFindings(findings: readonly Finding[], noun: string): Findi
   const { check, code, severity } = next;
   const rest = { check, ...(code && { code }), ...(severity && { severity }), message, ...advice };
   const otherKeys = withKeys(others).flatMap(({ key }) => key ?? []);
-  const summary = { ...rest, key: `more ${noun}`, [FACTS]: { counts: otherKeys } };
+  const summary = { ...rest, key: `more ${noun}`, [INTERNAL]: { summarizedKeys: otherKeys } };
   return [...findings.filter((finding) => listed.has(finding)), { level: "warning", ...summary }];
 }

@@ -10,7 +10,7 @@ import { ERROR_CODES } from "../base/errors.ts";
 import { shortened } from "../base/text/printable.ts";
 import { failureText, type TaskFailure } from "../task/failure.ts";
 import { type FailureFacts, factsIn } from "../task/failure-facts.ts";
-import { isPlainClass, isPlainCode } from "../task/failure-kind.ts";
+import { isSafeClass, isSafeCode } from "../task/failure-kind.ts";
 import { isExpiredCertificate } from "../task/nodes/nodes.ts";
 import type { TaskView } from "../task/read/view.ts";
 import { withoutPayloads } from "../task/read/without-payloads.ts";
@@ -26,7 +26,7 @@ const QUOTED_MAX = 60;
 const ETASK_CODES = new Set<string | undefined>(ERROR_CODES);
 
 /** The class of an error and its codes, as in `TypeError (ECONNREFUSED)`. */
-export function gistOf(failure: TaskFailure): string {
+export function classAndCodes(failure: TaskFailure): string {
   const codes = codesOf(failure);
   return `${withoutUserData(failure).name}${codes.length > 0 ? ` (${codes.join(", ")})` : ""}`;
 }
@@ -46,7 +46,7 @@ export function codesOf(failure: TaskFailure): string[] {
  */
 export function failurePrefix(failure: TaskFailure, node: string | undefined): string {
   const [start = ""] = codesOf(failure).length > 0 ? [] : failure.message.split(/\.?\n|\. |\.$/);
-  const what = `${gistOf(failure)}${start && ` "${shortened(start, QUOTED_MAX)}"`}`;
+  const what = `${classAndCodes(failure)}${start && ` "${shortened(start, QUOTED_MAX)}"`}`;
   if (node !== undefined) return `${what} on node ${node}: `;
   return what === "Error" ? "" : `${what}: `;
 }
@@ -63,7 +63,7 @@ export function withoutRepeat(text: string, failure: TaskFailure, prefix: string
   // The prefix omits a code that is not plain.
   const hasUnlistedCode = failure.code !== plainCode(failure);
   const isRedundant =
-    prefix.startsWith(gistOf(failure)) && (isQuoted || isOnlyCodes) && !hasUnlistedCode;
+    prefix.startsWith(classAndCodes(failure)) && (isQuoted || isOnlyCodes) && !hasUnlistedCode;
   return isRedundant ? text.replace(`: ${failureText(failure)}`, "") : text;
 }
 
@@ -131,7 +131,7 @@ function withoutUserData(failure: TaskFailure): TaskFailure {
   const step = failedStepIn(failure);
   const steps = failedStepPath(failure);
   return {
-    name: isPlainClass(name) ? name : "Error",
+    name: isSafeClass(name) ? name : "Error",
     message: [...(step ? [`step ${steps.join("/")}`] : []), ...safeDetailsOf(failure)].join(", "),
     ...(code && { code }),
     ...factsIn({ ...programEndOf(failure), node: failure.node, step, status: failure.status }),
@@ -140,7 +140,7 @@ function withoutUserData(failure: TaskFailure): TaskFailure {
 }
 
 function plainCode({ code = "" }: TaskFailure): string | undefined {
-  return isPlainCode(code) ? code : undefined;
+  return isSafeCode(code) ? code : undefined;
 }
 
 /**

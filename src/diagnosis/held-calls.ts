@@ -6,13 +6,24 @@
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { groupBy } from "../base/collections/group-by.ts";
 import { isNodeDown, listNodes } from "../broker/nodes/list.ts";
-import { isHeldOften, lastingAbsences, outText } from "../broker/why/why-held-call.ts";
+import {
+  isPostponedOften,
+  longUnavailableNodes,
+  unavailableNodesText,
+} from "../broker/why/why-postponed-call.ts";
 import { readOutlines } from "../task/read/outline.ts";
 import type { RunningTask } from "../task/read/running-view.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 import { viewOf } from "../task/read/view.ts";
 import { tasksAbove } from "../task/steps/above.ts";
-import { advise, countedWithVerb, FACTS, type Finding, type Scene, warning } from "./finding.ts";
+import {
+  advise,
+  type CheckContext,
+  countedWithVerb,
+  type Finding,
+  INTERNAL,
+  warning,
+} from "./finding.ts";
 import type { Trait } from "./traits.ts";
 
 /** Most task types that are reported. */
@@ -32,7 +43,7 @@ const ADVICE_IF_DRAINED = [
 
 /** One finding for each type whose calls are held back, among these tasks and the running ones. */
 export async function checkHeldCalls(
-  { store, now }: Scene,
+  { store, now }: CheckContext,
   tasks: readonly StoredTask[],
   running: readonly RunningTask[],
 ): Promise<Finding[]> {
@@ -40,13 +51,13 @@ export async function checkHeldCalls(
   const unread = running.filter(({ id }) => !readIds.has(id));
   // `refused` counts the hook's postponements. An unread task may be running to ask it again.
   if (unread.length === 0 && !tasks.some(({ state }) => state?.refused)) return [];
-  const absentNodes = lastingAbsences(await listNodes(store), now);
+  const absentNodes = longUnavailableNodes(await listNodes(store), now);
   if (!absentNodes[0]) return [];
   const newest = unread.sort((a, b) => Number(b.takenAt) - Number(a.takenAt));
   const ids = newest.slice(0, JUST_TAKEN_MAX).map(({ id }) => id);
   const all = [...tasks, ...(await readOutlines(store, ids))];
   const postponed = await mapConcurrent(all, async (task) =>
-    task && (await isHeldOften(store, now, task)) ? [task] : [],
+    task && (await isPostponedOften(store, now, task)) ? [task] : [],
   );
   const types = [...groupBy(postponed.flat(), ({ spec }) => spec.name)];
   const advice = advise(
@@ -61,7 +72,7 @@ export async function checkHeldCalls(
     const held = countedWithVerb(ofType.length, `${name} task`);
     const statement = {
       headline: `${held} held back by beforeCall${blocked}`,
-      details: [`Meanwhile ${outText(absentNodes, now)}`],
+      details: [`Meanwhile ${unavailableNodesText(absentNodes, now)}`],
       subject: { kind: "type", name, count: ofType.length },
     } as const;
     const limits = ancestors.flatMap((spec) => spec.limits ?? []);
@@ -78,7 +89,7 @@ export async function checkHeldCalls(
       key: `held back ${name}`,
       task: first.id,
       queue: viewOf(first).queue,
-      [FACTS]: { explains },
+      [INTERNAL]: { explains },
     };
   });
 }

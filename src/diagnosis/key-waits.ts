@@ -12,14 +12,14 @@ import { locationText } from "../task/keys/worker-name.ts";
 import type { LiveWorker } from "../task/read/live-workers.ts";
 import { readOutlines } from "../task/read/outline.ts";
 import { viewOf } from "../task/read/view.ts";
-import { advise, error, FACTS, type Finding, type Scene } from "./finding.ts";
+import { advise, type CheckContext, error, type Finding, INTERNAL } from "./finding.ts";
 import { locationTraits, type Trait } from "./traits.ts";
 
 const READS_MAX = 20;
 
 /** Reports the tasks that hold slots while they wait for their keys, of all workers together. */
 export async function checkKeyWaits(
-  { store, now, see }: Scene,
+  { store, now, see }: CheckContext,
   workers: readonly LiveWorker[],
 ): Promise<Finding[]> {
   const workerWaits = workers
@@ -51,6 +51,6 @@ export async function checkKeyWaits(
   );
   const explains: Trait[][] = [];
   for (const task of tasks) explains.push(locationTraits(task), [`slots of ${task.queue}`]);
-  const fields = { key: "key waits", since: new Date(workerWaits[0].at), [FACTS]: { explains } };
+  const fields = { key: "key waits", since: new Date(workerWaits[0].at), [INTERNAL]: { explains } };
   return [{ ...error("key-holds-slots", statement, advice), ...fields, task: id, queue }];
 }

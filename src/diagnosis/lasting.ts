@@ -12,7 +12,7 @@ import { failureText, isOutcomeUnknown } from "../task/failure.ts";
 import { findingsIn, type StoredFinding } from "../task/indexes/lasting-findings.ts";
 import { findingRange } from "../task/keys/diagnosis-keys.ts";
 import { viewOf } from "../task/read/view.ts";
-import { advise, error, FACTS, type Finding, type Scene } from "./finding.ts";
+import { advise, type CheckContext, error, type Finding, INTERNAL } from "./finding.ts";
 import { nodeOf } from "./gist.ts";
 
 const READS_MAX = 200;
@@ -58,7 +58,7 @@ const TEXTS_BY_CODE = {
 } as const;
 
 /** For each code: one finding for each of the newest cases, and one that counts the rest. */
-export async function checkLasting(context: Scene): Promise<Finding[]> {
+export async function checkLasting(context: CheckContext): Promise<Finding[]> {
   const { entries, more } = await context.store.range(findingRange(), { limit: READS_MAX });
   const found = await findingsIn(context.store, entries);
   return (Object.keys(TEXTS_BY_CODE) as (keyof typeof TEXTS_BY_CODE)[]).flatMap((code) => {
@@ -73,7 +73,7 @@ export async function checkLasting(context: Scene): Promise<Finding[]> {
   });
 }
 
-function findingOf({ now, see }: Scene, found: StoredFinding): Finding {
+function findingOf({ now, see }: CheckContext, found: StoredFinding): Finding {
   const { code, id, name, queue, at, task } = found;
   const { what, ifRemoved } = TEXTS_BY_CODE[code];
   const { advice, remedy } =
@@ -100,7 +100,7 @@ function findingOf({ now, see }: Scene, found: StoredFinding): Finding {
     since: new Date(at),
     queue,
     dismiss: id,
-    [FACTS]: { failure: task?.state?.error },
+    [INTERNAL]: { failure: task?.state?.error },
     ...(task && { task: id }),
   };
 }

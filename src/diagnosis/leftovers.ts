@@ -1,6 +1,6 @@
 /**
- * Used before an alert is resolved. When a problem is no longer among the findings, `stillHit`
- * verifies that it has really ended. `leftOf` then lists the tasks that it left failed, expired,
+ * Used before an alert is resolved. When a problem is no longer among the findings, `findStillAffected`
+ * verifies that it has really ended. `listLeftovers` then lists the tasks that it left failed, expired,
  * paused or waiting, for the alert's last message. `affectedBy` notes beforehand which tasks to
  * look at.
  */
@@ -14,7 +14,7 @@ import { readyRange } from "../task/keys/ready-keys.ts";
 import { readOutline } from "../task/read/outline.ts";
 import { viewOf } from "../task/read/view.ts";
 import { readEnds } from "./ends.ts";
-import { countedWithVerb, FACTS, type Finding, type Scene } from "./finding.ts";
+import { type CheckContext, countedWithVerb, type Finding, INTERNAL } from "./finding.ts";
 import { readRetryingOf } from "./retries.ts";
 import { type IndexedRetry, type RetrySample, surveyIndex } from "./retry-index.ts";
 import { checkRetries } from "./tasks.ts";
@@ -48,7 +48,7 @@ export interface Leftover {
 export function affectedBy(finding: Finding, now: number): Affected | undefined {
   const { check, subject, task, queue } = finding;
   const named = subject?.kind === "type" && subject.name ? [subject.name] : undefined;
-  const types = finding[FACTS]?.types ?? named;
+  const types = finding[INTERNAL]?.types ?? named;
   if (!types && task === undefined && !GLOBAL_CHECKS.includes(check)) return undefined;
   return {
     ...(types && types.length <= TYPES_MAX && { types }),
@@ -60,10 +60,10 @@ export function affectedBy(finding: Finding, now: number): Affected | undefined 
 
 /** Examines all problems that seem to have ended at one moment, and shares their index reads. */
 export class LeftoverSearch {
-  readonly #context: Scene;
+  readonly #context: CheckContext;
   readonly #surveys = new Map<string, Promise<RetrySample>>();
 
-  constructor(context: Scene) {
+  constructor(context: CheckContext) {
     this.#context = context;
   }
 
@@ -72,7 +72,7 @@ export class LeftoverSearch {
    * sample may miss it, another finding may replace it, or its tasks may have only just begun to
    * wait.
    */
-  async stillHit(
+  async findStillAffected(
     code: string,
     affected: Affected,
     isSame: (finding: Finding) => boolean,
@@ -97,7 +97,7 @@ export class LeftoverSearch {
   }
 
   /** The affected tasks that still need attention, by their state, the worst first. */
-  async leftOf(affected: Affected): Promise<Leftover[]> {
+  async listLeftovers(affected: Affected): Promise<Leftover[]> {
     const found = [
       ...(await this.#failedOrExpired(affected)),
       ...(await this.#retried(affected)),

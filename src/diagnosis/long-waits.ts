@@ -6,8 +6,8 @@
 import { IDLE_MS, LIMITED_MS, type Rule } from "../broker/why/rules.ts";
 import { readOutline } from "../task/read/outline.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
-import { openLimits } from "../task/records/index-entries.ts";
-import type { Scene } from "./finding.ts";
+import { limitsToPass } from "../task/records/index-entries.ts";
+import type { CheckContext } from "./finding.ts";
 import type { Group } from "./task-groups.ts";
 
 /**
@@ -15,7 +15,7 @@ import type { Group } from "./task-groups.ts";
  * `warnAfter`, or else after an hour.
  */
 export async function hasWaitedTooLong(
-  { store, now }: Scene,
+  { store, now }: CheckContext,
   rule: Rule,
   group: Group,
 ): Promise<boolean> {
@@ -32,7 +32,7 @@ export async function hasWaitedTooLong(
 /** Whether a limit explains the age of a task, although the limit is not full at this moment. */
 function wasDelayedByLimit({ spec, state }: StoredTask, group: Group): boolean {
   const { reason, names, isQueueLimited = false } = group;
-  const kinds = openLimits(spec, state).map(({ kind }) => kind);
+  const kinds = limitsToPass(spec, state).map(({ kind }) => kind);
   // It is next in line because a permit has just been freed. A `ready` limit has no permits.
   if (reason.code === "next") return isQueueLimited || kinds.some((kind) => kind !== "ready");
   // All slots are taken because a rate limit (`starts`) has let more tasks through than fit. Only

@@ -9,9 +9,9 @@ import { firstFew } from "../base/text/first-few.ts";
 import { shellOption } from "../base/text/shell-word.ts";
 import { ageText } from "../base/time/duration.ts";
 import { judgeNode } from "../broker/nodes/judge-node.ts";
-import { type NodeView, signsOfNode } from "../broker/nodes/list.ts";
+import { flagsOfNode, type NodeView } from "../broker/nodes/list.ts";
 import { GRACE_MS } from "../broker/why/rules.ts";
-import { advise, FACTS, type Finding, firstFindings, LATELY_MS, warning } from "./finding.ts";
+import { advise, type Finding, firstFindings, INTERNAL, LATELY_MS, warning } from "./finding.ts";
 import { nodesAway, type Trait } from "./traits.ts";
 
 /** Nodes went offline together if each followed the one before within this time. */
@@ -65,7 +65,7 @@ function isRetired(off: readonly OffNode[], waiting: readonly Finding[], now: nu
 
 function ifMissing(node: NodeView): OffNode | [] {
   const { name, offSince, reboot } = node;
-  if (!offSince || !judgeNode(signsOfNode(node)).isMissing) return [];
+  if (!offSince || !judgeNode(flagsOfNode(node)).isMissing) return [];
   return { name, labels: labelsOf(node), since: offSince.getTime(), isOverdue: Boolean(reboot) };
 }
 
@@ -119,7 +119,7 @@ function rankedLabels(
 
 /** Whether a finding is about tasks that wait for one of these nodes, by name or by labels. */
 function waitsFor(finding: Finding, off: readonly OffNode[]): boolean {
-  const traits = finding[FACTS]?.traits ?? [];
+  const traits = finding[INTERNAL]?.traits ?? [];
   if (finding.code !== "agent-away") return false;
   const wanted = traits.flatMap((trait) => /^waits for label (.*)$/s.exec(trait)?.[1] ?? []);
   return off.some(
@@ -154,13 +154,13 @@ function outageFinding({ label, off, all, waiting }: Outage, now: number): Findi
   const explains = [
     ...nodesAway(names),
     ...names.map((name): Trait[] => [`not back ${name}`]),
-    ...waiting.flatMap((finding) => finding[FACTS]?.explains ?? []),
+    ...waiting.flatMap((finding) => finding[INTERNAL]?.explains ?? []),
   ];
   return {
     ...warning("nodes-down", statement, advice),
     key: `nodes down ${label}`,
     since: new Date(since),
-    [FACTS]: { explains },
+    [INTERNAL]: { explains },
   };
 }
 
@@ -181,13 +181,13 @@ function singleFinding(node: OffNode, waiting: readonly Finding[], now: number):
   );
   const taskFindings = waiting.map((finding): Trait[] => [
     "code agent-away",
-    ...(finding[FACTS]?.traits ?? []),
+    ...(finding[INTERNAL]?.traits ?? []),
   ]);
   return {
     ...warning("nodes-down", statement, advice),
     key: `node down ${name}`,
     since: new Date(since),
-    [FACTS]: { explains: [...nodesAway([name]), ...taskFindings] },
+    [INTERNAL]: { explains: [...nodesAway([name]), ...taskFindings] },
   };
 }
 

@@ -8,17 +8,17 @@ import { counted } from "../base/text/counted.ts";
 import { firstFew } from "../base/text/first-few.ts";
 import { readNodeFaults } from "../broker/nodes/faults.ts";
 import { judgeNode } from "../broker/nodes/judge-node.ts";
-import { isNodeDown, type NodeView, signsOfNode } from "../broker/nodes/list.ts";
+import { flagsOfNode, isNodeDown, type NodeView } from "../broker/nodes/list.ts";
 import { isRebooting } from "../broker/nodes/reboots.ts";
 import { firstAwaited } from "../broker/nodes/waiting.ts";
 import { CHANGES } from "../broker/why/changes.ts";
 import type { ProblemSubject } from "../broker/why/statement.ts";
 import type { Store } from "../store/store.ts";
-import { isDown, listAcceptances } from "../task/nodes/acceptances.ts";
+import { hasLeftNodeDown, listAcceptances } from "../task/nodes/acceptances.ts";
 import { downNodeAdvice, listNodePermits } from "../task/nodes/node-permits.ts";
 import { isExpiredCertificate } from "../task/nodes/nodes.ts";
 import { listLiveAgents } from "../task/read/live-agents.ts";
-import { advise, error, FACTS, type Finding, firstFindings, ok, warning } from "./finding.ts";
+import { advise, error, type Finding, firstFindings, INTERNAL, ok, warning } from "./finding.ts";
 import { nodesAway, type Trait } from "./traits.ts";
 
 /** Reports nodes that are unreachable, drained or not recording their calls. */
@@ -53,7 +53,7 @@ function expiredFinding(nodes: readonly NodeView[]): Finding {
   const finding = error("certificate-expired", { headline, subject: subjectOf(nodes) }, advice);
   const explains = nodesAway(nodes.map(nameOf));
   // The key has the names, so that a node that stays broken does not hide the next from alerts.
-  return { ...finding, key: `certificates of ${namesText(nodes)}`, [FACTS]: { explains } };
+  return { ...finding, key: `certificates of ${namesText(nodes)}`, [INTERNAL]: { explains } };
 }
 
 function unreachableFinding(nodes: readonly NodeView[]): Finding {
@@ -61,13 +61,13 @@ function unreachableFinding(nodes: readonly NodeView[]): Finding {
   const advice = "Check the agent's advertise option and the firewall.";
   const finding = error("agents-unreachable", { headline, subject: subjectOf(nodes) }, advice);
   const explains = nodesAway(nodes.map(nameOf));
-  return { ...finding, key: `unreachable ${namesText(nodes)}`, [FACTS]: { explains } };
+  return { ...finding, key: `unreachable ${namesText(nodes)}`, [INTERNAL]: { explains } };
 }
 
 function outdatedFinding(nodes: readonly NodeView[]): Finding {
   const headline = `these agents do not record their calls: ${namesText(nodes)}`;
   const advice = "Upgrade them, and grant their etcd role the keys listed in docs/guides/fleet.md.";
-  return { ...warning("agents-outdated", headline, advice), [FACTS]: { explains: [] } };
+  return { ...warning("agents-outdated", headline, advice), [INTERNAL]: { explains: [] } };
 }
 
 const nameOf = ({ name }: NodeView) => name;
@@ -88,7 +88,7 @@ async function drainedFinding(
 ): Promise<Finding> {
   const faultsOf = await readNodeFaults(store, now);
   const resumable = drained.filter(
-    (node) => judgeNode({ ...signsOfNode(node), ...faultsOf(node.name) }).advice === "resumeAgent",
+    (node) => judgeNode({ ...flagsOfNode(node), ...faultsOf(node.name) }).advice === "resumeAgent",
   );
   const agent = await firstAwaited(store, resumable);
   const headline = `these nodes are drained, so they take no new calls: ${namesText(drained)}`;
@@ -104,12 +104,14 @@ async function drainedFinding(
   const finding = warning("nodes-drained", { headline, subject: subjectOf(drained) }, advice);
   const waitTraits = (name: string): Trait[] => ["code agent-drained", `waits for node ${name}`];
   const explains = drained.map(nameOf).map(waitTraits);
-  return { ...finding, key: `drained ${namesText(drained)}`, [FACTS]: { explains } };
+  return { ...finding, key: `drained ${namesText(drained)}`, [INTERNAL]: { explains } };
 }
 
 /** Reports the nodes that a task took down, and that are neither back nor forgotten. */
 export async function checkDownNodes(store: Store): Promise<Finding[]> {
-  const nodes = new Set((await listAcceptances(store)).filter(isDown).map(({ agent }) => agent));
+  const nodes = new Set(
+    (await listAcceptances(store)).filter(hasLeftNodeDown).map(({ agent }) => agent),
+  );
   const permits = nodes.size > 0 ? await listNodePermits(store) : [];
   const findings = [...nodes].map((node): Finding => {
     const limits = new Set(permits.filter((each) => each.node === node).map(({ limit }) => limit));
@@ -122,7 +124,11 @@ export async function checkDownNodes(store: Store): Promise<Finding[]> {
     const advice = { advice: downNodeAdvice(node), command: `etask agents get ${node}` };
     const subject = { kind: "node", name: node } as const;
     const finding = error("node-not-back", { headline: text, subject }, advice);
-    return { ...finding, key: `down ${node}`, [FACTS]: { traits: [`not back ${node}`], explains } };
+    return {
+      ...finding,
+      key: `down ${node}`,
+      [INTERNAL]: { traits: [`not back ${node}`], explains },
+    };
   });
   return firstFindings(findings, "node");
 }

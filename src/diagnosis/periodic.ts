@@ -16,7 +16,7 @@ import { hasListeners, publish } from "../base/events/events.ts";
 import type { Clock } from "../base/time/clock.ts";
 import { leadsHere } from "../beat/beat-view.ts";
 import type { BeatDeps } from "../beat/leadership.ts";
-import type { See } from "../broker/why/reason.ts";
+import type { RedactTask } from "../broker/why/reason.ts";
 import { RepeatedReads } from "../store/repeated-reads.ts";
 import { useSmallSamples } from "../store/sampling.ts";
 import type { Store } from "../store/store.ts";
@@ -25,7 +25,7 @@ import { whileAvailable } from "./availability.ts";
 import { beatStateIn, checkBeat } from "./beat.ts";
 import { checkWork, orOutage, problemsIn } from "./diagnose.ts";
 import { readEnds } from "./ends.ts";
-import { FACTS, type Finding, LATELY_MS } from "./finding.ts";
+import { type Finding, INTERNAL, LATELY_MS } from "./finding.ts";
 import { checkServers } from "./servers.ts";
 import { checkSpace } from "./space.ts";
 
@@ -38,10 +38,10 @@ const BUDGET = { bytesPerMs: 5, savedMax: 1_000_000 };
 const PAUSE_MS_MAX = 300_000;
 const NEWEST_ENDS = { oldest: 16, newest: 16 };
 
-const SEE_ALL: See = (task) => task;
+const SEE_ALL: RedactTask = (task) => task;
 
 /** The findings as each reader may see them. */
-type FindingsByReader = ReadonlyMap<See, Finding[]>;
+type FindingsByReader = ReadonlyMap<RedactTask, Finding[]>;
 
 type FindingsByKey = Map<string | undefined, Finding>;
 
@@ -67,7 +67,7 @@ export class PeriodicDiagnosis {
   readonly #store: Store;
   readonly #clock: Clock;
   readonly #cachedStore: RepeatedReads;
-  readonly #readers = new Set<See>();
+  readonly #readers = new Set<RedactTask>();
   #round: { readonly found: Promise<Round<FindingsByReader>>; staleAt: number } | undefined;
   #lastFullFindings: FindingsByReader = new Map();
   /** When the budget allows the next full check. */
@@ -96,12 +96,12 @@ export class PeriodicDiagnosis {
    *
    * @throws StoreUnavailableError (`STORE_UNAVAILABLE`)
    */
-  async problems(see: See = SEE_ALL): Promise<Finding[]> {
+  async problems(see: RedactTask = SEE_ALL): Promise<Finding[]> {
     return (await this.round(see)).findings;
   }
 
   /** Like {@link problems}, with the number of the check that has found them. */
-  async round(see: See): Promise<Round<Finding[]>> {
+  async round(see: RedactTask): Promise<Round<Finding[]>> {
     this.#readers.add(see);
     const last = this.#round;
     const round = last && this.#clock.monotonic() < last.staleAt ? last : this.#beginRound();
@@ -119,15 +119,15 @@ export class PeriodicDiagnosis {
   }
 
   /** Like {@link problems}, but an outage of the store is a finding. */
-  findings(): Promise<Finding[]> {
+  problemsOrOutage(): Promise<Finding[]> {
     return orOutage(this.#store, this.#clock, this.problems());
   }
 
   /** Unless this process leads, finds only what a leader cannot report: no Beat, or no store. */
-  ownFindings(): Promise<Finding[]> {
+  problemsToReportHere(): Promise<Finding[]> {
     const [store, clock] = [this.#store, this.#clock];
     const find = async () => {
-      if (await leadsHere(store)) return this.findings();
+      if (await leadsHere(store)) return this.problemsOrOutage();
       const beat = (await checkBeat(store, () => clock.now())).filter(({ code }) => code);
       return beat.length === 0 ? [] : problemsIn([...(await checkServers(store, clock)), ...beat]);
     };
@@ -160,7 +160,7 @@ export class PeriodicDiagnosis {
     if (this.#mustCheck) await this.#runFullCheck();
     this.#mustCheck = false;
     this.#lastRoundAt = now;
-    const findings = new Map<See, Finding[]>();
+    const findings = new Map<RedactTask, Finding[]>();
     for (const [see, work] of this.#lastFullFindings)
       findings.set(see, problemsIn([...servers, ...work, ...space]));
     // Keys are the same for all readers.
@@ -218,7 +218,7 @@ export class PeriodicDiagnosis {
  * The finding's example task, which the next sample must include so that the finding stays stable.
  * Tasks that have ended need not be followed, because they are found through their indexes.
  */
-function taskToFollow({ task, dismiss, [FACTS]: facts }: Finding): string[] {
+function taskToFollow({ task, dismiss, [INTERNAL]: facts }: Finding): string[] {
   return task === undefined || dismiss !== undefined || facts?.incident ? [] : [task];
 }
 
@@ -239,7 +239,8 @@ export async function logFindings(
   const passedMs = handover?.mayBeShort ? handover.ledMs % LOG_EVERY_MS : 0;
   await pause(beat, LOG_EVERY_MS - passedMs, signal);
   while (!signal.aborted) {
-    if (hasListeners("etask:beat:finding")) logged = logChanges(logged, await diagnosis.findings());
+    if (hasListeners("etask:beat:finding"))
+      logged = logChanges(logged, await diagnosis.problemsOrOutage());
     await pause(beat, LOG_EVERY_MS, signal);
   }
 }
@@ -255,7 +256,9 @@ function logChanges(logged: FindingsByKey, findings: readonly Finding[]): Findin
       if (!logged.has(each.key)) publishFinding(each, false, cause.code);
   }
   // A finding that has only moved into an "N more" summary is still open.
-  const summarized = new Set(findings.flatMap((finding) => finding[FACTS]?.counts ?? []));
+  const summarized = new Set(
+    findings.flatMap((finding) => finding[INTERNAL]?.summarizedKeys ?? []),
+  );
   for (const [key, finding] of logged) {
     if (open.has(key)) continue;
     if (summarized.has(key ?? "")) open.set(key, finding);

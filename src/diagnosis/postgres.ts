@@ -19,7 +19,7 @@ import type { PostgresReport, PostgresState } from "../store/postgres/report.ts"
 import { outdatedText, schemaWarnings } from "../store/postgres/schema-warnings.ts";
 import type { PostgresLocation } from "../store/postgres/url.ts";
 import { NO_WRITES } from "./causes.ts";
-import { error, FACTS, type Finding, ok, warning } from "./finding.ts";
+import { error, type Finding, INTERNAL, ok, warning } from "./finding.ts";
 import { mebibytes } from "./space.ts";
 
 const CHECK = "postgres";
@@ -86,7 +86,10 @@ function connectionsText({ connections, connectionsMax }: PostgresState): string
 /** What is wrong with a server now, without advice on a set-up that may be intended. */
 export function postgresProblems(report: PostgresState): Finding[] {
   const { connections, connectionsMax, oldest } = report;
-  const found: Finding[] = blockerFindings(report).map((each) => ({ ...each, [FACTS]: NO_WRITES }));
+  const found: Finding[] = blockerFindings(report).map((each) => ({
+    ...each,
+    [INTERNAL]: NO_WRITES,
+  }));
   if (!report.fsync && !report.isNeon) {
     const message = "fsync is off: a power failure can lose tasks and damage the database";
     const advice = "Run: ALTER SYSTEM SET fsync = on; SELECT pg_reload_conf()";

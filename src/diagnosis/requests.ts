@@ -8,17 +8,17 @@
 import { counted } from "../base/text/counted.ts";
 import { ageText } from "../base/time/duration.ts";
 import { movingFrom, STUCK_MS } from "../broker/requests/progress.ts";
-import { requestIn } from "../broker/requests/request-record.ts";
+import { uncheckedRequestIn } from "../broker/requests/request-record.ts";
 import { REQUEST_PREFIX } from "../store/inbox.ts";
 import { isId } from "../task/keys/names.ts";
 import { parseRequestKey, REQUEST_LEADER_KEY, REQUESTS_RANGE } from "../task/keys/request-keys.ts";
-import { advise, error, type Finding, type Scene } from "./finding.ts";
+import { advise, type CheckContext, error, type Finding } from "./finding.ts";
 
 /** Most requests that are examined, the oldest first. */
 const REQUESTS_MAX = 10;
 
 /** Reports calls from committed user transactions that have made no progress for a minute. */
-export async function checkStuckRequests({ store, now }: Scene): Promise<Finding[]> {
+export async function checkStuckRequests({ store, now }: CheckContext): Promise<Finding[]> {
   const requests = store.inbox?.requests;
   if (!requests || !(await requests.isWaiting())) return [];
   const first = () => store.range(REQUESTS_RANGE, { limit: REQUESTS_MAX });
@@ -30,7 +30,7 @@ export async function checkStuckRequests({ store, now }: Scene): Promise<Finding
   const moving = await movingFrom(store, now);
   const stuck = page.entries
     .filter(({ key }) => moving === undefined || key < moving)
-    .map(({ key, value }) => ({ ...requestIn(value), key }))
+    .map(({ key, value }) => ({ ...uncheckedRequestIn(value), key }))
     .filter(({ at }) => now - Number(at) >= STUCK_MS);
   if (!stuck[0]) return [];
   const { key, op, id, at = now } = stuck[0];

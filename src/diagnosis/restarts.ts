@@ -4,14 +4,14 @@ import { ageText } from "../base/time/duration.ts";
 import { readRestartingAgents } from "../broker/nodes/faults.ts";
 import type { NodeView } from "../broker/nodes/list.ts";
 import { adviseDrain } from "./drain-advice.ts";
-import { FACTS, type Finding, firstFindings, type Scene, warning } from "./finding.ts";
+import { type CheckContext, type Finding, firstFindings, INTERNAL, warning } from "./finding.ts";
 import { nodesAway, type Trait } from "./traits.ts";
 
 const LOST_CALL_CODES = ["AGENT_GONE", "AGENT_RESTARTED"];
 
 /** Reports agents that keep restarting, whether or not they are up right now. */
 export async function checkRestarts(
-  { store, now }: Scene,
+  { store, now }: CheckContext,
   nodes: readonly NodeView[],
 ): Promise<Finding[]> {
   const findings = [...(await readRestartingAgents(store, now))].map(([name, { host, starts }]) => {
@@ -25,7 +25,7 @@ export async function checkRestarts(
     const subject = { kind: "node", name } as const;
     const finding = warning("agent-restarting", { headline, subject }, advice);
     const lost = LOST_CALL_CODES.map((code): Trait[] => [`node ${name}`, `error code ${code}`]);
-    const links = { [FACTS]: { explains: [...nodesAway([name]), ...lost] } };
+    const links = { [INTERNAL]: { explains: [...nodesAway([name]), ...lost] } };
     return { ...finding, ...links, key: `restarting ${name}`, since: new Date(first) };
   });
   return firstFindings(findings, "restarting agent");

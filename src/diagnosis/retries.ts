@@ -22,7 +22,7 @@ import type { StoredTask } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
 import { hasSteps, pauseCauseOf } from "../task/records/current.ts";
 import { isRetry } from "../task/records/index-entries.ts";
-import type { OutcomeCounts } from "../task/records/member-records.ts";
+import type { OutcomeCounts } from "../task/records/process-records.ts";
 import { isFinal } from "../task/records/state.ts";
 import { isPaused } from "../task/steps/paused.ts";
 import { readExisting, readWithinBudget } from "./light-reads.ts";

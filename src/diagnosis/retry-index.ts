@@ -10,7 +10,7 @@ import { PageReader } from "../store/page-reader.ts";
 import { afterKey, countIn } from "../store/range.ts";
 import { SampleNote, sampleSize } from "../store/sampling.ts";
 import type { Entry, KeyRange, Store } from "../store/store.ts";
-import { PAUSED_RANGE, parseTroubleKey, RETRY_RANGE, troubleRange } from "../task/keys/keyspace.ts";
+import { PAUSED_RANGE, parseProblemKey, problemRange, RETRY_RANGE } from "../task/keys/keyspace.ts";
 import { readOr } from "../task/read/task-reader.ts";
 import { decodeDue } from "../task/records/decode.ts";
 
@@ -71,9 +71,9 @@ export async function surveyIndex(store: Store, index: Index): Promise<RetrySamp
   const more = rest !== undefined;
   // Skip 1 s from the last entry and read a few, then skip 2 s, then 4 s, and so on.
   for (let gapMs = 1_000; rest; gapMs *= 2) {
-    const lastAt = parseTroubleKey(found.at(-1)?.key ?? "")?.at ?? INSTANT_MS_MAX;
+    const lastAt = parseProblemKey(found.at(-1)?.key ?? "")?.at ?? INSTANT_MS_MAX;
     if (lastAt + gapMs >= INSTANT_MS_MAX) break;
-    rest = await readPage(troubleRange(index, lastAt + gapMs, INSTANT_MS_MAX), PROBE_SIZE);
+    rest = await readPage(problemRange(index, lastAt + gapMs, INSTANT_MS_MAX), PROBE_SIZE);
   }
   return { entries: retriesIn(found), more };
 }
@@ -111,7 +111,7 @@ async function isReusable(
 /** Decodes entries, without duplicates: a task that is retried between two pages is in both. */
 function retriesIn(entries: readonly Entry[]): IndexedRetry[] {
   const records = entries.flatMap((entry) =>
-    parseTroubleKey(entry.key) ? (readOr(entry, decodeDue) ?? []) : [],
+    parseProblemKey(entry.key) ? (readOr(entry, decodeDue) ?? []) : [],
   );
   return [...new Map(records.map((record) => [record.id, record])).values()];
 }

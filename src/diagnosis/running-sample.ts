@@ -14,7 +14,7 @@ import { followedTasks } from "../task/read/followed.ts";
 import type { RunningTask } from "../task/read/running-view.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 import type { TimesByType } from "../task/read/usual-times.ts";
-import type { Scene } from "./finding.ts";
+import type { CheckContext } from "./finding.ts";
 import { readExisting } from "./light-reads.ts";
 
 /** Most tasks that are read: the oldest, and others. `small` applies to the periodic check. */
@@ -40,7 +40,7 @@ export interface RunningSample {
  * tasks of each type, so that one type cannot fill the sample. `running` must be oldest first.
  */
 export async function sampleRunning(
-  { store, now }: Scene,
+  { store, now }: CheckContext,
   running: readonly RunningTask[],
   types: TimesByType,
 ): Promise<RunningSample> {

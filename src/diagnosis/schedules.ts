@@ -20,10 +20,10 @@ import { viewOf } from "../task/read/view.ts";
 import {
   type Advice,
   advise,
-  FACTS,
+  type CheckContext,
   type Finding,
+  INTERNAL,
   LATELY_MS,
-  type Scene,
   warning,
 } from "./finding.ts";
 import { locationTraits } from "./traits.ts";
@@ -58,7 +58,7 @@ interface ScheduleProblem {
 }
 
 /** At most one finding for each of the first 1,000 schedules. */
-export async function checkSchedules({ store, now }: Scene): Promise<Finding[]> {
+export async function checkSchedules({ store, now }: CheckContext): Promise<Finding[]> {
   const isDeclared = declaredIn(store);
   const schedules = await readSchedules(store);
   const found = await readBounded(store, schedules, async ({ name, record }, store) => {
@@ -76,7 +76,9 @@ export async function checkSchedules({ store, now }: Scene): Promise<Finding[]> 
     const run = last && (await readOutline(store, last.id));
     const traits = run ? locationTraits(viewOf(run)) : [];
     if (cause === "unhandled") traits.push("due");
-    return [{ ...finding, key: `schedule ${name}`, since: new Date(since), [FACTS]: { traits } }];
+    return [
+      { ...finding, key: `schedule ${name}`, since: new Date(since), [INTERNAL]: { traits } },
+    ];
   });
   return found.flat();
 }

@@ -13,7 +13,7 @@ import { parseStoreUrl } from "../store/store-url.ts";
 import { NO_WRITES } from "./causes.ts";
 import type { FindingCode } from "./codes.ts";
 import { judgeServers } from "./etcd.ts";
-import { error, FACTS, type Finding, ok } from "./finding.ts";
+import { error, type Finding, INTERNAL, ok } from "./finding.ts";
 import { postgresProblems, refusalFindings } from "./postgres.ts";
 
 const FREE_BYTES_MIN = 256 * 1024 ** 2;
@@ -64,7 +64,7 @@ export function blocksWrites({ code, level }: Finding): boolean {
 }
 
 /** Leaves out what merely follows from a store that accepts no writes. */
-export function withoutEffects(findings: readonly Finding[]): Finding[] {
+export function withoutEffectsOfNoWrites(findings: readonly Finding[]): Finding[] {
   const isBlocked = findings.some(blocksWrites);
   return findings.filter(({ code }) => !isBlocked || !EFFECTS_OF_NO_WRITES.includes(code));
 }
@@ -79,5 +79,5 @@ export async function checkDisk(directory: string): Promise<Finding> {
   if (freeBytes >= FREE_BYTES_MIN) return ok("disk", message);
   const advice = "Free up disk space: tasks cannot be stored on a full disk.";
   const links = freeBytes < FULL_BYTES ? NO_WRITES : {};
-  return { ...error("disk-full", message, advice), key: "disk", [FACTS]: links };
+  return { ...error("disk-full", message, advice), key: "disk", [INTERNAL]: links };
 }

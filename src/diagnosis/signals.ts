@@ -5,7 +5,7 @@ import { whyUnread } from "../broker/why/why-unread.ts";
 import { readBounded } from "../store/bounded-reads.ts";
 import { UNREAD_RANGE } from "../task/keys/signal-keys.ts";
 import { readOutline } from "../task/read/outline.ts";
-import { advise, type Finding, type Scene, warning } from "./finding.ts";
+import { advise, type CheckContext, type Finding, warning } from "./finding.ts";
 
 /** Most tasks that are examined. */
 const TASKS_MAX = 50;
@@ -14,7 +14,7 @@ const TASKS_MAX = 50;
  * A health check for tasks that ended without reading signals that `signalOrStart` sent them. Such
  * tasks are listed in an index. Returns one warning for each task type, with an example task.
  */
-export async function checkUnreadSignals({ store }: Scene): Promise<Finding[]> {
+export async function checkUnreadSignals({ store }: CheckContext): Promise<Finding[]> {
   const { entries, more } = await store.range(UNREAD_RANGE, { limit: TASKS_MAX });
   const found = await readBounded(store, entries, async ({ key }, store) => {
     const task = await readOutline(store, key.slice(UNREAD_RANGE.start.length));

@@ -1,7 +1,7 @@
 /** Reports workers that no longer renew their leases. The periodic diagnosis omits this. */
 import { listSilent, releaseText, silenceText } from "../broker/why/silent-workers.ts";
 import type { Store } from "../store/store.ts";
-import { FACTS, type Finding, firstFindings, warning } from "./finding.ts";
+import { type Finding, firstFindings, INTERNAL, warning } from "./finding.ts";
 
 const ADVICE =
   "Check its process and its connection to the store. Do not cancel its tasks: they would not " +
@@ -19,7 +19,7 @@ export async function checkSilentWorkers(store: Store, now: number): Promise<Fin
       ...warning("worker-silent", statement, ADVICE),
       key: `silent ${worker.id}`,
       since: new Date(now - worker.silentMs),
-      [FACTS]: { explains: [[`worker ${worker.id}`, "state running"]] },
+      [INTERNAL]: { explains: [[`worker ${worker.id}`, "state running"]] },
     };
   });
   return firstFindings(findings, "worker");

@@ -42,7 +42,7 @@ export async function checkSpace(store: Store, now: number): Promise<Finding[]> 
   if (!denied) return space;
   // The record names a revision that the Beat could not compact; `kept` says that it still exists.
   // If others have compacted before, they get some time to do so again.
-  const isAwaited = denied.by === "others" && !isOverdue(denied, { now, hurried: isFilling });
+  const isAwaited = denied.by === "others" && !isOverdue(denied, { now, isHalfFull: isFilling });
   return [...space, compactionFinding(denied.kept && !isAwaited, denied.at, now)];
 }
 

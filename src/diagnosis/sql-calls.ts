@@ -8,14 +8,14 @@ import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { ageText } from "../base/time/duration.ts";
 import {
   decodeSqlCall,
-  factsNamed,
   missingText,
   optionsAdvice,
+  pickPublished,
 } from "../task/enqueue/missing-options.ts";
 import { readPublished } from "../task/enqueue/published-definition.ts";
 import { SQL_CALLS_RANGE } from "../task/keys/definition-keys.ts";
 import { readOr } from "../task/read/task-reader.ts";
-import { type Finding, type Scene, warning } from "./finding.ts";
+import { type CheckContext, type Finding, warning } from "./finding.ts";
 
 const TYPES_MAX = 200;
 /**
@@ -25,13 +25,13 @@ const TYPES_MAX = 200;
 const LASTS_MS = { alone: 86_400_000, corrected: 60_000 };
 
 /** The task types that SQL has recently enqueued without options of their definition. */
-export async function checkSqlCalls({ store, now }: Scene): Promise<Finding[]> {
+export async function checkSqlCalls({ store, now }: CheckContext): Promise<Finding[]> {
   const { entries } = await store.range(SQL_CALLS_RANGE, { limit: TYPES_MAX });
   const found = await mapConcurrent(entries, async (entry): Promise<Finding[]> => {
     const call = readOr(entry, decodeSqlCall);
     if (!call || now - call.at >= LASTS_MS[call.corrected ? "corrected" : "alone"]) return [];
     const name = entry.key.slice(SQL_CALLS_RANGE.start.length);
-    const missing = factsNamed((await readPublished(store, name)) ?? {}, call.missing);
+    const missing = pickPublished((await readPublished(store, name)) ?? {}, call.missing);
     if (!missing) return [];
     const headline = `${missingText(name, missing)}, from SQL, ${ageText(now - call.at)} ago`;
     const statement = { headline, subject: { kind: "type", name } } as const;

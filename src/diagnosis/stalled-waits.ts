@@ -20,8 +20,8 @@ import { readOutline } from "../task/read/outline.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 import { viewOf } from "../task/read/view.ts";
 import { isDeferred } from "../task/records/current.ts";
-import { openLimits } from "../task/records/index-entries.ts";
-import type { Scene } from "./finding.ts";
+import { limitsToPass } from "../task/records/index-entries.ts";
+import type { CheckContext } from "./finding.ts";
 import { locationTraits, type Trait } from "./traits.ts";
 
 /** Most deferred tasks that are explained. */
@@ -36,7 +36,7 @@ export type TracedTasks = HeldTasks & { readonly traits?: readonly Trait[] };
  * group with that task and its reason; otherwise returns it unchanged.
  */
 export async function withStalledSubqueue(
-  { store, now, see }: Scene,
+  { store, now, see }: CheckContext,
   work: HeldWork,
   queue: string,
   group: HeldTasks,
@@ -66,7 +66,7 @@ export async function withStalledSubqueue(
 
 /** Whether a task waits in this queue, under the limit of these tasks. */
 function waitsLike(task: StoredTask, { reason }: HeldTasks, queue: string): boolean {
-  const limits = openLimits(task.spec, task.state);
+  const limits = limitsToPass(task.spec, task.state);
   return viewOf(task).queue === queue && limits.some(({ name }) => name === reason.limit?.name);
 }
 
@@ -85,7 +85,7 @@ function traitsOf(task: StoredTask, { code, subject }: WhyReason): Trait[] {
 
 /** The replacing tasks that wait for the hanging handler of the task that they replace. */
 export async function stalledDeferrals(
-  { store, now, see }: Scene,
+  { store, now, see }: CheckContext,
   tasks: readonly StoredTask[],
 ): Promise<HeldTasks[]> {
   const deferred = tasks.filter(({ spec, state }) => spec.replace && isDeferred(state));

@@ -10,7 +10,7 @@ import { reasonsOf } from "../broker/why/why.ts";
 import { withRetryAdvice } from "../broker/why/why-retry.ts";
 import { readTask } from "../task/read/task-reader.ts";
 import type { TaskView } from "../task/read/view.ts";
-import type { Advice, Incident, Scene } from "./finding.ts";
+import type { Advice, CheckContext, Incident } from "./finding.ts";
 import type { Trait } from "./traits.ts";
 
 /** Most groups that are examined from one source, such as the tasks that have ended. */
@@ -50,7 +50,7 @@ export interface Group extends Omit<HeldTasks, "waitFor" | "idle" | "since"> {
  * no longer exists.
  */
 export async function withReason(
-  { store, now, see }: Scene,
+  { store, now, see }: CheckContext,
   check: string,
   group: Omit<Group, "reason">,
   ifRemoved?: WhyReason,

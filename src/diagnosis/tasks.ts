@@ -25,7 +25,7 @@ import { readBounded } from "../store/bounded-reads.ts";
 import { PageReader } from "../store/page-reader.ts";
 import { countIn, firstOfEach } from "../store/range.ts";
 import type { TaskFailure } from "../task/failure.ts";
-import { plainKindOf } from "../task/failure-kind.ts";
+import { safeKindOf } from "../task/failure-kind.ts";
 import { CALLS_RANGE, callRange, parseCallKey, restartKey } from "../task/keys/call-keys.ts";
 import {
   dueRange,
@@ -44,9 +44,9 @@ import { isRoutinePause } from "../task/steps/paused.ts";
 import { checkDurations } from "./durations.ts";
 import { ended } from "./ended.ts";
 import { errorGroups } from "./error-groups.ts";
-import { advise, FACTS, type Finding, problem, type Scene } from "./finding.ts";
-import { gistOf, withoutRepeat } from "./gist.ts";
-import { errorPrefix, failingLinks, waitingLinks } from "./group-facts.ts";
+import { advise, type CheckContext, type Finding, INTERNAL, problem } from "./finding.ts";
+import { classAndCodes, withoutRepeat } from "./gist.ts";
+import { errorPrefix, failingLinks, waitingLinks } from "./group-links.ts";
 import { hasWaitedTooLong } from "./long-waits.ts";
 import {
   type Retrying,
@@ -75,10 +75,10 @@ const AGENT_STATES: Partial<Record<WhyReason["code"], string>> = {
   "agent-unreachable": ", which is unreachable",
 };
 
-type Source = (context: Scene, work: HeldWork) => Promise<readonly Group[]>;
+type Source = (context: CheckContext, work: HeldWork) => Promise<readonly Group[]>;
 
 /** The findings about tasks. Their cost does not grow with the number of tasks. */
-export async function checkTasks(context: Scene, work: HeldWork): Promise<Finding[]> {
+export async function checkTasks(context: CheckContext, work: HeldWork): Promise<Finding[]> {
   const sources: readonly Source[] = [queued, waitingForAgents, overdue, orphaned, retried, ended];
   const [groups, late] = await Promise.all([
     mapConcurrent(sources, (source) => source(context, work)),
@@ -90,17 +90,17 @@ export async function checkTasks(context: Scene, work: HeldWork): Promise<Findin
 }
 
 /** The findings about failing attempts, for a sample of retrying tasks that the caller has read. */
-export async function checkRetries(context: Scene, page: RetryingPage): Promise<Finding[]> {
+export async function checkRetries(context: CheckContext, page: RetryingPage): Promise<Finding[]> {
   return findingsOf(context, await failingGroups(context, page));
 }
 
-async function findingsOf(context: Scene, groups: readonly Group[]): Promise<Finding[]> {
+async function findingsOf(context: CheckContext, groups: readonly Group[]): Promise<Finding[]> {
   const findings = await mapConcurrent(groups, (group) => findingOf(context, group));
   return findings.filter((finding) => finding !== undefined);
 }
 
 /** Turns a group into a finding, unless its wait is still normal. */
-async function findingOf(context: Scene, group: Group): Promise<Finding | undefined> {
+async function findingOf(context: CheckContext, group: Group): Promise<Finding | undefined> {
   const { store, now } = context;
   const { reason, first, since, subject } = group;
   const rule = ruleOf(reason);
@@ -124,10 +124,10 @@ async function findingOf(context: Scene, group: Group): Promise<Finding | undefi
     ...problem(kind, statementOf(group, headline, prefix, error), group.advice ?? ruleAdvice),
     // An alert may show only the start of a message, so that starts with the error.
     message: `${prefix}${headline}. ${aboutTask(first, text)}`,
-    [FACTS]: {
+    [INTERNAL]: {
       ...links,
       ...(group.traits && { traits: [...(links.traits ?? []), ...group.traits] }),
-      ...(error && { quotes: { prefix, error } }),
+      ...(error && { quotedError: { prefix, error } }),
       incident: group.incident,
       types: group.names.length > 0 ? group.names : task && [task.spec.name],
       formerKey: group.formerSubject && keyOf(reason, waitFor, group.formerSubject),
@@ -169,7 +169,7 @@ function statementOf(
     const cause = node === undefined ? reason.cause : `On node ${node}: ${reason.cause}`;
     return { headline, cause, details: [what, ...details], subject };
   }
-  const hasMajorityError = error && prefix.startsWith(gistOf(error));
+  const hasMajorityError = error && prefix.startsWith(classAndCodes(error));
   if (hasMajorityError && reason.cause) {
     const where = node === undefined ? "" : ` on node ${node}`;
     return { headline, cause: `Task ${first}${where}: ${reason.cause}`, details, subject };
@@ -198,7 +198,7 @@ function groupText(group: Group, waitFor: string | undefined, now: number): stri
  * Tasks that are ready but do not start. Tasks of different queues that wait for the same thing are
  * merged into one group, as are all queues that have no worker.
  */
-async function queued(context: Scene, work: HeldWork): Promise<Group[]> {
+async function queued(context: CheckContext, work: HeldWork): Promise<Group[]> {
   const { now } = context;
   const ofQueues = work.queues.flatMap((view) => view.held.map((held) => ({ view, held })));
   const all = await mapConcurrent(ofQueues, async ({ view, held }) => ({
@@ -222,7 +222,7 @@ async function queued(context: Scene, work: HeldWork): Promise<Group[]> {
 }
 
 /** Tasks that wait for an agent: one group for each agent name or label selector (`callee`). */
-async function waitingForAgents(context: Scene): Promise<Group[]> {
+async function waitingForAgents(context: CheckContext): Promise<Group[]> {
   const { store, see } = context;
   const firsts = await firstOfEach(new PageReader(store), CALLS_RANGE, GROUPS_MAX);
   const groups = await readBounded(store, firsts, async ({ key }, store) => {
@@ -252,7 +252,7 @@ async function waitingForAgents(context: Scene): Promise<Group[]> {
 }
 
 /** Tasks whose time has come, and that no Beat has queued. */
-async function overdue(context: Scene): Promise<Group[]> {
+async function overdue(context: CheckContext): Promise<Group[]> {
   const range = dueRange(context.now - GRACE_MS);
   const { entries, count = 1 } = await context.store.range(range, { limit: 1, count: true });
   const key = entries[0]?.key ?? "";
@@ -266,7 +266,7 @@ async function overdue(context: Scene): Promise<Group[]> {
  * Running tasks whose workers are gone. The workers were read after the tasks, so a worker that has
  * only just started cannot be missing from the list.
  */
-async function orphaned(context: Scene, { running, workers }: HeldWork): Promise<Group[]> {
+async function orphaned(context: CheckContext, { running, workers }: HeldWork): Promise<Group[]> {
   const live = new Set(workers.map(({ id }) => id));
   const unleased = running.tasks.filter(({ worker }) => !live.has(worker));
   if (unleased.length === 0) return [];
@@ -282,7 +282,7 @@ async function orphaned(context: Scene, { running, workers }: HeldWork): Promise
 }
 
 /** Tasks that run again after an error. */
-async function retried(context: Scene, { running, workers }: HeldWork): Promise<Group[]> {
+async function retried(context: CheckContext, { running, workers }: HeldWork): Promise<Group[]> {
   const { store, now } = context;
   // A task that is retried without a pause is never scheduled, so look among the running ones too.
   const retriedIds = running.tasks
@@ -301,7 +301,7 @@ async function retried(context: Scene, { running, workers }: HeldWork): Promise<
 }
 
 /** Tasks that wait for a fix of their code or for a key, by type. */
-function pausedGroups({ store, now, see }: Scene, page: RetryingPage): Promise<Group[]> {
+function pausedGroups({ store, now, see }: CheckContext, page: RetryingPage): Promise<Group[]> {
   const { paused, more } = page;
   const lasting = paused.filter(({ view, since }) => !isRoutinePause(view.error, now - since));
   const alike = groupBy(lasting, ({ view }) => `${pausedForKey(view)} ${view.name}`);
@@ -320,7 +320,10 @@ function pausedGroups({ store, now, see }: Scene, page: RetryingPage): Promise<G
  * marked as `stalled`. Otherwise a type is skipped if its retries are rare compared with its recent
  * successes, and no task has failed three times.
  */
-async function failingGroups({ store, now, see }: Scene, page: RetryingPage): Promise<Group[]> {
+async function failingGroups(
+  { store, now, see }: CheckContext,
+  page: RetryingPage,
+): Promise<Group[]> {
   const { tasks, more, coverage } = page;
   if (tasks.length === 0) return [];
   const { kinds } = await readMinutes(store, now - RECENT_MS, now);
@@ -338,7 +341,7 @@ async function failingGroups({ store, now, see }: Scene, page: RetryingPage): Pr
     const isRare = SUCCESSES_PER_RARE_RETRY * count < successes && persistent.length === 0;
     if (isRare && !isOutage) return [];
     const inOrder = ofType.toSorted((a, b) => a.since - b.since);
-    const kindOf = ({ view: { error } }: Retrying) => digestOf((error && plainKindOf(error)) ?? "");
+    const kindOf = ({ view: { error } }: Retrying) => digestOf((error && safeKindOf(error)) ?? "");
     return errorGroups(inOrder, kindOf).flatMap(({ subject = "others", items }) => {
       const oldest = items.find(({ isBlocked }) => isBlocked) ?? items[0];
       if (!oldest) return [];
@@ -358,7 +361,7 @@ async function failingGroups({ store, now, see }: Scene, page: RetryingPage): Pr
   });
 }
 
-function retryReason({ view, failures, isBlocked }: Retrying, see: Scene["see"]): WhyReason {
+function retryReason({ view, failures, isBlocked }: Retrying, see: CheckContext["see"]): WhyReason {
   const times = failures === 1 ? "once" : `${failures} times`;
   const failed = failures === 0 ? unstartedText(view) : `It has failed ${times}`;
   const what = isBlocked ? BLOCKED : failed;

@@ -4,7 +4,7 @@ import { digestOf } from "../base/values/digest.ts";
 import { failureSummary, isOutcomeUnknown, type TaskFailure } from "../task/failure.ts";
 import type { TaskView } from "../task/read/view.ts";
 import type { FindingCode } from "./codes.ts";
-import { codesOf, gistOf, isUnreached, nodeOf } from "./gist.ts";
+import { classAndCodes, codesOf, isUnreached, nodeOf } from "./gist.ts";
 
 /** Something that most tasks of a finding share. Every finding also has the trait of its code. */
 export type Trait =
@@ -24,7 +24,7 @@ type WaitTrait =
 
 /** The trait of an error. It is the same for a task's full error and its attempts' summaries. */
 export function errorTrait(error: TaskFailure): Trait {
-  return `error ${gistOf(failureSummary(error))}`;
+  return `error ${classAndCodes(failureSummary(error))}`;
 }
 
 /** The traits of a task's type, queue, state and worker. */

@@ -19,7 +19,7 @@ import { beforeHeartbeat, nameOfKey, scheduleKey } from "../task/keys/keyspace.t
 import { LIMITS_RANGE } from "../task/keys/limit-keys.ts";
 import { readWorkers } from "../task/read/live-workers.ts";
 import { readOr } from "../task/read/task-reader.ts";
-import { decodeLimit } from "../task/records/decode-limit.ts";
+import { decodeLimit } from "../task/records/limit-record.ts";
 import { advise, type Finding, firstFindings, ok, warning } from "./finding.ts";
 
 const NOTES_MAX = 10;

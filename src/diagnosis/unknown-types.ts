@@ -21,7 +21,7 @@ import { type ScheduledSample, widenSample } from "../task/read/scheduled-sample
 import type { StoredTask } from "../task/read/task-reader.ts";
 import { positionOf } from "../task/records/position.ts";
 import type { DueRecord } from "../task/records/records.ts";
-import { advise, FACTS, type Finding, type Scene, warning } from "./finding.ts";
+import { advise, type CheckContext, type Finding, INTERNAL, warning } from "./finding.ts";
 
 /** Most suspect tasks that are read, in a full diagnosis and in the smaller periodic one. */
 const READS_MAX = { full: 200, small: 20 };
@@ -37,7 +37,7 @@ type Unrunnable = { task: StoredTask; missing: NonNullable<ReturnType<typeof mis
 
 /** One finding for each task type. It also judges the tasks that the caller has read. */
 export async function checkUnknownTypes(
-  { store, now }: Scene,
+  { store, now }: CheckContext,
   workers: readonly LiveWorker[],
   sample: ScheduledSample,
   readTasks: readonly StoredTask[],
@@ -77,7 +77,7 @@ function findingOf(ofType: readonly Unrunnable[], more: boolean): Finding | unde
   );
   const finding = warning("cannot-resume", { headline, ...cause, subject }, advice);
   const key = `cannot-resume ${name}`;
-  return { ...finding, [FACTS]: { traits: [`type ${name}`] }, key, task: task.id, queue };
+  return { ...finding, [INTERNAL]: { traits: [`type ${name}`] }, key, task: task.id, queue };
 }
 
 /** Judges by the index entry alone. compat(data): an older release's entry names no queue. */

@@ -8,16 +8,24 @@ import { firstFew } from "../base/text/first-few.ts";
 import { ageText } from "../base/time/duration.ts";
 import type { QueueLoad } from "../broker/queues/queue-view.ts";
 import { listLostWorkers } from "../broker/queues/worker-view.ts";
-import type { Look } from "../broker/why/changes.ts";
-import { RESTART_HITS } from "../broker/why/rules.ts";
+import type { ReadOnlyCommand } from "../broker/why/changes.ts";
+import { RESTART_CAUTION } from "../broker/why/rules.ts";
 import type { HeldWork } from "../broker/why/why-queue.ts";
 import { resumeRemedy } from "../broker/why/why-waiting.ts";
 import { BLOCKED_RANGE } from "../task/keys/diagnosis-keys.ts";
 import { locationText } from "../task/keys/worker-name.ts";
 import type { LiveWorker } from "../task/read/live-workers.ts";
 import { readNamed } from "../task/read/task-reader.ts";
-import { decodeBlocked } from "../task/records/decode-members.ts";
-import { advise, FACTS, type Finding, LATELY_MS, ok, type Scene, warning } from "./finding.ts";
+import { decodeBlocked } from "../task/records/process-records.ts";
+import {
+  advise,
+  type CheckContext,
+  type Finding,
+  INTERNAL,
+  LATELY_MS,
+  ok,
+  warning,
+} from "./finding.ts";
 
 const LONG_PAUSE_MS = 86_400_000;
 
@@ -30,7 +38,7 @@ export function workerFinding(workers: readonly LiveWorker[]): Finding {
   const stuck = working.filter(({ hanging = 0 }) => hanging > 0).map(locationText);
   if (stuck.length > 0) {
     const text = "handlers are still running after their attempts ended, and hold worker slots on";
-    const advice = `Restart these workers, one at a time: ${RESTART_HITS}.`;
+    const advice = `Restart these workers, one at a time: ${RESTART_CAUTION}.`;
     return warning("handlers-hanging", `${text} ${firstFew(stuck, 5)}`, advice);
   }
   const hosts = new Set(working.map(({ host }) => host)).size;
@@ -39,7 +47,7 @@ export function workerFinding(workers: readonly LiveWorker[]): Finding {
 
 /** Reports workers that keep their leases and tasks although their event loops are blocked. */
 export async function checkBlockedWorkers(
-  { store, now }: Scene,
+  { store, now }: CheckContext,
   { workers, running }: HeldWork,
 ): Promise<Finding[]> {
   const blocked = await readNamed(store, BLOCKED_RANGE, decodeBlocked);
@@ -62,14 +70,14 @@ export async function checkBlockedWorkers(
       ...warning("worker-blocked", statement, advice),
       key: `blocked ${worker.id}`,
       // Marks this finding as the cause of other findings about tasks that run on this worker.
-      [FACTS]: { explains: [[`worker ${worker.id}`, "state running"]] },
+      [INTERNAL]: { explains: [[`worker ${worker.id}`, "state running"]] },
       since: new Date(at),
     };
   });
 }
 
 /** Reports workers that died lately. Their tasks go on elsewhere, but somebody should know why. */
-export async function checkLostWorkers({ store, now }: Scene): Promise<Finding[]> {
+export async function checkLostWorkers({ store, now }: CheckContext): Promise<Finding[]> {
   const lost = (await listLostWorkers(store)).filter(({ at }) => now - at.getTime() < LATELY_MS);
   const [last] = lost;
   if (!last) return [];
@@ -80,7 +88,9 @@ export async function checkLostWorkers({ store, now }: Scene): Promise<Finding[]
       ? `worker ${last.name} was lost ${ago} ago with ${tasks}`
       : `${lost.length} workers were lost with ${tasks}, most recently ${last.name}, ${ago} ago`;
   const statement = { headline, subject: { kind: "worker", count: lost.length } } as const;
-  const command: Look = last.tasks[0] ? `etask tasks why ${last.tasks[0]}` : "etask workers lost";
+  const command: ReadOnlyCommand = last.tasks[0]
+    ? `etask tasks why ${last.tasks[0]}`
+    : "etask workers lost";
   const advice = advise(["Check its log and its host's memory", ". For its tasks, run:"], command);
   const since = (lost.at(-1) ?? last).at;
   return [{ ...warning("worker-lost", statement, advice), key: "lost", since }];

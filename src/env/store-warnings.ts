@@ -56,7 +56,7 @@ export function loadProcessEnv(
 }
 
 /** Returns `warning` if it is this process's first warning about its store, and notes that. */
-export function firstWarning(warning: string | undefined): string | undefined {
+export function claimWarning(warning: string | undefined): string | undefined {
   if (warning === undefined || STORE_NOTES.hasWarned) return undefined;
   STORE_NOTES.hasWarned = true;
   return warning;
@@ -70,7 +70,7 @@ export function storeWarning(
 ): string | undefined {
   const { modeWarning } = STORE_NOTES;
   const isFromEnvironment = used === (env.ETASK_STORE || DEFAULT_STORE);
-  if (isFromEnvironment && modeWarning !== undefined) return firstWarning(modeWarning);
+  if (isFromEnvironment && modeWarning !== undefined) return claimWarning(modeWarning);
   if (options.store || used !== DEFAULT_STORE) return undefined;
   return unreadEnvWarning(options, env) ?? fallbackWarning(used, env);
 }
@@ -81,12 +81,12 @@ export function storeWarning(
  */
 export function fallbackWarning(url: string, env: NodeJS.Dict<string>): string | undefined {
   if (!mayWarn(env)) return undefined;
-  return otherAppWarning(url, env) ?? firstWarning(deploymentText(url, env));
+  return otherAppWarning(url, env) ?? claimWarning(deploymentText(url, env));
 }
 
 /** The part of {@link fallbackWarning} that is about a recorded app. */
 export function otherAppWarning(url: string, env: NodeJS.Dict<string>): string | undefined {
-  return mayWarn(env) ? firstWarning(unlessFailing(() => otherAppText(url, env))) : undefined;
+  return mayWarn(env) ? claimWarning(unlessFailing(() => otherAppText(url, env))) : undefined;
 }
 
 /**
@@ -98,7 +98,7 @@ export function unreadEnvWarning(
   env: NodeJS.Dict<string>,
 ): string | undefined {
   if (!("store" in options) || options.store !== undefined || !mayWarn(env)) return undefined;
-  return firstWarning(unlessFailing(() => unreadRecordText(env) ?? unreadFileText(env)));
+  return claimWarning(unlessFailing(() => unreadRecordText(env) ?? unreadFileText(env)));
 }
 
 /** True if no warning was given yet, and `ETASK_STORE` is unset or was set by etask itself. */

@@ -27,7 +27,7 @@ import {
   dueRange,
   failedRange,
 } from "../task/keys/keyspace.ts";
-import { OBSTACLE_CODES } from "../task/records/member-records.ts";
+import { OBSTACLE_CODES } from "../task/records/process-records.ts";
 import { OTHERS } from "../task/records/statistics.ts";
 import { type Measured, type Series, single } from "./measured.ts";
 import type { MetricName } from "./names.ts";
@@ -64,7 +64,10 @@ export class StoreGauges {
 
   /** Counts the current findings by code, severity and queue. */
   async #findings(): Promise<readonly Measured[]> {
-    const findings = await periodicDiagnosis(this.#app.checkedStore, this.#clock).ownFindings();
+    const findings = await periodicDiagnosis(
+      this.#app.checkedStore,
+      this.#clock,
+    ).problemsToReportHere();
     const labels = findings.map(({ check, code = check, level, queue = "" }) => [
       code,
       level,

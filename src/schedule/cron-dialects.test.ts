@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { parseCron } from "./cron.ts";
 import { resolveTiming } from "./resolve-schedule.ts";
-import { nextTicks } from "./rhythm.ts";
+import { nextTicks } from "./timing.ts";
 
 /** The first three runs after Tuesday, 1 January 2030, as `MM-DD hh:mm:ss`. */
 function runsOf(cron: string, timeZone = "UTC", after = "2030-01-01T00:00:00Z"): string {

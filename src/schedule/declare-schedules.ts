@@ -29,7 +29,7 @@ import {
   type Difference,
   historyWith,
   isSameHistory,
-  obstacleAtOpening,
+  reasonNotToStore,
   withFlags,
 } from "../broker/declarations/rule.ts";
 import { BudgetCheck } from "../broker/limits/budget-check.ts";
@@ -48,7 +48,7 @@ import {
 } from "./change-schedule.ts";
 import { type DeclaredSchedule, requireDeclared } from "./define-schedule.ts";
 import { isStartMoving } from "./moving-start.ts";
-import { withNextTick } from "./reckoning.ts";
+import { withNextTick } from "./next-tick.ts";
 import { resolveSchedule } from "./resolve-schedule.ts";
 import { ScheduleConflictError } from "./schedule-errors.ts";
 import { type DeclaredRecord, type DefinitionRecord, decodeSchedule } from "./schedule-record.ts";
@@ -120,7 +120,7 @@ export async function declareSchedules(
   return () =>
     mapConcurrent(allInCode, async (inCode) => ({
       ...comparisonOf(store, runtime, inCode, await readDeclared(undecoded, inCode.name)),
-      markRun: (historyAsRead: DeclaredHistory) =>
+      setRanFlag: (historyAsRead: DeclaredHistory) =>
         updateDeclaredFlags(undecoded, inCode.name, historyAsRead, { ran: 1 }),
     }));
 }
@@ -198,7 +198,7 @@ async function declare(
   const now = runtime.clock.now();
   reportAbbreviation(inCode.name, inCode.definition.rhythm);
   const obstacleIn = (declared: DeclaredRecord) =>
-    isNewest ? undefined : obstacleAtOpening(inCode, declared);
+    isNewest ? undefined : reasonNotToStore(inCode, declared);
   let hasMovingStart = false;
   const { record } = await changeSchedule(store, runtime, inCode.name, (stored) => {
     if (!stored) {
@@ -229,7 +229,7 @@ function comparisonOf(
     hash,
     version,
     stored: declared,
-    byOperator,
+    operatorChange: byOperator,
     restore: async (historyAsRead) => {
       await changeSchedule(store, runtime, name, (stored) => {
         if (!stored || !isSameHistory(historyAsRead, stored.record.declared)) return undefined;

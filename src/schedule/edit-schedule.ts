@@ -18,9 +18,9 @@ import { OPTION_TABLE } from "../task/define/enqueue-options.ts";
 import { changedRetry } from "../task/define/retry-policy.ts";
 import type { RegisteredTask } from "../task/define/task.ts";
 import { requireExpiryAfterJitter, resolveSchedule, TIMING_OPTIONS } from "./resolve-schedule.ts";
-import type { TimingRecord } from "./rhythm.ts";
 import type { ScheduleEdit, ScheduleOptions, ScheduleSettings } from "./schedule-options.ts";
 import { claimOfRuns, type DefinitionRecord } from "./schedule-record.ts";
+import type { TimingRecord } from "./timing.ts";
 
 /** The stored field of each option of the schedule's tasks that an edit can change. */
 const TASK_FIELDS = {

@@ -3,8 +3,9 @@
  * time, such as `start: new Date()`. Every process then declares a different schedule, and each
  * process start postpones the next run. The caller publishes a warning.
  */
-import type { TimingRecord } from "./rhythm.ts";
+
 import type { ScheduleRecord } from "./schedule-record.ts";
+import type { TimingRecord } from "./timing.ts";
 
 /** How much the time from loading the code to opening the app may differ between processes. */
 const SLACK_MS = 300_000;

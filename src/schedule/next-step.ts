@@ -8,8 +8,7 @@
  * too late is skipped as missed, according to `catchUp`. If an earlier run has not ended, `overlap`
  * decides whether the tick runs anyway, is skipped, or is buffered to run after that end.
  */
-import { computedAtOf, nextUnhandledTick } from "./reckoning.ts";
-import { lastTickUpTo, ticksFrom } from "./rhythm.ts";
+import { computedAtOf, nextUnhandledTick } from "./next-tick.ts";
 import { tickId, withRun } from "./run-part.ts";
 import { type RunNow, runRecord } from "./runs.ts";
 import {
@@ -19,6 +18,7 @@ import {
   type ScheduleRecord,
   type SkipReason,
 } from "./schedule-record.ts";
+import { lastTickUpTo, ticksFrom } from "./timing.ts";
 
 /** Largest delay that does not count as missed; long enough for another Beat to take over. */
 const ON_TIME_MS = 10_000;

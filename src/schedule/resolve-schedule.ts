@@ -18,17 +18,17 @@ import {
   type TaskOptions,
 } from "../task/define/enqueue-options.ts";
 import { parseWith } from "../task/define/input.ts";
-import { resolveLimits, withOnceMore } from "../task/define/limit-options.ts";
+import { resolveLimits, withSuccessorLimit } from "../task/define/limit-options.ts";
 import type { RegisteredTask } from "../task/define/task.ts";
 import { withChanges } from "../task/define/variant.ts";
 import type { ClaimKind } from "../task/keys/claim-keys.ts";
 import { requireTaskName } from "../task/keys/names.ts";
 import { tagsOfDefinition, withTags } from "../task/tags.ts";
 import { parseCron } from "./cron.ts";
-import { nextTick, type TimingRecord } from "./rhythm.ts";
 import { InvalidScheduleError } from "./schedule-errors.ts";
 import type { ScheduleOptions, ScheduleSettings } from "./schedule-options.ts";
 import { claimOfRuns, type DefinitionRecord, OVERLAPS } from "./schedule-record.ts";
+import { nextTick, type TimingRecord } from "./timing.ts";
 import { zoneNamed } from "./zone.ts";
 
 /** Largest input of a schedule as JSON. It is small because every run writes the record again. */
@@ -108,7 +108,7 @@ export async function resolveSchedule(
   const jitterMs = durationMs("jitter", options.jitter ?? 0, 0, DAY_MS);
   const claims = resolveClaims(task, options, parsedInput);
   // Some claims need an extra limit, which makes a new task wait until the running one has ended.
-  const limits = withOnceMore(
+  const limits = withSuccessorLimit(
     task.name,
     claimOfRuns(claims),
     resolveLimits(task.name, task.limit, options.limit, parsedInput),

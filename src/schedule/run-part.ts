@@ -12,7 +12,7 @@ import { debouncePart } from "../broker/moves/debounce.ts";
 import { keyPresent, keyUnchanged, type Part, put } from "../store/part.ts";
 import type { Store } from "../store/store.ts";
 import type { Additions, EnqueueCall } from "../task/define/middleware.ts";
-import { tagMismatch } from "../task/enqueue/same-name.ts";
+import { tagMismatch } from "../task/enqueue/join-check.ts";
 import { ADMISSION_KEY, OPEN_RUNS_MAX, scheduleKey, taskKey } from "../task/keys/keyspace.ts";
 import { seedOfTick } from "../task/steps/seeds.ts";
 import type { StoredSchedule } from "./change-schedule.ts";

@@ -10,24 +10,24 @@
  */
 import type { ResolvedClaim, ResolvedDebounce } from "../task/define/claim.ts";
 import type { ClaimKind } from "../task/keys/claim-keys.ts";
-import { isLimitRecords } from "../task/records/decode-limit.ts";
 import type { LimitRecord } from "../task/records/limit-record.ts";
+import { isLimitRecords } from "../task/records/limit-record.ts";
 import type { PauseRecord } from "../task/records/queue-record.ts";
 import {
   COMMON,
   type Decoder,
   decoder,
-  fitting,
-  type Guards,
+  type FieldTypes,
   isListOf,
   isObject,
-  type Kinds,
   type RecordOf,
-} from "../task/records/record-members.ts";
+  typeGuardFor,
+  type Validators,
+} from "../task/records/record-schema.ts";
 import type { TaskSettings } from "../task/records/records.ts";
 import { TASK_STATES, type TaskState } from "../task/records/state.ts";
 import { formatOf } from "../task/records/task-format.ts";
-import type { TimingRecord } from "./rhythm.ts";
+import type { TimingRecord } from "./timing.ts";
 
 /** Most runs that wait for an earlier one to end. */
 export const BUFFERED_MAX = 100;
@@ -62,7 +62,7 @@ const SKIPS = {
 } as const;
 
 /** The TypeScript type of each kind that the tables below use, besides the common kinds. */
-interface ScheduleKinds extends Kinds {
+interface ScheduleKinds extends FieldTypes {
   readonly skips: RecordOf<typeof SKIPS> & { readonly why: SkipReason };
   readonly definition: DefinitionRecord;
   readonly timing: TimingRecord;
@@ -188,18 +188,18 @@ export function encodeSchedule(record: ScheduleRecord): Uint8Array {
   return formatOf(record.definition).encode(record);
 }
 
-const KIND_CHECKS: Guards<ScheduleKinds> = {
+const KIND_CHECKS: Validators<ScheduleKinds> = {
   ...COMMON,
   definition: (value) => isDefinition(value),
   timing: isTiming,
   overlap: (value) => OVERLAPS.some((known) => known === value),
   catchUp: (value) => value === "none" || value === "last" || typeof value === "number",
   limits: isLimitRecords,
-  throttle: fitting(COMMON, { key: "id", perMs: "number" }),
-  debounce: fitting(COMMON, { key: "id", waitMs: "number", maxWaitMs: "number" }),
-  declared: fitting(COMMON, DECLARED),
-  skips: fitting(COMMON, SKIPS),
-  pause: fitting(COMMON, { at: "number" }),
+  throttle: typeGuardFor(COMMON, { key: "id", perMs: "number" }),
+  debounce: typeGuardFor(COMMON, { key: "id", waitMs: "number", maxWaitMs: "number" }),
+  declared: typeGuardFor(COMMON, DECLARED),
+  skips: typeGuardFor(COMMON, SKIPS),
+  pause: typeGuardFor(COMMON, { at: "number" }),
   runs: (value) => isListOf(value, isRun),
   end: (value) => value === "removed" || TASK_STATES.some((state) => state === value),
   ticks: (value) => isListOf(value, COMMON.whole),
@@ -207,10 +207,10 @@ const KIND_CHECKS: Guards<ScheduleKinds> = {
 };
 
 const TIMING = { startAt: "number?", endAt: "number?", everyMs: "number?", at: "number?" } as const;
-const hasTimingNumbers = fitting(COMMON, TIMING);
-const isCron = fitting(COMMON, { cron: "text", timeZone: "text" });
-const isDefinition = fitting(KIND_CHECKS, DEFINITION);
-const isRun = fitting(KIND_CHECKS, RUN);
+const hasTimingNumbers = typeGuardFor(COMMON, TIMING);
+const isCron = typeGuardFor(COMMON, { cron: "text", timeZone: "text" });
+const isDefinition = typeGuardFor(KIND_CHECKS, DEFINITION);
+const isRun = typeGuardFor(KIND_CHECKS, RUN);
 
 /** Reads a schedule. */
 export const decodeSchedule: Decoder<ScheduleRecord> = decoder(KIND_CHECKS, SCHEDULE_RECORD);

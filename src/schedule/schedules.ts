@@ -17,7 +17,7 @@ import { declaredIn } from "../broker/declarations/live-declarers.ts";
 import { type EnqueueReceipt, receiptOf } from "../broker/enqueue/enqueue.ts";
 import { BudgetCheck } from "../broker/limits/budget-check.ts";
 import { whoAndWhy } from "../broker/moves/cancel.ts";
-import { dropClaimPart, holderOf, requireJoinable } from "../broker/moves/claim-holder.ts";
+import { dropClaimPart, readClaimHolder, requireJoinable } from "../broker/moves/claim-holder.ts";
 import { AGAIN, untilHeld } from "../coordination/until-held.ts";
 import { readBounded } from "../store/bounded-reads.ts";
 import { commitWith, type Extras } from "../store/extras.ts";
@@ -29,7 +29,7 @@ import type { IfRevision } from "../task/changes/if-revision.ts";
 import type { TaskHandle } from "../task/define/handle.ts";
 import { type Additions, aroundEnqueue, type Middleware } from "../task/define/middleware.ts";
 import type { RegisteredTask } from "../task/define/task.ts";
-import { requireSameName } from "../task/enqueue/same-name.ts";
+import { requireNoClash } from "../task/enqueue/join-check.ts";
 import { nameOfKey, SCHEDULES_RANGE, scheduleKey } from "../task/keys/keyspace.ts";
 import { type AtOption, storeAsOf } from "../task/read/as-of.ts";
 import type { Page } from "../task/read/page.ts";
@@ -45,7 +45,7 @@ import {
 import { newRecord, withDefinition } from "./declare-schedules.ts";
 import { isDropped } from "./dropped-schedules.ts";
 import { editedDefinition, namedChanges } from "./edit-schedule.ts";
-import { withNextTick } from "./reckoning.ts";
+import { withNextTick } from "./next-tick.ts";
 import {
   isScheduleName,
   requireScheduleName,
@@ -54,7 +54,6 @@ import {
   SCHEDULE_OPTIONS,
   TIMING_OPTIONS,
 } from "./resolve-schedule.ts";
-import { nextTick, nextTicks, type TimingRecord } from "./rhythm.ts";
 import { callOf, joinPart, runPart, withRun } from "./run-part.ts";
 import { readRuns, runRecord } from "./runs.ts";
 import {
@@ -66,6 +65,7 @@ import {
 import type { ScheduleEdit, ScheduleOptions, ScheduleSettings } from "./schedule-options.ts";
 import type { DefinitionRecord, ScheduleRecord } from "./schedule-record.ts";
 import { type ScheduleView, scheduleView } from "./schedule-view.ts";
+import { nextTick, nextTicks, type TimingRecord } from "./timing.ts";
 import { refuseAbbreviation } from "./zone-abbreviations.ts";
 
 /** One page of schedules. */
@@ -332,7 +332,7 @@ export class Schedules {
       const { task, queue, ...settings } = stored.record.definition;
       const spec = { ...settings, id: run.id, name: task };
       const receipt = { ...receiptOf(spec, result), created: true };
-      if (existingTask) await requireSameName(this.#store, spec, existingTask);
+      if (existingTask) await requireNoClash(this.#store, spec, existingTask);
       publish("etask:task:enqueued", { name: task, queue, how: "created", count: 1 });
       return this.#app.handle(receipt);
     };
@@ -342,7 +342,7 @@ export class Schedules {
 
   /** Returns the task that holds the run's claim, after merging the run into it for a debounce. */
   async #joinHolder(record: ScheduleRecord, claim: Entry, revision: Revision, now: number) {
-    const holder = await holderOf(this.#store, claim, now);
+    const holder = await readClaimHolder(this.#store, claim, now);
     if (!holder) {
       await this.#store.commit([dropClaimPart(claim)]);
       return AGAIN;

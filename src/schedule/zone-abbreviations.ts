@@ -7,8 +7,8 @@
  */
 import { publish } from "../base/events/events.ts";
 import { shown } from "../base/values/options.ts";
-import type { TimingRecord } from "./rhythm.ts";
 import { InvalidScheduleError } from "./schedule-errors.ts";
+import type { TimingRecord } from "./timing.ts";
 
 /**
  * The abbreviations that Node accepts but the time-zone database does not have, with the zones that

@@ -49,7 +49,7 @@ export class Subscription implements AsyncIterableIterator<WatchBatch> {
   }
 
   /** Whether the iteration has ended. */
-  get over(): boolean {
+  get hasEnded(): boolean {
     return this.#hasEnded;
   }
 

@@ -14,7 +14,7 @@ import {
   failureCode,
   insideSteps,
   isCodeInsideFinal,
-  mayHideFinal,
+  mayLackFinalMark,
   type TaskFailure,
 } from "./failure.ts";
 import type { FailReason } from "./records/entry-records.ts";
@@ -36,34 +36,34 @@ const STATUS_PREFIX = "status:";
 const CODE_PREFIX = "code:";
 
 /** The kind of a failure, as a value for the filter `error`. It is safe to show in an alert. */
-export function plainKindOf(failure: TaskFailure): string {
+export function safeKindOf(failure: TaskFailure): string {
   // If the failure only says that a step has failed, look at the error that the step threw.
   const thrown = insideSteps(failure);
   // compat(data): 0.7.0 stored a failed task's summary without the error of its step, unless that
   // error had a code.
   if (thrown.code === "STEP_FAILED") return "StepFailedError";
   const code = failureCode(failure);
-  const isSafe = code !== undefined && isPlainCode(code);
+  const isSafe = code !== undefined && isSafeCode(code);
   if (failure.status && (!isSafe || code === "HTTP_STATUS"))
     return `${STATUS_PREFIX}${failure.status}`;
   if (isSafe) return code;
   const names = code === undefined ? [thrown.name, failure.name] : [failure.name];
-  return `${CLASS_PREFIX}${names.find(isPlainClass) ?? "Error"}`;
+  return `${CLASS_PREFIX}${names.find(isSafeClass) ?? "Error"}`;
 }
 
 /**
- * Like {@link plainKindOf}, for a filter that also names the reason why the task failed. Unless
+ * Like {@link safeKindOf}, for a filter that also names the reason why the task failed. Unless
  * that reason is `no-retry`, {@link selectsError} would ignore the code of a cause inside a final
  * error, so the kind is computed without the cause.
  */
-export function filteredKindOf(failure: TaskFailure, reason: FailReason | undefined): string {
-  if (reason === "no-retry" || !isCodeInsideFinal(failure)) return plainKindOf(failure);
+export function safeKindForReason(failure: TaskFailure, reason: FailReason | undefined): string {
+  if (reason === "no-retry" || !isCodeInsideFinal(failure)) return safeKindOf(failure);
   const { cause: _hidden, ...outer } = failure;
-  return plainKindOf(outer);
+  return safeKindOf(outer);
 }
 
 /** Turns a kind into a filter value that skips errors with `noAlert`, as findings do. */
-export function withoutRoutine(kind: string): string {
+export function excludingNoAlert(kind: string): string {
   return hasPrefix(kind) ? kind : `${CODE_PREFIX}${kind}`;
 }
 
@@ -99,24 +99,24 @@ export function selectsError(value: string, filtered: FilteredFailure): boolean 
   if (value.startsWith(CODE_PREFIX)) return selectsError(value.slice(CODE_PREFIX.length), filtered);
   if (value === failureCode(failure)) {
     const wasNotRetried = reason === "no-retry";
-    const mayBeWrapped = isCodeInsideFinal(failure) || (wasNotRetried && mayHideFinal(failure));
+    const mayBeWrapped = isCodeInsideFinal(failure) || (wasNotRetried && mayLackFinalMark(failure));
     return !mayBeWrapped || (wasNotRetried && isReasonNamed);
   }
-  const labels = [codeOrNameOf(failure), plainKindOf(failure), filteredKindOf(failure, reason)];
+  const labels = [codeOrNameOf(failure), safeKindOf(failure), safeKindForReason(failure, reason)];
   return labels.includes(value);
 }
 
 /** A kind as people see it: `only:TypeError` as "TypeError", `status:503` as "status 503". */
-export function wordOfKind(kind: string): string {
+export function kindLabelOf(kind: string): string {
   return kind.replace(CLASS_PREFIX, "").replace(CODE_PREFIX, "").replace(STATUS_PREFIX, "status ");
 }
 
 /** Whether a code has a pattern that libraries use. */
-export function isPlainCode(code: string): boolean {
+export function isSafeCode(code: string): boolean {
   return code.length <= SAFE_LENGTH_MAX && SAFE_CODES.some((pattern) => pattern.test(code));
 }
 
 /** Whether an error's name looks like that of a class. */
-export function isPlainClass(name: string): boolean {
+export function isSafeClass(name: string): boolean {
   return name.length <= SAFE_LENGTH_MAX && SAFE_CLASS.test(name);
 }

@@ -6,7 +6,7 @@ import { NotJsonError } from "../base/values/payload.ts";
 import {
   AttemptAbortedError,
   failureOf,
-  isFinalFailure,
+  isPermanentEtaskError,
   rebuildError,
   TaskFailedError,
 } from "./failure.ts";
@@ -63,7 +63,7 @@ test.each(hostile)("failure: %s becomes data that the store can hold", (_what, t
   expect(typeof error.message).toBe("string");
   const bytes = encodeRecord({ state: "failed", attempt: 1, at: 1, error });
   expect(decodeState(bytes).error).toMatchObject({ name: error.name });
-  expect(isFinalFailure(thrown)).toBe(false);
+  expect(isPermanentEtaskError(thrown)).toBe(false);
 });
 
 test("failure: anything at all becomes data", () => {
@@ -103,10 +103,10 @@ test("failure: every member is bounded, also over a chain of causes without end"
 });
 
 test("failure: what another attempt cannot mend is final", () => {
-  expect(isFinalFailure(new NotJsonError("no"))).toBe(true);
-  expect(isFinalFailure(new WaitTimeoutError("no"))).toBe(false);
-  expect(isFinalFailure(new AttemptAbortedError("shutdown"))).toBe(false);
-  expect(isFinalFailure(new Error("no"))).toBe(false);
+  expect(isPermanentEtaskError(new NotJsonError("no"))).toBe(true);
+  expect(isPermanentEtaskError(new WaitTimeoutError("no"))).toBe(false);
+  expect(isPermanentEtaskError(new AttemptAbortedError("shutdown"))).toBe(false);
+  expect(isPermanentEtaskError(new Error("no"))).toBe(false);
 });
 
 test("failure: the error that a waiter gets says what the handler threw", () => {

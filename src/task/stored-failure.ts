@@ -90,7 +90,7 @@ export function isCodeInsideFinal(failure: TaskFailure): boolean {
  * Whether the error that wraps the coded cause may have been final, although that is not recorded.
  * compat(data): before 0.9.0, an error with `final: true` left only the reason `no-retry`.
  */
-export function mayHideFinal(failure: TaskFailure): boolean {
+export function mayLackFinalMark(failure: TaskFailure): boolean {
   const thrown = insideSteps(failure);
   const isUnmarked = failure.isFinal === undefined && !isCodeInsideFinal(failure);
   return isUnmarked && thrown.code === undefined && firstCoded(thrown) !== undefined;

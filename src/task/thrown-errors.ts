@@ -65,7 +65,7 @@ export function warnOfInvalidRetryAfter(thrown: unknown, id?: string): void {
 }
 
 /** Whether etask itself failed in a way that another attempt would repeat. */
-export function isFinalFailure(thrown: unknown): boolean {
+export function isPermanentEtaskError(thrown: unknown): boolean {
   return unlessThrows(() => isEtaskError(thrown) && FINAL_CODES.has(thrown.code)) ?? false;
 }
 

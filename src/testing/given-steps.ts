@@ -67,7 +67,7 @@ class GivenWork implements StepWork {
 
   start(): void {
     this.step.state = { is: "working" };
-    this.step.engine.loop.during(async () => {
+    this.step.engine.loop.runInBackground(async () => {
       this.#result = await (this.#compute as () => Promise<unknown>)().then(
         (value) => ({ value }),
         (error) => ({ error }),
@@ -78,18 +78,18 @@ class GivenWork implements StepWork {
   }
 
   /** Called when the handler gets the result. Notes a signal, for `ctx.answer` to answer. */
-  delivering(): undefined {
-    const { engine, facts, key } = this.step;
+  onDeliver(): undefined {
+    const { engine, fields, key } = this.step;
     const hasSignal =
-      facts.kind === "signal" && "value" in this.#result && this.#result.value !== undefined;
-    if (hasSignal) engine.answers.received(this.step, facts.of ?? key);
+      fields.kind === "signal" && "value" in this.#result && this.#result.value !== undefined;
+    if (hasSignal) engine.answers.received(this.step, fields.of ?? key);
   }
 
   /** Ends the step at this position in the workflow's history. */
   async record(_cause: unknown, position: Position | undefined): Promise<void> {
     const time = this.step.engine.host.runtime.clock.now();
     // Only a step with an undo needs a stored record, from which the undo takes the result.
-    if (await this.step.engine.undos.begins(this.step)) {
+    if (await this.step.engine.undos.recordBeforeStart(this.step)) {
       const given = this.#result;
       const end =
         "value" in given ? { result: given.value } : { error: failureWithFields(given.error) };
@@ -112,8 +112,8 @@ export class GivenSteps {
 
   /** Chooses the work for a requested step. `create` makes the real work. */
   readonly substitute: Substitute = (step: Step, input, create) => {
-    const { name, facts } = step;
-    const { kind } = facts;
+    const { name, fields } = step;
+    const { kind } = fields;
     const isGiven = Object.hasOwn(this.#steps, name);
     const given = this.#steps[name];
     if (kind === "time" || (kind === "function" && !isGiven)) return create();

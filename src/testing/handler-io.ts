@@ -16,7 +16,7 @@ import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { Socket } from "node:net";
 import { systemClock } from "../base/time/clock.ts";
 import { currentContext } from "../worker/steps/engine/scope.ts";
-import type { ObservedCall } from "../worker/steps/rehearsal.ts";
+import type { ObservedCall } from "../worker/steps/test-hooks.ts";
 
 /** Longest wait for one operation. Timers that are set for longer do not count. */
 const WAIT_MS_MAX = 10_000;
@@ -70,7 +70,7 @@ export class HandlerIo implements ObservedCall {
     return now < this.#quietAt;
   }
 
-  /** Tracks an operation until `isOpen` returns false, for at most `ms`. */
+  /** Tracks an operation until `isTaskUnfinished` returns false, for at most `ms`. */
   add(isOpen: () => boolean, ms: number = WAIT_MS_MAX): void {
     if (!this.#isOver) this.#pending.push({ isOpen, until: systemClock.monotonic() + ms });
   }

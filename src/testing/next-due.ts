@@ -12,7 +12,7 @@ import {
 } from "../task/keys/keyspace.ts";
 import { idOfSignalCheckKey } from "../task/keys/signal-keys.ts";
 import { readTask } from "../task/read/task-reader.ts";
-import { currentState, ownDueAt } from "../task/records/current.ts";
+import { continuesAt, currentState } from "../task/records/current.ts";
 
 /**
  * The next time after `now`, and not after `until`, at which anything is due: a task that waits for
@@ -39,7 +39,7 @@ async function nextDueTask(app: App, now: number, until: number): Promise<number
     const task = id === undefined ? undefined : await readTask(app.checkedStore, id);
     const state = task && currentState(task.spec, task.state);
     if (state?.state !== "scheduled") continue;
-    const hasTime = ownDueAt(state) === state.dueAt || state.asleep?.until !== undefined;
+    const hasTime = continuesAt(state) === state.dueAt || state.asleep?.until !== undefined;
     if (hasTime || state.calls) return dueTime(key);
   }
   return undefined;

@@ -10,7 +10,7 @@ import { remember } from "../base/collections/remember.ts";
 import { publish } from "../base/events/events.ts";
 import { ENQUEUE_OBSERVER, type EnqueueObserver } from "../broker/enqueue/enqueue-observer.ts";
 import { currentContext, useContexts } from "../worker/steps/engine/scope.ts";
-import type { HandlerCall, ObservedCall } from "../worker/steps/rehearsal.ts";
+import type { HandlerCall, ObservedCall } from "../worker/steps/test-hooks.ts";
 
 /** Most enqueues that are remembered: of one task type in one call, and in the whole test. */
 const PER_CALL_MAX = 1_000;

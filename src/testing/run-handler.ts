@@ -121,10 +121,10 @@ export async function runHandler(
       ...stepMethods(workflow, givenSteps.substitute),
       // Within the function of a step, `workflow.call` is its current try.
       get attempt() {
-        return attempt + (workflow.call?.attempt ?? 1) - 1;
+        return attempt + (workflow.currentTry?.attempt ?? 1) - 1;
       },
       get signal() {
-        return workflow.call ? signalOf(workflow.call, signal) : signal;
+        return workflow.currentTry ? signalOf(workflow.currentTry, signal) : signal;
       },
     };
     const running = runTask(task, parsedInput, context).then(async (result) => {
@@ -133,14 +133,14 @@ export async function runHandler(
     });
     const result = await running.catch(async (error) => {
       // Record the results that need an undo, note the failure, and run the undos.
-      await workflow.fails();
+      await workflow.prepareToFail();
       workflow.hasReturned = false;
-      workflow.failedBy(error);
-      await workflow.undos.all().finally(() => streams.close("failed"));
+      workflow.noteFailure(error);
+      await workflow.undos.undoAll().finally(() => streams.close("failed"));
       throw error;
     });
     // Throws if the handler has misused a step, or has not awaited one.
-    await workflow.returned();
+    await workflow.onReturn();
     workflow.close(false);
     await streams.close("succeeded");
     return asStored(result instanceof GivenResults ? await result.toArray() : result, name);

@@ -29,12 +29,12 @@ import { PassingStore } from "../store/passing-store.ts";
 import type { KeyRange } from "../store/range.ts";
 import type { PartResult, RangeOptions, RangePage, Store } from "../store/store.ts";
 import { appDefinitionOf, DEFINITION } from "../task/define/app-definition.ts";
-import { enterHost, runFor } from "../task/define/bindings.ts";
+import { enterHost, runInHost } from "../task/define/bindings.ts";
 import { TaskNotFoundError } from "../task/failure.ts";
 import { expireRange, isHeartbeatKey, tasksRange } from "../task/keys/keyspace.ts";
 import { ensureLayout, LAYOUT_MAX } from "../task/records/meta.ts";
 import { readJournal } from "../task/steps/step-record.ts";
-import { REHEARSAL, type Rehearsal } from "../worker/steps/rehearsal.ts";
+import { TEST_HOOKS, type TestHooks } from "../worker/steps/test-hooks.ts";
 import { HandlerIo } from "./handler-io.ts";
 import { requireRealTimers } from "./real-timers.ts";
 import { RepeatedEnqueues } from "./repeated-enqueues.ts";
@@ -170,8 +170,8 @@ export class TestApp implements AsyncDisposable {
   async run(task: BaseTask, input?: unknown, options?: DelayOptions): Promise<unknown> {
     if ("wrap" in task) {
       // This is a canvas, a composition of tasks. No app lists it, and only its own `delay` adds
-      // the plan to the input. `runFor` directs that call to this test's app.
-      const canvas = await runFor(this.app.host, () => task.delay(input, options));
+      // the plan to the input. `runInHost` directs that call to this test's app.
+      const canvas = await runInHost(this.app.host, () => task.delay(input, options));
       return this.until(canvas.result());
     }
     if (!this.app.registry.runnable.find(task.name)) {
@@ -326,16 +326,17 @@ async function startWorker(
   const replays = !workerOptions?.awake;
   // By these hooks the test controls its worker. With `replays`, the worker replays handlers after
   // their steps, and compares each call with the one before (`traces`).
-  const hooks: Rehearsal = {
+  const hooks: TestHooks = {
     fail: (error) => failures.add(error),
     // Each worker has its own traces, because the code may change with a restart.
     ...(replays && { traces: new Map() }),
-    replays: (steps, before) => replays && (steps <= REPLAYED_STEPS_MAX || steps >= 2 * before),
+    shouldReplay: (steps, before) =>
+      replays && (steps <= REPLAYED_STEPS_MAX || steps >= 2 * before),
     awakeMs: (steps) => (steps > REPLAYED_STEPS_MAX ? AWAKE_MS : 0),
     observe: (call) => enqueues.observe(call, new HandlerIo()),
     loadsLazily,
   };
-  const options = { awake: 0, ...workerOptions, [REHEARSAL]: hooks };
+  const options = { awake: 0, ...workerOptions, [TEST_HOOKS]: hooks };
   await app.createWorker(options).start();
 }
 

@@ -17,14 +17,14 @@
  */
 
 import { within } from "../base/async/within.ts";
-import { beforeProcessEnds } from "../base/process/last-acts.ts";
+import { beforeProcessEnds } from "../base/process/exit-hooks.ts";
 import { type Clock, isSystemClock } from "../base/time/clock.ts";
-import { exitedPart, forgetInFlightPart } from "../broker/moves/rescue.ts";
+import { deleteInFlightPart, exitedPart } from "../broker/moves/rescue.ts";
 import type { Session } from "../coordination/session.ts";
 import type { Store } from "../store/store.ts";
 import type { Attempt } from "../task/attempts/attempt.ts";
 import { lentKey, refusedKey } from "../task/processes/stopping-key.ts";
-import type { WorkerRecord } from "../task/records/member-records.ts";
+import type { WorkerRecord } from "../task/records/process-records.ts";
 import { encodeRecord } from "../task/records/records.ts";
 import type { PermitView } from "./take/limits/permit-view.ts";
 
@@ -114,7 +114,7 @@ export class Departure {
     const deletions = [
       ...(wasRefused ? [refusedKey(worker)] : []),
       ...(hasReturnedPermits ? [lentKey(worker)] : []),
-    ].map((key) => forgetInFlightPart(key, worker));
+    ].map((key) => deleteInFlightPart(key, worker));
     if (deletions.length > 0) await store.commit(deletions).catch(() => {});
   }
 }

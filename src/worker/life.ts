@@ -22,7 +22,7 @@ import { within } from "../base/async/within.ts";
 import { publish } from "../base/events/events.ts";
 import type { Interruption } from "../base/process/interruption.ts";
 import type { BudgetWriterDeps } from "../broker/limits/budget-writer.ts";
-import { strayPart } from "../broker/moves/rescue.ts";
+import { unhandledErrorPart } from "../broker/moves/rescue.ts";
 import { isPreemptible, type ReadyEntry } from "../broker/moves/take.ts";
 import { withCanvas } from "../canvas/plan.ts";
 import type { Session } from "../coordination/session.ts";
@@ -36,7 +36,7 @@ import type { Middleware } from "../task/define/middleware.ts";
 import type { RunnableTasks } from "../task/define/registry.ts";
 import { ALL_QUEUES, takesFrom } from "../task/keys/names.ts";
 import { noteRelease } from "../task/read/releases.ts";
-import type { WorkerRecord } from "../task/records/member-records.ts";
+import type { WorkerRecord } from "../task/records/process-records.ts";
 import { Departure } from "./departure.ts";
 import { drainWorker } from "./drain.ts";
 import { Isolation } from "./isolation/isolation.ts";
@@ -53,7 +53,7 @@ import { reclaimTasks } from "./reclaim.ts";
 import { Executor } from "./run/executor.ts";
 import { MinuteStatistics } from "./run/minute-statistics.ts";
 import { canPreemptIn, preempt } from "./run/preempt.ts";
-import { witnessStrays } from "./run/strays.ts";
+import { watchUnhandledErrors } from "./run/unhandled-errors.ts";
 import { StepNotifier } from "./steps/step-notifier.ts";
 import { passSurvivors } from "./survivors.ts";
 import { Arbiter } from "./take/arbiter/arbiter.ts";
@@ -62,7 +62,7 @@ import { RetryHandoff } from "./take/arbiter/retry-handoff.ts";
 import { EndedTrees } from "./take/ended-trees.ts";
 import { Followers } from "./take/following.ts";
 import { PermitView } from "./take/limits/permit-view.ts";
-import { foreign, type WorkerFacts } from "./take/may-start.ts";
+import { type CanRunDeps, workerObstacle } from "./take/may-start.ts";
 import type { NextTaker } from "./take/next-taker.ts";
 import type { OldHandlers } from "./take/old-handlers.ts";
 import { QueueSettings } from "./take/queue-settings.ts";
@@ -148,7 +148,7 @@ export class Life {
   /** Starts retried tasks that wait for their previous run, if no Beat leads. */
   readonly #deferredRuns: DeferredRuns;
   /** What decides whether this worker can run a task. */
-  readonly #abilities: WorkerFacts;
+  readonly #abilities: CanRunDeps;
   /** The running idle tasks that can be preempted. */
   readonly #preemptible = new IdleWork();
   readonly #reportedKinds = new Set<string>();
@@ -229,7 +229,7 @@ export class Life {
       slots,
       isolation: deps.isolation,
       awakeMs: options.awakeMs,
-      rehearsal: options.rehearsal,
+      testHooks: options.testHooks,
       giveUp,
       leaseLost: this.#session.lost,
       leaseTtlMs: this.#session.lease.ttlMs,
@@ -265,7 +265,7 @@ export class Life {
       },
       vanished: (other, known) => this.#rescuer.vanished(other, known),
       listed: () => this.#rescuer.rosterListed(),
-      retryLeft: (other) => this.#arbiter.retryLeftBy(other),
+      retryLeft: (other) => this.#arbiter.noteHandoff(other),
       outcomesReported: () => this.#recentOutcomes?.wake(),
     });
   }
@@ -468,10 +468,10 @@ export class Life {
     const ends = AbortSignal.any([this.#stopLoops.signal, this.#session.lost]);
     const takingEnds = AbortSignal.any([this.#stopTaking.signal, ends]);
     const loops = this.#startLoops(ends, takingEnds);
-    const stopWatchingCrashes = witnessStrays((cause) =>
-      this.#session.writeNow(strayPart(this.worker, cause, this.#session.alive())),
+    const stopWatchingCrashes = watchUnhandledErrors((cause) =>
+      this.#session.writeNow(unhandledErrorPart(this.worker, cause, this.#session.alive())),
     );
-    // Exit hooks run in order. That of `witnessStrays` needs the session, which this one ends.
+    // Exit hooks run in order. That of `watchUnhandledErrors` needs the session, which this one ends.
     this.departure.leaveAtExit();
     this.wake();
     const following = this.#following.run();
@@ -505,7 +505,7 @@ export class Life {
     this.#arbiter.end();
     if (!hasLostLease) await this.#inbox.clear().catch(() => {});
     if (!hasLostLease) await this.#statistics?.close().catch(() => {});
-    if (!hasLostLease) await this.#permits.refunded();
+    if (!hasLostLease) await this.#permits.awaitRefunds();
     await this.departure.leave(this.#taker.wasRefused);
     stopWatchingCrashes();
     // Watch for the end of the epoch until all handlers have ended. In a long failover the lease is
@@ -600,7 +600,7 @@ export class Life {
 
   /** Whether this worker is able to run a waiting task at all. */
   #canEverRun(task: ReadyEntry): boolean {
-    const obstacle = foreign(task, this.#abilities);
+    const obstacle = workerObstacle(task, this.#abilities);
     if (task.position.idle) this.#busyFlag.sawIdleTask(obstacle?.code === "elsewhere");
     if (obstacle?.code === "kind-unknown") this.#reportUnknownKind(task.record);
     return obstacle === undefined;

@@ -15,7 +15,7 @@ import type { Part } from "../store/part.ts";
 import { pagesOf } from "../store/range.ts";
 import type { Entry, Revision, Store } from "../store/store.ts";
 import type { RunnableTasks } from "../task/define/registry.ts";
-import { troubleRange } from "../task/keys/keyspace.ts";
+import { problemRange } from "../task/keys/keyspace.ts";
 import { takesFrom } from "../task/keys/names.ts";
 import { readOr, readTask } from "../task/read/task-reader.ts";
 import { waitsForFix } from "../task/records/current.ts";
@@ -37,7 +37,7 @@ export async function wakePaused(deps: WakeDeps, signal: AbortSignal): Promise<v
   const { store, runtime } = deps;
   // The index is sorted by the time of the next try. A time beyond the longest backoff was set by
   // an operator, and is respected.
-  const range = troubleRange("paused", 0, runtime.clock.now() + REPLAY_BACKOFF_MS_MAX);
+  const range = problemRange("paused", 0, runtime.clock.now() + REPLAY_BACKOFF_MS_MAX);
   let startRevision: Revision | undefined;
   for await (const page of pagesOf(store, range, { limit: WAKES_PER_SECOND })) {
     const since = startRevision ?? page.revision;

@@ -15,7 +15,7 @@ import {
 } from "./isolation/isolation-options.ts";
 import { resolveRelease } from "./release.ts";
 import type { ScaleBounds } from "./scale/next-capacity.ts";
-import { REHEARSAL, type Rehearsal } from "./steps/rehearsal.ts";
+import { TEST_HOOKS, type TestHooks } from "./steps/test-hooks.ts";
 
 /** Options of a worker. */
 export interface WorkerOptions {
@@ -80,7 +80,7 @@ export interface ResolvedWorkerOptions {
   readonly drainMs: number;
   readonly awakeMs: number;
   /** The hooks by which `testApp` controls workflows; `undefined` outside of tests. */
-  readonly rehearsal: Rehearsal | undefined;
+  readonly testHooks: TestHooks | undefined;
   readonly isolation: ResolvedIsolationOptions;
   /** `undefined`: no idle tasks are taken. */
   readonly idle: ResolvedIdleOptions | undefined;
@@ -126,7 +126,7 @@ export function resolveWorkerOptions(given: WorkerOptions = {}): ResolvedWorkerO
     leaseTtlMs: durationMs("leaseTtl", given.leaseTtl ?? 15_000, 2_000, LEASE_TTL_MS_MAX),
     drainMs: durationMs("drain", given.drain ?? 20_000, 0, 86_400_000),
     awakeMs: durationMs("awake", given.awake ?? 5_000, 0, 3_600_000),
-    rehearsal: (given as { [REHEARSAL]?: Rehearsal })[REHEARSAL],
+    testHooks: (given as { [TEST_HOOKS]?: TestHooks })[TEST_HOOKS],
     isolation: resolveIsolationOptions(given.isolation),
     idle: idle === false ? undefined : resolveIdleOptions(idle),
     statistics: requireBoolean("statistics", given.statistics ?? true),

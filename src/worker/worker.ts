@@ -30,8 +30,8 @@ import { Coder } from "../task/codec/coder.ts";
 import { blockedKey } from "../task/keys/diagnosis-keys.ts";
 import { workerKey } from "../task/keys/keyspace.ts";
 import { workerIdOf } from "../task/keys/worker-name.ts";
-import type { WorkerRecord } from "../task/records/member-records.ts";
 import { LAYOUT_MAX } from "../task/records/meta.ts";
+import type { WorkerRecord } from "../task/records/process-records.ts";
 import { encodeRecord } from "../task/records/records.ts";
 import { refuseInRunner } from "./isolation/in-runner.ts";
 import type { Isolation } from "./isolation/isolation.ts";
@@ -249,9 +249,9 @@ export class Worker implements AsyncDisposable {
     this.#isolation ??= new Isolation({
       ...this.#deps,
       options: options.isolation,
-      inTest: options.rehearsal !== undefined,
+      inTest: options.testHooks !== undefined,
       sizeMax: concurrencyMax(options),
-      replaced: (error) => this.#endAsReplaced(error),
+      onPackageReplaced: (error) => this.#endAsReplaced(error),
     });
     this.#headroom ??= new HeadroomWatch({
       ...this.#deps,
@@ -260,7 +260,7 @@ export class Worker implements AsyncDisposable {
       sampled: () => this.#onHostSample(),
     });
     const deps = { ...this.#deps, isolation: this.#isolation, headroom: this.#headroom };
-    if (!options.rehearsal?.loadsLazily) await deps.isolation.warmUp(registry.tasks);
+    if (!options.testHooks?.loadsLazily) await deps.isolation.warmUp(registry.tasks);
     // The layout is the version of the store's format. This release must be able to read it.
     const { layout } = this.#deps;
     if (layout?.isStale) await layout.refresh();
@@ -272,7 +272,7 @@ export class Worker implements AsyncDisposable {
     this.#allLivesEnded = this.#runLivesAndChecks(first, deps);
     // The process runs without an init process, as it often does in a container.
     if (process.pid === 1) publish("etask:worker:no-init", { pid: 1 });
-    if (this.#declarations) await this.#declarations.first(this.#stop.signal);
+    if (this.#declarations) await this.#declarations.checkAtStart(this.#stop.signal);
   }
 
   #onHostSample(): void {
@@ -285,7 +285,7 @@ export class Worker implements AsyncDisposable {
 
   async #runLivesAndChecks(first: Life, deps: WorkerDeps): Promise<void> {
     const watching = this.#watchHost(deps);
-    const checking = this.#declarations?.repeat(this.#stop.signal);
+    const checking = this.#declarations?.checkPeriodically(this.#stop.signal);
     const stopWatching = this.#deps.layout?.onNewer(() => this.#stop.abort());
     await this.#runLives(first, deps);
     stopWatching?.();

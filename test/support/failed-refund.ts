@@ -1,6 +1,6 @@
 import { defineTask } from "../../src/task/define/task.ts";
 
-/** A workflow that fails, and whose undo fails while `bank.isDown`. */
+/** A workflow that fails, and whose undo fails while `bank.hasLeftNodeDown`. */
 export function defineFailingRefund(bank = { isDown: true }) {
   const undo = () => {
     if (bank.isDown) throw new Error("the card is blocked");

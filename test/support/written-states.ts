@@ -3,7 +3,7 @@ import { guardHolds, type Part } from "../../src/store/part.ts";
 import { parseTaskKey } from "../../src/task/keys/keyspace.ts";
 import { readOr } from "../../src/task/read/task-reader.ts";
 import { decodeState } from "../../src/task/records/decode.ts";
-import { COUNTED } from "../../src/task/records/records.ts";
+import { COUNT_FIELDS } from "../../src/task/records/records.ts";
 import { mayFollow } from "../../src/task/records/state.ts";
 import {
   FIELDS_OF,
@@ -21,7 +21,7 @@ export interface WrongState {
 
 const OWN: readonly string[] = Object.values(FIELDS_OF).flat();
 const UNCHECKED: readonly (keyof SharedFields)[] = ["agent", "by", "idle"];
-const KNOWN = new Set(["v", ...Object.keys({ ...COUNTED, ...STATE }), ...OWN, ...UNCHECKED]);
+const KNOWN = new Set(["v", ...Object.keys({ ...COUNT_FIELDS, ...STATE }), ...OWN, ...UNCHECKED]);
 
 /**
  * The first wrong state that these parts would write if they were committed now. Every move has a

@@ -10,7 +10,7 @@
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { shortened } from "../../base/text/printable.ts";
 import { readAftermath } from "../../diagnosis/aftermath.ts";
-import type { Finding, Incident, Scene } from "../../diagnosis/finding.ts";
+import type { CheckContext, Finding, Incident } from "../../diagnosis/finding.ts";
 import { type Leftover, LeftoverSearch } from "../../diagnosis/leftovers.ts";
 import {
   type AlertLedger,
@@ -32,7 +32,7 @@ const OTHER_OPEN = "Another alert about such tasks is still open";
  * post. `previous` is the ledger of the round before.
  */
 export async function withLastPosts(
-  context: Scene,
+  context: CheckContext,
   ledger: AlertLedger,
   previous: AlertLedger,
 ): Promise<AlertLedger> {
@@ -55,7 +55,8 @@ export async function withLastPosts(
 
     const reopened = { ...earlier, gone: 0 };
     const isThisAlert = (finding: Finding) => byAlertId(previous, [finding]).has(id);
-    const taskWithProblem = affected && (await search.stillHit(code, affected, isThisAlert));
+    const taskWithProblem =
+      affected && (await search.findStillAffected(code, affected, isThisAlert));
     if (taskWithProblem) return { ...reopened, affected: { ...affected, task: taskWithProblem } };
     return (await withLastPost(alert)) ?? reopened;
   });
@@ -63,11 +64,15 @@ export async function withLastPosts(
 }
 
 /** The last post about tasks that failed or expired alike; `undefined` if that still happens. */
-async function incidentTexts({ store, now }: Scene, search: LeftoverSearch, incident: Incident) {
+async function incidentTexts(
+  { store, now }: CheckContext,
+  search: LeftoverSearch,
+  incident: Incident,
+) {
   const texts = await readAftermath(store, now, incident);
   if (!texts) return undefined;
   const { name, since, state = "failed" } = incident.filter;
-  const groups = await search.leftOf({ types: [name], since });
+  const groups = await search.listLeftovers({ types: [name], since });
   // There is advice only while tasks of the incident remain, and `texts` counts those already.
   // If none remain, the tasks in the same state have ended for another reason.
   const hasOwnTasks = texts.advice !== "";
@@ -87,7 +92,7 @@ async function affectedTexts(
   if (!affected) return { message, advice: "" };
   const [first = ""] = message.split(". ");
   const headline = shortened(first.replace(/\.$/, ""), HEADLINE_LENGTH_MAX);
-  const groups = await search.leftOf(affected);
+  const groups = await search.listLeftovers(affected);
   if (groups.length > 0) return withLeftovers({ message: headline, advice: "" }, groups);
   const { types } = affected;
   if (!types) return { message, advice: "" };

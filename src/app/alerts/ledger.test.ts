@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { error, FACTS, type Finding, warning, withKeys } from "../../diagnosis/finding.ts";
+import { error, type Finding, INTERNAL, warning, withKeys } from "../../diagnosis/finding.ts";
 import { afterPost, afterRound, ledgerIn, NO_ALERTS, unpostedIn } from "./ledger.ts";
 import { alertOf, postBody } from "./webhook.ts";
 
@@ -93,7 +93,7 @@ test("alerts: one that 0.7.0 has stored without its error stays open, and hides 
   const failed = (key: string, formerKey?: string) => ({
     ...slow(key),
     key,
-    [FACTS]: { formerKey },
+    [INTERNAL]: { formerKey },
   });
   const old = [failed("mail")];
   const [first, second] = [failed("mail declined", "mail"), failed("mail refused")];
@@ -111,7 +111,7 @@ test("alerts: a long message is cut after a sentence", () => {
 
 test("alerts: an incident whose tasks were once unsafe to retry stays so", () => {
   const failed = (mayRetry: boolean, since: string) => [
-    { ...slow(), [FACTS]: { incident: { filter: { name: "pay", since }, mayRetry } } },
+    { ...slow(), [INTERNAL]: { incident: { filter: { name: "pay", since }, mayRetry } } },
   ];
   const [early, late] = ["2027-01-01T00:00:00.000Z", "2027-01-02T00:00:00.000Z"];
   for (const since of [early, late]) {

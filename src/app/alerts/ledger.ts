@@ -17,9 +17,9 @@
 
 import { shortened } from "../../base/text/printable.ts";
 import { digestOf } from "../../base/values/digest.ts";
-import { adviceOf, FACTS, type Finding, type Incident } from "../../diagnosis/finding.ts";
+import { adviceOf, type Finding, INTERNAL, type Incident } from "../../diagnosis/finding.ts";
 import { type Affected, affectedBy, TYPES_MAX } from "../../diagnosis/leftovers.ts";
-import { withoutRoutine } from "../../task/failure-kind.ts";
+import { excludingNoAlert } from "../../task/failure-kind.ts";
 import { isId, isQueue } from "../../task/keys/names.ts";
 import { ROUND_MS } from "./alert-options.ts";
 
@@ -88,7 +88,9 @@ export function afterRound(
 ): AlertLedger {
   const { alertsById, found, idOf } = matchFindings(ledger, findings);
   // A summary finding may stand for others that it only counts. Their alerts stay open.
-  const counted = new Set(findings.flatMap((each) => each[FACTS]?.counts ?? []).map(idOf));
+  const counted = new Set(
+    findings.flatMap((each) => each[INTERNAL]?.summarizedKeys ?? []).map(idOf),
+  );
   const whenUnlisted = (alert: LedgerEntry) =>
     counted.has(alert.id) && alert.status !== "resolved"
       ? { ...alert, gone: 0 }
@@ -167,7 +169,7 @@ function formerId(finding: Finding, alertsById: Map<string, LedgerEntry>) {
   if (alertsById.has(digestOf(keyOf(finding)))) return undefined;
   return [message, headline, `${headline}.`]
     .map((text) => text.replace(/\d[\d.]* ?[smhdM]\w*/g, ""))
-    .concat(finding[FACTS]?.formerKey ?? [])
+    .concat(finding[INTERNAL]?.formerKey ?? [])
     .map((key) => digestOf(key))
     .find((id) => alertsById.has(id) && alertsById.get(id)?.status !== "resolved");
 }
@@ -194,9 +196,9 @@ function whenFound(
   const postedCause = before?.told && before.status !== "resolved" ? before.causedBy : undefined;
   const causedBy = finding.causedBy ? idOf(finding.causedBy) : postedCause;
   const texts = boundedTexts({ message, advice: adviceOf(finding) });
-  const incident = mergeIncident(before?.incident, finding[FACTS]?.incident);
+  const incident = mergeIncident(before?.incident, finding[INTERNAL]?.incident);
   const affected = incident ? undefined : mergeAffected(before, affectedBy(finding, now));
-  const { graceMs } = finding[FACTS] ?? {};
+  const { graceMs } = finding[INTERNAL] ?? {};
   // A finding with a grace period gets that period again once its end was posted.
   const startsOver = graceMs && before?.status === "resolved" && !isUnposted(before);
   if (!before || startsOver) {
@@ -256,7 +258,7 @@ function mergeIncident(
   const { error } = before.filter;
   // If the earlier filter is the same one without failures that have `noAlert`, it is kept.
   const skippedNoAlert =
-    current.filter.error !== undefined && error === withoutRoutine(current.filter.error);
+    current.filter.error !== undefined && error === excludingNoAlert(current.filter.error);
   const filter = { ...current.filter, since, ...(skippedNoAlert && { error }) };
   return { ...current, filter, mayRetry: before.mayRetry && current.mayRetry };
 }

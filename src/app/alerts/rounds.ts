@@ -23,7 +23,7 @@ import { publish } from "../../base/events/events.ts";
 import { digestOf } from "../../base/values/digest.ts";
 import { UNALERTED } from "../../diagnosis/codes.ts";
 import { outageFindings } from "../../diagnosis/diagnose.ts";
-import { FACTS, type Finding } from "../../diagnosis/finding.ts";
+import { type Finding, INTERNAL } from "../../diagnosis/finding.ts";
 import { forAlerts } from "../../diagnosis/gist.ts";
 import { periodicDiagnosis } from "../../diagnosis/periodic.ts";
 import type { Store } from "../../store/store.ts";
@@ -215,7 +215,7 @@ async function quotesOf(
   const quotes = new Map<string, string>();
   for (const { id } of unpostedIn(ledger)) {
     const finding = found.get(id);
-    const failure = finding?.[FACTS]?.failure;
+    const failure = finding?.[INTERNAL]?.failure;
     if (!failure) continue;
     // The diagnosis does not decode what it reads, so with a codec the task is read again.
     const task = decoded && finding.task ? await readOutline(decoded, finding.task) : undefined;

@@ -17,7 +17,7 @@ import { LAYOUT_VALID_MS } from "../../task/processes/layout-monitor.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { readMeta, StoreMovedError } from "../../task/records/meta.ts";
 import { decodeMarker, type MovedMarker, withoutMarker } from "../../task/records/moved-marker.ts";
-import { decodeObject } from "../../task/records/record-members.ts";
+import { decodeObject } from "../../task/records/record-schema.ts";
 
 /**
  * How long the copy waits after it has written the marker. By then every producer has read `meta`

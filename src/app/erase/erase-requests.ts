@@ -7,7 +7,7 @@
  */
 
 import { fieldsIn } from "../../base/values/json.ts";
-import { requestIn, tagsOfRequest } from "../../broker/requests/request-record.ts";
+import { tagsOfRequest, uncheckedRequestIn } from "../../broker/requests/request-record.ts";
 import { readBounded } from "../../store/bounded-reads.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { pagesOf } from "../../store/range.ts";
@@ -53,7 +53,7 @@ export async function requestsWithTag(
   /** By task id: the first request that would create the task. */
   const creators = new Map<string, { belongs: boolean; byUndo: boolean }>();
   const readRequest = async (entry: Entry, store: Store) => {
-    const record = requestIn(entry.value);
+    const record = uncheckedRequestIn(entry.value);
     const isChange = record.op === "signal" || record.op === "cancel";
     const tags = tagsOfRequest(record);
     if (!isId(record.id)) return [];

@@ -7,7 +7,7 @@
  * The deletions are guarded by `taskAsRead(root)`, so none applies after a retry of the task.
  */
 
-import { holderOf } from "../../broker/moves/claim-holder.ts";
+import { readClaimHolder } from "../../broker/moves/claim-holder.ts";
 import { staleMarkerDeletes } from "../../broker/moves/earlier-holders.ts";
 import { commitEach } from "../../coordination/commit-bulk.ts";
 import { deleteRange } from "../../store/delete-range.ts";
@@ -21,7 +21,7 @@ import { deadlineDeletes } from "../../task/indexes/deadline-entries.ts";
 import { acceptanceKey, restartKey } from "../../task/keys/call-keys.ts";
 import { claimDeadlineKey } from "../../task/keys/claim-keys.ts";
 import { unreadKey } from "../../task/keys/signal-keys.ts";
-import { bellKey, mailRange } from "../../task/keys/step-keys.ts";
+import { mailRange, notificationKey } from "../../task/keys/step-keys.ts";
 import { type Acceptance, isUnderWay } from "../../task/nodes/acceptances.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
 import { readOr, type StoredTask } from "../../task/read/task-reader.ts";
@@ -95,7 +95,7 @@ export async function eraseTask(
       writesWithRoot.push(del(acceptanceKey(agent, id)), del(restartKey(agent, id)));
     }
     const signalKeys = await unreadSignalKeys(store, task);
-    const notificationDeletes = signalKeys.length > 0 ? [del(bellKey(id))] : [];
+    const notificationDeletes = signalKeys.length > 0 ? [del(notificationKey(id))] : [];
     if (task === root) {
       writesWithRoot.push(...notificationDeletes);
       // The signals go with the root, unless they are too many for one commit.
@@ -169,7 +169,7 @@ async function claimDeletes(store: Store, task: StoredTask): Promise<Part[]> {
   const writes = [del(entry.key), del(claimDeadlineKey(deadline, entry.key))];
   if (task.spec.replace) {
     // Keep the key while a replaced task has not stopped, because the next enqueue must find it.
-    if (await holderOf(store, entry, deadline)) return [];
+    if (await readClaimHolder(store, entry, deadline)) return [];
     writes.push(...(await staleMarkerDeletes(store, entry.key)));
   }
   return [{ guards: [...taskAsRead(task), keyUnchanged(entry.key, entry.modRevision)], writes }];

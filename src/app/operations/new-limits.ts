@@ -8,7 +8,11 @@
  */
 
 import { readLimit } from "../../broker/limits/limit-settings.ts";
-import { type LimitsOption, onceMoreName, resolveLimits } from "../../task/define/limit-options.ts";
+import {
+  type LimitsOption,
+  resolveLimits,
+  successorLimitName,
+} from "../../task/define/limit-options.ts";
 import { requireTaskName } from "../../task/keys/names.ts";
 import type { LimitRecord, LimitSettings } from "../../task/records/limit-record.ts";
 import type { App } from "../app.ts";
@@ -47,5 +51,5 @@ function limitsGiven(app: App, task: string, options: OperationInput): readonly 
   // That limit is harmless if the app defines the task: the caller then chooses neither its name
   // nor its count.
   if (!(again || replace) || app.registry.find(task)) return limits;
-  return [...limits, { name: onceMoreName(task), key, kind: "unfinished", count: 1 }];
+  return [...limits, { name: successorLimitName(task), key, kind: "unfinished", count: 1 }];
 }

@@ -18,7 +18,7 @@ import type { TaskView } from "../../task/read/view.ts";
 import type { Agents } from "../agents.ts";
 import type { EraseOptions, EraseReport } from "../erase/report.ts";
 import type { Findings } from "../findings.ts";
-import type { Tasks, TasksDeps, Workers } from "../nouns.ts";
+import type { Tasks, TasksDeps, Workers } from "../tasks-and-workers.ts";
 import { DELAY_FIELDS, type InputFields } from "./fields.ts";
 
 /** The members of an app that operations use. */

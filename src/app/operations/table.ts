@@ -31,7 +31,7 @@ import { type ActionLog, readActions } from "../../task/changes/actions.ts";
 import type { AskOptions, TaskHandle } from "../../task/define/handle.ts";
 import { TaskNotFoundError } from "../../task/failure.ts";
 import { requireId, requireQueue, requireTaskName } from "../../task/keys/names.ts";
-import { redactedLetter } from "../../task/query/dead-letter.ts";
+import { redactedDeadLetter } from "../../task/query/dead-letter.ts";
 import type { TaskFilter } from "../../task/query/filter.ts";
 import { type LocateDeps, locateTask, notFound } from "../../task/read/locate-task.ts";
 import type { Page } from "../../task/read/page.ts";
@@ -259,7 +259,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
       const page = await tasks.failed(options);
       if (!redact) return page;
       const items = await readBounded(store, page.items, (each, store) =>
-        redactedLetter(store, each, redact),
+        redactedDeadLetter(store, each, redact),
       );
       return { ...page, items: items.filter((each) => each !== undefined) };
     },

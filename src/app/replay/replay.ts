@@ -15,7 +15,7 @@ import { nextTurn, unfakedClock } from "../../base/time/clock.ts";
 import { durationMs } from "../../base/time/duration.ts";
 import { requireKnownKeys, shown } from "../../base/values/options.ts";
 import { withCanvas } from "../../canvas/plan.ts";
-import { runFor } from "../../task/define/bindings.ts";
+import { runInHost } from "../../task/define/bindings.ts";
 import type { HandlerApp } from "../../task/define/context.ts";
 import { FILTERS, type Selection, selectionOf, type TaskFilter } from "../../task/query/filter.ts";
 import { matchOf, queryIndex } from "../../task/query/query.ts";
@@ -26,7 +26,7 @@ import {
   type ReplayDeps,
   replayWorkflow,
 } from "../../worker/replay/replay-workflow.ts";
-import { witnessStrays } from "../../worker/run/strays.ts";
+import { watchUnhandledErrors } from "../../worker/run/unhandled-errors.ts";
 import type { AppPlan } from "../app-options.ts";
 import { isTestApp } from "../open-tests.ts";
 import { replayConcurrent } from "./replay-concurrent.ts";
@@ -79,7 +79,7 @@ export async function replayAll(
     signal: stop.signal,
     // Runs a handler in a fresh async context, in which `app.host` is the stand-in's.
     around: (call) =>
-      outside(() => context.run(standIns, () => runFor(host, () => call(app.host)))),
+      outside(() => context.run(standIns, () => runInHost(host, () => call(app.host)))),
   };
   const tally = new Tally();
   const check = async (id: string, onIdle: (bytes: number) => void) => {
@@ -92,7 +92,7 @@ export async function replayAll(
   const removeAbortListener = signal && onAbort(signal, (reason) => stop.abort(reason));
   // As in a worker, listen for unhandled rejections, so that a step's error which a handler leaves
   // unhandled does not end the process.
-  const stopWatchingErrors = witnessStrays(() => []);
+  const stopWatchingErrors = watchUnhandledErrors(() => []);
   try {
     for await (const ids of pagesOf(app, selection)) {
       stop.signal.throwIfAborted();

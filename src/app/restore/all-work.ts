@@ -4,7 +4,7 @@
  * their own PostgreSQL transaction, and that etask has not carried out yet.
  */
 
-import { type RequestRecord, requestIn } from "../../broker/requests/request-record.ts";
+import { type RequestRecord, uncheckedRequestIn } from "../../broker/requests/request-record.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { type KeyRange, pagesOf } from "../../store/range.ts";
 import type { Store } from "../../store/store.ts";
@@ -21,7 +21,7 @@ export async function* requestPages(store: Store): AsyncGenerator<Partial<Reques
   // Moves the committed requests from the inbox table to the keys that are read below.
   await store.inbox?.requests?.takeIn();
   for await (const { entries } of pagesOf(store, REQUESTS_RANGE)) {
-    yield entries.map(({ value }) => requestIn(value));
+    yield entries.map(({ value }) => uncheckedRequestIn(value));
   }
 }
 

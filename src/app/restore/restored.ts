@@ -42,7 +42,7 @@ import {
   dismissLoss,
   type LossRecord,
   lastHeartbeatAt,
-  lossAfter,
+  mergeLoss,
   REVIEW_AUTHOR,
   readLoss,
   recordLoss,
@@ -107,7 +107,7 @@ export class RestoredStore {
     const found: LossRecord = isInUse
       ? { at, resumedAfter: 0 }
       : { at, resumedAfter: at, ...(from !== undefined && from <= at && { from }) };
-    if (this.#dryRun) return { loss: lossAfter(await readLoss(this.#store), found), isInUse };
+    if (this.#dryRun) return { loss: mergeLoss(await readLoss(this.#store), found), isInUse };
     return { loss: await recordLoss(this.#store, found), isInUse };
   }
 

@@ -16,7 +16,7 @@ import { SCHEDULES_RANGE } from "../../task/keys/keyspace.ts";
 import { DEFAULT_QUEUE } from "../../task/keys/names.ts";
 import { type LossRecord, readLoss } from "../../task/processes/loss-record.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
-import { currentState, ownDueAt } from "../../task/records/current.ts";
+import { continuesAt, currentState } from "../../task/records/current.ts";
 import { positionOf } from "../../task/records/position.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { isFinal, type TaskState } from "../../task/records/state.ts";
@@ -85,7 +85,7 @@ function wasUnfinishedAndDue(task: StoredTask, { at, resumedAfter }: LossRecord)
   }
   if (state.state !== "scheduled") return !isFinal(state.state);
   // A sleeping workflow is always listed, because a lost signal may have woken it early.
-  return state.asleep !== undefined || (ownDueAt(state) ?? 0) <= at;
+  return state.asleep !== undefined || (continuesAt(state) ?? 0) <= at;
 }
 
 function repeatableOf({ id, spec, state: stored }: StoredTask): Repeatable {

@@ -109,7 +109,7 @@ function detailsOf(event: keyof Events, payload: unknown): LogFacts {
     event,
     ...fields,
     ...(error === undefined ? undefined : errorDetails(error)),
-    ...(failure === undefined ? undefined : failureFacts(failure)),
+    ...(failure === undefined ? undefined : failureDetails(failure)),
   };
 }
 
@@ -119,7 +119,7 @@ function errorDetails(error: unknown): LogFacts {
 }
 
 /** The code, the text and the first stack frames in the user's code of a stored error. */
-export function failureFacts({ code, ...failure }: Failure): LogFacts {
+export function failureDetails({ code, ...failure }: Failure): LogFacts {
   const frames = framesIn(failure);
   return {
     ...(code === undefined ? undefined : { code }),

@@ -13,7 +13,12 @@ import { onAbort } from "../async/aborted.ts";
 import { sharedAbort } from "../async/shared-abort.ts";
 import { publish } from "../events/events.ts";
 import { type Clock, isSystemClock, nextTurn } from "../time/clock.ts";
-import { STOP_SIGNALS, type StopSignalName, TOGETHER_MS, whenAskedToStop } from "./stop-signals.ts";
+import {
+  SAME_SIGNAL_MS,
+  STOP_SIGNALS,
+  type StopSignalName,
+  whenAskedToStop,
+} from "./stop-signals.ts";
 
 /** How deep a chain of `cause`s is searched for a child process that a signal has ended. */
 const CAUSES_MAX = 5;
@@ -71,7 +76,8 @@ export class Interruption {
     const { signal } = this.#interrupted;
     if (signal.aborted || !isSystemClock(this.#clock)) return signal.aborted;
     // A child process died of a signal, so ours may be about to arrive. Wait briefly for it.
-    if (reportsDeathBySignal(thrown)) await this.#clock.sleep(TOGETHER_MS, signal).catch(() => {});
+    if (reportsDeathBySignal(thrown))
+      await this.#clock.sleep(SAME_SIGNAL_MS, signal).catch(() => {});
     // Let Node deliver a pending signal. One turn of the event loop may end before it polls again.
     await nextTurn(this.#clock);
     await nextTurn(this.#clock);

@@ -2,7 +2,7 @@
  * The signals by which the operating system, or whoever started this process, asks it to end.
  *
  * The first one asks the program to stop, a later one ends the process at once. Signals within
- * {@link TOGETHER_MS} count as one: a terminal sends SIGINT to the whole process group, and `npm`,
+ * {@link SAME_SIGNAL_MS} count as one: a terminal sends SIGINT to the whole process group, and `npm`,
  * `npx` and `timeout` forward what we have received already.
  *
  * This file registers etask's listeners for them, and tells those from the program's own listeners,
@@ -23,7 +23,7 @@ export type StopSignalName = keyof typeof STOP_SIGNALS;
 
 const NAMES = Object.keys(STOP_SIGNALS) as StopSignalName[];
 /** Signals that are closer together count as one. */
-export const TOGETHER_MS = 500;
+export const SAME_SIGNAL_MS = 500;
 /** The property that marks a listener as ours and holds its purpose, across copies of etask. */
 const PURPOSE_TAG = Symbol.for("etask.stopSignalListener");
 
@@ -31,7 +31,7 @@ type Listener = (name: StopSignalName) => void;
 
 /** The purpose of a listener that makes an awaited `run()` return. */
 const FOR_AWAITED_RUN = true;
-/** The purpose of the listener of `leave-at-signals.ts`, which stops what nobody awaits. */
+/** The purpose of the listener of `stop-at-signals.ts`, which stops what nobody awaits. */
 export const FOR_BACKGROUND = "leaving";
 /** Other copies of etask in the process read these values, so they must not change. */
 type Purpose = typeof FOR_AWAITED_RUN | typeof FOR_BACKGROUND;
@@ -85,10 +85,10 @@ const addRunListener = createListenerGroup(FOR_AWAITED_RUN);
  */
 export function onStopSignal(clock: Clock, onFirst: Listener, onSecond?: Listener): () => void {
   let firstSignalAt: number | undefined;
-  const stopListeningSoon = () => void clock.after(TOGETHER_MS, stopListening);
+  const stopListeningSoon = () => void clock.after(SAME_SIGNAL_MS, stopListening);
   const stopListening = addRunListener((name) => {
     if (firstSignalAt !== undefined) {
-      if (clock.monotonic() - firstSignalAt > TOGETHER_MS) onSecond?.(name);
+      if (clock.monotonic() - firstSignalAt > SAME_SIGNAL_MS) onSecond?.(name);
       return;
     }
     if (!onSecond && isReload(name)) return;

@@ -28,7 +28,7 @@ import {
   declarationOf,
   isStored,
   type OwnDefinition,
-  obstacleToReturn,
+  reasonNotToRestore,
 } from "./rule.ts";
 
 const CHECK_EVERY_MS = 60_000;
@@ -39,11 +39,11 @@ export interface Comparison extends OwnDefinition {
   /** The record's digests. `undefined` if the record is gone; no check creates it again. */
   readonly stored: DeclaredHistory | undefined;
   /** Set if an operator has changed or removed the record by hand. */
-  readonly byOperator?: Difference | undefined;
+  readonly operatorChange?: Difference | undefined;
   /** Stores the code's definition, if the record's history is still the `expected` one. */
   restore(expected: DeclaredHistory): Promise<void>;
   /** Sets the flag `ran`, on the same condition. Absent if nothing depends on that flag. */
-  readonly markRun?: ((expected: DeclaredHistory) => Promise<void>) | undefined;
+  readonly setRanFlag?: ((expected: DeclaredHistory) => Promise<void>) | undefined;
   /** Publishes that code and store differ. Absent if such a difference is not reported. */
   report?(text: DifferenceText): void;
 }
@@ -77,14 +77,14 @@ export class DeclarationCheck {
    * Makes the check at the start, once. Call it when {@link declares} is published, so that of two
    * processes that start together, at least one sees the other. Never rejects.
    */
-  async first(signal: AbortSignal): Promise<void> {
+  async checkAtStart(signal: AbortSignal): Promise<void> {
     const atStart = this.#atStart;
     this.#atStart = undefined;
     if (atStart) await this.#runCheck(async () => atStart, signal);
   }
 
   /** Checks each minute until `signal` aborts. Never rejects. */
-  async repeat(signal: AbortSignal): Promise<void> {
+  async checkPeriodically(signal: AbortSignal): Promise<void> {
     await pause(this.#runtime, CHECK_EVERY_MS, signal);
     while (!signal.aborted) {
       const paused = pause(this.#runtime, CHECK_EVERY_MS, signal);
@@ -103,10 +103,10 @@ export class DeclarationCheck {
     const differing: [Comparison, Declaration, DeclaredHistory][] = [];
     const compared = await compare();
     for (const comparison of compared) {
-      const { key, stored, byOperator } = comparison;
+      const { key, stored, operatorChange } = comparison;
       const ours = this.declares[key];
       if (ours && stored && !isStored(ours, stored)) differing.push([comparison, ours, stored]);
-      else this.#reportChange(comparison, byOperator);
+      else this.#reportChange(comparison, operatorChange);
     }
     await this.#setRanFlags(compared, signal);
     if (differing.length === 0) return;
@@ -114,7 +114,7 @@ export class DeclarationCheck {
     const restored = new Set<string>();
     for (const [comparison, ours, stored] of differing) {
       if (signal.aborted) return;
-      const difference = obstacleToReturn(ours, stored, declarers.get(comparison.key) ?? []);
+      const difference = reasonNotToRestore(ours, stored, declarers.get(comparison.key) ?? []);
       if (difference) this.#reportChange(comparison, difference);
       else if (await tryRestore(comparison, stored, signal)) restored.add(comparison.key);
     }
@@ -122,9 +122,9 @@ export class DeclarationCheck {
   }
 
   async #setRanFlags(compared: readonly Comparison[], signal: AbortSignal): Promise<void> {
-    await mapConcurrent(compared, async ({ hash, stored, markRun }) => {
+    await mapConcurrent(compared, async ({ hash, stored, setRanFlag }) => {
       if (signal.aborted || stored?.hash !== hash || stored.ran) return;
-      await markRun?.(stored).catch((error) => reportFailure(error, signal));
+      await setRanFlag?.(stored).catch((error) => reportFailure(error, signal));
     });
   }
 
@@ -133,9 +133,9 @@ export class DeclarationCheck {
     const compared = await this.#compare();
     await this.#setRanFlags(compared, signal);
     for (const comparison of compared) {
-      const { key, stored, hash, byOperator, report } = comparison;
+      const { key, stored, hash, operatorChange, report } = comparison;
       if (!keys.has(key) || stored?.hash !== hash) continue;
-      if (byOperator) this.#reportChange(comparison, byOperator);
+      if (operatorChange) this.#reportChange(comparison, operatorChange);
       // Even if no check has reported the difference, the app warned of it when it opened.
       else if (report) this.#reportAgreement(key);
     }

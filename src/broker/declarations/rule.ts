@@ -54,7 +54,7 @@ export type Difference =
   | { readonly is: "removed" | "created-by-hand" | "set-by-hand" };
 
 /** Why a process that opens its app must not store its definition, if so (rules 1 and 2). */
-export function obstacleAtOpening(
+export function reasonNotToStore(
   code: OwnDefinition,
   stored: DeclaredHistory,
 ): Difference | undefined {
@@ -64,7 +64,7 @@ export function obstacleAtOpening(
 }
 
 /** Why a running worker or Beat must not restore its definition, if so (rules 1, 3 and 4). */
-export function obstacleToReturn(
+export function reasonNotToRestore(
   code: Declaration,
   stored: DeclaredHistory,
   declarers: readonly Declarer[],

@@ -18,7 +18,7 @@ import type { EncodedStore } from "../../store/views.ts";
 import { claimOf } from "../../task/define/claim.ts";
 import {
   decodeSqlCall,
-  missingIn,
+  missingOptionsIn,
   missingText,
   optionsAdvice,
   type StatedOptions,
@@ -57,7 +57,7 @@ export class CallsByName {
   warning(name: string, calls: readonly StatedOptions[]): Promise<string | undefined> {
     return this.#bestEffort(async () => {
       const published = await this.#definitions.find(name);
-      return published && this.#report(name, missingIn(calls, published, this.#hasCodec));
+      return published && this.#report(name, missingOptionsIn(calls, published, this.#hasCodec));
     });
   }
 
@@ -99,7 +99,7 @@ export class CallsByName {
       const published = await this.#definitions.find(name);
       if (!published || !wasUnchecked(published.at)) return;
       // The spec does not tell whether its producer had a codec, so that is assumed.
-      this.#report(name, missingIn([call], published, true));
+      this.#report(name, missingOptionsIn([call], published, true));
     });
   }
 
@@ -112,7 +112,7 @@ export class CallsByName {
       const published = await this.#definitions.find(name);
       if (!published) return;
       // A call from SQL never has a codec.
-      const missing = missingIn([call], published, false);
+      const missing = missingOptionsIn([call], published, false);
       const at = this.#clock.now();
       const recordedAt = missing ? this.#faultyRecordedAt : this.#correctRecordedAt;
       if (Math.abs(at - (recordedAt.get(name) ?? 0)) < RECORD_EVERY_MS) return;
@@ -142,7 +142,7 @@ export class CallsByName {
     return this.#pending.drained();
   }
 
-  #report(name: string, missing: ReturnType<typeof missingIn>): string | undefined {
+  #report(name: string, missing: ReturnType<typeof missingOptionsIn>): string | undefined {
     if (!missing) return undefined;
     const message = `${missingText(name, missing)}. ${optionsAdvice(missing)}`;
     if (this.#warnedTypes.has(name)) return message;

@@ -19,17 +19,17 @@ import type { Entry, Store } from "../../store/store.ts";
 import { StoreBusyError } from "../../store/store-errors.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import {
-  type DefinitionFacts,
   decodePublished,
-  factsOf,
+  optionsToPublish,
   type PublishedDefinition,
+  type PublishedOptions,
 } from "../../task/enqueue/published-definition.ts";
 import { DEFINITIONS_RANGE, definitionKey } from "../../task/keys/definition-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { encodeRecord } from "../../task/records/records.ts";
 import type { Compare, Comparison } from "../declarations/declaration-check.ts";
 import { DEFAULTS_HASH } from "../declarations/live-declarers.ts";
-import { historyWith, obstacleAtOpening } from "../declarations/rule.ts";
+import { historyWith, reasonNotToStore } from "../declarations/rule.ts";
 
 /**
  * Tags keep tenants apart, and a codec keeps payloads secret. So even a worker whose definition is
@@ -50,7 +50,7 @@ interface Publisher {
 interface TaskType {
   readonly name: string;
   readonly key: string;
-  readonly options: DefinitionFacts;
+  readonly options: PublishedOptions;
   readonly hash: string;
 }
 
@@ -71,7 +71,7 @@ export async function publishDefinitions(
     // keep tenants apart, such a call presumes that a type without a record has tags.
     const lacksNeededRecord = !entry && store.inbox?.requests;
     if (before.hash === type.hash && !lacksNeededRecord) return true;
-    const isOutdated = !watched && obstacleAtOpening(type, before) !== undefined;
+    const isOutdated = !watched && reasonNotToStore(type, before) !== undefined;
     const next = isOutdated ? withProtections(type, before) : withDefinition(type, before, clock);
     if (!next || (await replaceRecord(store, type.key, entry, next))) return true;
     entriesRead.set(type.key, await store.get(type.key));
@@ -80,7 +80,7 @@ export async function publishDefinitions(
   // Canvases (chains and groups of tasks) share one name, and are never enqueued by it.
   const named = tasks.filter(({ name }) => name !== CANVAS);
   const types = named.map((task): TaskType => {
-    const options = factsOf(task, coder.encodes);
+    const options = optionsToPublish(task, coder.encodes);
     return { name: task.name, key: definitionKey(task.name), options, hash: digestOf(options) };
   });
   await mapConcurrent(types, (type) =>
@@ -101,7 +101,7 @@ export async function publishDefinitions(
 }
 
 /**
- * Describes one type to the periodic check. `markRun` records that a worker has run with the stored
+ * Describes one type to the periodic check. `setRanFlag` records that a worker has run with the stored
  * definition, which matters only if there is a superseded one to restore.
  */
 function comparisonOf(store: Store, clock: Clock, type: TaskType, entry?: Entry): Comparison {
@@ -113,7 +113,13 @@ function comparisonOf(store: Store, clock: Clock, type: TaskType, entry?: Entry)
   const markRun = async () => {
     await replaceRecord(store, key, entry, { ...stored, ran: 1 });
   };
-  return { key, hash, stored, restore, ...(stored.superseded.length > 0 && { markRun }) };
+  return {
+    key,
+    hash,
+    stored,
+    restore,
+    ...(stored.superseded.length > 0 && { setRanFlag: markRun }),
+  };
 }
 
 async function readEntries(store: Store): Promise<Map<string, Entry | undefined>> {

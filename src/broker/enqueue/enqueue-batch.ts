@@ -21,7 +21,7 @@ import type { MissingTask } from "../../task/define/enqueuer.ts";
 import type { WaitOptions } from "../../task/define/handle.ts";
 import { warnOfOtherInput } from "../../task/enqueue/call-warnings.ts";
 import { mayRefuseJoin, TaskCancellingError } from "../../task/enqueue/cancelling.ts";
-import { requireSameName, tagMismatch } from "../../task/enqueue/same-name.ts";
+import { requireNoClash, tagMismatch } from "../../task/enqueue/join-check.ts";
 import { TagMismatchError } from "../../task/tags.ts";
 import {
   EnqueuedTally,
@@ -195,7 +195,7 @@ export class EnqueueBatch {
     // The existing task may be being cancelled or removed, which `#sendSingly` checks.
     if (mayRefuseJoin(spec, result.reads)) return undefined;
     try {
-      if (existing) await requireSameName(store, spec, existing);
+      if (existing) await requireNoClash(store, spec, existing);
       this.#confirm(index, result);
       return undefined;
     } catch (error) {

@@ -19,12 +19,12 @@ import type { Entry, PartResult, Store } from "../../store/store.ts";
 import { asUnknown, StoreBusyError } from "../../store/store-errors.ts";
 import { claimOf } from "../../task/define/claim.ts";
 import { requireJoinableById } from "../../task/enqueue/cancelling.ts";
+import { requireNoClash } from "../../task/enqueue/join-check.ts";
 import { checkOwnKey } from "../../task/enqueue/own-key.ts";
-import { requireSameName } from "../../task/enqueue/same-name.ts";
 import { ADMISSION_KEY } from "../../task/keys/keyspace.ts";
-import { holderOf, requireJoinable, restoredClaim } from "../moves/claim-holder.ts";
+import { readClaimHolder, readOrRestoreClaim, requireJoinable } from "../moves/claim-holder.ts";
 import { debouncePart } from "../moves/debounce.ts";
-import { raisedPart } from "../moves/edit.ts";
+import { raisePriorityPart } from "../moves/edit.ts";
 import { type EnqueueExtras, type EnqueueReceipt, enqueuePart, nearlyFull } from "./enqueue.ts";
 import { replacePart } from "./replace.ts";
 import type { EncodedSpec } from "./spec.ts";
@@ -59,7 +59,7 @@ export async function enqueueClaimed(
     // store has space. With `replace`, the holder must be unchanged too.
     const [taskWithSameId, claim] = reads;
     if (taskWithSameId) {
-      await requireSameName(store, spec, taskWithSameId);
+      await requireNoClash(store, spec, taskWithSameId);
       await requireJoinableById(store, spec, reads);
       return { id: spec.id, revision, created: false };
     }
@@ -68,7 +68,7 @@ export async function enqueueClaimed(
     if (isStoreFull) throw nearlyFull(spec.id);
     if (spec.replace) {
       // Reads the claim, after restoring it if the end of a replaced task has deleted it.
-      expectedClaim = await restoredClaim(store, claimOf(spec) as string, clock.now());
+      expectedClaim = await readOrRestoreClaim(store, claimOf(spec) as string, clock.now());
       return AGAIN;
     }
     const joined =
@@ -96,7 +96,7 @@ async function joinHolder(
   revision: number,
   extras: ExtrasFor | undefined,
 ): Promise<EnqueueReceipt | typeof AGAIN | undefined> {
-  const holder = await holderOf(store, claim, now);
+  const holder = await readClaimHolder(store, claim, now);
   if (!holder) return undefined;
   await requireJoinable(store, holder, spec);
   const { id, task } = holder;
@@ -104,7 +104,7 @@ async function joinHolder(
   if (id === caller) checkOwnKey(spec, id, task?.state);
   // The holder of a throttle comes without `task`, because its state does not matter.
   if (!debounce || !task) {
-    const part = task && raisedPart(task, spec.priority, now);
+    const part = task && raisePriorityPart(task, spec.priority, now);
     if (!part) return { id, revision, created: false };
     const [raised] = await commitWith(store, [part], extras?.(id));
     return raised?.applied ? { id, revision: raised.revision, created: false } : AGAIN;

@@ -24,8 +24,8 @@ import { del, keyAbsent, keyUnchanged, type Part, put } from "../../store/part.t
 import type { Entry, PartResult, Store } from "../../store/store.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
 import { warnOfOtherInput } from "../../task/enqueue/call-warnings.ts";
-import { mayRefuseJoin, requireOtherJoinable } from "../../task/enqueue/cancelling.ts";
-import { clashWith, depositedCall, requireSameName } from "../../task/enqueue/same-name.ts";
+import { checkJoinWithOtherInput, mayRefuseJoin } from "../../task/enqueue/cancelling.ts";
+import { callInTransaction, clashWith, requireNoClash } from "../../task/enqueue/join-check.ts";
 import { failureOf } from "../../task/failure.ts";
 import { tagWrites } from "../../task/indexes/tag-index.ts";
 import { refusedDepositKey, taskKey } from "../../task/keys/keyspace.ts";
@@ -37,14 +37,14 @@ import { joinTask, readOr } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
 import { decodeSpec } from "../../task/records/decode.ts";
 import { toEnded } from "../../task/records/next-state.ts";
-import { isNewerRecord } from "../../task/records/record-members.ts";
+import { isNewerRecord } from "../../task/records/record-schema.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { formatOf } from "../../task/records/task-format.ts";
 import { withPublishedHook } from "../moves/hook.ts";
 import { movePart } from "../moves/move.ts";
 import { readRetention } from "../queues/queue-settings.ts";
 import { type EnqueueReceipt, enqueuePart } from "./enqueue.ts";
-import { type EncodedSpec, hasGivenId, type SpecFacts } from "./spec.ts";
+import { type EncodedSpec, hasGivenId, type SpecStamp } from "./spec.ts";
 
 /** The fields of the failed task that stands for a deposit which cannot be decoded. */
 const UNREADABLE = { name: "unreadable", queue: DEFAULT_QUEUE, priority: DEFAULT_PRIORITY };
@@ -119,7 +119,7 @@ export async function depositTasks(
     const key = taskKey(task.spec.id, "spec");
     const existingSpec = existing.get(key);
     if (existingSpec) {
-      await requireSameName(reader, task.spec, existingSpec);
+      await requireNoClash(reader, task.spec, existingSpec);
       const first = newTasks.get(task.spec.id);
       if (first) warnOfOtherInput(store, task.spec, first.spec);
     } else {
@@ -135,7 +135,10 @@ export async function depositTasks(
   return tasks.map((task) => {
     const created = newTasks.get(task.spec.id) === task;
     const existingSpec = created ? undefined : existing.get(taskKey(task.spec.id, "spec"));
-    const deposited = depositedCall(task.spec, existingSpec && readOr(existingSpec, decodeSpec));
+    const deposited = callInTransaction(
+      task.spec,
+      existingSpec && readOr(existingSpec, decodeSpec),
+    );
     return { id: deposited.id, revision, created, deposited };
   });
 }
@@ -152,7 +155,7 @@ async function readExisting(store: Store, reader: TransactionReader, specs: read
     const removalMarker = existing.get(removingKey(spec.id));
     if (!specEntry || !mayRefuseJoin(spec, [specEntry, removalMarker])) continue;
     const records = await reader.read(STATE_RECORDS.map((record) => taskKey(spec.id, record)));
-    requireOtherJoinable(store, spec, joinTask([specEntry, ...records], 0));
+    checkJoinWithOtherInput(store, spec, joinTask([specEntry, ...records], 0));
   }
   return existing;
 }
@@ -171,7 +174,7 @@ function depositOf({ spec, bytes, sequence }: DepositedSpec): Deposit {
  * - Otherwise it becomes a failed task, with the entry's key as its id, so that people can see it
  *   and retry it.
  */
-export async function settleDeposit(store: Store, entry: Entry, stamp: SpecFacts): Promise<void> {
+export async function settleDeposit(store: Store, entry: Entry, stamp: SpecStamp): Promise<void> {
   const guards = [keyUnchanged(entry.key, entry.modRevision)];
   const writes = [del(entry.key)];
   const spec = readOr(entry, decodeSpec);

@@ -21,7 +21,7 @@ import {
 } from "../../store/store-errors.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
 import { requireJoinableById } from "../../task/enqueue/cancelling.ts";
-import { type DepositedCall, requireSameName } from "../../task/enqueue/same-name.ts";
+import { type CallInTransaction, requireNoClash } from "../../task/enqueue/join-check.ts";
 import { deadlineWrites } from "../../task/indexes/deadline-entries.ts";
 import { tagWrites } from "../../task/indexes/tag-index.ts";
 import { ADMISSION_KEY, taskKey } from "../../task/keys/keyspace.ts";
@@ -64,7 +64,7 @@ export interface EnqueueReceipt {
   /** True if the existing task now has the input of this call. */
   readonly replaced?: boolean;
   /** @internal The task, if it was enqueued in an SQL transaction; created after `revision`. */
-  readonly deposited?: DepositedCall;
+  readonly deposited?: CallInTransaction;
   /** True if it is decided only after that SQL transaction whether the call joins another task. */
   readonly requested?: boolean;
 }
@@ -100,7 +100,7 @@ export function enqueuePart(spec: SpecRecord, encoded: Uint8Array, staleClaim: R
 
 /**
  * Interprets the result of {@link enqueuePart} for a task without a claim. If it was refused, the
- * caller checks the join with `requireSameName`.
+ * caller checks the join with `requireNoClash`.
  *
  * @throws StoreNearlyFullError (`STORE_NEARLY_FULL`) when the store accepts no new tasks.
  */
@@ -123,7 +123,7 @@ export async function joinById(
 ): Promise<EnqueueReceipt> {
   try {
     const receipt = receiptOf(spec, refusal);
-    await requireSameName(store, spec, refusal.reads[0] as Entry);
+    await requireNoClash(store, spec, refusal.reads[0] as Entry);
     await requireJoinableById(store, spec, refusal.reads);
     return receipt;
   } catch (error) {

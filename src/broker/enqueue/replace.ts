@@ -17,8 +17,8 @@
 import { del, lastWrites, type Part, put, type Write } from "../../store/part.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { taskAsRead } from "../../task/changes/change.ts";
+import { requireReplaceable } from "../../task/enqueue/join-check.ts";
 import { checkOwnKey } from "../../task/enqueue/own-key.ts";
-import { requireReplaceable } from "../../task/enqueue/same-name.ts";
 import {
   claimDeadlineKey,
   parseClaimDeadlineKey,
@@ -30,10 +30,10 @@ import { decodeClaim } from "../../task/records/decode.ts";
 import { type ClaimRecord, encodeRecord, type SpecRecord } from "../../task/records/records.ts";
 import { formatOf } from "../../task/records/task-format.ts";
 import { decideCancel } from "../moves/cancel.ts";
-import { holderOf, requireReadable } from "../moves/claim-holder.ts";
-import { claimWrites, earlyCheck, firstClaim } from "../moves/claim-part.ts";
-import { endOfDoubt, standingsOf } from "../moves/earlier-holders.ts";
-import { deferredAtBirth } from "../moves/wait-for-replaced.ts";
+import { readClaimHolder, requireReadable } from "../moves/claim-holder.ts";
+import { checkTimeWhileStopping, claimWrites, firstClaim } from "../moves/claim-part.ts";
+import { classifyEarlierHolders, endOfDoubt } from "../moves/earlier-holders.ts";
+import { initialDeferralWrites } from "../moves/wait-for-replaced.ts";
 import { enqueuePart } from "./enqueue.ts";
 import type { EncodedSpec } from "./spec.ts";
 
@@ -51,7 +51,7 @@ export async function replacePart(
   now: number,
 ): Promise<Part> {
   const { key: claim, modRevision } = entry;
-  const holder = await holderOf(store, entry, now);
+  const holder = await readClaimHolder(store, entry, now);
   if (holder) requireReadable(holder);
   if (holder?.task) requireReplaceable(requested, holder.task.spec);
   const record = readOr(entry, decodeClaim);
@@ -73,7 +73,7 @@ export async function replacePart(
   for (const id of settled) if (id !== doubt?.inDoubt) writes.push(del(replacedKey(claim, id)));
   writes.push(...creation.writes.filter(({ key }) => parseClaimDeadlineKey(key) === undefined));
   // If there are earlier holders, the new task is created as waiting for them, and not as pending.
-  writes.push(...(await deferredAtBirth(store, spec, earlier)), ...(cancel?.writes ?? []));
+  writes.push(...(await initialDeferralWrites(store, spec, earlier)), ...(cancel?.writes ?? []));
   if (toCancel && !cancel?.hasEnded) {
     writes.push(put(replacedKey(claim, toCancel.id), encodeRecord({})));
   }
@@ -96,7 +96,7 @@ function nextCheckAt(record: ClaimRecord | undefined, now: number): number {
   const { checkAt = Infinity } = record ?? {};
   // Keeping the time of such an old check would make the Beat reread all entries since then.
   const isWatched = checkAt < now - WATCHED_AFTER_MS;
-  return Math.min(isWatched ? Infinity : checkAt, earlyCheck(now));
+  return Math.min(isWatched ? Infinity : checkAt, checkTimeWhileStopping(now));
 }
 
 /** Sorts the replaced tasks into active (`earlier`) and `settled`, and finds the doubt, if any. */
@@ -108,7 +108,7 @@ async function readEarlierHolders(
   now: number,
 ) {
   const ids = [...(record?.earlier ?? []), ...(record && !toCancel ? [record.id] : [])];
-  const holders = await standingsOf(store, entry.key, ids, record);
+  const holders = await classifyEarlierHolders(store, entry.key, ids, record);
   if (!record || !holders.doubt) return holders;
   const { task } = toCancel ? { task: toCancel } : await readRecords(store, record.id);
   const doubtUntil = endOfDoubt(holders.doubt, task);

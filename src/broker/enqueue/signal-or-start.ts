@@ -28,8 +28,8 @@ import { taskAsRead } from "../../task/changes/change.ts";
 import { LoopHold } from "../../task/changes/loop-hold.ts";
 import { cancelsHolder } from "../../task/define/claim.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
-import { beingRemoved, requireNotCancelling } from "../../task/enqueue/cancelling.ts";
-import { idTakenError, requireSameTags } from "../../task/enqueue/same-name.ts";
+import { beingRemovedError, requireNotCancelling } from "../../task/enqueue/cancelling.ts";
+import { idTakenError, requireSameTags } from "../../task/enqueue/join-check.ts";
 import { TaskEndedError, TaskHasParentError, TaskNotFoundError } from "../../task/failure.ts";
 import { ADMISSION_KEY, taskKey } from "../../task/keys/keyspace.ts";
 import { signalCheckKey, startKey } from "../../task/keys/signal-keys.ts";
@@ -40,18 +40,24 @@ import {
   type TaskRecords,
 } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
-import type { StartRecord } from "../../task/records/mail.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
+import type { StartRecord } from "../../task/records/signal-records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { formatOf, WITH_STEPS } from "../../task/records/task-format.ts";
 import { removeWorkflow } from "../../task/removal/remove-task.ts";
 import { readStartSignals, type StartSignals } from "../../task/steps/unread-signals.ts";
-import { withOwnLimits } from "../moves/change-spec.ts";
-import { requireFree } from "../moves/claim-holder.ts";
+import { withoutInheritedPermits } from "../moves/change-spec.ts";
+import { requireKeyFree } from "../moves/claim-holder.ts";
 import { inputByName, keepsLimits } from "../moves/new-input.ts";
-import { keyOfSent, readSent, type SentSignal, signalOf, signalWrites } from "../moves/signal.ts";
+import {
+  keyOfSent,
+  readSentAfterPurge,
+  type SentSignal,
+  signalOf,
+  signalWrites,
+} from "../moves/signal.ts";
 import { beginRun } from "../retry/begin-run.ts";
-import type { Way } from "../retry/next-run.ts";
+import type { RunCause } from "../retry/next-run.ts";
 import { type EnqueueExtras, type EnqueueReceipt, enqueuePart, nearlyFull } from "./enqueue.ts";
 
 /** How long after the call the Beat first checks whether the signal was read. */
@@ -107,9 +113,9 @@ export async function signalOrStart(
     const read = await readRecords(store, id);
     const { task } = read;
     // The removal has already deleted some of its signals, and the records of their ids.
-    if (task && isBeingRemoved(task)) throw beingRemoved(id);
+    if (task && isBeingRemoved(task)) throw beingRemovedError(id);
     if (task) await requireAddressee(store, spec, task);
-    const alreadySent = await readSent(store, sentKey, task?.spec);
+    const alreadySent = await readSentAfterPurge(store, sentKey, task?.spec);
     // This signal id was accepted before, by this task and not by a removed one with the same id.
     if (task && alreadySent && alreadySent.modRevision >= task.createRevision) {
       return { id, revision: alreadySent.modRevision, created: false };
@@ -173,7 +179,7 @@ async function startPart(
   if (task) return restartPart(store, clock, task, call, signals.read);
   // A removed task with this id may have left signals behind. The new task counts them as read.
   const spec = { ...call, signalsRead: signals.read + signals.unread };
-  const uniqueKeyIsFree = await requireFree(store, spec, clock.now());
+  const uniqueKeyIsFree = await requireKeyFree(store, spec, clock.now());
   const idIsFree = keyAbsent(taskKey(id, "spec"));
   const noNewSignal = keyUnchanged(startKey(id), signals.revision);
   return {
@@ -208,12 +214,13 @@ export async function restartFor(
   store: Store,
   spec: SpecRecord,
   { call = {}, read: signalsRead }: StartSignals,
-): Promise<Way> {
+): Promise<RunCause> {
   const { value, limits, agent } = call;
   // Limits may depend on the input. The call has none if its producer lacked the task's definition.
   // compat(data): nor has a call from before 0.5.0. `inputByName` then leaves them to the worker,
   // and it keeps limits that the first enqueue passed as options.
-  const areLimitsMissing = limits === undefined && withOwnLimits(spec).limits !== undefined;
+  const areLimitsMissing =
+    limits === undefined && withoutInheritedPermits(spec).limits !== undefined;
   const usesLimitsOfCall = !areLimitsMissing && !keepsLimits(spec);
   const input = usesLimitsOfCall ? { value, limits } : await inputByName(store, spec, value);
   return { is: "restart", input: { ...input, agent }, signalsRead };

@@ -33,7 +33,7 @@ export interface EncodedSpec {
 type SpecDraft = { -readonly [Field in keyof SpecRecord]: SpecRecord[Field] };
 
 /** The values that are generated for a new task when it is enqueued. */
-export interface SpecFacts {
+export interface SpecStamp {
   /** A fresh ULID: the end of a generated id, or the queue position of a task with a given id. */
   readonly sequence: string;
   readonly createdAt: number;
@@ -116,7 +116,7 @@ export function hasGivenId({ sequence }: SpecRecord): boolean {
 }
 
 /** Like {@link specOf}, and also encodes the spec. */
-export function encodeSpec(request: EnqueueRequest, stamp: SpecFacts, seed?: Seed): EncodedSpec {
+export function encodeSpec(request: EnqueueRequest, stamp: SpecStamp, seed?: Seed): EncodedSpec {
   const spec = specOf(request, stamp, seed);
   const bytes = formatOf(spec).encode(spec);
   return { spec, bytes, debounce: debounceOf(request), caller: request.caller };
@@ -127,7 +127,7 @@ export function encodeSpec(request: EnqueueRequest, stamp: SpecFacts, seed?: See
  * that etask itself creates, such as a step; its idempotency keys are derived from that. Throws
  * like {@link resolveTimes}.
  */
-export function specOf(request: EnqueueRequest, stamp: SpecFacts, seed?: Seed): SpecRecord {
+export function specOf(request: EnqueueRequest, stamp: SpecStamp, seed?: Seed): SpecRecord {
   const { name, input, options, claim } = request;
   const { dueAt, expiresAt, deadlineAt } = resolveTimes(request, stamp.createdAt);
   const id = idOf(request, stamp.sequence);

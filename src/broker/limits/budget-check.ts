@@ -4,7 +4,7 @@ import type { Store } from "../../store/store.ts";
 import { BUDGET_LAYOUT, numberText } from "../../task/define/limit-options.ts";
 import { keyText } from "../../task/keys/key-text.ts";
 import { META_KEY } from "../../task/keys/keyspace.ts";
-import { limitKey } from "../../task/keys/limit-keys.ts";
+import { limitSettingsKey } from "../../task/keys/limit-keys.ts";
 import type { LimitRecord } from "../../task/records/limit-record.ts";
 import { requireLayout } from "../../task/records/meta.ts";
 import { isBudget } from "./budget-cache.ts";
@@ -35,7 +35,7 @@ export class BudgetCheck {
       if (cost <= limit.count) continue;
       // The cache works out the amount in force from the code and the stored settings.
       const cache = new PermitCache();
-      cache.set(name, await source.get(limitKey(name)));
+      cache.noteSettings(name, await source.get(limitSettingsKey(name)));
       if (!cache.isOverBudget(limit)) continue;
       const number = cache.numberOf(limit);
       const keyOption = key === undefined ? "" : ` ${shellOption("--key", keyText(key))}`;

@@ -22,11 +22,11 @@ import { digestOf } from "../../base/values/digest.ts";
 import type { Store } from "../../store/store.ts";
 import { type DeclaredLimit, declaredLimits, numberText } from "../../task/define/limit-options.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
-import { limitKey } from "../../task/keys/limit-keys.ts";
+import { limitSettingsKey } from "../../task/keys/limit-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import type { DeclaredHistory, DefinitionFlags } from "../../task/records/declarations.ts";
-import { decodeLimit } from "../../task/records/decode-limit.ts";
 import type { LimitSettings } from "../../task/records/limit-record.ts";
+import { decodeLimit } from "../../task/records/limit-record.ts";
 import { encodeRecord } from "../../task/records/records.ts";
 import {
   type Compare,
@@ -34,7 +34,7 @@ import {
   reportDeclarationFailure,
 } from "../declarations/declaration-check.ts";
 import { type DifferenceText, differenceText } from "../declarations/difference-text.ts";
-import { historyWith, isSameHistory, obstacleAtOpening, withFlags } from "../declarations/rule.ts";
+import { historyWith, isSameHistory, reasonNotToStore, withFlags } from "../declarations/rule.ts";
 import { changeLimit, LimitConflictError, readLimit } from "./limit-settings.ts";
 
 type LimitOfTask = DeclaredLimit & { readonly task: string };
@@ -89,7 +89,7 @@ export function asIfDeclared(
   return {
     async get(key) {
       const entry = await store.get(key);
-      const limit = limits.find(({ name }) => limitKey(name) === key);
+      const limit = limits.find(({ name }) => limitSettingsKey(name) === key);
       const before = limit && entry && readOr(entry, decodeLimit);
       if (!before || outdatedBy(before, limit, isNewest)) return entry;
       return { ...entry, value: encodeRecord(withDefinition(limit, before)) };
@@ -121,7 +121,7 @@ export async function storeUnlessOutdated(
 
 /** Why an app that opens must not store its definition of the limit; `undefined` if it may. */
 function outdatedBy({ declared }: LimitSettings, limit: DeclaredLimit, isNewest: boolean) {
-  return declared && !isNewest ? obstacleAtOpening({ hash: hashOf(limit) }, declared) : undefined;
+  return declared && !isNewest ? reasonNotToStore({ hash: hashOf(limit) }, declared) : undefined;
 }
 
 /** Changes the flags of the stored definition, if its history is still the `expected` one. */
@@ -143,15 +143,15 @@ async function compareLimit(store: Store, limit: DeclaredLimit): Promise<Compari
   const hash = hashOf(limit);
   const markRun = (expected: DeclaredHistory) => setFlags(store, limit, expected, { ran: 1 });
   return {
-    key: limitKey(limit.name),
+    key: limitSettingsKey(limit.name),
     hash,
     stored: settings?.declared,
-    byOperator: settings && hashOf(settings) !== hash ? { is: "set-by-hand" } : undefined,
+    operatorChange: settings && hashOf(settings) !== hash ? { is: "set-by-hand" } : undefined,
     restore: async (expected) => {
       await storeIf(store, limit, (before) => isSameHistory(expected, before?.declared));
     },
     // The flag `ran` only decides whether a superseded definition may be restored.
-    markRun: settings?.declared?.superseded.length ? markRun : undefined,
+    setRanFlag: settings?.declared?.superseded.length ? markRun : undefined,
     report: (text) => reportDifference(limit, settings ?? limit, text),
   };
 }

@@ -19,13 +19,13 @@ import {
   limitNamesIn,
   parsePermitKey,
   permitRange,
+  rangeOfOwnSubqueue,
   subqueueOf,
   subqueuePrefix,
-  subqueueRange,
-  subqueuesOf,
+  subqueuesWithLimits,
 } from "../../task/keys/limit-keys.ts";
 import { followedTasks } from "../../task/read/followed.ts";
-import { openLimits } from "../../task/records/index-entries.ts";
+import { limitsToPass } from "../../task/records/index-entries.ts";
 import type { LimitRecord } from "../../task/records/limit-record.ts";
 import { readLimit } from "./limit-settings.ts";
 import { pauseOf } from "./pauses.ts";
@@ -68,10 +68,10 @@ export async function furtherSubqueues(
   const paused = await mapConcurrent(sets, ([, ofSet]) =>
     pausedIn(store, now, ofSet[0]?.limits ?? []),
   );
-  const followed = followedTasks(store).map(({ spec, state }) => openLimits(spec, state));
+  const followed = followedTasks(store).map(({ spec, state }) => limitsToPass(spec, state));
   const named = await readSubqueues(store, queue, [...paused.flat(), ...followed]);
   const next = await mapConcurrent(sets, ([names, ofSet]) =>
-    nextSubqueues(store, subqueuesOf(queue, names), ofSet.at(-1)?.range.end),
+    nextSubqueues(store, subqueuesWithLimits(queue, names), ofSet.at(-1)?.range.end),
   );
   const found = new Map(
     [...named, ...next.flat()].map((subqueue) => [subqueue.range.start, subqueue]),
@@ -159,7 +159,7 @@ async function nextSubqueues(
     const [head] = (await store.range({ start, end: setRange.end }, { limit: 1 })).entries;
     if (!head) return subqueues;
     subqueues.push(subqueueAt(head, true));
-    start = subqueueRange(head.key).end;
+    start = rangeOfOwnSubqueue(head.key).end;
     checksToSkip = Math.floor(head.value.byteLength / BYTES_PER_CHECK);
   }
   const wasSkipped = subqueues.length === 0;
@@ -169,5 +169,5 @@ async function nextSubqueues(
 }
 
 function subqueueAt(head: Entry, hasMore: boolean): SampledSubqueue {
-  return { range: subqueueRange(head.key), heads: [head], hasMore };
+  return { range: rangeOfOwnSubqueue(head.key), heads: [head], hasMore };
 }

@@ -33,7 +33,12 @@ import {
   readRecords,
   type StoredTask,
 } from "../../task/read/task-reader.ts";
-import { currentState, generationOf, hasSteps, isUnstarted } from "../../task/records/current.ts";
+import {
+  currentState,
+  generationOf,
+  hasSteps,
+  waitsForFirstStart,
+} from "../../task/records/current.ts";
 import { decodeState } from "../../task/records/decode.ts";
 import type { HoldRecord } from "../../task/records/limit-record.ts";
 import { encodeRecord, type SpecRecord } from "../../task/records/records.ts";
@@ -183,7 +188,7 @@ async function isStoppingMap(
   const mapOf = (task: string) => task.slice(0, task.lastIndexOf("."));
   for await (const { task } of tasksBelow(store, parent.id)) {
     const isSibling = task.id !== id && task.spec.parent?.id === parent.id;
-    if (isSibling && mapOf(task.id) === mapOf(id) && isUnstarted(task.state)) return true;
+    if (isSibling && mapOf(task.id) === mapOf(id) && waitsForFirstStart(task.state)) return true;
   }
   return false;
 }

@@ -11,10 +11,10 @@
 import { type Guard, keyUnchanged } from "../../store/part.ts";
 import type { Entry, Revision } from "../../store/store.ts";
 import { nameOfKey } from "../../task/keys/keyspace.ts";
-import { limitKey } from "../../task/keys/limit-keys.ts";
+import { limitSettingsKey } from "../../task/keys/limit-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
-import { decodeLimit } from "../../task/records/decode-limit.ts";
 import type { LimitSettings } from "../../task/records/limit-record.ts";
+import { decodeLimit } from "../../task/records/limit-record.ts";
 
 interface CachedSettings {
   readonly record: LimitSettings | undefined;
@@ -45,7 +45,7 @@ export class KnownSettings {
   set(name: string, entry: Entry | undefined, revision: Revision): CachedSettings {
     const record = entry && readOr(entry, decodeLimit);
     if (Number.isFinite(revision)) this.#newest = Math.max(this.#newest, revision);
-    const guard = keyUnchanged(limitKey(name), entry?.modRevision ?? 0);
+    const guard = keyUnchanged(limitSettingsKey(name), entry?.modRevision ?? 0);
     const settings = { record, revision, guard };
     this.#settings.set(name, settings);
     return settings;

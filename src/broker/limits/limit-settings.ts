@@ -6,10 +6,10 @@ import type { Revision, Store } from "../../store/store.ts";
 import { StoreBusyError } from "../../store/store-errors.ts";
 import { type IfRevision, requireUnchanged } from "../../task/changes/if-revision.ts";
 import { heartbeatKey } from "../../task/keys/keyspace.ts";
-import { limitKey, PERMITS_RANGE } from "../../task/keys/limit-keys.ts";
+import { limitSettingsKey, PERMITS_RANGE } from "../../task/keys/limit-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
-import { decodeLimit } from "../../task/records/decode-limit.ts";
 import type { LimitKind, LimitSettings } from "../../task/records/limit-record.ts";
+import { decodeLimit } from "../../task/records/limit-record.ts";
 import { encodeRecord } from "../../task/records/records.ts";
 
 /** The store has no limit of this name. */
@@ -39,7 +39,7 @@ export interface LimitChange {
 
 /** Reads the settings of a limit; a damaged record is reported and counts as none. */
 export async function readLimit(store: Store, name: string): Promise<StoredLimit> {
-  const entry = await store.get(limitKey(name));
+  const entry = await store.get(limitSettingsKey(name));
   const settings = entry && readOr(entry, decodeLimit);
   return { settings, revision: entry?.modRevision ?? 0 };
 }
@@ -56,7 +56,7 @@ export function changeLimit(
   change: (before: LimitSettings | undefined) => LimitSettings | undefined,
   options: IfRevision = {},
 ): Promise<LimitChange> {
-  const key = limitKey(name);
+  const key = limitSettingsKey(name);
   const attempt = async () => {
     const { settings, revision } = await readLimit(store, name);
     requireUnchanged(options, `Limit ${name}`, revision, "it has had its current settings");

@@ -14,18 +14,19 @@ import { storedLimitKey } from "../../task/define/limit-options.ts";
 import { keyText } from "../../task/keys/key-text.ts";
 import { beforeHeartbeat, nameOfKey } from "../../task/keys/keyspace.ts";
 import {
+  keyOfNamedLimit,
   LIMITS_RANGE,
-  limitKey,
-  limitKeyIn,
+  limitSettingsKey,
   parsePermitKey,
   permitRange,
-  subqueuesOf,
+  subqueuesWithLimits,
 } from "../../task/keys/limit-keys.ts";
 import { listNodePermits, type NodePermit } from "../../task/nodes/node-permits.ts";
 import type { Page } from "../../task/read/page.ts";
 import { readOr } from "../../task/read/task-reader.ts";
-import { decodeLimit, decodePermit } from "../../task/records/decode-limit.ts";
 import {
+  decodeLimit,
+  decodePermit,
   type LimitKind,
   type LimitNumber,
   type LimitSettings,
@@ -110,7 +111,7 @@ export async function viewLimits(
   now: number,
   { limit, cursor }: { readonly limit: number; readonly cursor?: string | undefined },
 ): Promise<Page<LimitView>> {
-  const start = cursor === undefined ? LIMITS_RANGE.start : afterKey(limitKey(cursor));
+  const start = cursor === undefined ? LIMITS_RANGE.start : afterKey(limitSettingsKey(cursor));
   const { end } = beforeHeartbeat(LIMITS_RANGE);
   const page = await new PageReader(store).range({ start, end }, { limit });
   const waiting = await countWaiting(store);
@@ -219,12 +220,12 @@ function isHeldForNode({ worker }: PermitRecord): boolean {
 async function readWaitingByKey(store: Store, name: string) {
   const sets = await setsWithLimit(store, name);
   const counts = await mapConcurrent(sets, ({ queue, names }) =>
-    countIn(store, subqueuesOf(queue, names)),
+    countIn(store, subqueuesWithLimits(queue, names)),
   );
   const { subqueues, complete } = await sampleSets(store, sets, { keysOnly: true });
   const byKey = new Map<string, number>();
   await mapConcurrent(subqueues, async ({ range, heads, hasMore }) => {
-    const key = limitKeyIn(range.start, name);
+    const key = keyOfNamedLimit(range.start, name);
     if (key === undefined) return;
     const count = hasMore ? await countIn(store, range) : heads.length;
     byKey.set(key, (byKey.get(key) ?? 0) + count);
@@ -316,7 +317,7 @@ async function readPermits(
 async function countWaiting(store: Store): Promise<Map<string, number>> {
   const counts = new Map<string, number>();
   await mapConcurrent(await listSubqueueSets(store), async ({ queue, names }) => {
-    const count = await countIn(store, subqueuesOf(queue, names));
+    const count = await countIn(store, subqueuesWithLimits(queue, names));
     for (const name of names.split("+")) counts.set(name, (counts.get(name) ?? 0) + count);
   });
   return counts;

@@ -7,12 +7,12 @@ import { Wakeup } from "../../base/async/wakeup.ts";
 import { systemClock } from "../../base/time/clock.ts";
 import { listAll } from "../../coordination/follower.ts";
 import type { Store } from "../../store/store.ts";
-import { LIMITS_RANGE, limitKey } from "../../task/keys/limit-keys.ts";
+import { LIMITS_RANGE, limitSettingsKey } from "../../task/keys/limit-keys.ts";
 import { summaryOf } from "../../task/read/summary.ts";
 import { readOr, readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
-import { decodeLimit } from "../../task/records/decode-limit.ts";
-import { openLimits } from "../../task/records/index-entries.ts";
+import { limitsToPass } from "../../task/records/index-entries.ts";
+import { decodeLimit } from "../../task/records/limit-record.ts";
 import { isBudget } from "./budget-cache.ts";
 import { PermitCache } from "./permit-cache.ts";
 
@@ -43,9 +43,10 @@ export async function budgetFit(
   if (status === "cancelling" || status === "undoing") return "unaffected";
   const state = currentState(task.spec, task.state);
   if (state.state === "pending") {
-    const budgets = openLimits(task.spec, state).filter(isBudget);
+    const budgets = limitsToPass(task.spec, state).filter(isBudget);
     const cache = new PermitCache();
-    for (const { name } of budgets) cache.set(name, await store.get(limitKey(name)));
+    for (const { name } of budgets)
+      cache.noteSettings(name, await store.get(limitSettingsKey(name)));
     if (budgets.some((limit) => cache.isOverBudget(limit))) return "over";
     return budgets.length > 0 ? "maybe later" : "unaffected";
   }

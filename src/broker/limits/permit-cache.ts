@@ -13,7 +13,7 @@
  *   here, and charged before the take (`budget.ts`).
  *
  * The owner feeds the cache with what it reads and watches. For each take it calls `reserve`,
- * commits, and calls `settle`. `PermitStatus` describes what happens to a permit meanwhile.
+ * commits, and calls `endReservation`. `PermitStatus` describes what happens to a permit meanwhile.
  *
  * There are four special cases:
  *
@@ -36,8 +36,14 @@ import {
   semaphoreOf,
 } from "../../task/keys/limit-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
-import { decodePermit, isForStart, isGivenBack } from "../../task/records/decode-limit.ts";
-import { type LimitNumber, type LimitRecord, numberFor } from "../../task/records/limit-record.ts";
+import {
+  decodePermit,
+  isForStart,
+  isGivenBack,
+  type LimitNumber,
+  type LimitRecord,
+  numberFor,
+} from "../../task/records/limit-record.ts";
 import { BudgetCache, type BudgetLimit, isBudget } from "./budget-cache.ts";
 import { KnownSettings } from "./known-settings.ts";
 import { endOfPause, pauseOf } from "./pauses.ts";
@@ -89,7 +95,7 @@ export interface Lender {
 }
 
 /** A permit that an idle task gives back, as written at `revision`. */
-export interface GivenBack {
+export interface PreemptiblePermit {
   readonly key: string;
   readonly revision: Revision;
 }
@@ -99,11 +105,11 @@ export interface Supply {
   /** Number of tasks that may start; below 0 after the limit was lowered, or while it is paused. */
   readonly free: number;
   /** Permits that idle tasks would give back, newest first: those tasks lose the least work. */
-  readonly givenBack: readonly GivenBack[];
+  readonly preemptible: readonly PreemptiblePermit[];
 }
 
 /** The semaphore that blocks a task, and until when (`Infinity` if no end is known). */
-export interface PermitLack {
+export interface PermitShortage {
   readonly semaphore: string;
   readonly until: number;
   /** Set if it is a budget without capacity. */
@@ -142,15 +148,19 @@ export class PermitCache {
   }
 
   /** Records the settings of a limit as changed at `revision`; `undefined` if they were removed. */
-  set(name: string, entry: Entry | undefined, revision: Revision = entry?.modRevision ?? 0): void {
+  noteSettings(
+    name: string,
+    entry: Entry | undefined,
+    revision: Revision = entry?.modRevision ?? 0,
+  ): void {
     this.#settings.set(name, entry, revision);
   }
 
   /**
    * Records that a read at `readAt` or later found no settings. It does not tell when they were
-   * removed, so if the cache had some, it issues no permit until `set` or `resetLimits` tells that.
+   * removed, so if the cache had some, it issues no permit until `noteSettings` or `resetLimits` tells that.
    */
-  missing(name: string, readAt: Revision): void {
+  noteNoSettings(name: string, readAt: Revision): void {
     this.#settings.noteAbsent(name, readAt);
   }
 
@@ -159,7 +169,7 @@ export class PermitCache {
    * was waiting for the permits to catch up. A change may lower a limit, so none of its permits is
    * issued until those above its new number are known.
    */
-  seen(revision: Revision): boolean {
+  advanceTo(revision: Revision): boolean {
     const before = this.#permitsKnownAt;
     this.#permitsKnownAt = Math.max(before, revision);
     return this.#settings.newest > before;
@@ -169,7 +179,7 @@ export class PermitCache {
    * Records an entry under `permit/` that was read or watched. For a permit, returns its semaphore.
    * The entry may also be the record of a budget.
    */
-  taken({ key, value, modRevision }: Entry): string | undefined {
+  noteEntry({ key, value, modRevision }: Entry): string | undefined {
     const budget = budgetSemaphore(key);
     if (budget !== undefined) this.budgets.note(budget, { key, value }, modRevision);
     const { semaphore, number = 0 } = parsePermitKey(key) ?? {};
@@ -215,9 +225,9 @@ export class PermitCache {
     const limit = this.inForce(ofTask);
     const { record, revision } = this.#settings.of(limit.name);
     const isClosed = pauseOf(record, limit.key, now) || revision > this.#permitsKnownAt;
-    if (isClosed) return { free: Number.NEGATIVE_INFINITY, givenBack: [] };
-    if (limit.kind === "ready") return { free: Number.POSITIVE_INFINITY, givenBack: [] };
-    if (isBudget(limit)) return { free: this.#tasksThatFit(limit, now), givenBack: [] };
+    if (isClosed) return { free: Number.NEGATIVE_INFINITY, preemptible: [] };
+    if (limit.kind === "ready") return { free: Number.POSITIVE_INFINITY, preemptible: [] };
+    if (isBudget(limit)) return { free: this.#tasksThatFit(limit, now), preemptible: [] };
     const semaphore = semaphoreOf(limit);
     const { count, perMs } = this.numberOf(limit);
     const permits = this.#permitsOf(semaphore);
@@ -228,7 +238,7 @@ export class PermitCache {
     const isBlocked = free > 0 && permits.holdsBlocked(count, perMs, now);
     return {
       free: isBlocked ? 0 : free,
-      givenBack: candidates
+      preemptible: candidates
         .filter(([number, { isPreemptible }]) => isPreemptible && (!isBlocked || number >= usable))
         .sort(([, a], [, b]) => b.revision - a.revision)
         .map(([number, { revision }]) => ({ key: permitKey(semaphore, number), revision })),
@@ -236,7 +246,7 @@ export class PermitCache {
   }
 
   /** Records that a permit was deleted from the store at `revision`. Returns its semaphore. */
-  freed(key: string, revision: Revision): string | undefined {
+  noteDeletion(key: string, revision: Revision): string | undefined {
     const { semaphore, number = 0 } = parsePermitKey(key) ?? {};
     if (semaphore === undefined) return undefined;
     const held = this.#permitsOf(semaphore).held.get(number);
@@ -255,7 +265,7 @@ export class PermitCache {
       for (const [number, permit] of [...held]) this.#noteAbsent(semaphore, number, permit);
     }
     this.budgets.clear();
-    for (const entry of entries) this.taken(entry);
+    for (const entry of entries) this.noteEntry(entry);
   }
 
   /** The number in force for a limit: the stored one, unless that is for another kind. */
@@ -287,10 +297,14 @@ export class PermitCache {
   }
 
   /** The first semaphore that keeps a task with these limits from starting, if any. */
-  obstacle(limits: readonly LimitRecord[], now: number, lender?: Lender): PermitLack | undefined {
+  obstacle(
+    limits: readonly LimitRecord[],
+    now: number,
+    lender?: Lender,
+  ): PermitShortage | undefined {
     // A full budget is reported only if no other limit is full. The budget then keeps capacity for
     // the task, which is pointless if the task could not use it.
-    let budget: PermitLack | undefined;
+    let budget: PermitShortage | undefined;
     for (const limit of limits) {
       const found = this.#choose(limit, now, lender);
       if (!("until" in found)) continue;
@@ -359,7 +373,12 @@ export class PermitCache {
    * is ending. That task has held the permit `key` since `revision`. No reservation is needed,
    * because the permit stays held. `undefined` if the permit cannot be passed on.
    */
-  passed(ofTask: LimitRecord, key: string, revision: Revision, now: number): Permits | undefined {
+  permitsToPassOn(
+    ofTask: LimitRecord,
+    key: string,
+    revision: Revision,
+    now: number,
+  ): Permits | undefined {
     const limit = this.inForce(ofTask);
     const semaphore = semaphoreOf(limit);
     const isSingle = limit.kind === "running" && this.numberOf(limit).count === 1;
@@ -389,7 +408,7 @@ export class PermitCache {
    * Ends the reservation of a take. Pass the take's `revision` if it was applied, and none if it
    * was refused. Returns whether that has made any permit free.
    */
-  settle({ wanted }: Permits, revision?: Revision): boolean {
+  endReservation({ wanted }: Permits, revision?: Revision): boolean {
     let hasFreed = false;
     for (const { semaphore, number, startRecord } of wanted) {
       const held = this.#permitsOf(semaphore).held.get(number);
@@ -411,7 +430,7 @@ export class PermitCache {
   }
 
   /** Chooses a permit of one limit without reserving it, or says until when there is none. */
-  #choose(ofTask: LimitRecord, now: number, lender?: Lender): Choice | PermitLack {
+  #choose(ofTask: LimitRecord, now: number, lender?: Lender): Choice | PermitShortage {
     const limit = this.inForce(ofTask);
     const semaphore = semaphoreOf(limit);
     const { record, revision } = this.#settings.of(limit.name);

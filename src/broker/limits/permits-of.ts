@@ -13,12 +13,12 @@ import { sampleSize } from "../../store/sampling.ts";
 import type { Store } from "../../store/store.ts";
 import {
   budgetKey,
-  limitKey,
+  limitSettingsKey,
   permitRange,
   semaphoreOf,
   subqueueOf,
 } from "../../task/keys/limit-keys.ts";
-import { openLimits } from "../../task/records/index-entries.ts";
+import { limitsToPass } from "../../task/records/index-entries.ts";
 import type { LimitRecord } from "../../task/records/limit-record.ts";
 import type { ReadyRecord } from "../../task/records/records.ts";
 import type { BudgetLimit } from "./budget-cache.ts";
@@ -45,19 +45,19 @@ export async function readPermitCache(
     keysOf.set(name, (keysOf.get(name) ?? new Set()).add(key));
   }
   await mapConcurrent([...keysOf], async ([name, keys]) => {
-    const settings = await store.get(limitKey(name));
-    cache.set(name, settings);
+    const settings = await store.get(limitSettingsKey(name));
+    cache.noteSettings(name, settings);
     // The key `undefined` gives the range of all permits of the limit.
     const keysToRead = keys.size <= sampleSize(store, KEY_READS_MAX) ? [...keys] : [undefined];
     await mapConcurrent(keysToRead, async (key) => {
       const { entries, revision } = await listAll(store, permitRange({ name, key }));
-      cache.seen(revision);
-      for (const entry of entries) cache.taken(entry);
+      cache.advanceTo(revision);
+      for (const entry of entries) cache.noteEntry(entry);
     });
   });
   await mapConcurrent([...new Set(cache.budgetsOf(limits).map(semaphoreOf))], async (semaphore) => {
     const entry = await store.get(budgetKey(semaphore));
-    if (entry) cache.taken(entry);
+    if (entry) cache.noteEntry(entry);
   });
   return cache;
 }
@@ -72,8 +72,8 @@ export async function permitsFor(
   marginMs: number,
 ): Promise<Permits | undefined> {
   // The ready entry has both the task's limits and the permits that it has kept from an earlier
-  // attempt. `openLimits` returns the limits for which it still needs one.
-  const limits = openLimits(task, task);
+  // attempt. `limitsToPass` returns the limits for which it still needs one.
+  const limits = limitsToPass(task, task);
   if (limits.length === 0) return NO_PERMITS;
   const now = deps.runtime.clock.now();
   const cache = await readPermitCache(deps.store, limits);

@@ -6,7 +6,7 @@ import { PassingStore } from "../../store/passing-store.ts";
 import { createResolvingStore } from "../../store/resolving-store.ts";
 import type { Store } from "../../store/store.ts";
 import { StoreUnavailableError } from "../../store/store-errors.ts";
-import { openLimits } from "../../task/records/index-entries.ts";
+import { limitsToPass } from "../../task/records/index-entries.ts";
 import type { Counts } from "../../task/records/records.ts";
 import { createVirtualClock } from "../../testing/virtual-clock.ts";
 import { BudgetCache } from "./budget-cache.ts";
@@ -76,7 +76,7 @@ test("start costs: the steps of an earlier run do not make a start after a crash
   const start = open().processOn();
   const afterCrash = async (before: Partial<Counts>) => {
     const { paid = {} } = (await start(5, before)) ?? {};
-    return openLimits({ limits: [{ ...LIMIT, cost: 5 }] }, { steps: 1, paid })[0]?.cost;
+    return limitsToPass({ limits: [{ ...LIMIT, cost: 5 }] }, { steps: 1, paid })[0]?.cost;
   };
   expect([await afterCrash({}), await afterCrash({ steps: 1 })]).toEqual([0, 5]);
 });

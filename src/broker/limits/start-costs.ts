@@ -88,7 +88,7 @@ export class StartCosts implements AttemptCosts {
   }
 
   /** The names (`{limit}/{key}`) of its budgets. */
-  get semaphores(): readonly string[] {
+  get budgetNames(): readonly string[] {
     return this.#accounts.map(({ limit }) => semaphoreOf(limit));
   }
 

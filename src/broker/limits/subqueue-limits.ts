@@ -16,7 +16,7 @@ import { limitKeysIn, limitNamesIn } from "../../task/keys/limit-keys.ts";
 import { SEQUENCE_LENGTH } from "../../task/keys/ready-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeReady } from "../../task/records/decode.ts";
-import { openLimits } from "../../task/records/index-entries.ts";
+import { limitsToPass } from "../../task/records/index-entries.ts";
 import {
   type LimitRecord,
   type LimitSettings,
@@ -82,7 +82,7 @@ function withLimitsFromValues({ subqueues, complete }: SubqueueSample): LimitedS
 /** The limits for which the task of a queue entry still has to wait. */
 function limitsIn(entry: Entry | undefined): readonly LimitRecord[] | undefined {
   const ready = entry && readOr(entry, decodeReady);
-  return ready && openLimits(ready, ready);
+  return ready && limitsToPass(ready, ready);
 }
 
 /** The settings of all these limits; `undefined` if one is missing or a budget. */

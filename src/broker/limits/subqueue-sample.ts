@@ -17,11 +17,11 @@ import { PageReader } from "../../store/page-reader.ts";
 import { afterKey, countIn, inRange, type KeyRange } from "../../store/range.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import {
+  allSubqueuesRange,
   limitNamesIn,
+  rangeOfOwnSubqueue,
   SUBQUEUE_BUCKETS,
-  subqueueRange,
-  subqueuesOf,
-  subqueuesRange,
+  subqueuesWithLimits,
 } from "../../task/keys/limit-keys.ts";
 import { readyRange } from "../../task/keys/ready-keys.ts";
 
@@ -78,7 +78,7 @@ export async function sampleQueue(
   sets: readonly SubqueueSet[],
   mode: ReadMode,
 ): Promise<SubqueueSample> {
-  const range = subqueuesRange(queue);
+  const range = allSubqueuesRange(queue);
   // A read without values shows cheaply whether the queue is small enough to be read in full.
   let page = await readPage(store, range, READ_WHOLE_QUEUE_MAX, { keysOnly: true });
   if (page.complete && !mode.keysOnly)
@@ -93,12 +93,14 @@ export async function sampleSets(
   mode: ReadMode,
 ): Promise<SubqueueSample> {
   const firstPages = await mapConcurrent(sets, ({ queue, names }) =>
-    readPage(store, subqueuesOf(queue, names), READ_WHOLE_SET_MAX, mode),
+    readPage(store, subqueuesWithLimits(queue, names), READ_WHOLE_SET_MAX, mode),
   );
   const tooLarge = sets.filter((_, index) => firstPages[index]?.complete === false);
   const searched = tooLarge.slice(0, SEARCHED_SETS_MAX);
   const buckets = searched.flatMap(({ queue, names }) =>
-    Array.from({ length: SUBQUEUE_BUCKETS }, (_, bucket) => subqueuesOf(queue, names, bucket)),
+    Array.from({ length: SUBQUEUE_BUCKETS }, (_, bucket) =>
+      subqueuesWithLimits(queue, names, bucket),
+    ),
   );
   const counts = await mapConcurrent(buckets, (bucket) => countIn(store, bucket));
   const fullest = [...buckets.entries()].sort(([a], [b]) => (counts[b] ?? 0) - (counts[a] ?? 0));
@@ -119,7 +121,7 @@ export async function sampleSmall(
 ): Promise<SubqueueSample> {
   const page = { limit: SMALL_PAGE, keysOnly: false };
   const samples = await mapConcurrent(sets, ({ queue, names }) =>
-    readHeads(store, subqueuesOf(queue, names), page, () => SMALL_TASKS_MAX),
+    readHeads(store, subqueuesWithLimits(queue, names), page, () => SMALL_TASKS_MAX),
   );
   return joined(samples);
 }
@@ -170,9 +172,9 @@ async function readHeads(
 
 /** Groups consecutive entries by subqueue; if there are `more`, the last subqueue may go on. */
 function subqueuesIn(entries: readonly Entry[], more: boolean): SampledSubqueue[] {
-  const groups = [...groupBy(entries, ({ key }) => subqueueRange(key).start).values()];
+  const groups = [...groupBy(entries, ({ key }) => rangeOfOwnSubqueue(key).start).values()];
   return groups.map((heads, index) => {
-    const range = subqueueRange((heads[0] as Entry).key);
+    const range = rangeOfOwnSubqueue((heads[0] as Entry).key);
     return { range, heads, hasMore: more && index === groups.length - 1 };
   });
 }
@@ -188,7 +190,7 @@ export async function setsWithLimit(store: Store, limit: string): Promise<Subque
  */
 export async function listSubqueueSets(store: Store, only?: string): Promise<SubqueueSet[]> {
   const sets: SubqueueSet[] = [];
-  const { start, end } = only === undefined ? readyRange() : subqueuesRange(only);
+  const { start, end } = only === undefined ? readyRange() : allSubqueuesRange(only);
   let from = start;
   for (let reads = 0; reads < SET_READS_MAX && sets.length < SETS_MAX; reads += 1) {
     const rest = { start: from, end };
@@ -199,7 +201,7 @@ export async function listSubqueueSets(store: Store, only?: string): Promise<Sub
     const names = limitNamesIn(key);
     if (queue !== undefined && names !== undefined) {
       sets.push({ queue, names });
-      from = subqueuesOf(queue, names).end;
+      from = subqueuesWithLimits(queue, names).end;
     } else from = queue === undefined ? afterKey(key) : skipToSubqueues(queue, key);
   }
   return sets;
@@ -207,7 +209,7 @@ export async function listSubqueueSets(store: Store, only?: string): Promise<Sub
 
 /** Where to go on after a key of this queue that is in no set, mostly a task without limits. */
 function skipToSubqueues(queue: string, key: string): string {
-  const subqueues = subqueuesRange(queue);
+  const subqueues = allSubqueuesRange(queue);
   if (key < subqueues.start) return subqueues.start;
   return inRange(subqueues, key) ? afterKey(key) : readyRange(queue).end;
 }

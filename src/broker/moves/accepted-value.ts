@@ -9,7 +9,7 @@
 
 import { keyRange } from "../../store/range.ts";
 import type { Revision, Store } from "../../store/store.ts";
-import { decodeMail, decodeSent } from "../../task/records/mail.ts";
+import { decodeSent, decodeUnreadSignal } from "../../task/records/signal-records.ts";
 import { keyOfSent } from "./signal.ts";
 
 /**
@@ -30,5 +30,5 @@ export async function acceptedValue(
   const stored = { revision: revision ?? sent.modRevision };
   const readFromHistory = async () => (await store.range(keyRange(key), stored)).entries[0];
   const entry = (await store.get(key)) ?? (await readFromHistory());
-  return entry && decodeMail(entry.value).value;
+  return entry && decodeUnreadSignal(entry.value).value;
 }

@@ -9,7 +9,12 @@ import type { Revision } from "../../store/store.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import { stateAsRead } from "../../task/changes/change.ts";
 import { inFlightKey, signalKey, taskKey } from "../../task/keys/keyspace.ts";
-import { type Acceptance, decides, isDown, isUnderWay } from "../../task/nodes/acceptances.ts";
+import {
+  type Acceptance,
+  hasLeftNodeDown,
+  isUnderWay,
+  settlesAttempt,
+} from "../../task/nodes/acceptances.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { editionOf, outcomesOf } from "../../task/records/current.ts";
 import { toRunning } from "../../task/records/next-state.ts";
@@ -27,7 +32,7 @@ import { permitsIn } from "./permits.ts";
 const ADOPTIONS_MAX = 3;
 
 /** A running task without a worker, and the calls of its attempt that agents have accepted. */
-export interface AtNode {
+export interface AdoptableTask {
   readonly task: StoredTask;
   readonly state: StateRecord;
   readonly accepted: readonly Acceptance[];
@@ -36,9 +41,9 @@ export interface AtNode {
 /** A worker that takes such tasks over. */
 export interface Adopter {
   /** Whether it runs tasks like this one. */
-  serves(task: AtNode): boolean;
+  serves(task: AdoptableTask): boolean;
   /** Resolves to false if the task has changed. */
-  adopt(task: AtNode): Promise<boolean>;
+  adopt(task: AdoptableTask): Promise<boolean>;
 }
 
 /** The task with its calls, if it can be adopted. `allCalls` may include those of other tasks. */
@@ -46,9 +51,10 @@ export function asAdoptable(
   task: StoredTask,
   state: StateRecord,
   allCalls: readonly Acceptance[],
-): AtNode | undefined {
+): AdoptableTask | undefined {
   const attempt = { edition: editionOf(task.spec, state), outcomes: outcomesOf(state) };
-  const isOfAttempt = (call: Acceptance) => call.id === task.id && decides(call.record, attempt);
+  const isOfAttempt = (call: Acceptance) =>
+    call.id === task.id && settlesAttempt(call.record, attempt);
   const accepted = allCalls.filter((call) => isOfAttempt(call) && !isLostForGood(call));
   if (accepted.length === 0) return undefined;
   const mayCrashWorkers = (state.adopted ?? 0) >= ADOPTIONS_MAX && !accepted.some(isUnderWay);
@@ -59,7 +65,7 @@ export function asAdoptable(
 
 /** A call also counts as lost while its node is late from a reboot, but may then still succeed. */
 function isLostForGood(call: Acceptance): boolean {
-  return call.record.end?.is === "lost" && !isDown(call);
+  return call.record.end?.is === "lost" && !hasLeftNodeDown(call);
 }
 
 /** The worker that adopts a task. */
@@ -73,8 +79,8 @@ interface AdoptingWorker {
 }
 
 /** Builds the part that adopts a task. Once that is applied, pass its revision to `attempt`. */
-export function adoption(
-  { task, state: before, accepted }: AtNode,
+export function buildAdoption(
+  { task, state: before, accepted }: AdoptableTask,
   { worker, alive, hand: batch, at }: AdoptingWorker,
 ): { readonly part: Part; attempt(fence: Revision): Attempt } {
   const { id, spec, cancel } = task;

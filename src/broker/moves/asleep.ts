@@ -12,13 +12,13 @@
  * exists). The task then sleeps for {@link NO_SPACE_MS} before it tries again.
  */
 import type { Guard, Part, Write } from "../../store/part.ts";
-import { type Attempt, withSteps } from "../../task/attempts/attempt.ts";
+import { type Attempt, firstStepFields } from "../../task/attempts/attempt.ts";
 import { deadlineWrites } from "../../task/indexes/deadline-entries.ts";
 import { ADMISSION_KEY } from "../../task/keys/keyspace.ts";
 import { afterSleep } from "../../task/records/next-counts.ts";
 import {
   type SharedChanges,
-  startsOf,
+  savedStartTimes,
   toRunning,
   toScheduled,
 } from "../../task/records/next-state.ts";
@@ -66,12 +66,12 @@ export function sleepingState(
   changes: SharedChanges,
 ): StateRecord {
   const { state } = attempt;
-  const workflowFields = withSteps(attempt);
+  const workflowFields = firstStepFields(attempt);
   return toScheduled(state, at, {
     ...changes,
     ...clearedCounts({ ...countsOf(state), ...workflowFields }),
     ...afterSleep(state),
-    ...startsOf(state),
+    ...savedStartTimes(state),
     ...workflowFields,
     waitsFor: sleep.waitsFor,
     asleep: asleepRecord(sleep, spec),

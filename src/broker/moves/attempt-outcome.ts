@@ -12,13 +12,13 @@ import type { PauseCause } from "../../task/records/current.ts";
 import type { FailReason } from "../../task/records/entry-records.ts";
 import type {
   AttemptOutcome,
-  CancelFacts,
+  CancelDetails,
   RetentionRecord,
   SpecRecord,
 } from "../../task/records/records.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
 import type { Sleep } from "./asleep.ts";
-import type { Ending } from "./expiry.ts";
+import type { EndPartWithExpiry } from "./expiry.ts";
 import type { Parents } from "./parents.ts";
 
 /** Set in the end of a workflow that has undone all of its steps. */
@@ -36,7 +36,7 @@ export type Outcome =
     })
   | (Undone & {
       readonly kind: "cancelled";
-      readonly cancel: CancelFacts;
+      readonly cancel: CancelDetails;
       /** For a task that runs a program: how that program exited. */
       readonly exit?: TaskFailure;
     })
@@ -100,7 +100,7 @@ export interface ReleaseOutcome {
 }
 
 /** What `finishPart` needs to know besides the outcome. */
-export interface FinishFacts {
+export interface FinishContext {
   readonly at: number;
   /** Generates the position of the next attempt in the queue; used only for a retry. */
   readonly nextSequence: IdSource;
@@ -133,7 +133,7 @@ export interface StartOver {
 }
 
 /** The part that ends an attempt. */
-export interface FinishPart extends Ending {
+export interface FinishPart extends EndPartWithExpiry {
   /** A second part that removes the task, if its retention is 0 and it has no steps or parent. */
   readonly sweep: Part | undefined;
 }

@@ -14,7 +14,7 @@ import { signalKey, taskKey } from "../../task/keys/keyspace.ts";
 import { PRIORITY_MAX } from "../../task/keys/names.ts";
 import type { ReadyPosition } from "../../task/keys/ready-keys.ts";
 import { generationOf, isUndoing, roundOf, UNDO } from "../../task/records/current.ts";
-import { type IndexedTask, isWhole } from "../../task/records/index-entries.ts";
+import { type IndexedTask, isFullSpec } from "../../task/records/index-entries.ts";
 import {
   amended,
   amendedEnd,
@@ -27,7 +27,7 @@ import { positionOf, sequenceOf } from "../../task/records/position.ts";
 import { type Counts, countsOf, type SpecRecord } from "../../task/records/records.ts";
 import { isFinal, type TaskState } from "../../task/records/state.ts";
 import type { EndedState, StateRecord } from "../../task/records/state-record.ts";
-import { overWrite } from "../../task/steps/over.ts";
+import { treeStopWrite } from "../../task/steps/over.ts";
 
 /** Whether a task must undo steps before it ends in the state `end`. */
 export function undoesFirst({ undo }: Counts, end: TaskState | string): boolean {
@@ -61,7 +61,7 @@ export function beginUndo(
   return {
     spec: { ...withoutDeadlines(spec), round: roundOf(spec), ending: savedEnd },
     state,
-    writes: [...endWrites, ...keysToDelete.map(del), overWrite(spec.id, at)],
+    writes: [...endWrites, ...keysToDelete.map(del), treeStopWrite(spec.id, at)],
   };
 }
 
@@ -85,7 +85,7 @@ export function withUndoPriority(
   from: StateRecord,
   to: StateRecord,
 ): StateRecord {
-  if (!to.undo || !isWhole(task) || task.ending?.priority === undefined) return to;
+  if (!to.undo || !isFullSpec(task) || task.ending?.priority === undefined) return to;
   if (isFinal(to.state)) return amended(to, { priority: task.ending.priority });
   const begins = !isUndoing(from) || isFinal(from.state);
   return begins ? amended(to, { priority: PRIORITY_MAX, sequence: sequenceOf(task) }) : to;
@@ -95,7 +95,7 @@ export function withUndoPriority(
  * The queue position of an ended task, with the priority that it had before any undo. compat(data):
  * 0.3.0 leaves the raised priority of an undo in the ended state.
  */
-export function ownPosition(spec: SpecRecord, ended: StateRecord): ReadyPosition {
+export function positionBeforeUndo(spec: SpecRecord, ended: StateRecord): ReadyPosition {
   const position = positionOf(spec, ended);
   return { ...position, priority: spec.ending?.priority ?? position.priority };
 }

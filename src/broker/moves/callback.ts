@@ -31,7 +31,7 @@ import {
   isCallbackSeed,
   seedKeyOf,
 } from "../../task/steps/callback-token.ts";
-import { currentKey, takeForgotten } from "../../task/steps/forgotten-steps.ts";
+import { currentKey, extractForgotten } from "../../task/steps/forgotten-steps.ts";
 import { decodeStep, racesIn, readRaces } from "../../task/steps/step-record.ts";
 import { hasClosed } from "../../task/steps/undo.ts";
 import { keyOfSent, signalWrites } from "./signal.ts";
@@ -163,7 +163,7 @@ async function whyClosed(
   if (done) return result === undefined ? "timed-out" : "completed";
   // The wait may have lost a race against other steps, unless a retry has discarded that race.
   const races = new Map(steps);
-  takeForgotten(task.spec, races); // Removes the discarded ones.
+  extractForgotten(task.spec, races); // Removes the discarded ones.
   if (racesIn(races).some(({ lost }) => lost.includes(waitKey))) return "lost-race";
   const state = currentState(task.spec, task.state);
   if (hasClosed(state)) return "ended";

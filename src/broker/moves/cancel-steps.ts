@@ -26,8 +26,8 @@ import { currentState } from "../../task/records/current.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { tasksBetween } from "../../task/steps/above.ts";
 import { holdingPermits, releaseHolds } from "../limits/held-permits.ts";
-import { cancelledPart, cancelOrphan, orphaned } from "./cancel.ts";
-import { readLists } from "./rescue-worker.ts";
+import { cancelledPart, cancelOrphan, orphanCancelReason } from "./cancel.ts";
+import { decodeInFlightLists } from "./rescue-worker.ts";
 import { retentionReader } from "./retention.ts";
 
 /** Most waiting children that one commit ends. */
@@ -111,7 +111,7 @@ export async function cancelBelow(
 /** Finds the running tasks below a workflow in the workers' in-flight lists, and cancels them. */
 async function cancelTakenTasks(store: Store, runtime: Runtime, workflow: EndedWorkflow) {
   const { entries } = await listAll(store, inFlightRange());
-  const takenIds = readLists(entries).flatMap(({ ids }) => ids);
+  const takenIds = decodeInFlightLists(entries).flatMap(({ ids }) => ids);
   const below = new Set(takenIds.filter((id) => id.startsWith(`${workflow.id}/`)));
   await cancelBelow(store, runtime, workflow, [...below]);
 }
@@ -127,7 +127,7 @@ async function cancelWaitingBatch(
   children: readonly StoredTask[],
 ): Promise<readonly string[]> {
   const parent = { id, state, revision: stateRevision };
-  const cancel = orphaned(id, runtime.clock.now());
+  const cancel = orphanCancelReason(id, runtime.clock.now());
   const retentionOf = retentionReader(store);
   const parts = await mapConcurrent(children, async (task) => {
     const { failedMs } = await retentionOf(task);

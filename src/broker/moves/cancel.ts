@@ -34,7 +34,7 @@ import { usesSeeds } from "../../task/processes/known-layout.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, isUndoing } from "../../task/records/current.ts";
 import { toEnded } from "../../task/records/next-state.ts";
-import { type CancelFacts, type CancelRecord, encodeRecord } from "../../task/records/records.ts";
+import { type CancelDetails, type CancelRecord, encodeRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
 import { formatOf } from "../../task/records/task-format.ts";
@@ -44,7 +44,7 @@ import { holdingPermits } from "../limits/held-permits.ts";
 import { undoesFirst } from "./begin-undo.ts";
 import { withPublishedHook } from "./hook.ts";
 import { move } from "./move.ts";
-import { type ParentSeen, readParent } from "./parent-update.ts";
+import { type ParentSnapshot, readParent } from "./parent-update.ts";
 import { releaseSuccessor } from "./release-successor.ts";
 import { readTaskRetention } from "./retention.ts";
 import { terminateBelow, terminatePart } from "./terminate.ts";
@@ -130,7 +130,7 @@ async function decideTerminate(
 export async function decideCancel(
   store: Store,
   task: StoredTask,
-  cancel: CancelFacts,
+  cancel: CancelDetails,
   graceMs: number = GRACE_MS_DEFAULT,
 ): Promise<Decision<Answer>> {
   const { id } = task;
@@ -168,7 +168,7 @@ export async function cancelOrphan(
       if (!isRunning || !(await store.get(parentCancel))) return { answer: false };
       guards.push(keyPresent(parentCancel));
     }
-    const cancel = orphaned(parent.id, clock.now());
+    const cancel = orphanCancelReason(parent.id, clock.now());
     const { part, answer } = isRunning
       ? cancelRunning(task, current, { ...cancel, graceMs: GRACE_MS_DEFAULT })
       : await cancelWaiting(store, task, current, cancel);
@@ -186,7 +186,7 @@ export async function cancelOrphan(
 }
 
 /** The reason stored with a step that is cancelled because its parent has ended. */
-export function orphaned(parent: string, at: number): CancelFacts {
+export function orphanCancelReason(parent: string, at: number): CancelDetails {
   return { reason: `Its parent task ${parent} has ended`, at };
 }
 
@@ -216,7 +216,7 @@ export async function cancelWaiting(
   store: Store,
   task: StoredTask,
   current: StateRecord,
-  cancel: CancelFacts,
+  cancel: CancelDetails,
 ): Promise<Change> {
   const { spec } = task;
   const { failedMs } = await readTaskRetention(store, task);
@@ -257,8 +257,8 @@ async function failUndos(
 export function cancelledPart(
   task: StoredTask,
   current: StateRecord,
-  cancel: CancelFacts,
-  { failedMs, parent }: { readonly failedMs: number; readonly parent: ParentSeen | undefined },
+  cancel: CancelDetails,
+  { failedMs, parent }: { readonly failedMs: number; readonly parent: ParentSnapshot | undefined },
 ): Part {
   const final = toEnded(current, "cancelled", cancel.at, failedMs, { cancel });
   return move(task, final, { parent });

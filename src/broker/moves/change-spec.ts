@@ -60,13 +60,13 @@ export function changedSpec(task: ChangedTask, change: SpecChange): SpecRecord {
   const { state, stateRevision } = task;
   const keepsPermits = startsOver === "again";
   let spec = task.spec;
-  if (input) spec = applyNewInput(keepsPermits ? spec : withOwnLimits(spec), input);
+  if (input) spec = applyNewInput(keepsPermits ? spec : withoutInheritedPermits(spec), input);
   if (readyAt !== undefined && spec.totalMs !== undefined) {
     spec = { ...spec, deadlineAt: readyAt + spec.totalMs };
   }
   // A task without a state has never been taken, so it has no permits and no earlier work.
   const changesInput = state !== undefined && isOtherInput(task.spec, input);
-  if (changesInput && !keepsPermits && withOwnLimits(task.spec).limits) {
+  if (changesInput && !keepsPermits && withoutInheritedPermits(task.spec).limits) {
     // Permits from before this revision were taken for the old input, and must not be inherited.
     spec = { ...spec, inputSince: stateRevision + 1 };
   }
@@ -141,7 +141,7 @@ export function replaceInput(spec: SpecRecord, input: unknown): SpecRecord {
  * A manual retry may use permits that its earlier run left taken; its full list of limits is then
  * saved in `inherited`. This restores that list, so that the task takes all permits itself.
  */
-export function withOwnLimits(spec: SpecRecord): SpecRecord {
+export function withoutInheritedPermits(spec: SpecRecord): SpecRecord {
   const { inherited, ...own } = spec;
   return inherited ? { ...own, limits: inherited } : spec;
 }

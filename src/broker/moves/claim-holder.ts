@@ -17,9 +17,9 @@ import { del, type Guard, keyUnchanged, type Part, put, type Write } from "../..
 import type { Entry, Store } from "../../store/store.ts";
 import { StoreBusyError } from "../../store/store-errors.ts";
 import { claimOf, THROTTLE_MS_MAX } from "../../task/define/claim.ts";
-import { limitOnceMore } from "../../task/define/limit-options.ts";
+import { successorLimitOf } from "../../task/define/limit-options.ts";
 import { requireNotCancelling } from "../../task/enqueue/cancelling.ts";
-import { requireSameTags, type TaggedCall } from "../../task/enqueue/same-name.ts";
+import { requireSameTags, type TaggedCall } from "../../task/enqueue/join-check.ts";
 import { TaskNotUniqueError } from "../../task/failure.ts";
 import { claimCopyKey, claimKey, parseClaimKey, replacedKey } from "../../task/keys/claim-keys.ts";
 import { keyText } from "../../task/keys/key-text.ts";
@@ -32,8 +32,8 @@ import {
 } from "../../task/read/task-reader.ts";
 import { currentState, hasBegun } from "../../task/records/current.ts";
 import { decodeClaim } from "../../task/records/decode.ts";
-import { decodePermit } from "../../task/records/decode-limit.ts";
-import { isNewerRecord } from "../../task/records/record-members.ts";
+import { decodePermit } from "../../task/records/limit-record.ts";
+import { isNewerRecord } from "../../task/records/record-schema.ts";
 import { type ClaimRecord, encodeRecord, type SpecRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { claimWrites, isReplaceClaim } from "./claim-part.ts";
@@ -48,7 +48,7 @@ export interface Holder {
 }
 
 /** The holder of a claim; `undefined` if its entry is damaged or obsolete, and so may be taken. */
-export async function holderOf(
+export async function readClaimHolder(
   store: Store,
   entry: Entry,
   now: number,
@@ -83,7 +83,11 @@ function stillHolds(kind: "unique" | "debounce", { spec, state }: StoredTask): b
  * Reads the entry of a claim that is used with `replace`. If the end of a replaced task with plain
  * `unique` has deleted it, first restores it from its copy.
  */
-export function restoredClaim(store: Store, key: string, now: number): Promise<Entry | undefined> {
+export function readOrRestoreClaim(
+  store: Store,
+  key: string,
+  now: number,
+): Promise<Entry | undefined> {
   const tryOnce = async (): Promise<Entry | undefined | typeof AGAIN> => {
     const copyEntry = await store.get(claimCopyKey(key));
     const entry = await store.get(key);
@@ -97,7 +101,7 @@ export function restoredClaim(store: Store, key: string, now: number): Promise<E
       // A call with plain `unique` has taken the key since the deletion. That was rightful only if
       // no task in the copy is active. Otherwise its task becomes one more earlier holder, with the
       // marker that each of these has (`earlier-holders.ts`).
-      if (!(await holderOf(store, { ...copyEntry, key }, now))) return entry;
+      if (!(await readClaimHolder(store, { ...copyEntry, key }, now))) return entry;
       earlier.add(claim.id);
       markers.push(put(replacedKey(key, claim.id), encodeRecord({})));
     }
@@ -159,15 +163,19 @@ export function dropClaimPart({ key, modRevision }: Entry): Part {
  *
  * @throws TaskNotUniqueError (`TASK_NOT_UNIQUE`) naming the task that has it.
  */
-export async function requireFree(store: Store, spec: SpecRecord, now: number): Promise<Guard[]> {
+export async function requireKeyFree(
+  store: Store,
+  spec: SpecRecord,
+  now: number,
+): Promise<Guard[]> {
   const { id, name, replace, unique = replace?.key } = spec;
   // `unique.again` is stored as a debounce, plus an implicit limit of one task for each key.
-  const limitOfOne = unique === undefined ? limitOnceMore(spec) : undefined;
+  const limitOfOne = unique === undefined ? successorLimitOf(spec) : undefined;
   const key = unique ?? limitOfOne?.key;
   if (key === undefined) return [];
   const claim = claimKey(limitOfOne ? "debounce" : "unique", name, key);
-  const entry = await (replace ? restoredClaim(store, claim, now) : store.get(claim));
-  const holder = entry && (await holderOf(store, entry, now));
+  const entry = await (replace ? readOrRestoreClaim(store, claim, now) : store.get(claim));
+  const holder = entry && (await readClaimHolder(store, entry, now));
   // A debounced task gives up its claim when it starts, so a started one is found by its permit of
   // that limit. A task that is created after these reads changes the claim, which fails the guard.
   const permits = limitOfOne ? (await listAll(store, permitRange(limitOfOne))).entries : [];

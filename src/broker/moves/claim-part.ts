@@ -24,7 +24,7 @@ import { claimCopyKey, claimDeadlineKey } from "../../task/keys/claim-keys.ts";
 import { type ClaimRecord, encodeRecord, type SpecRecord } from "../../task/records/records.ts";
 
 /** How long after its task is due the Beat checks a claim, and the interval of further checks. */
-export const DEBOUNCE_POLL_MS = 60_000;
+export const CLAIM_POLL_MS = 60_000;
 
 /** What a task's claim adds to the part that creates the task. */
 export interface ClaimAddition {
@@ -71,8 +71,8 @@ export function isReplaceClaim({ checkAt }: ClaimRecord): boolean {
 /** The claim of a new task. */
 export function firstClaim(spec: SpecRecord): ClaimRecord {
   const { id, createdAt, dueAt, replace, throttle, debounce } = spec;
-  if (replace) return { id, checkAt: nextCheck(createdAt, dueAt) };
-  if (debounce) return { id, until: (dueAt ?? createdAt) + DEBOUNCE_POLL_MS };
+  if (replace) return { id, checkAt: checkTimeAfterDue(createdAt, dueAt) };
+  if (debounce) return { id, until: (dueAt ?? createdAt) + CLAIM_POLL_MS };
   return throttle ? { id, until: throttle.until } : { id };
 }
 
@@ -80,14 +80,14 @@ export function firstClaim(spec: SpecRecord): ClaimRecord {
  * When the Beat next checks a claim whose replaced tasks were told to stop at `since`: after a
  * tenth of the time that has passed since, but between a second and a minute from now.
  */
-export function earlyCheck(now: number, since: number = now): number {
-  return now + Math.min(Math.max(Math.round((now - since) / 10), CHECK_MS_MIN), DEBOUNCE_POLL_MS);
+export function checkTimeWhileStopping(now: number, since: number = now): number {
+  return now + Math.min(Math.max(Math.round((now - since) / 10), CHECK_MS_MIN), CLAIM_POLL_MS);
 }
 
 /**
  * When the Beat next checks the claim of a task with `replace`: a minute after the task is due. A
  * task may wait for months, so the claim is checked about once a day until then.
  */
-export function nextCheck(now: number, dueAt: number = now): number {
-  return Math.min(Math.max(now, dueAt), now + CHECK_MS_MAX) + DEBOUNCE_POLL_MS;
+export function checkTimeAfterDue(now: number, dueAt: number = now): number {
+  return Math.min(Math.max(now, dueAt), now + CHECK_MS_MAX) + CLAIM_POLL_MS;
 }

@@ -45,7 +45,7 @@ import type { StateRecord } from "../../task/records/state-record.ts";
 import { attachedKey } from "../../task/steps/forgotten-steps.ts";
 import { decodeStep } from "../../task/steps/step-record.ts";
 import type { Outcome } from "./attempt-outcome.ts";
-import { restoredClaim } from "./claim-holder.ts";
+import { readOrRestoreClaim } from "./claim-holder.ts";
 import { deferredOutcome, untilStopped } from "./defer.ts";
 import { stoppingSteps } from "./stopping-steps.ts";
 import { awaitedZombie, type Zombie } from "./zombie-markers.ts";
@@ -66,7 +66,7 @@ export interface Doubt {
  * stopped (`settled`), and returns the doubt, if any. A new doubt takes the place of the one
  * `recorded` in the claim, which may be about to end.
  */
-export async function standingsOf(
+export async function classifyEarlierHolders(
   store: Store,
   claim: string,
   ids: readonly string[],
@@ -156,7 +156,7 @@ async function readStatusBelow(store: Store, workflow: TaskRecords, end: StateRe
  * work may have been done, and a claim still names the workflow, writes its marker so that the
  * doubt survives. Returns whether the children may be removed now.
  */
-export async function keepDoubt(store: Store, id: string): Promise<boolean> {
+export async function prepareRemovalOfChildren(store: Store, id: string): Promise<boolean> {
   const read = await readRecords(store, id);
   if (!read.task?.spec.replace) return true;
   const claim = claimOf(read.task.spec) as string;
@@ -196,7 +196,7 @@ async function hasLastingEffect(store: Store, child: StoredTask, root: string): 
  * Otherwise returns how to end the attempt: the task waits again, or fails. While the store is
  * unavailable, the check is repeated until `giveUp` aborts.
  */
-export async function heldByReplaced(
+export async function outcomeIfReplacedBlocks(
   { state, accepted }: Attempt,
   spec: SpecRecord,
   { store, runtime, giveUp }: { store: Store; runtime: Runtime; giveUp: AbortSignal },
@@ -209,55 +209,63 @@ export async function heldByReplaced(
 
 async function checkEarlier(store: Store, spec: SpecRecord, now: number) {
   const claim = claimOf(spec) as string;
-  const entry = await restoredClaim(store, claim, now);
+  const entry = await readOrRestoreClaim(store, claim, now);
   const record = entry && readOr(entry, decodeClaim);
   if (record?.id !== spec.id) {
     // This task has been replaced too. If it tries to wait again, its cancel request ends it.
     const request = await store.get(taskKey(spec.id, "cancel"));
     return request && ({ kind: "snoozed", delayMs: 0 } as const);
   }
-  const { awaited, doubt } = await readOldWork(store, spec, claim, record);
+  const { awaited, doubt } = await readReplacedWork(store, spec, claim, record);
   // This is rare: usually the task stays scheduled for as long (`wait-for-replaced.ts`).
   if (awaited) return deferredOutcome(untilStopped(awaited.id));
-  if (!refuses(doubt, spec)) return undefined;
-  return { kind: "failed", ...tooLate(spec.id, doubt.inDoubt) } as const;
+  if (!mustFailByDoubt(doubt, spec)) return undefined;
+  return { kind: "failed", ...replacedTooLateFailure(spec.id, doubt.inDoubt) } as const;
 }
 
 /**
  * What a task with `replace` waits for: an earlier holder that is active, or a "zombie", a handler
  * of a replaced task that still runs although its attempt has ended.
  */
-export type OldWork =
+export type ReplacedWork =
   { readonly is: "replaced"; readonly id: string } | ({ readonly is: "zombie" } & Zombie);
 
 /** What keeps the claim's newest task from starting. A task that must fail awaits no zombie. */
-export async function readOldWork(
+export async function readReplacedWork(
   store: Store,
   spec: SpecRecord,
   claim: string,
   record: ClaimRecord,
-): Promise<{ awaited: OldWork | undefined; doubt: Doubt | undefined }> {
+): Promise<{ awaited: ReplacedWork | undefined; doubt: Doubt | undefined }> {
   // The commit that ends a task also records its zombie. So the tasks are read first and the
   // zombies afterwards; the other way round, an end between the reads would hide both.
-  const { earlier, doubt } = await standingsOf(store, claim, record.earlier ?? [], record);
+  const { earlier, doubt } = await classifyEarlierHolders(
+    store,
+    claim,
+    record.earlier ?? [],
+    record,
+  );
   if (earlier[0] !== undefined) return { awaited: { is: "replaced", id: earlier[0] }, doubt };
-  const zombie = refuses(doubt, spec) ? undefined : await awaitedZombie(store, spec);
+  const zombie = mustFailByDoubt(doubt, spec) ? undefined : await awaitedZombie(store, spec);
   return { awaited: zombie && { is: "zombie", ...zombie }, doubt };
 }
 
-/** Whether a task must fail with {@link tooLate}. With `replace: "always"`, none does. */
-export function refuses(doubt: Doubt | undefined, { replace }: SpecRecord): doubt is Doubt {
+/** Whether a task must fail with {@link replacedTooLateFailure}. With `replace: "always"`, none does. */
+export function mustFailByDoubt(doubt: Doubt | undefined, { replace }: SpecRecord): doubt is Doubt {
   return doubt !== undefined && !replace?.always;
 }
 
 /** The failure of a task whose earlier holder may have done the work. */
-export function tooLate(id: string, holderId: string): { error: TaskFailure; reason: "no-retry" } {
+export function replacedTooLateFailure(
+  id: string,
+  holderId: string,
+): { error: TaskFailure; reason: "no-retry" } {
   const { stack: _ours, ...error } = failureOf(new ReplacedTooLateError(id, holderId));
   return { error, reason: "no-retry" };
 }
 
-/** Whether a task has failed with {@link tooLate}, and its due time has not come yet. */
-export function failedAhead(task: StoredTask, now: number): boolean {
+/** Whether a task has failed with {@link replacedTooLateFailure}, and its due time has not come yet. */
+export function hasFailedBeforeDue(task: StoredTask, now: number): boolean {
   return hasFailedByDoubt(task) && (task.spec.dueAt ?? now) > now;
 }
 

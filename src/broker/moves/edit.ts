@@ -19,7 +19,7 @@ import { TaskRunningError } from "../../task/failure.ts";
 import { deadlinesMoved } from "../../task/indexes/deadline-entries.ts";
 import { requirePriority, requireQueue } from "../../task/keys/names.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
-import { currentState, deadlineOf, ownDueAt } from "../../task/records/current.ts";
+import { continuesAt, currentState, deadlineOf } from "../../task/records/current.ts";
 import { toPending, toScheduled, waitingState } from "../../task/records/next-state.ts";
 import { positionOf } from "../../task/records/position.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
@@ -154,7 +154,7 @@ function limitsAfterEdit(oldSpec: SpecRecord, spec: SpecRecord, state: StateReco
  * long after the due time for which the task waits, the task has not been ready yet.
  */
 function wasNeverReady({ deadlineAt, totalMs }: SpecRecord, state: StateRecord): boolean {
-  const dueAt = ownDueAt(state);
+  const dueAt = continuesAt(state);
   return totalMs !== undefined && dueAt !== undefined && deadlineAt === dueAt + totalMs;
 }
 
@@ -163,7 +163,11 @@ function wasNeverReady({ deadlineAt, totalMs }: SpecRecord, state: StateRecord):
  * task in place of creating one, as with `unique`. `undefined` if the call is not more urgent, or
  * the task runs already.
  */
-export function raisedPart(task: StoredTask, priority: number, at: number): Part | undefined {
+export function raisePriorityPart(
+  task: StoredTask,
+  priority: number,
+  at: number,
+): Part | undefined {
   const current = currentState(task.spec, task.state);
   const waits = current.state === "pending" || current.state === "scheduled";
   if (!waits || priority <= positionOf(task.spec, task.state).priority) return undefined;
@@ -217,7 +221,7 @@ export function resolveReschedule(
 function dueAfter(state: StateRecord, wanted: number | undefined, now: number): number | undefined {
   if (wanted !== undefined) return wanted > now ? wanted : undefined;
   if (state.state !== "scheduled") return undefined;
-  return state.asleep ? state.dueAt : ownDueAt(state);
+  return state.asleep ? state.dueAt : continuesAt(state);
 }
 
 /** Returns `dueAt`, or throws if it is not before the task's deadlines, so it could never run. */

@@ -27,7 +27,7 @@ export interface Expiry {
 }
 
 /** A part that ends an attempt. */
-export interface Ending {
+export interface EndPartWithExpiry {
   readonly part: Part;
   /** The entry to write under `expire/` with it, unless the part does so itself. */
   readonly expiry?: Expiry | undefined;
@@ -39,7 +39,7 @@ export function expiryWrite({ id, expireAt, record }: Expiry): Write {
 }
 
 /** The part that ends an attempt, with the task's own entry if it needs one. */
-export function withOwnExpiry({ part, expiry }: Ending): Part {
+export function withOwnExpiry({ part, expiry }: EndPartWithExpiry): Part {
   return expiry ? { ...part, writes: [...part.writes, expiryWrite(expiry)] } : part;
 }
 
@@ -48,7 +48,10 @@ export function withOwnExpiry({ part, expiry }: Ending): Part {
  * Tasks share an entry if they expire in the same minute, have the same queue, and either all or
  * none have a log. `nextName` must return a name that has never been used before.
  */
-export function sharedExpiryParts(endings: readonly Ending[], nextName: () => string): Part[] {
+export function sharedExpiryParts(
+  endings: readonly EndPartWithExpiry[],
+  nextName: () => string,
+): Part[] {
   const shared = new Map<string, Expiry[]>();
   for (const { expiry } of endings) {
     if (!expiry) continue;

@@ -15,22 +15,22 @@
 
 import { del, type Part, put, type Write } from "../../store/part.ts";
 import type { PartResult } from "../../store/store.ts";
-import { type Attempt, attemptHolds, indexedTask } from "../../task/attempts/attempt.ts";
+import { type Attempt, attemptHolds, indexFieldsOf } from "../../task/attempts/attempt.ts";
 import { uniqueDeletes } from "../../task/define/claim.ts";
 import { missingHookDeletes } from "../../task/indexes/lasting-findings.ts";
 import { expireKey, signalKey, taskKey } from "../../task/keys/keyspace.ts";
-import { hasFamily, UNDO } from "../../task/records/current.ts";
+import { isWorkflowOrStep, UNDO } from "../../task/records/current.ts";
 import { expectedEntry, expireRecord } from "../../task/records/index-entries.ts";
 import { type Changes, toEnded } from "../../task/records/next-state.ts";
 import { encodeRecord } from "../../task/records/records.ts";
 import type { FinalState } from "../../task/records/state.ts";
 import type { EndedState } from "../../task/records/state-record.ts";
-import type { FinishFacts, FinishPart, Outcome } from "./attempt-outcome.ts";
+import type { FinishContext, FinishPart, Outcome } from "./attempt-outcome.ts";
 import { undoesFirst } from "./begin-undo.ts";
-import { type Ending, expiryWrite } from "./expiry.ts";
+import { type EndPartWithExpiry, expiryWrite } from "./expiry.ts";
 import { movePart } from "./move.ts";
-import type { StateSeen } from "./next-steps.ts";
-import type { ParentSeen } from "./parent-update.ts";
+import type { StateEntry } from "./next-steps.ts";
+import type { ParentSnapshot } from "./parent-update.ts";
 import { writtenState } from "./parents.ts";
 import { permitsIn } from "./permits.ts";
 import { type EndPlan, replanEnd, stepRefusalKeys } from "./refused-ends.ts";
@@ -39,30 +39,33 @@ import { sweepPart } from "./sweep.ts";
 import { giveBackPart, newSpecPart, nextAttemptPart, sleepPart } from "./wait-again.ts";
 
 /** The result of ending an attempt. */
-export interface Ended {
+export interface AttemptEndResult {
   /** The recorded outcome: a requested cancellation replaces one that lets the task wait again. */
   readonly kind: Outcome["kind"];
   /** For a step: its parent's state just before the commit. */
-  readonly parent: ParentSeen | undefined;
+  readonly parent: ParentSnapshot | undefined;
   /** {@link FinishPart.sweep}. Commit it once those who wait for the task have seen its end. */
   readonly sweep: Part | undefined;
   /** For a step: the state that was stored. */
-  readonly stored: StateSeen | undefined;
+  readonly stored: StateEntry | undefined;
 }
 
 /**
  * Commits an ending's part, together with the entry that tells the Beat when to remove the task.
  * Retries while the store is unavailable.
  */
-export type EndingCommit = (ending: Ending, parent?: ParentSeen) => Promise<PartResult>;
+export type EndingCommit = (
+  ending: EndPartWithExpiry,
+  parent?: ParentSnapshot,
+) => Promise<PartResult>;
 
 /** Ends an attempt. Returns `undefined` if it no longer holds its task, and writes nothing. */
 export async function endAttempt(
   commit: EndingCommit,
   attempt: Attempt,
   outcome: Outcome,
-  context: FinishFacts,
-): Promise<Ended | undefined> {
+  context: FinishContext,
+): Promise<AttemptEndResult | undefined> {
   const { id } = attempt;
   const { parents, spec } = context;
   const parentId = (spec ?? attempt.ready).parent?.id;
@@ -92,12 +95,12 @@ const FINAL_KINDS: ReadonlySet<Outcome["kind"]> = new Set(["succeeded", "failed"
 export function finishPart(
   attempt: Attempt,
   outcome: Outcome,
-  context: FinishFacts,
-  parent?: ParentSeen,
+  context: FinishContext,
+  parent?: ParentSnapshot,
 ): FinishPart {
   switch (outcome.kind) {
     case "succeeded": {
-      const hasOrIsStep = hasFamily(attempt.ready, attempt.state);
+      const hasOrIsStep = isWorkflowOrStep(attempt.ready, attempt.state);
       if (hasOrIsStep) return finalPart(attempt, outcome, context, parent);
       return fastSuccessPart(attempt, outcome.result, context);
     }
@@ -123,26 +126,26 @@ type FinalOutcome = Extract<Outcome, { kind: FinalState }>;
 function finalPart(
   attempt: Attempt,
   outcome: FinalOutcome,
-  { at, retention, spec, acknowledge, also, stepsEnded, leavesPermits, seeds }: FinishFacts,
-  parent: ParentSeen | undefined,
+  { at, retention, spec, acknowledge, also, stepsEnded, leavesPermits, seeds }: FinishContext,
+  parent: ParentSnapshot | undefined,
 ): FinishPart {
   const { id, state } = attempt;
-  const task = indexedTask(attempt, spec);
+  const task = indexFieldsOf(attempt, spec);
   const keepMs = outcome.kind === "succeeded" ? retention.succeededMs : retention.failedMs;
   const changes = finalFields(outcome);
   const withUndo = "undone" in outcome ? { ...changes, undo: UNDO.done } : changes;
   const final = toEnded(state, outcome.kind, at, keepMs, withUndo);
   const part = movePart(task, state, final, {
     guards: [attemptHolds(attempt)],
-    also: acknowledge ? [...acknowledgeWrites(id, state.worker), ...also] : also,
+    also: acknowledge ? [...cancelRequestDeletes(id, state.worker), ...also] : also,
     ...(parent && { parent, otherwise: stepRefusalKeys(parent, id) }),
     stepsEnded,
     leavesPermits,
     seeds,
   });
   // A task that is not kept is removed right away, except for two sorts. Removing a workflow needs
-  // reads (`sweepUnkept`), and a step is removed with its parent.
-  if (keepMs > 0 || hasFamily(task, state)) return { part, sweep: undefined };
+  // reads (`sweepIfRetentionZero`), and a step is removed with its parent.
+  if (keepMs > 0 || isWorkflowOrStep(task, state)) return { part, sweep: undefined };
   const record = expireRecord(task, final, state.attempt - 1);
   return { part, sweep: sweepPart(expireKey(final.expireAt, id), id, record) };
 }
@@ -158,10 +161,10 @@ function finalFields(outcome: FinalOutcome): Changes<EndedState> {
  * lists its writes itself, and `move.test.ts` checks that they are those of `movePart`. To save a
  * write, it may return the task's `expiry`, so that several tasks can share one entry.
  */
-function fastSuccessPart(attempt: Attempt, result: unknown, context: FinishFacts): FinishPart {
+function fastSuccessPart(attempt: Attempt, result: unknown, context: FinishContext): FinishPart {
   const { at, retention, spec, specBytes, acknowledge, also } = context;
   const { id, state } = attempt;
-  const task = indexedTask(attempt, spec);
+  const task = indexFieldsOf(attempt, spec);
   const keepMs = retention.succeededMs;
   const final = toEnded(state, "succeeded", at, keepMs, { result });
   const encoded = encodeRecord(final);
@@ -179,7 +182,7 @@ function fastSuccessPart(attempt: Attempt, result: unknown, context: FinishFacts
   // Deletes the entry by which an agent keeps a slot for this task.
   if (task.agent !== undefined || state.reserved !== undefined)
     writes.push(...expectedEntry(task, state).map(({ key }) => del(key)));
-  if (acknowledge) writes.push(...acknowledgeWrites(id, state.worker));
+  if (acknowledge) writes.push(...cancelRequestDeletes(id, state.worker));
   writes.push(...also);
   const part: Part = { guards: [fenceGuard], writes, witness: stateKey };
   if (sharesExpiry) return { part, expiry, sweep: undefined };
@@ -188,7 +191,7 @@ function fastSuccessPart(attempt: Attempt, result: unknown, context: FinishFacts
 }
 
 /** Deletes a request to cancel the task, and the message that told its worker of it. */
-export function acknowledgeWrites(id: string, worker: string | undefined): Write[] {
+export function cancelRequestDeletes(id: string, worker: string | undefined): Write[] {
   const cancel = del(taskKey(id, "cancel"));
   return worker === undefined ? [cancel] : [cancel, del(signalKey(worker, id))];
 }

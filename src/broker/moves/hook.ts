@@ -19,7 +19,7 @@ import { HOOK_ID_PREFIX, hookNameOf } from "../../task/keys/hook-names.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { SEQUENCE_LENGTH, sequenceFloor } from "../../task/keys/ready-keys.ts";
 import { generationOf } from "../../task/records/current.ts";
-import { firstEntry, type IndexedTask, isWhole } from "../../task/records/index-entries.ts";
+import { firstEntry, type IndexedTask, isFullSpec } from "../../task/records/index-entries.ts";
 import { positionOf, sequenceOf } from "../../task/records/position.ts";
 import type { HookRecord, SpecRecord } from "../../task/records/records.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
@@ -65,7 +65,7 @@ export function hookFor(
 ): SpecRecord | undefined {
   if (end.state !== "failed" && end.state !== "expired") return undefined;
   // A chunk handles several inputs of a map, so its input is a list, which the hook does not take.
-  if (!isWhole(task) || !task.onFailed || task.chunk) return undefined;
+  if (!isFullSpec(task) || !task.onFailed || task.chunk) return undefined;
   const { id, input, headers, tags, retention } = task;
   const { queue, priority } = positionOf(task, end);
   // The id has the time of the failure and a digest of the failed run, so nothing in it is random.

@@ -16,16 +16,16 @@ import { tagWrites } from "../../task/indexes/tag-index.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, hasSteps, isUndoing } from "../../task/records/current.ts";
-import { type IndexedTask, isWhole } from "../../task/records/index-entries.ts";
+import { type IndexedTask, isFullSpec } from "../../task/records/index-entries.ts";
 import { amended, amendedEnd, toRunning } from "../../task/records/next-state.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { isEnded, type StateRecord } from "../../task/records/state-record.ts";
 import { formatOf } from "../../task/records/task-format.ts";
-import { overWrite } from "../../task/steps/over.ts";
+import { treeStopWrite } from "../../task/steps/over.ts";
 import { asFailedUndo, beginUndo, undoesFirst, withUndoPriority } from "./begin-undo.ts";
 import { hookFor, hookWrites } from "./hook.ts";
 import { moveWrites } from "./move-writes.ts";
-import { type ParentSeen, parentUpdate } from "./parent-update.ts";
+import { type ParentSnapshot, parentUpdate } from "./parent-update.ts";
 
 /** The inputs of a move besides the old and the new state. */
 export interface MoveContext {
@@ -38,7 +38,7 @@ export interface MoveContext {
   /** Keys that the store reads and returns if the guards fail. */
   readonly otherwise?: readonly string[];
   /** The parent of a step as it was read; required when the step ends. */
-  readonly parent?: ParentSeen | undefined;
+  readonly parent?: ParentSnapshot | undefined;
   /** All of the task's steps have ended, so the Beat need not cancel any. */
   readonly stepsEnded?: boolean | undefined;
   /** The handler may still run, so the task's permits of limits are not freed. */
@@ -65,7 +65,7 @@ export function movePart(
   const { guards, spec: newSpec = task, also: extraWrites = [], otherwise } = context;
   const { id } = task;
   const skipsUndos = wanted.cancel?.undo === false;
-  if (undoesFirst(wanted, wanted.state) && isWhole(task) && !skipsUndos) {
+  if (undoesFirst(wanted, wanted.state) && isFullSpec(task) && !skipsUndos) {
     const { spec, state, writes } = beginUndo(task, from, wanted, extraWrites);
     return movePart(task, from, state, { ...context, spec, also: writes });
   }
@@ -82,12 +82,12 @@ export function movePart(
   const writes = changesSpec ? [put(taskKey(id, "spec"), formatOf(newSpec).encode(newSpec))] : [];
   const oldState = context.leavesPermits ? hidePermits(from, to) : from;
   writes.push(...moveWrites(task, oldState, to, newSpec));
-  if (changesSpec && isWhole(newSpec) && isWhole(task)) {
+  if (changesSpec && isFullSpec(newSpec) && isFullSpec(task)) {
     writes.push(...tagWrites(newSpec, task.tags));
   }
   if (update) writes.push(...update.writes);
   // From now on, none of the task's steps can start, and the Beat ends the remaining ones.
-  if (ends && hasSteps(to) && !context.stepsEnded) writes.push(overWrite(id, to.at));
+  if (ends && hasSteps(to) && !context.stepsEnded) writes.push(treeStopWrite(id, to.at));
   writes.push(...extraWrites);
   if (hook) writes.push(...hookWrites(hook, writes));
   return {
@@ -109,7 +109,7 @@ function hidePermits(from: StateRecord, to: StateRecord): StateRecord {
 }
 
 /** Throws if the parent was not read: the step's end could not wake it, and it would sleep on. */
-function requireParent(parent: ParentSeen | undefined): ParentSeen {
+function requireParent(parent: ParentSnapshot | undefined): ParentSnapshot {
   if (parent) return parent;
   throw new Error("A step's parent must be read before the step is ended.");
 }

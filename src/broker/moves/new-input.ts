@@ -15,9 +15,13 @@ import { isDeepStrictEqual } from "node:util";
 import type { Store } from "../../store/store.ts";
 import { requireKey } from "../../task/codec/codec.ts";
 import { claimOf, resolveClaim } from "../../task/define/claim.ts";
-import { LATE } from "../../task/define/enqueue-options.ts";
+import { WORKER_ADDED_OPTIONS } from "../../task/define/enqueue-options.ts";
 import { parseWith } from "../../task/define/input.ts";
-import { declaredLimits, onceMoreName, resolveLimits } from "../../task/define/limit-options.ts";
+import {
+  declaredLimits,
+  resolveLimits,
+  successorLimitName,
+} from "../../task/define/limit-options.ts";
 import { warnOfOption } from "../../task/define/option-warning.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import { CLAIM_KINDS, claimKey } from "../../task/keys/claim-keys.ts";
@@ -27,7 +31,7 @@ import { mayJoin, TagMismatchError, tagsOfDefinition } from "../../task/tags.ts"
 import { isBudget } from "../limits/budget-cache.ts";
 import { BudgetCheck } from "../limits/budget-check.ts";
 import { readLimit } from "../limits/limit-settings.ts";
-import { type NewInput, runsCanvas, withOwnLimits } from "./change-spec.ts";
+import { type NewInput, runsCanvas, withoutInheritedPermits } from "./change-spec.ts";
 
 /**
  * Validates the new input `value`, and computes the limits and the agent that depend on it. Limits
@@ -44,7 +48,7 @@ export async function resolveNewInput(
 ): Promise<NewInput> {
   // Throws if the task is encoded and this process lacks the codec's key for it.
   requireKey(spec, "give it a new input");
-  const { name, limits = [] } = withOwnLimits(spec);
+  const { name, limits = [] } = withoutInheritedPermits(spec);
   const checked = await parseWith(definition?.input, `input of ${name}`, value);
   const isSameInput = isDeepStrictEqual(value, spec.input);
   if (spec.inputTags && !isSameInput) requireSameTags(spec, definition, checked);
@@ -72,11 +76,11 @@ export async function inputByName(
   spec: SpecRecord,
   value: unknown,
 ): Promise<NewInput> {
-  const { name, limits = [] } = withOwnLimits(spec);
+  const { name, limits = [] } = withoutInheritedPermits(spec);
   if (keepsLimits(spec) || runsCanvas(name)) return { value };
   // A worker adds the definition's options (`LATE`) to a task that has `byName`, except for those
   // that `byName` lists as set already. Here all are set but the limits.
-  const settledOptions = spec.byName ?? LATE.filter((option) => option !== "limit");
+  const settledOptions = spec.byName ?? WORKER_ADDED_OPTIONS.filter((option) => option !== "limit");
   return { value, limits: await fixedLimits(store, name, limits), byName: settledOptions };
 }
 
@@ -123,7 +127,7 @@ async function fixedLimits(store: Store, taskName: string, limits: readonly Limi
     const { settings } = await readLimit(store, limit.name);
     // The implicit limit of `unique.again` is stored as declared too. But its key is that of
     // `unique`, which does not change.
-    const isFromDefinition = settings?.declared && limit.name !== onceMoreName(taskName);
+    const isFromDefinition = settings?.declared && limit.name !== successorLimitName(taskName);
     const dependsOnInput = limit.key !== undefined || isBudget(limit);
     if (!(isFromDefinition && dependsOnInput)) fixed.push(limit);
   }

@@ -27,14 +27,14 @@ import { formatOf, WITH_STEPS } from "../../task/records/task-format.ts";
 const INPUT_BYTES_MAX = 65_536;
 
 /** The stored, undecoded state of a task, as it was read. */
-export type StateSeen = Pick<Entry, "key" | "value" | "modRevision">;
+export type StateEntry = Pick<Entry, "key" | "value" | "modRevision">;
 
 /** A parent workflow, with the states that its next steps depend on. */
 export interface Sleeper {
   readonly id: string;
   readonly state: StateRecord | undefined;
   /** The states of the other steps that the next ones wait for, by id. */
-  readonly others?: ReadonlyMap<string, StateSeen | undefined>;
+  readonly others?: ReadonlyMap<string, StateEntry | undefined>;
 }
 
 /** The parent's next steps that wait for the end of step `id`. */
@@ -115,6 +115,6 @@ export function inputFrom(results: readonly unknown[], { names, list }: Joined):
 }
 
 /** Decodes a state; `undefined` if it is missing or damaged. */
-export function decodedState(entry: StateSeen | undefined): StateRecord | undefined {
+export function decodedState(entry: StateEntry | undefined): StateRecord | undefined {
   return entry && readOr(entry, decodeState);
 }

@@ -24,7 +24,7 @@ import type { FinalState } from "../../task/records/state.ts";
 import type { EndedState } from "../../task/records/state-record.ts";
 import { holdingPermits } from "../limits/held-permits.ts";
 import { cancelFacts } from "./cancel-facts.ts";
-import { acknowledgeWrites } from "./finish.ts";
+import { cancelRequestDeletes } from "./finish.ts";
 import { withPublishedHook } from "./hook.ts";
 import { type MoveContext, move } from "./move.ts";
 import { readParent } from "./parent-update.ts";
@@ -40,7 +40,7 @@ export interface Overdue {
   /** The reason in words, for the event `etask:task:overdue`. */
   readonly why: string;
   /** Further fields of the final state. */
-  readonly facts: Pick<EndedState, "error" | "reason" | "cancel">;
+  readonly fields: Pick<EndedState, "error" | "reason" | "cancel">;
 }
 
 /** How to end the task at `now`; `undefined` if it has missed no deadline. */
@@ -52,13 +52,13 @@ export function overdueState(task: StoredTask, now: number): Overdue | undefined
     case "scheduled":
     case "pending":
       if (!hasBegun(current) && hasPassed(spec.expiresAt)) {
-        return { to: "expired", why: "it was not started in time", facts: {} };
+        return { to: "expired", why: "it was not started in time", fields: {} };
       }
       return hasPassed(deadlineOf(spec, current)) ? totalTimeoutEnd(spec) : undefined;
     case "running":
       if (cancel && hasPassed(cancel.at + cancel.graceMs + FORCE_MS)) {
         const facts = { cancel: { ...cancelFacts(cancel), forced: true } };
-        return { to: "cancelled", why: "its handler did not stop after a cancel", facts };
+        return { to: "cancelled", why: "its handler did not stop after a cancel", fields: facts };
       }
       return hasPassed(spec.deadlineAt && spec.deadlineAt + FORCE_MS)
         ? totalTimeoutEnd(spec)
@@ -80,7 +80,7 @@ export function forceAt({ spec, cancel }: StoredTask, now: number): number | und
 }
 
 function totalTimeoutEnd({ totalMs = 0 }: SpecRecord): Overdue {
-  return { to: "failed", why: "it exceeded its total timeout", facts: totalTimeout(totalMs) };
+  return { to: "failed", why: "it exceeded its total timeout", fields: totalTimeout(totalMs) };
 }
 
 /** The error and reason of a task that exceeded its total timeout. */
@@ -113,13 +113,13 @@ export async function endOverdue(
   const current = currentState(spec, task.state);
   const isRunning = current.state === "running";
   // Only the worker knows whether a running attempt has written a log, so this assumes that it has.
-  const changes = { ...overdue.facts, ...(isRunning && { logged: 1 }) };
+  const changes = { ...overdue.fields, ...(isRunning && { logged: 1 }) };
   const final = toEnded(current, overdue.to, at, failedMs, changes);
   let context: Partial<MoveContext> = { parent, seeds: usesSeeds(store), also: extraWrites };
   if (isRunning) {
     // The handler did not obey, and may still run as a "zombie". So its permits stay taken, and
     // `zombieWrites` records it for a task that replaces this one and has to wait for it.
-    const cancelDeletes = acknowledgeWrites(id, current.worker);
+    const cancelDeletes = cancelRequestDeletes(id, current.worker);
     const writes = [...cancelDeletes, ...zombieWrites(spec, current), ...extraWrites];
     context = { ...context, guards: [stateAsRead(task)], also: writes, leavesPermits: true };
   }

@@ -18,16 +18,22 @@
 import { keyUnchanged, type Part, put, type Write } from "../../store/part.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
-import { bellKey } from "../../task/keys/step-keys.ts";
+import { notificationKey } from "../../task/keys/step-keys.ts";
 import { toPending } from "../../task/records/next-state.ts";
 import type { AsleepRecord } from "../../task/records/records.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
 import { WITH_STEPS } from "../../task/records/task-format.ts";
 import { moveWrites } from "./move-writes.ts";
-import { beginNext, decodedState, type Sleeper, type StateSeen, stepsAfter } from "./next-steps.ts";
+import {
+  beginNext,
+  decodedState,
+  type Sleeper,
+  type StateEntry,
+  stepsAfter,
+} from "./next-steps.ts";
 
 /** A parent as it was read. Its state is `undefined` if it is gone. */
-export interface ParentSeen extends Sleeper {
+export interface ParentSnapshot extends Sleeper {
   /** The revision of the parent's state; 0 if the parent is gone. */
   readonly revision: Revision;
   /** The next steps could not be created, so the parent must wake. */
@@ -38,12 +44,12 @@ export interface ParentSeen extends Sleeper {
 export async function readParent(
   store: Store,
   { parent }: { readonly parent?: { readonly id: string } | undefined },
-): Promise<ParentSeen | undefined> {
+): Promise<ParentSnapshot | undefined> {
   return parent && parentIn(parent.id, await store.get(taskKey(parent.id, "state")));
 }
 
 /** Decodes a parent from the stored entry of its state. */
-export function parentIn(id: string, entry: StateSeen | undefined): ParentSeen {
+export function parentIn(id: string, entry: StateEntry | undefined): ParentSnapshot {
   return { id, state: decodedState(entry), revision: entry?.modRevision ?? 0 };
 }
 
@@ -54,7 +60,7 @@ export function parentIn(id: string, entry: StateSeen | undefined): ParentSeen {
 export function parentUpdate(
   id: string,
   to: StateRecord,
-  parent: ParentSeen,
+  parent: ParentSnapshot,
   freesMapSlot: boolean,
 ): Pick<Part, "guards" | "writes"> {
   const { state, revision } = parent;
@@ -81,5 +87,5 @@ export function wakeWrites(state: StateRecord, { task }: AsleepRecord, at: numbe
 
 /** Tells a running task to read again before it sleeps. */
 export function notificationWrite(id: string, at: number): Write {
-  return put(bellKey(id), WITH_STEPS.encode({ at }));
+  return put(notificationKey(id), WITH_STEPS.encode({ at }));
 }

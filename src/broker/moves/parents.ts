@@ -3,8 +3,8 @@ import { remember } from "../../base/collections/remember.ts";
 import type { Part } from "../../store/part.ts";
 import type { Entry, Revision } from "../../store/store.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
-import { othersOf, type StateSeen } from "./next-steps.ts";
-import { type ParentSeen, parentIn } from "./parent-update.ts";
+import { othersOf, type StateEntry } from "./next-steps.ts";
+import { type ParentSnapshot, parentIn } from "./parent-update.ts";
 
 /** Most parents in the cache; more than the tasks of a worker usually have at a time. */
 const CACHED_MAX = 1_000;
@@ -19,7 +19,7 @@ const CACHED_MAX = 1_000;
  */
 export class Parents {
   readonly #readEntry: (key: string) => Promise<Entry | undefined>;
-  readonly #cache = new Map<string, Promise<ParentSeen>>();
+  readonly #cache = new Map<string, Promise<ParentSnapshot>>();
   readonly #mutexByParent = new KeyedMutex();
 
   /** `read` reads one key, and retries while the store is unavailable. */
@@ -32,7 +32,7 @@ export class Parents {
    * later step waits for `id` together with other steps, the result also has the states of those
    * `others`, which are always read from the store.
    */
-  async forEndOf(parentId: string, id: string): Promise<ParentSeen> {
+  async forEndOf(parentId: string, id: string): Promise<ParentSnapshot> {
     const parent = await (this.#cache.get(parentId) ?? this.#read(parentId));
     const others = othersOf(parent, id);
     if (others.length === 0) return parent;
@@ -52,8 +52,8 @@ export class Parents {
   }
 
   /** Caches the state entry of parent `id` that the caller has read. */
-  noteRead(id: string, entry: StateSeen | undefined): void {
-    this.runsHere(id, Promise.resolve(parentIn(id, entry)));
+  noteRead(id: string, entry: StateEntry | undefined): void {
+    this.cacheParent(id, Promise.resolve(parentIn(id, entry)));
   }
 
   /** Caches the state that this worker has given task `id` by committing `part` at `revision`. */
@@ -63,13 +63,13 @@ export class Parents {
   }
 
   /** Caches a parent, such as one that runs in this worker. A rejection would be cached too. */
-  runsHere(id: string, parent: Promise<ParentSeen>): void {
+  cacheParent(id: string, parent: Promise<ParentSnapshot>): void {
     remember(this.#cache, id, parent, CACHED_MAX);
   }
 
-  #read(id: string): Promise<ParentSeen> {
+  #read(id: string): Promise<ParentSnapshot> {
     const read = this.#readEntry(taskKey(id, "state")).then((entry) => parentIn(id, entry));
-    this.runsHere(id, read);
+    this.cacheParent(id, read);
     read.catch(() => this.#cache.delete(id));
     return read;
   }
@@ -80,7 +80,7 @@ export function writtenState(
   id: string,
   { writes }: Part,
   modRevision: Revision,
-): StateSeen | undefined {
+): StateEntry | undefined {
   const key = taskKey(id, "state");
   const write = writes.find((each) => each.key === key);
   return write?.op === "put" ? { key, value: write.value, modRevision } : undefined;

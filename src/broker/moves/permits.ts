@@ -29,12 +29,12 @@ import { taskKey } from "../../task/keys/keyspace.ts";
 import { budgetSemaphore, PERMITS_RANGE } from "../../task/keys/limit-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeState } from "../../task/records/decode.ts";
-import { decodePermit } from "../../task/records/decode-limit.ts";
+import { decodePermit } from "../../task/records/limit-record.ts";
 import type { ParentRecord } from "../../task/records/records.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
 import type { TaskFormat } from "../../task/records/task-format.ts";
 import { holdingPermits } from "../limits/held-permits.ts";
-import { givesBack } from "./take.ts";
+import { isPreemptibleIdle } from "./take.ts";
 
 /** The keys of all permits that an attempt has. */
 export function permitsIn({ permits = [], kept = [] }: StateRecord): readonly string[] {
@@ -46,11 +46,11 @@ export function permitsIn({ permits = [], kept = [] }: StateRecord): readonly st
  * has from now on. A process that cannot read the task's state must not be able to read its permits
  * either, or it would free them as orphans.
  */
-export function permitsMoved(attempt: Attempt, next: StateRecord, format: TaskFormat): Write[] {
+export function permitRewrites(attempt: Attempt, next: StateRecord, format: TaskFormat): Write[] {
   const { id, fence, state, ready, position } = attempt;
   const permit = { id, worker: state.worker, fence };
   // `preempt` tells waiting tasks that they may ask this idle task for the permit.
-  const preempt = givesBack({ position, record: ready }) && { preempt: true };
+  const preempt = isPreemptibleIdle({ position, record: ready }) && { preempt: true };
   const { permits = [], kept = [] } = next;
   const running = next.state === "running" ? permits : [];
   return [
@@ -67,13 +67,13 @@ export async function freeUnusedStart(
   { store, runtime, giveUp }: { store: Store; runtime: Runtime; giveUp: AbortSignal },
   { start, fence }: Attempt,
 ): Promise<void> {
-  const parts = (start?.permits ?? []).map((key) => freePart(key, fence));
+  const parts = (start?.permits ?? []).map((key) => freePermitPart(key, fence));
   if (parts.length === 0) return;
   await untilAnswered(() => store.commit(parts), runtime, giveUp).catch(() => {});
 }
 
 /** Frees a permit that is no longer needed, if it is unchanged since `revision`. */
-export function freePart(key: string, revision: Revision): Part {
+export function freePermitPart(key: string, revision: Revision): Part {
   return { guards: [keyUnchanged(key, revision)], writes: [del(key)] };
 }
 
@@ -182,7 +182,7 @@ export async function freeDeadWorkersPermits(
     // A lent permit names no task.
     const isInUse = id === undefined ? inUse.needsLentPermit(entry.key) : inUse.tasks.has(id);
     if (isInUse) hasFreedAll = false;
-    else if (id === undefined) lentFrees.push(freePart(entry.key, entry.modRevision));
+    else if (id === undefined) lentFrees.push(freePermitPart(entry.key, entry.modRevision));
     else await freePermits(store, { id, worker, since: goneAt }, [entry.key]);
   }
   await commitEach(store, lentFrees);

@@ -11,17 +11,17 @@ import { ADMISSION_KEY, taskKey } from "../../task/keys/keyspace.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeCancel } from "../../task/records/decode.ts";
 import { deadlinesWithSteps, type Sleep, sleepForSpace } from "./asleep.ts";
-import type { FinishFacts, Outcome } from "./attempt-outcome.ts";
+import type { FinishContext, Outcome } from "./attempt-outcome.ts";
 import { cancelFacts } from "./cancel-facts.ts";
 import { blockingKeys, othersOf } from "./next-steps.ts";
-import type { ParentSeen } from "./parent-update.ts";
+import type { ParentSnapshot } from "./parent-update.ts";
 import { snoozeAfterRefusal } from "./snooze.ts";
 
 /** How an attempt is to end. */
 export interface EndPlan {
   readonly attempt: Attempt;
   readonly outcome: Outcome;
-  readonly context: FinishFacts;
+  readonly context: FinishContext;
   /** This step's end cannot create the parent's next steps, and must wake the parent instead. */
   readonly mustWake?: true;
 }
@@ -34,7 +34,7 @@ type Reads = ReadonlyMap<string, Entry>;
  */
 export function replanEnd(
   plan: EndPlan,
-  parent: ParentSeen | undefined,
+  parent: ParentSnapshot | undefined,
   result: PartResult,
 ): EndPlan | undefined {
   const { attempt, outcome, context } = plan;
@@ -69,7 +69,7 @@ function replanSleep(plan: EndPlan, sleep: Sleep, reads: Reads): EndPlan {
   };
 }
 
-function replanStepEnd(plan: EndPlan, parent: ParentSeen, reads: Reads): EndPlan | undefined {
+function replanStepEnd(plan: EndPlan, parent: ParentSnapshot, reads: Reads): EndPlan | undefined {
   const { id } = plan.attempt;
   const parentState = reads.get(taskKey(parent.id, "state"));
   if ((parentState?.modRevision ?? 0) !== parent.revision) {
@@ -87,7 +87,7 @@ function replanStepEnd(plan: EndPlan, parent: ParentSeen, reads: Reads): EndPlan
 }
 
 /** The keys that {@link replanEnd} needs if the end of step `id` is refused. */
-export function stepRefusalKeys(parent: ParentSeen, id: string): string[] {
+export function stepRefusalKeys(parent: ParentSnapshot, id: string): string[] {
   const states = [parent.id, ...othersOf(parent, id)].map((task) => taskKey(task, "state"));
   return [...states, ...blockingKeys(parent, id)];
 }

@@ -19,12 +19,12 @@ import { keyUnchanged, type Part, put } from "../../store/part.ts";
 import type { Entry, PartResult, Revision, Store } from "../../store/store.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
-import { NO_TASKS, refusedKey } from "../../task/processes/stopping-key.ts";
+import { EMPTY_IN_FLIGHT_LIST, refusedKey } from "../../task/processes/stopping-key.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeState } from "../../task/records/decode.ts";
 import { encodeRecord } from "../../task/records/records.ts";
-import { freePart, permitsIn } from "./permits.ts";
-import type { HeldBack, ReadyEntry, TakeBatch, TakerFacts } from "./take.ts";
+import { freePermitPart, permitsIn } from "./permits.ts";
+import type { HeldBack, ReadyEntry, TakeBatch, TakingWorker } from "./take.ts";
 
 /** The result of handling refused takes. */
 export interface RefusedTakes {
@@ -36,7 +36,7 @@ export interface RefusedTakes {
   readonly found: ReadonlyMap<string, Entry | undefined>;
   readonly foundAt: Revision;
   /** The worker's session has ended, so it can take no more tasks. */
-  readonly isGone: boolean;
+  readonly hasSessionEnded: boolean;
 }
 
 /** A task whose take was refused. */
@@ -51,14 +51,14 @@ type RefusedTask = Pick<HeldBack, "entry" | "mayHavePermits" | "wasResent" | "re
 async function voidTakes(
   store: Store,
   runtime: Runtime,
-  { worker, alive, refusedAt: keyRevision = 0 }: TakerFacts,
+  { worker, alive, refusedAt: keyRevision = 0 }: TakingWorker,
   sessionLost: AbortSignal,
 ): Promise<Revision | undefined> {
   const key = refusedKey(worker);
   const part: Part = {
     // The second guard keeps a late copy of this very commit from voiding later takes.
     guards: [alive, keyUnchanged(key, keyRevision)],
-    writes: [put(key, encodeRecord(NO_TASKS))],
+    writes: [put(key, encodeRecord(EMPTY_IN_FLIGHT_LIST))],
     otherwise: [key],
   };
   const [result] = await commitUntilKnown(store, [part], runtime, sessionLost);
@@ -81,18 +81,18 @@ interface RefusedBatch {
 export async function settleRefused(
   store: Store,
   runtime: Runtime,
-  taker: TakerFacts,
+  taker: TakingWorker,
   batch: RefusedBatch,
 ): Promise<RefusedTakes> {
   const { held: refusedTasks, lost: sessionLost } = batch;
   const nothing = { refusedAt: taker.refusedAt ?? 0, attempts: [], found: new Map(), foundAt: 0 };
-  if (refusedTasks.length === 0) return { ...nothing, isGone: false };
+  if (refusedTasks.length === 0) return { ...nothing, hasSessionEnded: false };
   const resent = refusedTasks.filter(({ wasResent }) => wasResent);
   const revision =
     resent.length > 0
       ? await voidTakes(store, runtime, taker, sessionLost)
       : Math.max(...refusedTasks.map((each) => each.revision));
-  if (revision === undefined) return { ...nothing, isGone: true };
+  if (revision === undefined) return { ...nothing, hasSessionEnded: true };
   const recovered = await mapConcurrent(resent, (task) =>
     recoverAttempt(store, runtime, batch, task),
   );
@@ -112,7 +112,7 @@ export async function settleRefused(
     attempts: recovered.filter((attempt) => attempt !== undefined),
     found: new Map(entries),
     foundAt: revision,
-    isGone: !session,
+    hasSessionEnded: !session,
   };
 }
 
@@ -131,8 +131,8 @@ async function recoverAttempt(
   // leaves the permits to this worker, in case its handler runs. None has begun, so free them.
   for (const key of unlistedPermits(entry, stateEntry)) {
     const permit = await read(key);
-    if (!permit || !take.wrote(entry, permit)) continue;
-    await commitUntilKnown(store, [freePart(key, permit.modRevision)], runtime, sessionLost);
+    if (!permit || !take.hasWrittenPermit(entry, permit)) continue;
+    await commitUntilKnown(store, [freePermitPart(key, permit.modRevision)], runtime, sessionLost);
   }
   return undefined;
 }

@@ -19,7 +19,7 @@ import {
   type Acceptance,
   acceptanceAsRead,
   callEndPart,
-  isDown,
+  hasLeftNodeDown,
   isUnderWay,
   listAcceptances,
   readAcceptance,
@@ -30,7 +30,7 @@ import { editionOf, hasSteps } from "../../task/records/current.ts";
 import { amended } from "../../task/records/next-state.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { releaseHolds } from "../limits/held-permits.ts";
-import { withOwnLimits } from "./change-spec.ts";
+import { withoutInheritedPermits } from "./change-spec.ts";
 import { move } from "./move.ts";
 
 /** The end of a call that fails its running task without another attempt. */
@@ -42,8 +42,8 @@ const LOST_MAY_MOVE = { is: "lost", code: "AGENT_GONE", forgotten: true } as con
 export async function releaseNode(store: Store, agent: string): Promise<void> {
   const endOpenCalls = async () => {
     const calls = await listAcceptances(store, agent);
-    // `isDown`: the call has rebooted the node, which did not come back in time.
-    const open = calls.filter((call) => isUnderWay(call) || isDown(call));
+    // `hasLeftNodeDown`: the call has rebooted the node, which did not come back in time.
+    const open = calls.filter((call) => isUnderWay(call) || hasLeftNodeDown(call));
     if (open.length === 0 || (await store.get(agentKey(agent)))) return "done";
     await mapConcurrent(open, (call) => endCall(store, agent, call));
     return AGAIN;
@@ -57,7 +57,8 @@ export async function releaseNode(store: Store, agent: string): Promise<void> {
 
 async function endCall(store: Store, agent: string, call: Acceptance): Promise<void> {
   const restartRecordKey = restartKey(agent, call.id);
-  const hasRebootedNode = (await store.get(restartRecordKey)) !== undefined || isDown(call);
+  const hasRebootedNode =
+    (await store.get(restartRecordKey)) !== undefined || hasLeftNodeDown(call);
   // A task that chose its node by labels can go elsewhere.
   const mayMove = call.record.byLabels && !hasRebootedNode;
   const guards = [keyAbsent(agentKey(agent))];
@@ -98,5 +99,7 @@ async function dropInheritedPermits(store: Store, id: string): Promise<void> {
   const waits = state?.state === "pending" || state?.state === "scheduled";
   if (!task?.spec.inherited || !waits || hasSteps(state) || state.kept) return;
   // The state is written again unchanged, so that the task's index entries follow the new spec.
-  await store.commit([move(task, amended(state, {}), { spec: withOwnLimits(task.spec) })]);
+  await store.commit([
+    move(task, amended(state, {}), { spec: withoutInheritedPermits(task.spec) }),
+  ]);
 }

@@ -6,7 +6,7 @@
  *
  * - a *zombie marker* for each handler that still runs after its attempt has ended
  *   (`zombie-markers.ts`);
- * - the old task's permit of the implicit limit `{name}.again` (`limitOnceMore`, `onceMoreName`),
+ * - the old task's permit of the implicit limit `{name}.again` (`successorLimitOf`, `successorLimitName`),
  *   which lets one task per key run at a time.
  *
  * If a handler hangs, a cancel of the old task with `undo: false` calls this file, which deletes
@@ -16,13 +16,13 @@ import { commitEach } from "../../coordination/commit-bulk.ts";
 import { del, keyUnchanged, type Part } from "../../store/part.ts";
 import { type KeyRange, pagesOf, prefixRange } from "../../store/range.ts";
 import type { Entry, Store } from "../../store/store.ts";
-import { limitOnceMore, onceMoreName } from "../../task/define/limit-options.ts";
+import { successorLimitName, successorLimitOf } from "../../task/define/limit-options.ts";
 import { claimKey, ZOMBIE_MARKERS, zombiesPrefix } from "../../task/keys/claim-keys.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { heldKey, PERMITS_RANGE, parsePermitKey, permitRange } from "../../task/keys/limit-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeState } from "../../task/records/decode.ts";
-import { decodePermit } from "../../task/records/decode-limit.ts";
+import { decodePermit } from "../../task/records/limit-record.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { isEnded } from "../../task/records/state-record.ts";
 import { awaitingClaim } from "./zombie-markers.ts";
@@ -33,7 +33,7 @@ export async function releaseSuccessor(store: Store, spec: SpecRecord): Promise<
 }
 
 /** Whether {@link releaseSuccessor} has something to do for a task that has ended. */
-export async function holdsSuccessor(store: Store, spec: SpecRecord): Promise<boolean> {
+export async function blocksSuccessor(store: Store, spec: SpecRecord): Promise<boolean> {
   for (const range of rangesOf(spec)) {
     for await (const parts of deletionsIn(store, spec.id, range)) if (parts.length > 0) return true;
   }
@@ -42,7 +42,7 @@ export async function holdsSuccessor(store: Store, spec: SpecRecord): Promise<bo
 
 /** The key ranges that may hold the task's permit and its zombie markers. */
 function rangesOf(spec: SpecRecord): KeyRange[] {
-  const limit = spec.replace && limitOnceMore(spec);
+  const limit = spec.replace && successorLimitOf(spec);
   const claim = awaitingClaim(spec);
   return [
     ...(limit ? [permitRange(limit)] : []),
@@ -54,7 +54,7 @@ function rangesOf(spec: SpecRecord): KeyRange[] {
  * Like {@link releaseSuccessor}, for a task that was removed. Its `unique` key is unknown, so this
  * scans all permits, among which the markers are stored. Returns whether it found anything.
  */
-export function releaseSuccessorOfGone(store: Store, id: string): Promise<boolean> {
+export function releaseSuccessorOfRemoved(store: Store, id: string): Promise<boolean> {
   return releaseIn(store, id, PERMITS_RANGE);
 }
 
@@ -100,7 +100,7 @@ function markerPart(marker: Entry, id: string): Part | undefined {
 async function permitPart(store: Store, permit: Entry, id: string): Promise<Part | undefined> {
   const { name: limitName = "", key: uniqueKey = "" } = parsePermitKey(permit.key) ?? {};
   const taskName = limitName.slice(0, limitName.lastIndexOf("."));
-  const isImplicitLimit = limitName === onceMoreName(taskName);
+  const isImplicitLimit = limitName === successorLimitName(taskName);
   if (!isImplicitLimit || readOr(permit, decodePermit)?.id !== id) return undefined;
   // `unique.again` uses the same limit, but has its claim under `debounce/`. Its permit must stay.
   if (!(await store.get(claimKey("unique", taskName, uniqueKey)))) return undefined;

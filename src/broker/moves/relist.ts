@@ -13,11 +13,11 @@
 import { keyAbsent, keyPresent, keyUnchanged, put } from "../../store/part.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import { inFlightKey, taskKey, workerKey } from "../../task/keys/keyspace.ts";
-import { NO_TASKS, stoppingKey } from "../../task/processes/stopping-key.ts";
+import { EMPTY_IN_FLIGHT_LIST, stoppingKey } from "../../task/processes/stopping-key.ts";
 import { readOr, readRecords } from "../../task/read/task-reader.ts";
 import { decodeInFlight } from "../../task/records/decode.ts";
 import { positionOf } from "../../task/records/position.ts";
-import { isNewerRecord } from "../../task/records/record-members.ts";
+import { isNewerRecord } from "../../task/records/record-schema.ts";
 import { encodeRecord } from "../../task/records/records.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
 import { formatOf, NEWEST } from "../../task/records/task-format.ts";
@@ -67,7 +67,7 @@ export async function relist(store: Store, id: string): Promise<boolean> {
   const isGone = !(await store.get(sessionKey));
   // It is unknown what else the dead worker ran, so no task may be blamed for its death. The
   // `stopping` key has that effect: it says that the worker was told to stop.
-  if (isGone) writes.push(put(stoppingKey(state.worker), encodeRecord(NO_TASKS)));
+  if (isGone) writes.push(put(stoppingKey(state.worker), encodeRecord(EMPTY_IN_FLIGHT_LIST)));
   const guards = [
     keyUnchanged(taskKey(id, "state"), stateRevision),
     keyUnchanged(key, entry?.modRevision ?? 0),

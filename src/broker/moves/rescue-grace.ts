@@ -12,7 +12,7 @@ import { keyAbsent, type Part } from "../../store/part.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { reclaimedKey } from "../../task/keys/keyspace.ts";
 import { readOr, type StoredTask } from "../../task/read/task-reader.ts";
-import { decodeReclaimed } from "../../task/records/decode-members.ts";
+import { decodeReclaimed } from "../../task/records/process-records.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
 
 /** Whether the task has begun under `atMostOnce`, and its worker has a `reclaimed/` key. */

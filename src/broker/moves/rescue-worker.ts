@@ -31,14 +31,14 @@ import {
 } from "../../task/keys/keyspace.ts";
 import { listAcceptances } from "../../task/nodes/acceptances.ts";
 import { lossRevision } from "../../task/processes/loss-record.ts";
-import { exitedKey, stoppingKey, strayKey } from "../../task/processes/stopping-key.ts";
+import { exitedKey, stoppingKey, unhandledErrorKey } from "../../task/processes/stopping-key.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeInFlight } from "../../task/records/decode.ts";
-import type { LostRecord, WorkerRecord } from "../../task/records/member-records.ts";
+import type { LostRecord, WorkerRecord } from "../../task/records/process-records.ts";
 import { encodeRecord } from "../../task/records/records.ts";
 import type { Adopter } from "./adopt.ts";
 import { freeDeadWorkersPermits } from "./permits.ts";
-import { forgetInFlightPart, type RescueScope } from "./rescue.ts";
+import { deleteInFlightPart, type RescueScope } from "./rescue.ts";
 import { RescueGrace } from "./rescue-grace.ts";
 import type { WorkerEnd } from "./suspects.ts";
 import { type Rescue, TaskRescue } from "./task-rescue.ts";
@@ -101,7 +101,7 @@ export async function rescueWorker(
   const goneAt = await proveGone(store, worker);
   if (goneAt === undefined) return undefined;
   const { entries } = await listAll(store, inFlightRange(worker));
-  const lists = readLists(entries);
+  const lists = decodeInFlightLists(entries);
   const wasRestored = await isFromBeforeRestore(store, entries);
   const workerEnd = workerEndOf(worker, lists, wasRestored);
   const calls = lists.length > 0 ? await listAcceptances(store) : [];
@@ -131,7 +131,7 @@ export async function rescueWorker(
   }
   // A task that was left to the worker can still be cancelled, so the worker's messages stay.
   const hasSparedTasks = grace.retryInMs !== undefined;
-  if (!signal.aborted && !hasSparedTasks) await clearSignals(store, worker);
+  if (!signal.aborted && !hasSparedTasks) await deleteWorkerMessages(store, worker);
   return grace.retryInMs;
 }
 
@@ -162,7 +162,7 @@ export interface InFlightList {
 }
 
 /** Decodes in-flight lists. Skips damaged ones, which stay for an operator to inspect. */
-export function readLists(entries: readonly Entry[]): InFlightList[] {
+export function decodeInFlightLists(entries: readonly Entry[]): InFlightList[] {
   return entries.flatMap((entry) => {
     const record = readOr(entry, decodeInFlight);
     return record ? [{ key: entry.key, ids: Object.values(record.queues).flat() }] : [];
@@ -181,7 +181,7 @@ async function isFromBeforeRestore(store: Store, lists: readonly Entry[]): Promi
 function workerEndOf(worker: string, lists: InFlightList[], wasRestored: boolean): WorkerEnd {
   const listAt = (key: string) => lists.find((list) => list.key === key);
   // The process writes this list when an unhandled error ends it.
-  const crashList = listAt(strayKey(worker));
+  const crashList = listAt(unhandledErrorKey(worker));
   const batches = lists.filter((list) => list.ids.length > 0 && list !== crashList);
   return {
     wasStopping: wasRestored || listAt(stoppingKey(worker)) !== undefined,
@@ -199,7 +199,7 @@ async function deleteLists(
 ): Promise<void> {
   for (let index = 0; index < lists.length; index += PARTS_AT_ONCE) {
     const some = lists.slice(index, index + PARTS_AT_ONCE);
-    await store.commit(some.map(({ key }) => forgetInFlightPart(key, worker)));
+    await store.commit(some.map(({ key }) => deleteInFlightPart(key, worker)));
   }
 }
 
@@ -214,7 +214,7 @@ async function proveGone(store: Store, worker: string): Promise<Revision | undef
 }
 
 /** Deletes the remaining messages of a worker that runs nothing any more. */
-export async function clearSignals(store: Store, worker: string): Promise<void> {
+export async function deleteWorkerMessages(store: Store, worker: string): Promise<void> {
   for (;;) {
     const { entries, more } = await store.range(signalRange(worker), { limit: MESSAGES_AT_ONCE });
     const writes = entries.map(({ key }) => del(key));

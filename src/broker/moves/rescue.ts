@@ -4,9 +4,9 @@
  *
  * A task that keeps killing its workers must finally fail, so each loss may count against it
  * (`suspects.ts`). So that no other task is blamed, a worker records why it ends, if it can:
- * {@link stoppingPart}, {@link exitedPart} and {@link strayPart}. Their guard `alive` holds while
+ * {@link stoppingPart}, {@link exitedPart} and {@link unhandledErrorPart}. Their guard `alive` holds while
  * the worker is registered. These records are read with the worker's in-flight lists, and so have
- * the form of such a list, which is empty (`NO_TASKS`) unless it names the task to blame.
+ * the form of such a list, which is empty (`EMPTY_IN_FLIGHT_LIST`) unless it names the task to blame.
  */
 
 import {
@@ -27,7 +27,12 @@ import {
 } from "../../task/failure.ts";
 import { taskKey, workerKey } from "../../task/keys/keyspace.ts";
 import { DEFAULT_PRIORITY, DEFAULT_QUEUE } from "../../task/keys/names.ts";
-import { exitedKey, NO_TASKS, stoppingKey, strayKey } from "../../task/processes/stopping-key.ts";
+import {
+  EMPTY_IN_FLIGHT_LIST,
+  exitedKey,
+  stoppingKey,
+  unhandledErrorKey,
+} from "../../task/processes/stopping-key.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { lossesOf } from "../../task/records/current.ts";
 import { afterLoss } from "../../task/records/next-counts.ts";
@@ -37,9 +42,9 @@ import { type AttemptRecord, encodeRecord, type SpecSummary } from "../../task/r
 import type { EndedState, StateRecord } from "../../task/records/state-record.ts";
 import { undoesFirst } from "./begin-undo.ts";
 import { cancelFacts } from "./cancel-facts.ts";
-import { acknowledgeWrites } from "./finish.ts";
+import { cancelRequestDeletes } from "./finish.ts";
 import { movePart } from "./move.ts";
-import type { ParentSeen } from "./parent-update.ts";
+import type { ParentSnapshot } from "./parent-update.ts";
 import { blameFor, type WorkerEnd } from "./suspects.ts";
 import { attemptWrite } from "./wait-again.ts";
 
@@ -62,7 +67,7 @@ interface RescueContext {
   readonly failedMs: number;
   /** They hold while the task may be taken from its worker, and its state is unchanged. */
   readonly guards: readonly Guard[];
-  readonly parent?: ParentSeen | undefined;
+  readonly parent?: ParentSnapshot | undefined;
   /** The lost attempt has recorded a step, so earlier losses no longer count. */
   readonly hasProgressed?: boolean;
   /** Whether an `onFailed` hook that the rescue creates gets a seed; see `hook.ts`. */
@@ -113,7 +118,7 @@ export function rescuePart(
   };
 
   if (cancel) {
-    const cancelDeletes = acknowledgeWrites(spec.id, lostWorker);
+    const cancelDeletes = cancelRequestDeletes(spec.id, lostWorker);
     return endAs("cancelled", { cancel: cancelFacts(cancel) }, cancelDeletes);
   }
   if (state.began) {
@@ -168,29 +173,29 @@ function workerLost(workers: readonly string[], lost: number): TaskFailure {
  */
 export function stoppingPart(worker: string, alive: Guard): Part {
   const key = stoppingKey(worker);
-  return { guards: [alive], writes: [put(key, encodeRecord(NO_TASKS))], witness: key };
+  return { guards: [alive], writes: [put(key, encodeRecord(EMPTY_IN_FLIGHT_LIST))], witness: key };
 }
 
 /** Records that a worker's process exits without revoking its lease. */
 export function exitedPart(worker: string, alive: Guard): Part {
-  return { guards: [alive], writes: [put(exitedKey(worker), encodeRecord(NO_TASKS))] };
+  return { guards: [alive], writes: [put(exitedKey(worker), encodeRecord(EMPTY_IN_FLIGHT_LIST))] };
 }
 
 /**
  * Records which task's unhandled error is ending the worker's process, so that only this task is
  * blamed. If it belongs to another worker in the same process, the record names no task.
  */
-export function strayPart(
+export function unhandledErrorPart(
   worker: string,
   { id, position, state }: Pick<Attempt, "id" | "position" | "state">,
   alive: Guard,
 ): Part {
   const queues = state.worker === worker ? { [position.queue]: [id] } : {};
-  return { guards: [alive], writes: [put(strayKey(worker), encodeRecord({ queues }))] };
+  return { guards: [alive], writes: [put(unhandledErrorKey(worker), encodeRecord({ queues }))] };
 }
 
 /** Deletes a dead worker's list of the tasks of one batch, once none of them runs any more. */
-export function forgetInFlightPart(key: string, worker: string): Part {
+export function deleteInFlightPart(key: string, worker: string): Part {
   return { guards: [keyAbsent(workerKey(worker))], writes: [del(key)] };
 }
 

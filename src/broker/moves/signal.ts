@@ -2,7 +2,7 @@
  * Sends signals to workflows. The commit that stores a signal applies only if the task has not
  * ended. It writes these keys:
  *
- * - The signal itself (`mailKey`). It stays until the workflow waits for it and reads it.
+ * - The signal itself (`unreadSignalKey`). It stays until the workflow waits for it and reads it.
  * - A record that the signal was sent, which stays after that. For a signal with an id
  *   (`keyOfSent`), it makes every repetition a no-op. For one without (`receiptKey`), it keeps a
  *   commit that is resent after a lost response from storing the signal twice.
@@ -10,7 +10,7 @@
  *   notification, which makes it look for new signals before it sleeps.
  *
  * Unread signals are deleted with their task. But nothing in the state of a task without steps
- * shows that it has any, so the Beat checks those from time to time ({@link wakeForMail}).
+ * shows that it has any, so the Beat checks those from time to time ({@link cleanUpUnreadSignals}).
  */
 
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -32,12 +32,18 @@ import type { SendSignalOptions, Signal } from "../../task/define/signal.ts";
 import { TaskEndedError } from "../../task/failure.ts";
 import { deadlineWrite } from "../../task/indexes/deadline-entries.ts";
 import { sequenceFloor, sequenceWithin } from "../../task/keys/ready-keys.ts";
-import { bellKey, mailKey, mailRange, receiptKey, sentKey } from "../../task/keys/step-keys.ts";
+import {
+  mailRange,
+  notificationKey,
+  receiptKey,
+  signalIdKey,
+  unreadSignalKey,
+} from "../../task/keys/step-keys.ts";
 import { inputOf } from "../../task/read/task-payloads.ts";
 import type { StoredTask, TaskRecords } from "../../task/read/task-reader.ts";
 import { currentState, hasSteps } from "../../task/records/current.ts";
-import type { MailRecord } from "../../task/records/mail.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
+import type { UnreadSignalRecord } from "../../task/records/signal-records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
 import { NEWEST, WITH_STEPS } from "../../task/records/task-format.ts";
@@ -67,7 +73,7 @@ export interface SentSignal {
 
 /** The key of the record which shows that a signal with this name and id was accepted. */
 export function keyOfSent(task: string, signal: SentSignal): string {
-  return sentKey(task, digestOfSent(signal));
+  return signalIdKey(task, digestOfSent(signal));
 }
 
 function digestOfSent({ name, id }: SentSignal): string {
@@ -126,7 +132,9 @@ export async function sendSignal(
   // have been sent before the first try, so that try saves the read.
   let mayBeStored = hasId;
   const decide = async (task: StoredTask): Promise<Decision<Revision | undefined>> => {
-    const earlier = mayBeStored ? await readSent(store, sentRecordKey, task.spec) : undefined;
+    const earlier = mayBeStored
+      ? await readSentAfterPurge(store, sentRecordKey, task.spec)
+      : undefined;
     mayBeStored = true;
     // The signal was accepted before, unless the record is from an earlier task with the same id.
     if (earlier && earlier.modRevision >= task.createRevision) {
@@ -159,7 +167,7 @@ export async function sendSignal(
  * unread at the revision `signalsAfter`. So if the record is that old, this first deletes those
  * signals with their records, and the same signal can then be sent again.
  */
-export async function readSent(
+export async function readSentAfterPurge(
   store: Store,
   key: string,
   spec: SpecRecord | undefined,
@@ -180,8 +188,8 @@ export function signalWrites(
   const { name, value, asks, starts } = signal;
   // Signals are read in the order of their sequences, which normally begin with a time. This one
   // begins with the revision at which the task was read, so the senders' clocks do not matter.
-  const key = mailKey(id, name, sequenceWithin(sequenceFloor(readRevision), sequence));
-  const record: MailRecord = {
+  const key = unreadSignalKey(id, name, sequenceWithin(sequenceFloor(readRevision), sequence));
+  const record: UnreadSignalRecord = {
     ...(value !== undefined && { value }),
     at,
     ...(asks && { ask: digestOfSent(signal) }),
@@ -203,7 +211,7 @@ export function signalWrites(
  * The Beat's check of a task without steps. Once the task is gone, this deletes its unread signals
  * and its notification. Returns when to check again; `undefined` means never.
  */
-export async function wakeForMail(
+export async function cleanUpUnreadSignals(
   store: Store,
   read: TaskRecords,
   now: number,
@@ -211,7 +219,7 @@ export async function wakeForMail(
   const { id, task } = read;
   const state = task && currentState(task.spec, task.state);
   if (hasSteps(state)) return undefined;
-  const ranges = [mailRange(id), keyRange(bellKey(id))];
+  const ranges = [mailRange(id), keyRange(notificationKey(id))];
   const pages = await Promise.all(
     ranges.map((range) => store.range(range, { limit: 1, keysOnly: true })),
   );

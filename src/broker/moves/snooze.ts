@@ -16,7 +16,7 @@ import { isFirstTry, PAUSE_MARKERS } from "../../task/records/current.ts";
 import { afterSnooze } from "../../task/records/next-counts.ts";
 import { firstStartOf, type SharedChanges, toScheduled } from "../../task/records/next-state.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
-import type { FinishFacts, FinishPart, SnoozeOutcome } from "./attempt-outcome.ts";
+import type { FinishContext, FinishPart, SnoozeOutcome } from "./attempt-outcome.ts";
 import { clearedCounts } from "./suspects.ts";
 import { requeueSequence, waitChanges, waitPart, withStartDeadline } from "./wait-again.ts";
 
@@ -30,7 +30,7 @@ const CALL_AGAIN_MS = 200;
 export function snoozePart(
   attempt: Attempt,
   outcome: SnoozeOutcome,
-  context: FinishFacts,
+  context: FinishContext,
 ): FinishPart {
   const { state } = attempt;
   const { at, nextSequence } = context;

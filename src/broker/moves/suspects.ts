@@ -14,7 +14,7 @@
  */
 
 import { hasSteps, lossesOf } from "../../task/records/current.ts";
-import { afterAcquittal } from "../../task/records/next-counts.ts";
+import { afterCleared } from "../../task/records/next-counts.ts";
 import type { Counts } from "../../task/records/records.ts";
 
 /** Losses that make a task a suspect. */
@@ -123,5 +123,5 @@ function suspicionLevel(counts?: Partial<Counts>): number {
  */
 export function clearedCounts(counts: Partial<Counts>): Partial<Counts> {
   const lossesMax = hasSteps(counts) ? 0 : SUSPECT_FROM - 1;
-  return afterAcquittal(counts, lossesMax);
+  return afterCleared(counts, lossesMax);
 }

@@ -22,7 +22,7 @@ import {
 import { isId } from "../../task/keys/names.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeExpire } from "../../task/records/decode.ts";
-import { isNewerRecord } from "../../task/records/record-members.ts";
+import { isNewerRecord } from "../../task/records/record-schema.ts";
 import type { ExpireRecord } from "../../task/records/records.ts";
 import { intentDeletes, recordDeletes } from "../../task/removal/remove-part.ts";
 

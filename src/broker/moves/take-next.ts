@@ -16,7 +16,7 @@ import type { Entry, Revision } from "../../store/store.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import { PREFIX } from "../../task/keys/families.ts";
 import { refusedKey } from "../../task/processes/stopping-key.ts";
-import { type ReadyEntry, type TakeBatch, type TakerFacts, takeBatch } from "./take.ts";
+import { type ReadyEntry, type TakeBatch, type TakingWorker, takeBatch } from "./take.ts";
 
 /** The end of a task, with the take of the next one. */
 export interface EndWithNext {
@@ -44,7 +44,7 @@ export function readiedBy({ writes }: Part): Entry | undefined {
 export function endWithNext(
   end: Part,
   next: ReadyEntry,
-  taker: TakerFacts,
+  taker: TakingWorker,
   { hand, at }: { readonly hand: number; readonly at: number },
 ): EndWithNext {
   const take = takeBatch(taker, hand, [next], at);

@@ -19,21 +19,21 @@ import {
 import type { Entry, PartResult, Revision } from "../../store/store.ts";
 import type { Attempt, LentPermit } from "../../task/attempts/attempt.ts";
 import { inFlightKey, queueKey, taskKey } from "../../task/keys/keyspace.ts";
-import { subqueueRange } from "../../task/keys/limit-keys.ts";
+import { rangeOfOwnSubqueue } from "../../task/keys/limit-keys.ts";
 import {
-  levelOf,
+  priorityTextIn,
+  priorityTextOf,
   type ReadyPosition,
-  readyLevel,
   readyOrder,
   sequenceFloor,
 } from "../../task/keys/ready-keys.ts";
-import { lentKey, NO_TASKS, refusedKey } from "../../task/processes/stopping-key.ts";
+import { EMPTY_IN_FLIGHT_LIST, lentKey, refusedKey } from "../../task/processes/stopping-key.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { hasBegun } from "../../task/records/current.ts";
 import { decodeState } from "../../task/records/decode.ts";
-import { decodePermit } from "../../task/records/decode-limit.ts";
-import { openLimits } from "../../task/records/index-entries.ts";
+import { limitsToPass } from "../../task/records/index-entries.ts";
 import type { LimitKind } from "../../task/records/limit-record.ts";
+import { decodePermit } from "../../task/records/limit-record.ts";
 import { NEVER_TAKEN, toRunning } from "../../task/records/next-state.ts";
 import { countsOf, encodeRecord, type ReadyRecord } from "../../task/records/records.ts";
 import type { RunningState } from "../../task/records/state-record.ts";
@@ -47,7 +47,7 @@ import type { Permits } from "../limits/permit-cache.ts";
  * compat(data): older versions cannot read this format. They would otherwise delete the key without
  * freeing those permits.
  */
-const LENT_PERMITS_VALUE = formatOf({ limits: [] }).encode(NO_TASKS);
+const LENT_PERMITS_VALUE = formatOf({ limits: [] }).encode(EMPTY_IN_FLIGHT_LIST);
 
 /** A parsed entry of the ready index. */
 export interface ReadyEntry {
@@ -63,7 +63,7 @@ export interface ReadyEntry {
 }
 
 /** The worker that takes tasks, and its guards. */
-export interface TakerFacts {
+export interface TakingWorker {
   readonly worker: string;
   /** The version of the user's code that the worker runs. */
   readonly release?: string | undefined;
@@ -87,7 +87,7 @@ export interface TakerFacts {
 export interface HeldBack {
   readonly entry: ReadyEntry;
   /** The task is still pending: its ready entry is unchanged, and another guard failed. */
-  readonly waits: boolean;
+  readonly isStillPending: boolean;
   /** A response was lost and the take was sent again, so there may be another copy of it. */
   readonly wasResent: boolean;
   /** It has limits and its take was sent again, so an earlier copy may have got permits. */
@@ -97,14 +97,14 @@ export interface HeldBack {
   /** The revision of the refused commit. */
   readonly revision: Revision;
   /** The key that says that a workflow above it has ended or is being cancelled. */
-  readonly over: Entry | undefined;
+  readonly stopKey: Entry | undefined;
   /** The present revision of the worker's `refused` key; 0 if it was not read. */
   readonly refusedAt: Revision;
 }
 
 /** Whether a late copy of the take could still apply; `refused-takes.ts` must then settle it. */
-export function mayPass({ entry, over, mayHavePermits }: HeldBack): boolean {
-  return entry.permits !== undefined || over !== undefined || mayHavePermits;
+export function mayApplyLater({ entry, stopKey, mayHavePermits }: HeldBack): boolean {
+  return entry.permits !== undefined || stopKey !== undefined || mayHavePermits;
 }
 
 /** The parts of a batch, and the functions that interpret their results. */
@@ -117,7 +117,7 @@ export interface TakeBatch {
   /** The attempt at a task, if its stored `state` shows that this batch has taken it. */
   attemptIn(entry: ReadyEntry, state: Entry | undefined): Attempt | undefined;
   /** Whether this batch wrote a permit for a task. */
-  wrote(entry: ReadyEntry, permit: Entry): boolean;
+  hasWrittenPermit(entry: ReadyEntry, permit: Entry): boolean;
 }
 
 /**
@@ -128,7 +128,7 @@ export interface TakeBatch {
  * which decides the versions of etask that may requeue its tasks.
  */
 export function takeBatch(
-  taker: TakerFacts,
+  taker: TakingWorker,
   batch: number,
   entries: readonly ReadyEntry[],
   at: number,
@@ -168,12 +168,12 @@ export function takeBatch(
       const isOurs = state?.state === "running" && state.worker === worker && state.hand === batch;
       return stateEntry && isOurs ? attemptOf(entry, state, stateEntry.modRevision) : undefined;
     },
-    wrote: (entry, permit) => isWrittenBy(worker, batch, entry, permit),
+    hasWrittenPermit: (entry, permit) => isWrittenBy(worker, batch, entry, permit),
   };
 }
 
 function inFlightPart(
-  { worker, alive }: TakerFacts,
+  { worker, alive }: TakingWorker,
   batch: number,
   entries: readonly ReadyEntry[],
   format: TaskFormat,
@@ -212,7 +212,16 @@ function asHeldBack(
   const mayHavePermits = wasResent && entry.record.limits !== undefined;
   if (!(waits && hasObstacle) && !mayHavePermits) return undefined;
   const refusedAt = refusedEntry?.modRevision ?? 0;
-  return { entry, waits, wasResent, mayHavePermits, settings, revision, over: stopKey, refusedAt };
+  return {
+    entry,
+    isStillPending: waits,
+    wasResent,
+    mayHavePermits,
+    settings,
+    revision,
+    stopKey: stopKey,
+    refusedAt,
+  };
 }
 
 /** Whether this batch of this worker wrote `permit` for the task in `entry`. */
@@ -245,7 +254,8 @@ export function takenTogether<Taken extends { readonly entry: ReadyEntry }>(
     const clashes = (other: Taken) =>
       touchesKeptPermit(entry, other.entry) || touchesKeptPermit(other.entry, entry);
     const fits = formatIn(entry) === format && !(entry.record.limits && batch.some(clashes));
-    const wouldOvertake = rest[0] && levelOf(rest[0].entry.position) < levelOf(entry.position);
+    const wouldOvertake =
+      rest[0] && priorityTextOf(rest[0].entry.position) < priorityTextOf(entry.position);
     (fits && !wouldOvertake ? batch : rest).push(each);
   }
   return rest.length === 0 ? [taken] : [batch, ...takenTogether(rest)];
@@ -309,7 +319,7 @@ function encoded(state: RunningState, format: TaskFormat): EncodedState {
 }
 
 /** The state of a task that is taken for the first time. Its position is that of its spec. */
-function freshState(taker: TakerFacts, batch: number, at: number): RunningState {
+function freshState(taker: TakingWorker, batch: number, at: number): RunningState {
   const { worker, release, began } = taker;
   const changes = { attempt: 1, worker, hand: batch, takenAt: at, began, release };
   return toRunning(NEVER_TAKEN, at, changes);
@@ -333,7 +343,7 @@ function stateAfterTake(fresh: RunningState, entry: ReadyEntry): RunningState {
 function withPermits(state: RunningState, { record, permits }: ReadyEntry): RunningState {
   if (record.limits === undefined) return state;
   // Only a limit of the kind `ready` has no permits.
-  if (!permits && openLimits(record, record).some(({ kind }) => kind !== "ready")) {
+  if (!permits && limitsToPass(record, record).some(({ kind }) => kind !== "ready")) {
     throw new Error(`Task ${record.id} must not be taken without permits.`);
   }
   const running = permitKeys(permits, "running");
@@ -356,7 +366,7 @@ function permitKeys(permits: Permits | undefined, kind: LimitKind): readonly str
 const NONE: readonly never[] = [];
 
 /** The tasks of a queue share one guard, so that its key is built and hashed only once. */
-function settingsGuards(taker: TakerFacts): (queue: string) => Guard {
+function settingsGuards(taker: TakingWorker): (queue: string) => Guard {
   const guards = new Map<string, Guard>();
   return (queue) => {
     const guard = guards.get(queue) ?? keyUnchanged(queueKey(queue), taker.settingsRevision(queue));
@@ -377,7 +387,7 @@ function settingsGuards(taker: TakerFacts): (queue: string) => Guard {
  * - For a step: no workflow above it has ended or is being cancelled.
  */
 function takePart(
-  taker: TakerFacts,
+  taker: TakingWorker,
   entry: ReadyEntry,
   { state, bytes }: EncodedState,
   sameSettings: Guard,
@@ -411,7 +421,7 @@ function addPermits(
   for (const key of kept) writes.push(put(key, encodePermit({ id, worker, hand })));
   if (!permits) return;
   for (const guard of permits.guards) guards.push(guard);
-  const preempt = givesBack(entry) && { preempt: true };
+  const preempt = isPreemptibleIdle(entry) && { preempt: true };
   for (const { key, revision, startRecord, lentFor, kind } of permits.wanted) {
     guards.push(keyUnchanged(key, revision));
     const owner = lentFor ? { worker } : { id, worker, ...(kind === "running" && preempt) };
@@ -428,7 +438,7 @@ export function isTooLate({ record }: ReadyEntry, now: number): boolean {
 }
 
 /** Whether the take counts against a rate limit or a budget, so the task must begin in time. */
-export function hasDatedStart({ permits }: ReadyEntry): boolean {
+export function mustBeginInTime({ permits }: ReadyEntry): boolean {
   return permits?.startBy !== undefined || permits?.costs !== undefined;
 }
 
@@ -438,7 +448,10 @@ export function isPreemptible({ preempt, spec }: ReadyRecord): boolean {
 }
 
 /** Whether a task is idle work, to be given back when others need its resources. */
-export function givesBack({ position, record }: Pick<ReadyEntry, "position" | "record">): boolean {
+export function isPreemptibleIdle({
+  position,
+  record,
+}: Pick<ReadyEntry, "position" | "record">): boolean {
   return position.idle === true && isPreemptible(record);
 }
 
@@ -446,11 +459,11 @@ export function givesBack({ position, record }: Pick<ReadyEntry, "position" | "r
  * Describes a task that begins to wait for a budget at `now`. Its `rank` sorts by priority, then by
  * that time, then by `count`. `line` is the key prefix of the tasks with the same limits and keys.
  */
-export function waiterOf({ key, record }: ReadyEntry, now: number, count = 0): Waiter {
+export function budgetWaiterOf({ key, record }: ReadyEntry, now: number, count = 0): Waiter {
   const since = `${sequenceFloor(now)}${String(count).padStart(16, "0")}`;
   return {
     id: record.id,
-    line: subqueueRange(key).start,
-    rank: readyLevel(readyOrder(key)) + since,
+    line: rangeOfOwnSubqueue(key).start,
+    rank: priorityTextIn(readyOrder(key)) + since,
   };
 }

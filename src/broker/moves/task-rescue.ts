@@ -31,7 +31,7 @@ import { hasSteps, lossesOf } from "../../task/records/current.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
 import { hasStoredStepSince } from "../../task/steps/step-record.ts";
 import { holdingPermits } from "../limits/held-permits.ts";
-import { type Adopter, type AtNode, asAdoptable } from "./adopt.ts";
+import { type AdoptableTask, type Adopter, asAdoptable } from "./adopt.ts";
 import { withPublishedHook } from "./hook.ts";
 import { readParent } from "./parent-update.ts";
 import { damagedSpecPart, type RescuePart, type RescueScope, rescuePart } from "./rescue.ts";
@@ -59,7 +59,7 @@ interface TaskRescueOptions extends RescueScope {
 type Move = RescuePart & { readonly id: string };
 
 /** What is to happen to one task: a part requeues or ends it, or the rescuer adopts it. */
-export type Rescue = Move | { readonly id: string; readonly adoptable: AtNode };
+export type Rescue = Move | { readonly id: string; readonly adoptable: AdoptableTask };
 
 /** The rescue of one worker's tasks. */
 export class TaskRescue {
@@ -174,7 +174,7 @@ export class TaskRescue {
   }
 
   /** Adopts the task if this worker can run it. Returns its id if it has changed. */
-  async #adopt(adoptable: AtNode): Promise<string[]> {
+  async #adopt(adoptable: AdoptableTask): Promise<string[]> {
     const { adopter } = this.#options;
     const { id } = adoptable.task;
     if (adopter?.serves(adoptable)) return (await adopter.adopt(adoptable)) ? [] : [id];

@@ -30,11 +30,11 @@ import {
   noUndoWrites,
   readNoUndoMarker,
 } from "../../task/steps/no-undo-marker.ts";
-import { overWrite } from "../../task/steps/over.ts";
+import { treeStopWrite } from "../../task/steps/over.ts";
 import { holdingPermits } from "../limits/held-permits.ts";
 import { cancelFacts } from "./cancel-facts.ts";
 import { move } from "./move.ts";
-import { type ParentSeen, parentIn, readParent } from "./parent-update.ts";
+import { type ParentSnapshot, parentIn, readParent } from "./parent-update.ts";
 import { readTaskRetention, retentionReader } from "./retention.ts";
 
 /** Most tasks that one commit ends. */
@@ -70,7 +70,7 @@ function endPart(
   store: Store,
   task: StoredTask,
   cancel: CancelRecord,
-  { failedMs, parent }: { readonly failedMs: number; readonly parent: ParentSeen | undefined },
+  { failedMs, parent }: { readonly failedMs: number; readonly parent: ParentSnapshot | undefined },
 ): Promise<Part> {
   const { at, graceMs } = cancel;
   const current = currentState(task.spec, task.state);
@@ -146,13 +146,13 @@ class Pass {
     return this.#hasFoundOpen;
   }
 
-  async #endStep(task: StoredTask, parent: ParentSeen | undefined): Promise<void> {
+  async #endStep(task: StoredTask, parent: ParentSnapshot | undefined): Promise<void> {
     this.#hasFoundOpen = true;
     // The parent has not ended, and the end of this step would wake it. A later pass ends the step.
     if (!parent) return;
     const { failedMs } = await this.#retentionOf(task);
     const part = await endPart(this.#store, task, this.#cancel, { failedMs, parent });
-    const over = hasSteps(task.state) ? [overWrite(task.id, this.#cancel.at)] : [];
+    const over = hasSteps(task.state) ? [treeStopWrite(task.id, this.#cancel.at)] : [];
     this.#parts.push(this.#guardedByMarker({ ...part, writes: [...part.writes, ...over] }));
     if (this.#parts.length === TASKS_PER_COMMIT_MAX) await this.#commit();
   }

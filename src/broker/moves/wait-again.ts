@@ -8,7 +8,12 @@
 
 import { RecordMalformedError } from "../../base/errors.ts";
 import { type Guard, keyAbsent, put, type Write } from "../../store/part.ts";
-import { type Attempt, attemptHolds, indexedTask, withSteps } from "../../task/attempts/attempt.ts";
+import {
+  type Attempt,
+  attemptHolds,
+  firstStepFields,
+  indexFieldsOf,
+} from "../../task/attempts/attempt.ts";
 import { failureSummary, type TaskFailure } from "../../task/failure.ts";
 import { deadlinesMoved, deadlineWrite } from "../../task/indexes/deadline-entries.ts";
 import { attemptKey, taskKey } from "../../task/keys/keyspace.ts";
@@ -18,7 +23,7 @@ import { afterFailedTry } from "../../task/records/next-counts.ts";
 import {
   firstStartOf,
   type SharedChanges,
-  startsOf,
+  savedStartTimes,
   toPending,
   toScheduled,
   waitingState,
@@ -32,11 +37,11 @@ import {
 } from "../../task/records/records.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
 import { formatOf } from "../../task/records/task-format.ts";
-import { overWrite } from "../../task/steps/over.ts";
+import { treeStopWrite } from "../../task/steps/over.ts";
 import { attemptWithExit } from "../../task/stopped-program.ts";
 import { deadlinesWithSteps, keysBlockingStarts, type Sleep, sleepingState } from "./asleep.ts";
 import type {
-  FinishFacts,
+  FinishContext,
   FinishPart,
   ReleaseOutcome,
   RetryOutcome,
@@ -44,7 +49,7 @@ import type {
 } from "./attempt-outcome.ts";
 import { deferredFor } from "./defer.ts";
 import { movePart } from "./move.ts";
-import { permitsMoved } from "./permits.ts";
+import { permitRewrites } from "./permits.ts";
 import { clearedCounts } from "./suspects.ts";
 
 /** The write that adds an attempt which did not end its task to the task's history of attempts. */
@@ -84,7 +89,7 @@ export function requeueSequence({ ready, position }: Attempt, fresh: string): st
 export function nextAttemptPart(
   attempt: Attempt,
   { error, outcome, delayMs, dated, step }: RetryOutcome,
-  context: FinishFacts,
+  context: FinishContext,
 ): FinishPart {
   const { id, state } = attempt;
   const { at, nextSequence } = context;
@@ -105,7 +110,11 @@ export function nextAttemptPart(
   if (step) {
     // Only a step has failed. It has its own retries, so the failure does not count for the task.
     writes.push(step, ...deadlinesWithSteps(attempt, context.spec));
-    Object.assign(changes, withSteps(attempt), afterFailedTry({ ...countsOf(state), ...cleared }));
+    Object.assign(
+      changes,
+      firstStepFields(attempt),
+      afterFailedTry({ ...countsOf(state), ...cleared }),
+    );
   }
   const dueAt = delayMs === 0 ? undefined : retryAt;
   return waitPart(attempt, waitingState(state, at, { dueAt, dated }, changes), context, { writes });
@@ -115,7 +124,7 @@ export function nextAttemptPart(
 export function giveBackPart(
   attempt: Attempt,
   { spec, defers: deferral }: ReleaseOutcome,
-  context: FinishFacts,
+  context: FinishContext,
 ): FinishPart {
   const { id, state } = attempt;
   const { at } = context;
@@ -126,12 +135,12 @@ export function giveBackPart(
     const pending = toPending(state, at, { ...common, kept: undefined });
     return newSpecPart(attempt, { spec, state: pending, writes: [] }, context);
   }
-  const changes = hasSteps(state) ? { ...common, ...startsOf(state) } : common;
+  const changes = hasSteps(state) ? { ...common, ...savedStartTimes(state) } : common;
   const next = deferral
     ? toScheduled(state, at, { ...changes, ...deferredFor(deferral.waitsFor, at, undefined) })
     : toPending(state, at, changes);
   // While the task is deferred, the key `over/{id}` keeps its steps from starting.
-  const writes = deferral ? [overWrite(id, at), ...context.also] : context.also;
+  const writes = deferral ? [treeStopWrite(id, at), ...context.also] : context.also;
   return waitPart(attempt, next, context, { writes: withStartDeadline(attempt, writes) });
 }
 
@@ -139,13 +148,13 @@ export function giveBackPart(
  * The task waits with another spec and state, as when it starts over (`retry/next-run.ts`). Its
  * deadline entries are moved, and its permits are rewritten if its record format changes.
  */
-export function newSpecPart(attempt: Attempt, next: StartOver, context: FinishFacts): FinishPart {
+export function newSpecPart(attempt: Attempt, next: StartOver, context: FinishContext): FinishPart {
   const { spec, state } = next;
   const oldSpec = requireSpec(attempt, context);
   const format = formatOf(spec, state);
   const writes = [
     ...deadlinesMoved([oldSpec, attempt.state], [spec, state]),
-    ...(format === formatOf(oldSpec, attempt.state) ? [] : permitsMoved(attempt, state, format)),
+    ...(format === formatOf(oldSpec, attempt.state) ? [] : permitRewrites(attempt, state, format)),
     ...next.writes,
     ...context.also.filter(({ key }) => !next.writes.some((write) => write.key === key)),
   ];
@@ -153,7 +162,7 @@ export function newSpecPart(attempt: Attempt, next: StartOver, context: FinishFa
 }
 
 /** The workflow sleeps until one of its steps wakes it (`asleep.ts`). */
-export function sleepPart(attempt: Attempt, sleep: Sleep, context: FinishFacts): FinishPart {
+export function sleepPart(attempt: Attempt, sleep: Sleep, context: FinishContext): FinishPart {
   const spec = requireSpec(attempt, context);
   const changes = waitChanges(attempt, attempt.state.attempt - 1);
   const blockingKeys = keysBlockingStarts(sleep);
@@ -169,7 +178,7 @@ export function sleepPart(attempt: Attempt, sleep: Sleep, context: FinishFacts):
   });
 }
 
-function requireSpec({ id }: Attempt, { spec }: FinishFacts): SpecRecord {
+function requireSpec({ id }: Attempt, { spec }: FinishContext): SpecRecord {
   if (spec) return spec;
   throw new RecordMalformedError(`The spec of task ${id} is missing or damaged.`);
 }
@@ -206,11 +215,11 @@ interface WaitAdditions {
 export function waitPart(
   attempt: Attempt,
   state: StateRecord,
-  context: FinishFacts,
+  context: FinishContext,
   { guards = [], writes, readIfRefused = [], spec }: WaitAdditions,
 ): FinishPart {
   const cancelKey = taskKey(attempt.id, "cancel");
-  const part = movePart(indexedTask(attempt, context.spec), attempt.state, state, {
+  const part = movePart(indexFieldsOf(attempt, context.spec), attempt.state, state, {
     guards: [attemptHolds(attempt), keyAbsent(cancelKey), ...guards],
     spec,
     also: writes,

@@ -14,16 +14,16 @@ import { currentState, hasSteps } from "../../task/records/current.ts";
 import { decodeClaim } from "../../task/records/decode.ts";
 import { toScheduled } from "../../task/records/next-state.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
-import { overWrite } from "../../task/steps/over.ts";
+import { treeStopWrite } from "../../task/steps/over.ts";
 import { deferredFor, untilStopped } from "./defer.ts";
-import { type OldWork, readOldWork } from "./earlier-holders.ts";
+import { type ReplacedWork, readReplacedWork } from "./earlier-holders.ts";
 import { moveWrites } from "./move-writes.ts";
 
 /**
  * The writes that make a new task deferred from its creation on, if there are earlier holders. They
  * override the writes that would put the task into its queue.
  */
-export async function deferredAtBirth(
+export async function initialDeferralWrites(
   store: Store,
   spec: SpecRecord,
   earlierHolderIds: readonly string[],
@@ -38,11 +38,14 @@ export async function deferredAtBirth(
   const { at } = initial;
   const state = toScheduled(initial, at, deferredFor(untilStopped(holderId), at, spec.dueAt));
   // Every deferred task has the key `over/{id}`, by which the Beat finds it.
-  return [...moveWrites(spec, initial, state), overWrite(spec.id, at)];
+  return [...moveWrites(spec, initial, state), treeStopWrite(spec.id, at)];
 }
 
 /** The replaced task or handler that a deferred task still waits for; `undefined` if none. */
-export async function activeReplaced(store: Store, task: StoredTask): Promise<OldWork | undefined> {
+export async function readAwaitedReplacedWork(
+  store: Store,
+  task: StoredTask,
+): Promise<ReplacedWork | undefined> {
   const { id, spec, state } = task;
   // A task that has steps has started before, so it has passed this wait.
   if (!spec.replace || hasSteps(state)) return undefined;
@@ -51,5 +54,5 @@ export async function activeReplaced(store: Store, task: StoredTask): Promise<Ol
   const entry = (await store.get(key)) ?? (await store.get(claimCopyKey(key)));
   const record = entry && readOr(entry, decodeClaim);
   if (record?.id !== id) return undefined;
-  return (await readOldWork(store, spec, key, record)).awaited;
+  return (await readReplacedWork(store, spec, key, record)).awaited;
 }

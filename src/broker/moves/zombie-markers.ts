@@ -22,7 +22,7 @@ import type { Entry, Store } from "../../store/store.ts";
 import { claimKey, zombiesPrefix } from "../../task/keys/claim-keys.ts";
 import { inFlightKey } from "../../task/keys/keyspace.ts";
 import { readOr } from "../../task/read/task-reader.ts";
-import { decodePermit } from "../../task/records/decode-limit.ts";
+import { decodePermit } from "../../task/records/limit-record.ts";
 import { encodeRecord, type SpecRecord } from "../../task/records/records.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
 import { isChatTag } from "../../task/tags.ts";

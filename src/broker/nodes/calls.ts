@@ -13,7 +13,7 @@ import type { Store } from "../../store/store.ts";
 import { agentKey, taskKey } from "../../task/keys/keyspace.ts";
 import { type Acceptance, isUnderWay, listAcceptances } from "../../task/nodes/acceptances.ts";
 import { type AgentRecord, agentIn, readRestart } from "../../task/read/live-agents.ts";
-import { listHeld, RUNNING_READS_MAX } from "../../task/read/running-view.ts";
+import { listInFlightIds, RUNNING_READS_MAX } from "../../task/read/running-view.ts";
 import { agentRunning } from "../../task/read/task-agent.ts";
 import { readOr, readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
@@ -61,8 +61,8 @@ export async function recordedCall(
 /** The recorded and unrecorded calls of a node. Reads all running tasks for the latter. */
 export async function readNodeCalls(store: Store, agent: string): Promise<NodeCall[]> {
   const recorded = await readRecordedCalls(store, agent);
-  // `listHeld` returns the ids of all tasks that workers may be running.
-  const running = new Set(await listHeld(store));
+  // `listInFlightIds` returns the ids of all tasks that workers may be running.
+  const running = new Set(await listInFlightIds(store));
   for (const { id } of await listAcceptances(store)) running.delete(id);
   for (const { id } of recorded) running.delete(id);
   const others = (await readUnrecordedCalls(store, [...running]))
@@ -120,7 +120,7 @@ export async function readCallsOfNodes(
   store: Store,
   live: ReadonlyMap<string, AgentRecord>,
 ): Promise<{ readonly calls: ReadonlyMap<string, CallOfNode[]>; readonly complete: boolean }> {
-  const [accepted, held] = await Promise.all([listAcceptances(store), listHeld(store)]);
+  const [accepted, held] = await Promise.all([listAcceptances(store), listInFlightIds(store)]);
   const recorded = accepted
     .filter(isUnderWay)
     .map(({ agent, id, record }) => ({ agent, id, at: record.at }));

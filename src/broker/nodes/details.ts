@@ -6,7 +6,7 @@ import { keyText } from "../../task/keys/key-text.ts";
 import { permitRange } from "../../task/keys/limit-keys.ts";
 import { listNodePermits } from "../../task/nodes/node-permits.ts";
 import { readOr, readTask } from "../../task/read/task-reader.ts";
-import { decodePermit } from "../../task/records/decode-limit.ts";
+import { decodePermit } from "../../task/records/limit-record.ts";
 import { type NodeCall, readNodeCalls, withLostCalls } from "./calls.ts";
 import { type NodeFailures, type NodeView, requireNode } from "./list.ts";
 import { type NodeWaiters, readNodeWaiters } from "./waiting.ts";

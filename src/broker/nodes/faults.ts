@@ -5,8 +5,8 @@ import { NODES_RANGE } from "../../task/keys/node-keys.ts";
 import { clustersSharing, outcomeRows, sumOfTallies } from "../../task/read/failure-clusters.ts";
 import { readWorkers } from "../../task/read/live-workers.ts";
 import { readNamed } from "../../task/read/task-reader.ts";
-import { decodeNode } from "../../task/records/decode-members.ts";
-import type { NodeSigns } from "./judge-node.ts";
+import { decodeNode } from "../../task/records/process-records.ts";
+import type { NodeFlags } from "./judge-node.ts";
 import type { NodeFailures } from "./list.ts";
 
 /** Fewest restarts that count as a fault. Manual maintenance causes one or two. */
@@ -17,7 +17,7 @@ const RESTARTS_MS = 900_000;
 const STEADY_MS = 120_000;
 
 /** Looks up by a node's name whether calls fail there, and whether its agent keeps restarting. */
-export type NodeFaults = (name: string) => Pick<NodeSigns, "isFailing" | "isRestarting">;
+export type NodeFaults = (name: string) => Pick<NodeFlags, "isFailing" | "isRestarting">;
 
 /** An agent that keeps restarting. */
 export interface RestartingAgent {

@@ -4,7 +4,7 @@
  */
 
 /** What is known of a node. An optional flag that is absent counts as false. */
-export interface NodeSigns {
+export interface NodeFlags {
   /** It has no live agent. */
   readonly isOff: boolean;
   /** Its agent is registered, but does not answer a worker. */
@@ -33,13 +33,13 @@ export interface NodeVerdict {
 }
 
 /** Judges a node. */
-export function judgeNode(signs: NodeSigns): NodeVerdict {
+export function judgeNode(signs: NodeFlags): NodeVerdict {
   const condition = conditionOf(signs);
   const isMissing = condition === "down" && signs.isOff && !signs.isDrained;
   return { condition, isMissing, advice: adviceFor(signs, condition) };
 }
 
-function conditionOf(signs: NodeSigns): NodeCondition {
+function conditionOf(signs: NodeFlags): NodeCondition {
   if (signs.isRebooting) return "rebooting";
   if (signs.isOff || signs.isUnreachable) return "down";
   if (signs.isDrained) return "drained";
@@ -47,7 +47,7 @@ function conditionOf(signs: NodeSigns): NodeCondition {
   return signs.isFull ? "busy" : "ready";
 }
 
-function adviceFor(signs: NodeSigns, condition: NodeCondition): NodeVerdict["advice"] {
+function adviceFor(signs: NodeFlags, condition: NodeCondition): NodeVerdict["advice"] {
   if (signs.isFailing || signs.isRestarting) return signs.isDrained ? undefined : "drainAgent";
   return condition === "drained" ? "resumeAgent" : undefined;
 }

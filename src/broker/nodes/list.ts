@@ -21,8 +21,8 @@ import {
   decodeDrain,
   decodeNode,
   decodeUnreachable,
-} from "../../task/records/decode-members.ts";
-import { judgeNode, type NodeSigns } from "./judge-node.ts";
+} from "../../task/records/process-records.ts";
+import { judgeNode, type NodeFlags } from "./judge-node.ts";
 import { isRebooting, type NodeReboot, readReboots } from "./reboots.ts";
 
 /**
@@ -121,7 +121,7 @@ export async function nodesWith(
 }
 
 /** Converts a node's view to the flags that `judgeNode` takes. */
-export function signsOfNode(node: NodeView): NodeSigns {
+export function flagsOfNode(node: NodeView): NodeFlags {
   return {
     isOff: node.state === "off",
     isUnreachable: node.unreachable !== undefined,
@@ -132,7 +132,7 @@ export function signsOfNode(node: NodeView): NodeSigns {
 
 /** Whether a node is unreachable, or off for another reason than a reboot that is on time. */
 export function isNodeDown(node: NodeView): boolean {
-  return judgeNode(signsOfNode(node)).condition === "down";
+  return judgeNode(flagsOfNode(node)).condition === "down";
 }
 
 /** Whether any node is known. */

@@ -5,10 +5,10 @@
 import { listAll } from "../../coordination/follower.ts";
 import type { Store } from "../../store/store.ts";
 import { restartKey, restartsRange } from "../../task/keys/call-keys.ts";
-import { isDown, isUnderWay, listAcceptances } from "../../task/nodes/acceptances.ts";
+import { hasLeftNodeDown, isUnderWay, listAcceptances } from "../../task/nodes/acceptances.ts";
 import type { AgentRecord } from "../../task/read/live-agents.ts";
 import { readOr } from "../../task/read/task-reader.ts";
-import { decodeRestart } from "../../task/records/decode-members.ts";
+import { decodeRestart } from "../../task/records/process-records.ts";
 
 /** A reboot that a method has announced with `call.endsAgent`. */
 export interface NodeReboot {
@@ -48,7 +48,7 @@ export async function readReboots(
     if (restart?.edition !== record.edition) continue;
     // An `incarnation` identifies one process of the agent.
     const liveProcess = live.get(agent)?.incarnation;
-    const overdue = isDown(call) && liveProcess === undefined;
+    const overdue = hasLeftNodeDown(call) && liveProcess === undefined;
     const isSameProcess = liveProcess === undefined || liveProcess === record.incarnation;
     if (!overdue && !(isUnderWay(call) && isSameProcess)) continue;
     const since = (liveProcess === undefined && away.get(agent)?.since) || record.at;

@@ -13,7 +13,7 @@ import type { Duration } from "../../base/time/duration.ts";
 import { requireKnownKeys } from "../../base/values/options.ts";
 import { unwritten } from "../../store/inbox.ts";
 import type { Revision, Store } from "../../store/store.ts";
-import { type DeadLetter, readLetter } from "../../task/query/dead-letter.ts";
+import { type DeadLetter, deadLetterIn } from "../../task/query/dead-letter.ts";
 import { type RootFilter, selectionOf } from "../../task/query/filter.ts";
 import type { Listed } from "../../task/query/listing.ts";
 import {
@@ -115,7 +115,7 @@ export async function readFailures(
 /** Reads a page from the index entries alone, skipping those written after the revision `until`. */
 function lettersFromIndex(query: Query, until = Number.POSITIVE_INFINITY) {
   const letterOf = ({ entry }: Listed) =>
-    entry && entry.modRevision <= until ? readLetter(entry) : undefined;
+    entry && entry.modRevision <= until ? deadLetterIn(entry) : undefined;
   // The 0 is the cost of an item: no task has to be read.
   return queryIndex(query, letterOf, 0);
 }
@@ -128,7 +128,7 @@ function lettersByTag(query: Query): Promise<QueryPage<DeadLetter>> {
     // The tag's index has no dead letters, so the letter is rebuilt from the task.
     const { key, value } = failedEntry(task.spec, task.state);
     const matches = await matchOf(query, { ...listed, task });
-    return matches && readLetter(unwritten({ key, value: value() }));
+    return matches && deadLetterIn(unwritten({ key, value: value() }));
   };
   return queryIndex(query, letterOf);
 }
@@ -138,6 +138,6 @@ function lettersByTask(query: Query): Promise<QueryPage<DeadLetter>> {
   const letterOf = async (listed: Listed, store: Store) =>
     listed.entry &&
     (await matchOf({ store, fits: query.fits }, listed)) &&
-    readLetter(listed.entry);
+    deadLetterIn(listed.entry);
   return queryIndex(query, letterOf);
 }

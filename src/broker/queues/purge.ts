@@ -11,7 +11,7 @@
  * These tasks stay:
  *
  * - tasks that a worker takes meanwhile, and tasks that are enqueued later;
- * - workflows that have begun steps, and these steps (`hasFamily`), which must be cancelled as a
+ * - workflows that have begun steps, and these steps (`isWorkflowOrStep`), which must be cancelled as a
  *   whole;
  * - tasks that run the `onFailed` hook of another task (`hookOf`).
  */
@@ -33,7 +33,7 @@ import { dueRange, dueTime, taskKey } from "../../task/keys/keyspace.ts";
 import { readyRange } from "../../task/keys/ready-keys.ts";
 import { currentRevision } from "../../task/read/current-revision.ts";
 import { readOr, type StoredTask } from "../../task/read/task-reader.ts";
-import { currentState, hasFamily } from "../../task/records/current.ts";
+import { currentState, isWorkflowOrStep } from "../../task/records/current.ts";
 import { decodeDue, decodeReady } from "../../task/records/decode.ts";
 import { expectedEntry } from "../../task/records/index-entries.ts";
 import { positionOf } from "../../task/records/position.ts";
@@ -72,7 +72,7 @@ export async function purgeQueue(
     range: readyRange(queue),
     waitingIn: (entry) => {
       const ready = readOr(entry, decodeReady);
-      if (ready && (hasFamily(ready, ready) || ready.spec?.hookOf)) return undefined;
+      if (ready && (isWorkflowOrStep(ready, ready) || ready.spec?.hookOf)) return undefined;
       // The entry has `attempt` only if the task has a state record, and so is not fresh.
       const fresh = ready?.attempt === undefined ? ready?.spec : undefined;
       return ready && { id: ready.id, part: fresh && removeFreshPart(entry, fresh) };
@@ -92,7 +92,7 @@ export async function purgeQueue(
     },
     waitingIn: (entry) => {
       const due = readOr(entry, decodeDue);
-      if (due?.spec && (hasFamily(due.spec) || due.spec.hookOf)) return undefined;
+      if (due?.spec && (isWorkflowOrStep(due.spec) || due.spec.hookOf)) return undefined;
       // The entry has a copy of the spec only if the task was never moved, so its queue is right.
       if (due?.spec !== undefined && due.spec.queue !== queue) return undefined;
       return due && { id: due.id, part: due.spec && removeFreshPart(entry, due.spec) };
@@ -127,7 +127,8 @@ async function* purge(
 ): AsyncGenerator<number, void> {
   const decide = (task: StoredTask) => {
     // A task that waited at the beginning may have begun steps since.
-    const mustStay = hasFamily(task.spec, task.state) || task.specRevision > begin || !fits(task);
+    const mustStay =
+      isWorkflowOrStep(task.spec, task.state) || task.specRevision > begin || !fits(task);
     return mustStay ? { answer: false } : { part: removePart(task), answer: true };
   };
   const reader = new PageReader(store);

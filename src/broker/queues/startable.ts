@@ -13,7 +13,7 @@ import { PageReader } from "../../store/page-reader.ts";
 import { countIn, pagesOf } from "../../store/range.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { dueRange } from "../../task/keys/keyspace.ts";
-import { subqueuesRange } from "../../task/keys/limit-keys.ts";
+import { allSubqueuesRange } from "../../task/keys/limit-keys.ts";
 import { idlePrefix, parseReadyKey, shardsOf } from "../../task/keys/ready-keys.ts";
 import { readWorkers } from "../../task/read/live-workers.ts";
 import { readOr, readTask } from "../../task/read/task-reader.ts";
@@ -46,7 +46,7 @@ export async function startableNow(
   now: number,
 ): Promise<Startable> {
   const { queue, waiting, waitingIdle } = view;
-  if ((await countIn(store, subqueuesRange(queue))) === 0) {
+  if ((await countIn(store, allSubqueuesRange(queue))) === 0) {
     return { count: waiting - waitingIdle, exact: true };
   }
   const counts = await mapConcurrent(shardsOf(queue), ({ prefix }) =>

@@ -13,7 +13,7 @@ import type { Entry, Store } from "../../store/store.ts";
 import { parseReadyKey, type ReadyPosition, sequenceTime } from "../../task/keys/ready-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeReady } from "../../task/records/decode.ts";
-import { openLimits } from "../../task/records/index-entries.ts";
+import { limitsToPass } from "../../task/records/index-entries.ts";
 import type { LimitRecord } from "../../task/records/limit-record.ts";
 
 /** Most unread entries that one step of a search reads singly. For more, pages are cheaper. */
@@ -46,7 +46,7 @@ function decodeValue(entry: Entry): WaitingEntry | undefined {
   const readyAt = since ?? (positionMs && Math.max(positionMs, spec?.dueAt ?? 0));
   const enqueuedAt = since ?? positionMs;
   // The entry has both the task's limits and the permits that it holds already.
-  const limits = ready ? openLimits(ready, ready) : [];
+  const limits = ready ? limitsToPass(ready, ready) : [];
   return { ...position, id, name, enqueuedAt, readyAt, limits, unreadKey: undefined };
 }
 

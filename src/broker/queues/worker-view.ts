@@ -7,7 +7,7 @@ import { nameInId } from "../../task/keys/worker-name.ts";
 import { awakeIn, type LiveWorker, readWorkers } from "../../task/read/live-workers.ts";
 import { listRunning, type RunningList } from "../../task/read/running-view.ts";
 import { readNamed } from "../../task/read/task-reader.ts";
-import { decodeLost } from "../../task/records/decode-members.ts";
+import { decodeLost } from "../../task/records/process-records.ts";
 
 /** A live worker. One that only calls `app.tasks.take` has concurrency 0 and no queues. */
 export interface WorkerView {

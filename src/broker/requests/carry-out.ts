@@ -23,13 +23,13 @@ import type { EncodedStore, PlainStore } from "../../store/views.ts";
 import { explainedIfTooLarge } from "../../task/changes/too-large.ts";
 import { claimOf } from "../../task/define/claim.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
-import { PRESUMES_TAGS } from "../../task/enqueue/same-name.ts";
+import { PRESUMES_TAGS } from "../../task/enqueue/join-check.ts";
 import { parseRequestKey, REQUESTS_RANGE } from "../../task/keys/request-keys.ts";
 import { joinedId } from "../../task/read/requested-task.ts";
 import { readRecords } from "../../task/read/task-reader.ts";
 import type { EnqueueReceipt } from "../enqueue/enqueue.ts";
 import { requireStartable } from "../enqueue/signal-or-start.ts";
-import type { SpecFacts } from "../enqueue/spec.ts";
+import type { SpecStamp } from "../enqueue/spec.ts";
 import { cancelTask } from "../moves/cancel.ts";
 import { type SentSignal, sendSignal, signalOf } from "../moves/signal.ts";
 import { Consumption } from "./consumption.ts";
@@ -68,7 +68,7 @@ export interface RequestDeps extends Runtime {
   enqueue(
     extras: ExtrasFor,
     task: EnqueueRequest,
-    creation: SpecFacts,
+    creation: SpecStamp,
     signal?: SentSignal,
     draft?: DraftStore,
   ): Promise<EnqueueReceipt>;

@@ -15,13 +15,13 @@ import type { Revision } from "../../store/store.ts";
 import { requireKey } from "../../task/codec/codec.ts";
 import { claimOf } from "../../task/define/claim.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
-import { checkOwnKey } from "../../task/enqueue/own-key.ts";
 import {
+  callInTransaction,
   clashWith,
   creatorOf,
-  depositedCall,
   PRESUMES_TAGS,
-} from "../../task/enqueue/same-name.ts";
+} from "../../task/enqueue/join-check.ts";
+import { checkOwnKey } from "../../task/enqueue/own-key.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { joinTask, readOr } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
@@ -73,7 +73,7 @@ export async function requestTasks(
   return enqueues.map(({ spec }) => {
     // The handle keeps this description of the call, to recognize its task later. The caller of an
     // enqueue by name does not know whether the type has tags, and so presumes that it has.
-    const deposited = { ...depositedCall(spec), [PRESUMES_TAGS]: spec.byName !== undefined };
+    const deposited = { ...callInTransaction(spec), [PRESUMES_TAGS]: spec.byName !== undefined };
     return { id: spec.id, revision, created: false, requested: true, deposited };
   });
 }

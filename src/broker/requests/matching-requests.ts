@@ -18,7 +18,7 @@ import { readOutline } from "../../task/read/outline.ts";
 import { joinedId } from "../../task/read/requested-task.ts";
 import { positionOf } from "../../task/records/position.ts";
 import type { RequestOrder } from "./request-order.ts";
-import { type RequestRecord, requestIn, tagsOfRequest } from "./request-record.ts";
+import { type RequestRecord, tagsOfRequest, uncheckedRequestIn } from "./request-record.ts";
 import { type Subjects, subjectsOfRequest } from "./subjects.ts";
 
 const PAGE = 500;
@@ -124,7 +124,7 @@ async function matchOf(
   entry: Entry,
   filter: RequestConditions,
 ): Promise<Match | undefined> {
-  const request = requestIn(entry.value);
+  const request = uncheckedRequestIn(entry.value);
   const { id, op } = request;
   if (!isId(id)) return undefined;
   const creates = op !== "signal" && op !== "cancel";

@@ -22,9 +22,9 @@ import { readTask } from "../../task/read/task-reader.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { requireTag } from "../../task/tags.ts";
 import { failedAtOncePart } from "../enqueue/enqueue-in-transaction.ts";
-import type { SpecFacts } from "../enqueue/spec.ts";
+import type { SpecStamp } from "../enqueue/spec.ts";
 import { Consumption } from "./consumption.ts";
-import { requestIn, tagsOfRequest } from "./request-record.ts";
+import { tagsOfRequest, uncheckedRequestIn } from "./request-record.ts";
 
 /** A larger input is dropped, because the record might not fit once it is encoded. */
 const INPUT_BYTES_MAX = 786_432;
@@ -41,10 +41,10 @@ export async function refuseRequest(
   store: PlainStore,
   entry: Entry,
   reason: unknown,
-  creation: SpecFacts,
+  creation: SpecStamp,
   hasHook?: (name: string) => boolean,
 ): Promise<void> {
-  const record = requestIn(entry.value);
+  const record = uncheckedRequestIn(entry.value);
   const { op, id, name, signal, sql, task, hadProtoField } = record;
   const isEnqueue = op === "enqueue" && isTaskName(name);
   // A request from SQL has its payloads in `sql`; one from JavaScript in `task` and `value`.

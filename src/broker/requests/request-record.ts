@@ -78,7 +78,9 @@ export function requestDeposit(record: RequestRecord, { valueBytesMax }: AllLimi
  * JavaScript cannot hold become strings, and a field `__proto__` becomes `[__proto__]`, which
  * `hadProtoField` reports.
  */
-export function requestIn(value: Uint8Array): Partial<RequestRecord> & { hadProtoField?: boolean } {
+export function uncheckedRequestIn(
+  value: Uint8Array,
+): Partial<RequestRecord> & { hadProtoField?: boolean } {
   const record: Partial<RequestRecord> = fieldsIn(value);
   if (record.op && !record.sql) return record;
   try {
@@ -98,7 +100,7 @@ export function tagsOfRequest({ tags, options }: Partial<RequestRecord>): unknow
 
 /** Decodes a request. One from SQL is validated like an enqueue by name, with the same errors. */
 export function readRequest(entry: NewValue, bytesMax: BytesMax): RequestRecord {
-  const { hadProtoField, ...fields } = requestIn(entry.value);
+  const { hadProtoField, ...fields } = uncheckedRequestIn(entry.value);
   const record = fields as RequestRecord;
   const { op, sql, signal } = record;
   if (!OPERATIONS.includes(op)) {

@@ -22,7 +22,7 @@ import { joinedKey } from "../../task/keys/request-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeSpec } from "../../task/records/decode.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
-import { type RequestRecord, readRequest, requestIn } from "./request-record.ts";
+import { type RequestRecord, readRequest, uncheckedRequestIn } from "./request-record.ts";
 
 /** The task ids and claims that a call concerns. */
 export interface Subjects {
@@ -57,7 +57,7 @@ export function subjectsOfRequest(entry: NewValue): Subjects {
   try {
     return subjectsOfRecord(readRequest(entry, PAYLOAD_BYTES_MAX));
   } catch {
-    const { id } = requestIn(entry.value);
+    const { id } = uncheckedRequestIn(entry.value);
     return { ids: isId(id) ? [id] : [], claims: [], changed: [] };
   }
 }

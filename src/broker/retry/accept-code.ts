@@ -1,7 +1,7 @@
 /**
  * Implements `retry({ acceptCode: true })`, which resumes a workflow that was paused by a
  * divergence: in a replay, the handler `requested` a new step, or returned, where the history has a
- * `recorded` step. The worker describes the divergence in a special step record (`PASSED_STEPS`),
+ * `recorded` step. The worker describes the divergence in a special step record (`HISTORY_NOTES_KEY`),
  * in which replays keep their notes about steps.
  *
  * This file checks that the divergence can be accepted, and builds the write that marks the skipped
@@ -21,17 +21,17 @@ import { TaskRunningError } from "../../task/failure.ts";
 import { stepKey } from "../../task/keys/step-keys.ts";
 import { readOr, type StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, isUndoing } from "../../task/records/current.ts";
-import { isTexts } from "../../task/records/record-members.ts";
+import { isTexts } from "../../task/records/record-schema.ts";
 import { WITH_STEPS } from "../../task/records/task-format.ts";
 import { leavesOutWork } from "../../task/steps/divergence-text.ts";
 import { isPaused } from "../../task/steps/paused.ts";
 import {
   type DivergenceFacts,
   decodeStep,
-  PASSED_STEPS,
-  type PassedSteps,
+  HISTORY_NOTES_KEY,
+  type HistoryNotes,
+  historyNotesIn,
   type PathDivergence,
-  passedIn,
 } from "../../task/steps/step-record.ts";
 import { quotedNames } from "./warnings.ts";
 
@@ -82,10 +82,10 @@ export async function planAcceptance(
 ): Promise<CodeAcceptance> {
   const { id, state, stateRevision } = task;
   requirePaused(task);
-  const key = stepKey(id, PASSED_STEPS);
+  const key = stepKey(id, HISTORY_NOTES_KEY);
   const entry = await store.get(key);
   const record = entry && readOr(entry, decodeStep);
-  const { diverged, ...notes } = passedIn(record);
+  const { diverged, ...notes } = historyNotesIn(record);
   if (entry && entry.modRevision > stateRevision) throw beingReplayed(id);
   // The stored divergence counts only if the last attempt wrote it, which `takenAt` shows.
   const mismatch = diverged?.takenAt === state?.takenAt ? diverged : undefined;
@@ -149,9 +149,9 @@ function refusalOf(id: string, mismatch: Exclude<DivergenceFacts, PathDivergence
  * `b`, the marks are `{ a: { left: "skipped", accepted: ["c"] }, b: { left: "skipped" } }`.
  */
 function withAccepted(
-  steps: PassedSteps["steps"],
+  steps: HistoryNotes["steps"],
   { key, skipped }: PathDivergence,
-): PassedSteps["steps"] {
+): HistoryNotes["steps"] {
   const marked = new Map(Object.entries(steps));
   for (const [index, step] of skipped.entries()) {
     const before = marked.get(step);

@@ -11,7 +11,7 @@ import { shown } from "../../base/values/options.ts";
 import type { Store } from "../../store/store.ts";
 import { outlineOf } from "../../task/read/outline.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
-import { hadAtMostOnce, hasBegunThisRun, mayHaveCalls } from "../../task/records/current.ts";
+import { hadAtMostOnce, hasCountedAttempt, mayHaveCalls } from "../../task/records/current.ts";
 import { stepOfTask } from "../../task/steps/forgotten-steps.ts";
 import { amendedTask } from "./amendment.ts";
 import { mayHaveDoneWork } from "./done-work.ts";
@@ -162,5 +162,5 @@ export function wasInterrupted(task: TaskAtEnd): boolean {
   // `open` is the present state of a task that has yet to end. A task for an agent has done nothing
   // unless an agent may have accepted its call.
   const wasCalled = spec.agent === undefined || open?.state === "running" || mayHaveCalls(state);
-  return hasBegunThisRun(state) && wasCalled;
+  return hasCountedAttempt(state) && wasCalled;
 }

@@ -32,16 +32,16 @@ import { stepEnded } from "../../task/removal/belongings.ts";
 import { tasksAbove } from "../../task/steps/above.ts";
 import { discardedSignals } from "../../task/steps/discarded-signals.ts";
 import { isOtherInput } from "../moves/change-spec.ts";
-import { requireFree } from "../moves/claim-holder.ts";
+import { requireKeyFree } from "../moves/claim-holder.ts";
 import { claimAddition } from "../moves/claim-part.ts";
-import { failedAhead } from "../moves/earlier-holders.ts";
+import { hasFailedBeforeDue } from "../moves/earlier-holders.ts";
 import type { Edit } from "../moves/edit.ts";
 import { move } from "../moves/move.ts";
 import { terminateBelow } from "../moves/terminate.ts";
 import { attemptWrite } from "../moves/wait-again.ts";
 import { nextRunAfterHooks } from "./forgotten-hooks.ts";
 import { EMPTY_PART, lateCallsPart } from "./late-calls.ts";
-import { type NextRun, nextRun, nextRunWrites, type Way } from "./next-run.ts";
+import { type NextRun, nextRun, nextRunWrites, type RunCause } from "./next-run.ts";
 import { scheduleUpdatePart } from "./scheduled-run.ts";
 import { hookRetryGuard, stopHooks } from "./stop-hooks.ts";
 
@@ -67,7 +67,7 @@ export interface BeginOptions {
 export async function beginRun(
   store: Store,
   task: StoredTask,
-  requestedCause: Way,
+  requestedCause: RunCause,
   { clock, sequence, dryRun, stopping = [], byHook }: BeginOptions,
 ): Promise<Part> {
   const cause = withOriginalDueAt(task, requestedCause, clock.now());
@@ -81,7 +81,7 @@ export async function beginRun(
     : EMPTY_PART;
   // The task's `unique` key must be free, because the new run takes it again.
   const uniqueSpec = (cause.is === "restart" && cause.call) || task.spec;
-  const keyGuards = await requireFree(store, uniqueSpec, clock.now());
+  const keyGuards = await requireKeyFree(store, uniqueSpec, clock.now());
   // A new input discards the signals that are still unread.
   const unreadSignals = hasNewInput ? await discardedSignals(store, id, stateRevision) : [];
   const readsTasksBelow = isWorkflow && !dryRun;
@@ -142,8 +142,8 @@ async function checkTasksBelow(
 }
 
 /** A task that has failed before it was due keeps its time, unless the retry gives another. */
-function withOriginalDueAt(task: StoredTask, cause: Way, now: number): Way {
-  if (cause.is !== "retry" || cause.edit.dueAt !== undefined || !failedAhead(task, now))
+function withOriginalDueAt(task: StoredTask, cause: RunCause, now: number): RunCause {
+  if (cause.is !== "retry" || cause.edit.dueAt !== undefined || !hasFailedBeforeDue(task, now))
     return cause;
   return { ...cause, edit: { ...cause.edit, dueAt: task.spec.dueAt as number } };
 }

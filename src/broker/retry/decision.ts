@@ -19,13 +19,13 @@
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { firstFew } from "../../base/text/first-few.ts";
 import { shown } from "../../base/values/options.ts";
-import { isRaceKey } from "../../task/keys/step-keys.ts";
+import { isNonStepKey } from "../../task/keys/step-keys.ts";
 import { generationOf, roundOf } from "../../task/records/current.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { attachedKey, isUndoKey, ownKey, stepOfRecord } from "../../task/steps/forgotten-steps.ts";
 import { compare, END, eventPosition, latest, START } from "../../task/steps/history-position.ts";
 import type { RetryChoice } from "../../task/steps/manual-retry.ts";
-import { failedIn, keptIn, ManualRetry } from "../../task/steps/manual-retry.ts";
+import { failedGenerationOf, keptFailuresOf, ManualRetry } from "../../task/steps/manual-retry.ts";
 import { raceIn } from "../../task/steps/step-record.ts";
 import {
   type EndedRun,
@@ -131,7 +131,7 @@ export function decideRetry(run: EndedRun, choice: RetryChoice): RetryDecision {
  * its undo, so undo records count for their steps.
  */
 export function stepsOfRun({ records }: EndedRun): string[] {
-  const keys = [...records.keys()].filter((key) => !isRaceKey(key) || isUndoKey(key));
+  const keys = [...records.keys()].filter((key) => !isNonStepKey(key) || isUndoKey(key));
   return [...new Set(keys.map(stepOfRecord))];
 }
 
@@ -222,7 +222,7 @@ function decidePass(
   const { tasks, fatal } = run;
   const retry = new ManualRetry(generation, records, tasks, fatal, keptFailures, isForgotten);
   // Generation 0 precedes every retry, so `redoes` tests nothing else.
-  const isKeptFailureOrRaceLoser = (key: string) => !retry.redoes(key, 0);
+  const isKeptFailureOrRaceLoser = (key: string) => !retry.rerunsUnlessKept(key, 0);
   const lacksSuccess = (key: string) => forgets.has(key) || failed.has(key) || !endOfStep(run, key);
   const runsAgain = (key: string) => !isKeptFailureOrRaceLoser(key) && lacksSuccess(key);
   const nameableFailures = [...failed].filter(
@@ -242,8 +242,8 @@ function decidePass(
 
 function failuresOf({ records, tasks }: EndedRun): Failure[] {
   return [...records].flatMap(([key, stored]): Failure[] => {
-    if (isRaceKey(key)) return [];
-    const generation = failedIn(stored, tasks.get(key));
+    if (isNonStepKey(key)) return [];
+    const generation = failedGenerationOf(stored, tasks.get(key));
     if (generation !== undefined) return [{ key, generation, isCollected: false }];
     const { done, failed, generation: endedIn = 1 } = stored.record;
     return done && failed ? [{ key, generation: endedIn, isCollected: true }] : [];
@@ -252,7 +252,9 @@ function failuresOf({ records, tasks }: EndedRun): Failure[] {
 
 /** Whether `retry` runs this failure again. */
 function isRerunBy(retry: ManualRetry, { key, generation, isCollected }: Failure): boolean {
-  return isCollected ? retry.redoes(key, generation) : retry.forgets(key, generation);
+  return isCollected
+    ? retry.rerunsUnlessKept(key, generation)
+    : retry.rerunsFailure(key, generation);
 }
 
 /**
@@ -272,7 +274,7 @@ function chooseFailures(
   const { records, tasks, fatal, task } = run;
   // While a workflow is undone or its undos are retried, `ending` has the generation that failed.
   const endedGeneration = task.spec.ending?.generation ?? generation - 1;
-  const keptBefore = keptIn(task.spec, endedGeneration);
+  const keptBefore = keptFailuresOf(task.spec, endedGeneration);
   const previousRetry = new ManualRetry(endedGeneration, records, tasks, fatal, keptBefore);
   // Omits failures that the previous retry chose to run again, but whose steps were not reached.
   const current = failures.filter((failure) => !isRerunBy(previousRetry, failure));
@@ -314,7 +316,7 @@ function hasNewResult(run: EndedRun, ended: number): boolean {
 
 /** The steps after whose delivery the handler requested a step that has succeeded. */
 function builtUpon(run: EndedRun, ignored: readonly string[] = []): Set<string> {
-  const steps = [...run.records.keys()].filter((key) => !isRaceKey(key));
+  const steps = [...run.records.keys()].filter((key) => !isNonStepKey(key));
   const succeeded = steps.filter(
     (key) => endOfStep(run, key)?.hasSucceeded && !ignored.includes(key),
   );
@@ -324,7 +326,7 @@ function builtUpon(run: EndedRun, ignored: readonly string[] = []): Set<string> 
   const built = new Set(steps.filter((key) => compare(positionOf(key), reached) <= 0));
   for (const [raceKey, stored] of run.records) {
     // A loser that ended after its race was decided was never delivered to the handler.
-    for (const key of (isRaceKey(raceKey) && raceIn(stored)?.lost) || []) {
+    for (const key of (isNonStepKey(raceKey) && raceIn(stored)?.lost) || []) {
       if (compare(positionOf(key), eventPosition(raceKey, stored)) > 0) built.delete(key);
     }
   }

@@ -24,10 +24,10 @@ import { readBounded } from "../../store/bounded-reads.ts";
 import { del, type Part } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
 import { deadlinesMoved } from "../../task/indexes/deadline-entries.ts";
-import { overKey } from "../../task/keys/step-keys.ts";
+import { treeStopKey } from "../../task/keys/step-keys.ts";
 import { awaitedKeyOf } from "../../task/read/awaited-keys.ts";
 import { readRecords, type StoredTask } from "../../task/read/task-reader.ts";
-import { isUndoing, ownDueAt } from "../../task/records/current.ts";
+import { continuesAt, isUndoing } from "../../task/records/current.ts";
 import {
   DISTANT_CHECK_MS,
   deferredUntil,
@@ -37,12 +37,12 @@ import {
 } from "../../task/records/next-state.ts";
 import { isFinal } from "../../task/records/state.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
-import { overWrite } from "../../task/steps/over.ts";
+import { treeStopWrite } from "../../task/steps/over.ts";
 import { changedSpec } from "../moves/change-spec.ts";
-import type { OldWork } from "../moves/earlier-holders.ts";
+import type { ReplacedWork } from "../moves/earlier-holders.ts";
 import { move } from "../moves/move.ts";
 import { stoppingSteps } from "../moves/stopping-steps.ts";
-import { activeReplaced } from "../moves/wait-for-replaced.ts";
+import { readAwaitedReplacedWork } from "../moves/wait-for-replaced.ts";
 import { type ForgottenFailure, type ForgottenWork, forgottenWork } from "./forgotten-hooks.ts";
 import { giveUpMissing, type MissingSince } from "./missing-hooks.ts";
 import { awaitedHooks, stopHooks } from "./stop-hooks.ts";
@@ -56,7 +56,7 @@ export type Awaited =
       readonly own: readonly StoredTask[];
       readonly forgotten: readonly ForgottenFailure[];
     }
-  | OldWork
+  | ReplacedWork
   | { readonly is: "nothing" };
 
 /** Reads the first thing that a deferred run still waits for, in the order of the list above. */
@@ -71,7 +71,7 @@ export async function readAwaited(store: Store, task: StoredTask): Promise<Await
     : await forgottenWork(store, spec, OPEN_MAX);
   if (open) return { is: "steps", steps: [open] };
   if (own.length + forgotten.length > 0) return { is: "hooks", own, forgotten };
-  const oldWork = await activeReplaced(store, task);
+  const oldWork = await readAwaitedReplacedWork(store, task);
   return oldWork ?? { is: "nothing" };
 }
 
@@ -129,7 +129,7 @@ export async function startDeferred(
 
 /** Cancels the hooks of the failures that no longer count, because of a manual retry. */
 async function cancelOldHooks(store: Store, failures: readonly ForgottenFailure[], at: number) {
-  const retried = failures.filter(({ isTakenBack }) => isTakenBack);
+  const retried = failures.filter(({ isRetried }) => isRetried);
   const parts = await readBounded(store, retried, ({ task }, store) =>
     stopHooks(store, task, at, undefined),
   );
@@ -160,14 +160,14 @@ export const OPEN_MAX = 100;
 function startPart(task: StoredTask, at: number): Part {
   const deferredState = task.state as StateRecord;
   const { deferred = {} } = deferredState;
-  const wanted = ownDueAt(deferredState) ?? at;
+  const wanted = continuesAt(deferredState) ?? at;
   const dueAt = wanted > at ? wanted : undefined;
   const ready = toPending(deferredState, at, { waitsFor: undefined });
   const state = waitingState(ready, at, { dueAt, dated: true });
   const restartsTimeout = !deferred.loop && task.spec.deadlineAt !== undefined;
   const spec = restartsTimeout ? changedSpec(task, { readyAt: dueAt ?? at }) : task.spec;
   const deadlines = deadlinesMoved([task.spec, ready], [spec, state]);
-  return move(task, state, { spec, also: [del(overKey(task.id)), ...deadlines] });
+  return move(task, state, { spec, also: [del(treeStopKey(task.id)), ...deadlines] });
 }
 
 /**
@@ -177,8 +177,8 @@ function startPart(task: StoredTask, at: number): Part {
  */
 export async function stayDeferredPart(store: Store, task: StoredTask, now: number): Promise<Part> {
   const state = task.state as StateRecord;
-  const over = await store.get(overKey(task.id));
-  const also = over ? [] : [overWrite(task.id, now)];
-  const deferral = deferredUntil(ownDueAt(state), now + DISTANT_CHECK_MS, state.deferred?.loop);
+  const over = await store.get(treeStopKey(task.id));
+  const also = over ? [] : [treeStopWrite(task.id, now)];
+  const deferral = deferredUntil(continuesAt(state), now + DISTANT_CHECK_MS, state.deferred?.loop);
   return move(task, toScheduled(state, state.at, { ...deferral, dated: state.dated }), { also });
 }

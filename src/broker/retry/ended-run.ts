@@ -17,7 +17,7 @@ import { generationOf, hasSteps, UNDO } from "../../task/records/current.ts";
 import { amendedEnd } from "../../task/records/next-state.ts";
 import { isCallbackSeed } from "../../task/steps/callback-token.ts";
 import { atFirstEnd } from "../../task/steps/first-end.ts";
-import { attachedKey, takeForgotten } from "../../task/steps/forgotten-steps.ts";
+import { attachedKey, extractForgotten } from "../../task/steps/forgotten-steps.ts";
 import { compare, endOf, eventPosition } from "../../task/steps/history-position.ts";
 import type { StepTask } from "../../task/steps/manual-retry.ts";
 import {
@@ -70,10 +70,10 @@ export async function readEndedRun(
   const wasStopped = state.state !== "succeeded" && !hasThrown;
   const run = { task, tasks, error: state.error, wasStopped, amendment };
   if (!hasSteps(state)) return { ...run, records: new Map(), fatal: {} };
-  const { records, passed } = await readAllSteps(store, id);
+  const { records, notes } = await readAllSteps(store, id);
   if (amendment) amendSteps(id, records, amendment);
   // Removes the records of forgotten steps from the map.
-  takeForgotten(spec, records);
+  extractForgotten(spec, records);
   const sorted = [...records].sort(([, one], [, other]) => one.created - other.created);
   await readBounded(store, sorted, async ([key, { record }], store) => {
     if (record.kind !== "task" || record.error) return;
@@ -82,7 +82,7 @@ export async function readEndedRun(
     const failed = child?.state.state === "succeeded" ? undefined : child;
     if (child) tasks.set(key, { ...child, failed });
   });
-  const withRecords = { ...run, records: new Map(sorted), fatal: passed.fatal ?? {} };
+  const withRecords = { ...run, records: new Map(sorted), fatal: notes.fatal ?? {} };
   return task.open ? afterUndos(withRecords) : withRecords;
 }
 
@@ -184,7 +184,7 @@ export function startedAfter(run: EndedRun, key: string, end: StepEnd): boolean 
   return compare(requestedAfter(run, key), end.position) >= 0;
 }
 
-/** Whether a step's failure in the generation `failedIn` ended the workflow, even as a cause. */
+/** Whether a step's failure in the generation `failedGenerationOf` ended the workflow, even as a cause. */
 export function wasFatal(run: EndedRun, key: string, failedIn: number): boolean {
   if (Object.hasOwn(run.fatal, key) && (run.fatal[key] ?? 0) >= failedIn) return true;
   // compat(data): releases before 0.4.0 have recorded that in the task's error alone.

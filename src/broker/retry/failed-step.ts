@@ -10,7 +10,7 @@ import { InvalidOptionsError } from "../../base/errors.ts";
 import { firstFew } from "../../base/text/first-few.ts";
 import { shown } from "../../base/values/options.ts";
 import type { Store } from "../../store/store.ts";
-import { isRaceKey } from "../../task/keys/step-keys.ts";
+import { isNonStepKey } from "../../task/keys/step-keys.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { generationOf, isUndoing } from "../../task/records/current.ts";
@@ -47,7 +47,7 @@ export async function readFailedWorkflow(store: Store, task: StoredTask): Promis
   if (isUndoing(state)) return { task, records, causes: failedUndos(records) };
   const children = await failedChildren(store, task, records);
   const steps = [...records]
-    .filter(([key]) => !isRaceKey(key))
+    .filter(([key]) => !isNonStepKey(key))
     .map(([key, stored]) => {
       return { key, stored, name: stored.record.name ?? key, tasks: children.get(key) ?? [] };
     });
@@ -99,7 +99,7 @@ function isLastTimeout({ key, stored }: FailedStep, records: FailedWorkflow["rec
     // `askedAfter` is the position of the last event before the handler requested that step.
     const { askedAfter, done: hasEnded } = other.record;
     if (askedAfter && compare(askedAfter, end) >= 0) return false;
-    return isRaceKey(otherKey) || !hasEnded || compare(eventPosition(otherKey, other), end) <= 0;
+    return isNonStepKey(otherKey) || !hasEnded || compare(eventPosition(otherKey, other), end) <= 0;
   });
 }
 

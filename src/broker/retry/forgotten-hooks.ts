@@ -20,7 +20,13 @@ import type { SpecRecord } from "../../task/records/records.ts";
 import { stepEnded } from "../../task/removal/belongings.ts";
 import { tasksBetween } from "../../task/steps/above.ts";
 import { isForgotten, isForgottenByRetry, stepOfTask } from "../../task/steps/forgotten-steps.ts";
-import { type LastRun, type NextRun, type NextRunFacts, nextRun, type Way } from "./next-run.ts";
+import {
+  type LastRun,
+  type NextRun,
+  type NextRunContext,
+  nextRun,
+  type RunCause,
+} from "./next-run.ts";
 import { awaitedHooks } from "./stop-hooks.ts";
 
 /** A failed task of a forgotten step, with those of its hooks that the new run waits for. */
@@ -28,7 +34,7 @@ export interface ForgottenFailure {
   readonly task: StoredTask;
   readonly hooks: readonly StoredTask[];
   /** True if a manual retry has forgotten the step, so that the hooks must be cancelled. */
-  readonly isTakenBack: boolean;
+  readonly isRetried: boolean;
 }
 
 /** What a run waits for among the tasks of its forgotten steps. */
@@ -45,8 +51,8 @@ export interface ForgottenWork {
 export async function nextRunAfterHooks(
   store: Store,
   last: LastRun,
-  cause: Way,
-  context: NextRunFacts,
+  cause: RunCause,
+  context: NextRunContext,
 ): Promise<NextRun> {
   const run = nextRun(last, cause, context);
   if (isDeferred(run.state)) return run;
@@ -79,7 +85,7 @@ export async function forgottenWork(
     // A hook that has made the retry itself (`byHook`) is not waited for.
     const hooks = await awaitedHooks(store, task, spec.byHook);
     if (hooks.length === 0) continue;
-    failures.push({ task: outlineOf(task), hooks, isTakenBack: isForgottenByRetry(spec, key) });
+    failures.push({ task: outlineOf(task), hooks, isRetried: isForgottenByRetry(spec, key) });
     if (failures.length >= maxFailures) break;
   }
   return { failures };

@@ -24,7 +24,7 @@ import {
   type Acceptance,
   acceptanceAsRead,
   acceptanceIn,
-  isDown,
+  hasLeftNodeDown,
   isOfEdition,
   isUnderWay,
 } from "../../task/nodes/acceptances.ts";
@@ -88,7 +88,7 @@ export async function lateCallsOf(store: Store, tasks: readonly StoredTask[]): P
     (await readRestart(store, call.agent, call.id))?.edition !== call.record.edition;
   const read = await mapConcurrent(tasks, async (task) => {
     const { calls } = await readLateCalls(store, task);
-    const pending = calls.some((call) => isUnderWay(call) || isDown(call));
+    const pending = calls.some((call) => isUnderWay(call) || hasLeftNodeDown(call));
     const hasResult = calls.some(({ record }) => record.end?.is === "result");
     const isOpen = !hasResult && (await Promise.all(calls.map(runs))).includes(true);
     return pending || hasResult ? [{ task: task.id, pending, isOpen }] : [];

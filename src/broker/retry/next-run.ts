@@ -19,7 +19,7 @@ import { del, type Write } from "../../store/part.ts";
 import type { TakenInput } from "../../task/define/taken-input.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { unreadKey } from "../../task/keys/signal-keys.ts";
-import { overKey } from "../../task/keys/step-keys.ts";
+import { treeStopKey } from "../../task/keys/step-keys.ts";
 import { generationOf, hasSteps, isUndoing, roundOf, UNDO } from "../../task/records/current.ts";
 import {
   DEFERRED_CHECK_MS,
@@ -33,17 +33,17 @@ import type { Counts, SpecRecord } from "../../task/records/records.ts";
 import { countsOf } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
-import { overWrite } from "../../task/steps/over.ts";
+import { treeStopWrite } from "../../task/steps/over.ts";
 import { tagsAfter } from "../../task/tags.ts";
-import { ownPosition, withoutDeadlines } from "../moves/begin-undo.ts";
+import { positionBeforeUndo, withoutDeadlines } from "../moves/begin-undo.ts";
 import type { ChangedTask, NewInput } from "../moves/change-spec.ts";
-import { changedSpec, isOtherInput, withOwnLimits } from "../moves/change-spec.ts";
+import { changedSpec, isOtherInput, withoutInheritedPermits } from "../moves/change-spec.ts";
 import { untilHookEnded } from "../moves/defer.ts";
 import type { Edit } from "../moves/edit.ts";
 import { movedTo } from "../moves/edit.ts";
 
 /** Why a task runs again, with the data of that case; see the table above. */
-export type Way =
+export type RunCause =
   | {
       readonly is: "retry";
       /** What the caller changes, such as the input, the queue or the due time. */
@@ -67,7 +67,7 @@ export interface LastRun extends ChangedTask {
 }
 
 /** What the caller has read from the store and the clock, because this file does no I/O. */
-export interface NextRunFacts {
+export interface NextRunContext {
   /** The current time. */
   readonly at: number;
   /** The new run's position in the queue. */
@@ -89,7 +89,7 @@ export interface NextRun {
 }
 
 /** The spec and the state of the next run. */
-export function nextRun(task: LastRun, cause: Way, context: NextRunFacts): NextRun {
+export function nextRun(task: LastRun, cause: RunCause, context: NextRunContext): NextRun {
   const { at, sequence, hooks = [], byHook } = context;
   const edit = cause.is === "retry" ? cause.edit : {};
   const call = cause.is === "restart" ? cause.call : undefined;
@@ -98,7 +98,9 @@ export function nextRun(task: LastRun, cause: Way, context: NextRunFacts): NextR
   const spec = { ...nextSpec(task, cause, Math.max(wantedAt, at)), ...retriedBy };
   const counts = nextCounts(task, cause, spec);
   const position = {
-    ...(call ? positionOf(call, undefined) : { ...ownPosition(task.spec, task.state), sequence }),
+    ...(call
+      ? positionOf(call, undefined)
+      : { ...positionBeforeUndo(task.spec, task.state), sequence }),
     ...movedTo(edit),
   };
   const dueAt = wantedAt > at ? wantedAt : undefined;
@@ -118,7 +120,7 @@ export function nextRun(task: LastRun, cause: Way, context: NextRunFacts): NextR
 }
 
 /** What the run waits for, in words; `undefined` if it is not deferred. */
-function awaitedBy(context: NextRunFacts): string | undefined {
+function awaitedBy(context: NextRunContext): string | undefined {
   const { hasOpenSteps, hooks = [], childWithOpenHook } = context;
   if (hasOpenSteps) return "its earlier steps to stop";
   if (hooks.length > 0) return "an onFailed hook to stop";
@@ -131,20 +133,20 @@ function awaitedBy(context: NextRunFacts): string | undefined {
  * keeps workers from taking the old child tasks: a deferred run writes that key, and an ended
  * workflow that can start at once deletes it.
  */
-export function nextRunWrites(task: LastRun, cause: Way, { spec, state }: NextRun): Write[] {
+export function nextRunWrites(task: LastRun, cause: RunCause, { spec, state }: NextRun): Write[] {
   const { id } = spec;
   const hasEnded = isFinal(task.state.state);
   const staleKeys = [
     // A cancel that came too late for the last run does not affect this one.
     ...(hasEnded ? [taskKey(id, "cancel")] : []),
-    ...(hasEnded && hasSteps(state) && !state.deferred ? [overKey(id)] : []),
+    ...(hasEnded && hasSteps(state) && !state.deferred ? [treeStopKey(id)] : []),
     ...(cause.is === "restart" ? [taskKey(id, "progress"), unreadKey(id)] : []),
   ];
-  return [...(state.deferred ? [overWrite(id, state.at)] : []), ...staleKeys.map(del)];
+  return [...(state.deferred ? [treeStopWrite(id, state.at)] : []), ...staleKeys.map(del)];
 }
 
 /** The spec of the new run, which becomes ready at `readyAt`. */
-function nextSpec(task: LastRun, cause: Way, readyAt: number): SpecRecord {
+function nextSpec(task: LastRun, cause: RunCause, readyAt: number): SpecRecord {
   if (cause.is === "again") return specAfterAgain(task, cause.input);
   if (cause.is === "restart") {
     const { input, signalsRead, call } = cause;
@@ -184,7 +186,7 @@ export function beginsAnew({ spec, state }: ChangedTask, { input }: Edit): boole
  * loses its `throttle` and `debounce` keys, but keeps its `unique` key.
  */
 function withoutLastRun(spec: SpecRecord): SpecRecord {
-  const own = withoutDeadlines(withOwnLimits(spec));
+  const own = withoutDeadlines(withoutInheritedPermits(spec));
   const { dueAt: _due, ending: _end, byHook: _hook, ...timeless } = own;
   const { throttle: _throttle, debounce: _debounce, requestRevision: _old, ...rest } = timeless;
   return rest;
@@ -221,7 +223,7 @@ function withCosts({ limits, limitsGiven }: SpecRecord, computed: TakenInput["li
  * permits that a task holds until it ends; they stay after `again()`, or if the limits are the
  * same. `counts.ts` describes each field.
  */
-function nextCounts({ spec, state: last }: LastRun, cause: Way, next: SpecRecord): Counts {
+function nextCounts({ spec, state: last }: LastRun, cause: RunCause, next: SpecRecord): Counts {
   const { logged = 0, steps = 0, accepted = 0, awakeMs = 0, trace, kept } = last;
   // `told` and `toldAt` say which log lines a replay must not write again.
   const { told = 0, toldAt = 0, undo = 0 } = last;

@@ -4,10 +4,10 @@
  */
 
 import type { Store } from "../../store/store.ts";
-import { isRaceKey } from "../../task/keys/step-keys.ts";
+import { isNonStepKey } from "../../task/keys/step-keys.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { hasSteps, isUndoing } from "../../task/records/current.ts";
-import { isUndoKey, stepOfRecord, takeForgotten } from "../../task/steps/forgotten-steps.ts";
+import { extractForgotten, isUndoKey, stepOfRecord } from "../../task/steps/forgotten-steps.ts";
 import { racesIn, readAllSteps, type StoredStep } from "../../task/steps/step-record.ts";
 
 /** The record of a step, an undo or a race. */
@@ -30,7 +30,7 @@ export async function readNamedSteps(store: Store, task: StoredTask): Promise<Na
   if (!hasSteps(task.state)) return [];
   const { records } = await readAllSteps(store, task.id);
   // Removes the records that a retry or `again()` has discarded.
-  takeForgotten(task.spec, records);
+  extractForgotten(task.spec, records);
   const losers = new Set(racesIn(records).flatMap(({ lost }) => lost));
   const steps = [...records].map(([key, stored]) => {
     const step = stepOfRecord(key);
@@ -40,7 +40,7 @@ export async function readNamedSteps(store: Store, task: StoredTask): Promise<Na
     const isAbandoned = isUndoing(task.state) || losers.has(step);
     return isUndoKey(key)
       ? { ...stored, key, name: `undo of ${name}`, isOpen: !done && isAbandoned }
-      : { ...stored, key, name, isOpen: !done && !isAbandoned && !isRaceKey(key) };
+      : { ...stored, key, name, isOpen: !done && !isAbandoned && !isNonStepKey(key) };
   });
   return steps.sort((one, other) => one.created - other.created);
 }

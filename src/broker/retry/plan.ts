@@ -16,7 +16,7 @@ import { readBounded } from "../../store/bounded-reads.ts";
 import type { Store } from "../../store/store.ts";
 import type { RetryPlan } from "../../task/define/control.ts";
 import { findingsIn } from "../../task/indexes/lasting-findings.ts";
-import { lostByRetry } from "../../task/indexes/refused.ts";
+import { refusedCallWarning } from "../../task/indexes/refused.ts";
 import { findingRange } from "../../task/keys/diagnosis-keys.ts";
 import { forgottenNodeKey } from "../../task/keys/node-keys.ts";
 import { outlineOf } from "../../task/read/outline.ts";
@@ -110,7 +110,7 @@ export async function planRetry(
   const warnsOfRepeat = run.task.state.state !== "succeeded" && !isUndoing(task.state);
   const warnings = warnsOfRepeat ? atMostOnceWarnings(run, [run.task], [], reusableCalls) : [];
   // A task that records a refused call may lack options of that call.
-  const lost = lostByRetry(task);
+  const lost = refusedCallWarning(task);
   if (lost) warnings.push(lost);
   const steps = await planSteps(store, run, edit, { path: [], earlierReruns: [] });
   // A workflow that only continues after a resolved step repeats nothing.

@@ -17,7 +17,7 @@ import type { Store } from "../../store/store.ts";
 import { hookHere } from "../../task/attempts/attempt-here.ts";
 import { taskAsRead } from "../../task/changes/change.ts";
 import { TaskNotFoundError } from "../../task/failure.ts";
-import { isRaceKey, recordKey, removingKey } from "../../task/keys/step-keys.ts";
+import { isNonStepKey, recordKey, removingKey } from "../../task/keys/step-keys.ts";
 import { isUnderWay, listAcceptances } from "../../task/nodes/acceptances.ts";
 import { bytesMaxOf, givenResultOf } from "../../task/read/task-payloads.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
@@ -26,7 +26,7 @@ import { toEnded } from "../../task/records/next-state.ts";
 import { positionOf } from "../../task/records/position.ts";
 import type { ResolvedRecord } from "../../task/records/records.ts";
 import { WITH_STEPS } from "../../task/records/task-format.ts";
-import { attachedKey, isUndoKey, takeForgotten } from "../../task/steps/forgotten-steps.ts";
+import { attachedKey, extractForgotten, isUndoKey } from "../../task/steps/forgotten-steps.ts";
 import { START } from "../../task/steps/history-position.ts";
 import { raceIn, readAllSteps, type StepRecord } from "../../task/steps/step-record.ts";
 import { moveWrites } from "../moves/move-writes.ts";
@@ -174,7 +174,7 @@ function reopenedRaces({ task, records }: FailedWorkflow, step: FailedStep): Wri
   // A retry reopens the races of a map, which stays failed until it has counted its tasks again.
   if (step.stored.record.kind === "tasks") return [];
   return [...records]
-    .filter(([key, stored]) => isRaceKey(key) && raceIn(stored)?.failures?.includes(step.key))
+    .filter(([key, stored]) => isNonStepKey(key) && raceIn(stored)?.failures?.includes(step.key))
     .map(([key, { record }]) => {
       const { kind, at, fence } = record;
       return recordWrite(task.id, key, { kind, at, fence, late: 0, askedAfter: START });
@@ -202,7 +202,7 @@ export async function runningCallWarnings(store: Store, task: StoredTask): Promi
 /** Warns that a resolved workflow succeeds although some of its steps were undone. */
 async function undoneWarnings(store: Store, task: StoredTask): Promise<string[]> {
   const { records } = await readAllSteps(store, task.id);
-  takeForgotten(task.spec, records);
+  extractForgotten(task.spec, records);
   const undone = undoneSteps({ records }).map((key) => nameOfStep({ records }, key));
   if (undone.length === 0) return [];
   return [`Task ${task.id} succeeds although these steps stay undone: ${firstFew(undone, 5)}.`];

@@ -44,7 +44,7 @@ import {
   taskResolution,
 } from "./resolution.ts";
 import { resolveWaiting } from "./resolve-waiting.ts";
-import { planAndRetry, resolveManualRetry } from "./retry.ts";
+import { parseRetryOptions, planAndRetry } from "./retry.ts";
 import { waitForHooksToStop } from "./stop-hooks.ts";
 
 /** The options of `app.tasks.resolve`. */
@@ -104,7 +104,7 @@ export async function resolveTask(
     resolved: { at: context.clock.now(), ...whoAndWhy(options) },
     bytesMax: context.bytesMax,
   };
-  const edit = resolveManualRetry({ rerun, dryRun }, context.clock.now());
+  const edit = parseRetryOptions({ rerun, dryRun }, context.clock.now());
   if (step !== undefined && rerun.includes(step)) {
     throw new InvalidOptionsError(
       `rerun names the step that is resolved, ${shown(step)}, whose work would be done twice. ` +

@@ -9,7 +9,7 @@
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { firstFew } from "../../base/text/first-few.ts";
 import { shown } from "../../base/values/options.ts";
-import { isRaceKey } from "../../task/keys/step-keys.ts";
+import { isNonStepKey } from "../../task/keys/step-keys.ts";
 import { isCallbackWait, seedKeyOf } from "../../task/steps/callback-token.ts";
 import { stepOfRecord } from "../../task/steps/forgotten-steps.ts";
 import { compare, eventPosition } from "../../task/steps/history-position.ts";
@@ -68,7 +68,7 @@ export function beginningOf({ task, records }: EndedRun, key: string): string {
  * search because with `failures: "collect"`, the record of a cancelled map looks like a success.
  */
 function cancelledMaps({ records }: EndedRun, raceKey: string, race: StoredStep): string[] {
-  const lost = (isRaceKey(raceKey) && raceIn(race)?.lost) || [];
+  const lost = (isNonStepKey(raceKey) && raceIn(race)?.lost) || [];
   return lost.filter((key) => {
     const map = records.get(key);
     return map?.record.failed && compare(eventPosition(key, map), eventPosition(raceKey, race)) > 0;
@@ -79,7 +79,7 @@ function cancelledMaps({ records }: EndedRun, raceKey: string, race: StoredStep)
 function requireStep(id: string, records: ReadonlyMap<string, StoredStep>, from: string): string {
   const lost = new Set(racesIn(records).flatMap((race) => race.lost));
   const steps = [...records]
-    .filter(([key]) => !isRaceKey(key))
+    .filter(([key]) => !isNonStepKey(key))
     .sort(([, one], [, other]) => one.created - other.created)
     .map(([key, { record }]) => ({ key, name: record.name ?? key }));
   const found = steps.find(({ name }) => name === from);

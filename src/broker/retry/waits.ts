@@ -10,7 +10,7 @@
  * returns the seed of a callback, and any other step unchanged.
  */
 
-import { isRaceKey } from "../../task/keys/step-keys.ts";
+import { isNonStepKey } from "../../task/keys/step-keys.ts";
 import { isCallbackSeed } from "../../task/steps/callback-token.ts";
 import { ownKey } from "../../task/steps/forgotten-steps.ts";
 import { compare, END } from "../../task/steps/history-position.ts";
@@ -78,7 +78,7 @@ export function stepsOfWait(run: EndedRun, wait: string): string[] {
   if (!end) return own;
   const wasRequestedBefore = (key: string) => run.records.has(key) && !startedAfter(run, key, end);
   const races = [...run.records].filter(([key, stored]) => {
-    const { lost = [], spared = [] } = (isRaceKey(key) && raceIn(stored)) || {};
+    const { lost = [], spared = [] } = (isNonStepKey(key) && raceIn(stored)) || {};
     const losers = [...lost, ...spared];
     return losers.some(wasRequestedBefore) && startedAfter(run, key, end);
   });

@@ -4,7 +4,7 @@
  * reason's code, which says when `etask doctor` reports such a reason.
  */
 import type { TaskView } from "../../task/read/view.ts";
-import type { See, WhyReason } from "./reason.ts";
+import type { RedactTask, WhyReason } from "./reason.ts";
 import { GRACE_MS, RULES } from "./rules.ts";
 import type { ProblemSeverity, ProblemSubject } from "./statement.ts";
 
@@ -12,7 +12,11 @@ import type { ProblemSeverity, ProblemSubject } from "./statement.ts";
  * Returns the reason with its subject and severity. `redact` redacts the task, so that the subject
  * names nothing that the reader may not see. A failure with `noAlert` gets no severity.
  */
-export function assessed(reason: WhyReason, task: TaskView | undefined, redact: See): WhyReason {
+export function assessed(
+  reason: WhyReason,
+  task: TaskView | undefined,
+  redact: RedactTask,
+): WhyReason {
   const redacted = task && redact(task);
   const subject = reason.subject ?? (redacted && subjectOf(reason, redacted));
   const isRoutine = task?.error?.noAlert && ["failed", "retry-later"].includes(reason.code);

@@ -3,7 +3,7 @@ import { readOutlines } from "../../task/read/outline.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { hasSteps } from "../../task/records/current.ts";
 import { tasksAbove } from "../../task/steps/above.ts";
-import { CHANGES, type CheckedRemedy, type Look } from "./changes.ts";
+import { CHANGES, type CheckedRemedy, type ReadOnlyCommand } from "./changes.ts";
 
 /**
  * The advice to cancel a task that seems stuck, with cautions about the other tasks that this would
@@ -13,7 +13,10 @@ import { CHANGES, type CheckedRemedy, type Look } from "./changes.ts";
 export async function cancelAdvice(
   store: Store,
   task: StoredTask,
-): Promise<{ readonly cautions: readonly string[]; readonly remedy: Look | CheckedRemedy }> {
+): Promise<{
+  readonly cautions: readonly string[];
+  readonly remedy: ReadOnlyCommand | CheckedRemedy;
+}> {
   const { id, spec, state } = task;
   const ancestors = tasksAbove(spec);
   const [parent] = ancestors;

@@ -1,6 +1,6 @@
 /**
  * The commands that `why` and `etask doctor` may suggest as a remedy. People paste these commands,
- * so the types allow only two sorts: a {@link Look}, which changes nothing or only starts a
+ * so the types allow only two sorts: a {@link ReadOnlyCommand}, which changes nothing or only starts a
  * process, and a {@link CheckedRemedy}, which only this file can create. All commands that change
  * something are in {@link CHANGES}.
  *
@@ -14,7 +14,7 @@ import { durationText } from "../../base/time/duration.ts";
 import { type EndedSelection, type Fix, fixCommand } from "./fix.ts";
 
 /** A command that changes nothing, or only starts a process. */
-export type Look =
+export type ReadOnlyCommand =
   | `etask tasks ${"get" | "why" | "tree" | "log" | "list" | "failed"} ${string}`
   | `etask ${"agents" | "limits" | "schedules"} get ${string}`
   | `etask ${"agents" | "workers" | "findings"} list${string}`
@@ -40,7 +40,7 @@ export interface CheckedRemedy {
 }
 
 /** A remedy with a placeholder, such as `FILE`. `command` is a useful step that needs none. */
-export function template(remedy: Look, command?: Look): CheckedRemedy {
+export function template(remedy: ReadOnlyCommand, command?: ReadOnlyCommand): CheckedRemedy {
   return withPlaceholder(remedy, command);
 }
 
@@ -117,6 +117,6 @@ function command(text: string): CheckedRemedy {
   return { [CHECKED]: true, remedy: text, command: text };
 }
 
-function withPlaceholder(remedy: string, command: Look | undefined): CheckedRemedy {
+function withPlaceholder(remedy: string, command: ReadOnlyCommand | undefined): CheckedRemedy {
   return { [CHECKED]: true, remedy, ...(command && { command }) };
 }

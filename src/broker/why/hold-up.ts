@@ -6,12 +6,12 @@
  * The search goes from a waiting task to the holders of its full limits, and from a sleeping
  * workflow to its steps, until it finds a task that cannot go on. A task that sleeps, runs normally
  * or waits for a planned reboot is no hold-up. Each task and limit is visited once, so the search
- * ends on a cycle; `CircleSearch` reports those.
+ * ends on a cycle; `DeadlockSearch` reports those.
  */
 import { ageText } from "../../base/time/duration.ts";
 import { sampleSize } from "../../store/sampling.ts";
 import type { Store } from "../../store/store.ts";
-import { limitOnceMore } from "../../task/define/limit-options.ts";
+import { successorLimitOf } from "../../task/define/limit-options.ts";
 import { decodeSelector } from "../../task/nodes/node-selector.ts";
 import { readWorkers } from "../../task/read/live-workers.ts";
 import { readOutline } from "../../task/read/outline.ts";
@@ -20,17 +20,17 @@ import type { StoredTask } from "../../task/read/task-reader.ts";
 import { readTimesByType } from "../../task/read/usual-times.ts";
 import { viewOf } from "../../task/read/view.ts";
 import { currentState } from "../../task/records/current.ts";
-import { openLimits } from "../../task/records/index-entries.ts";
+import { limitsToPass } from "../../task/records/index-entries.ts";
 import { hasHolders, type LimitRecord } from "../../task/records/limit-record.ts";
 import { listNodes, type NodeView } from "../nodes/list.ts";
 import { isRebooting } from "../nodes/reboots.ts";
 import { readQueueSettings } from "../queues/queue-settings.ts";
 import type { WorkView } from "../queues/work-view.ts";
 import { holdersOf } from "./limit-holders.ts";
-import { because, type See, type WhyCode, type WhyReason, withError } from "./reason.ts";
+import { because, type RedactTask, type WhyCode, type WhyReason, withError } from "./reason.ts";
 import { GRACE_MS, RULES } from "./rules.ts";
 import { allowanceOf } from "./too-long.ts";
-import { isHeldOften, lastingAbsences, whyPostponedCall } from "./why-held-call.ts";
+import { isPostponedOften, longUnavailableNodes, whyPostponedCall } from "./why-postponed-call.ts";
 import { whyScheduled } from "./why-scheduled.ts";
 import { obstaclesTo } from "./why-waiting.ts";
 
@@ -66,14 +66,14 @@ type Work = Pick<WorkView, "workers" | "running">;
 export class HoldUpSearch {
   readonly #store: Store;
   readonly #now: number;
-  readonly #redact: See;
+  readonly #redact: RedactTask;
   /** The results by task or limit. An entry is `undefined` during its visit, which ends cycles. */
   readonly #visited = new Map<string, HoldUp | undefined>();
   #readsLeft: number;
   #work: Work | undefined;
   #nodes: readonly NodeView[] | undefined;
 
-  constructor(store: Store, now: number, redact: See, work?: Work) {
+  constructor(store: Store, now: number, redact: RedactTask, work?: Work) {
     this.#store = store;
     this.#now = now;
     this.#redact = redact;
@@ -165,7 +165,8 @@ export class HoldUpSearch {
       return { task, reason, blocks: Boolean(blocked) || keepsFailing };
     }
     if (reason.code === "retry-later") return { task, reason, blocks: this.#keepsFailing(task) };
-    if (reason.code !== "put-off" || !(await isHeldOften(this.#store, this.#now, task))) return;
+    if (reason.code !== "put-off" || !(await isPostponedOften(this.#store, this.#now, task)))
+      return;
     return { task, reason, blocks: await this.#isAnyNodeUnavailable() };
   }
 
@@ -179,7 +180,7 @@ export class HoldUpSearch {
   /** A task that keeps failing or being postponed is a hold-up even during its next try. */
   async #holdUpDuringRetry(task: StoredTask): Promise<HoldUp | undefined> {
     const redacted = this.#redact(viewOf(task));
-    if (await isHeldOften(this.#store, this.#now, task)) {
+    if (await isPostponedOften(this.#store, this.#now, task)) {
       const reason = await whyPostponedCall(this.#store, this.#now, redacted);
       return { task, reason, blocks: await this.#isAnyNodeUnavailable() };
     }
@@ -212,7 +213,7 @@ export class HoldUpSearch {
 
   /** A `beforeCall` typically postpones its task while another node is down or drained. */
   async #isAnyNodeUnavailable(): Promise<boolean> {
-    return lastingAbsences(await this.#listNodes(), this.#now).length > 0;
+    return longUnavailableNodes(await this.#listNodes(), this.#now).length > 0;
   }
 
   async #listNodes(): Promise<readonly NodeView[]> {
@@ -234,10 +235,10 @@ function isBroken({ code, stalled }: WhyReason): boolean {
 function fullLimitOf({ spec, state }: StoredTask, reason: WhyReason): LimitRecord | undefined {
   const blamesTask = reason.stalled || reason.subject?.kind === "task";
   if (reason.code !== "limit" || blamesTask) return undefined;
-  const limits = openLimits(spec, state);
+  const limits = limitsToPass(spec, state);
   const limit = reason.limit
     ? limits.find(({ name }) => name === reason.limit?.name)
-    : limitOnceMore({ name: spec.name, limits });
+    : successorLimitOf({ name: spec.name, limits });
   return limit && hasHolders(limit) ? limit : undefined;
 }
 

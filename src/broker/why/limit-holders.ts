@@ -8,8 +8,8 @@ import { permitRange } from "../../task/keys/limit-keys.ts";
 import { locationText } from "../../task/keys/worker-name.ts";
 import { type LiveWorker, readWorkers } from "../../task/read/live-workers.ts";
 import { readOr, readRecords } from "../../task/read/task-reader.ts";
-import { decodePermit } from "../../task/records/decode-limit.ts";
 import {
+  decodePermit,
   hasHolders,
   type LimitRecord,
   type PermitRecord,

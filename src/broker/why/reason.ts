@@ -15,7 +15,7 @@ import type { Revision } from "../../store/store.ts";
 import { failureText, type TaskFailure } from "../../task/failure.ts";
 import type { TaskView } from "../../task/read/view.ts";
 import type { TaskState } from "../../task/records/state.ts";
-import type { CheckedRemedy, Look } from "./changes.ts";
+import type { CheckedRemedy, ReadOnlyCommand } from "./changes.ts";
 import type { Fix } from "./fix.ts";
 import { causeLine, type ProblemSeverity, type ProblemSubject } from "./statement.ts";
 
@@ -168,10 +168,10 @@ export interface TaskWhy {
  * Redacts a task to what the reader may see. Texts that users wrote, such as error messages, must
  * get into a reason only from the redacted task.
  */
-export type See = (task: TaskView) => TaskView;
+export type RedactTask = (task: TaskView) => TaskView;
 
 /** A read-only command, a change from `changes.ts`, or another reason whose remedy is reused. */
-export type WhyRemedy = Look | CheckedRemedy | WhyReason | undefined;
+export type WhyRemedy = ReadOnlyCommand | CheckedRemedy | WhyReason | undefined;
 
 /** Creates a reason. */
 export function because(

@@ -6,7 +6,7 @@
  *
  * `diagnosis/` applies the table. The compiler demands a row for each new reason code.
  */
-import type { Look } from "./changes.ts";
+import type { ReadOnlyCommand } from "./changes.ts";
 import type { WhyCode, WhyReason } from "./reason.ts";
 
 /** How long a problem may last before it is reported, because a deploy or a retry may end it. */
@@ -21,7 +21,8 @@ export const LIMITED_MS = 3_600_000;
 export const STALL_MS = 45_000;
 
 /** A caution for any advice to restart a worker. */
-export const RESTART_HITS = "a restart interrupts its other tasks if they outlast its drain time";
+export const RESTART_CAUTION =
+  "a restart interrupts its other tasks if they outlast its drain time";
 /** The advice to restart a Beat, with a caution, because a Beat mostly runs in a worker. */
 export const BEAT_RESTART: string =
   "restart it, but only while the store takes writes: if it runs in a worker, that loses the " +
@@ -47,7 +48,7 @@ export interface Rule {
   /** What helps, before the command of the reason. */
   readonly advice?: RuleAdvice;
   /** For a reason that has no command. */
-  readonly command?: Look;
+  readonly command?: ReadOnlyCommand;
 }
 
 const MISSING = { isError: true, afterMs: 0 } as const;
@@ -74,7 +75,9 @@ interface OwnTimeRule extends Rule {
  * for a signal (`steps`), keeps snoozing (`put-off`), or otherwise exceeds its `warnAfter`
  * (`late`).
  */
-export const OWN_TIME: Readonly<Record<"running" | "steps" | "put-off" | "late", OwnTimeRule>> = {
+export const SLOW_TASK_RULES: Readonly<
+  Record<"running" | "steps" | "put-off" | "late", OwnTimeRule>
+> = {
   running: {
     check: "durations",
     code: "running-too-long",
@@ -234,18 +237,18 @@ export const RULES: Readonly<Record<WhyCode, Rule | undefined>> = {
   failed: { check: "failures", afterMs: 0 },
   expired: { check: "failures", afterMs: 0 },
   // A workflow that waits for a task is reported through that task.
-  steps: OWN_TIME.steps,
+  steps: SLOW_TASK_RULES.steps,
   "steps-passed-by": undefined,
   // An undo that waits for a retry, or has failed, is reported like any other work.
   undo: undefined,
   "parent-ended": undefined,
   "earlier-steps": undefined,
   "due-later": undefined,
-  "put-off": OWN_TIME["put-off"],
+  "put-off": SLOW_TASK_RULES["put-off"],
   debounced: undefined,
-  running: OWN_TIME.running,
-  "at-node": OWN_TIME.running,
-  "told-to-stop": OWN_TIME.running,
+  running: SLOW_TASK_RULES.running,
+  "at-node": SLOW_TASK_RULES.running,
+  "told-to-stop": SLOW_TASK_RULES.running,
   succeeded: undefined,
   cancelled: undefined,
   "outcome-unknown": undefined,

@@ -14,7 +14,7 @@ import { StoreDeniedError } from "../../store/store-errors.ts";
 import { nameOfKey, reclaimedKey, WORKERS_RANGE, workerKey } from "../../task/keys/keyspace.ts";
 import { locationText } from "../../task/keys/worker-name.ts";
 import { readOr } from "../../task/read/task-reader.ts";
-import { decodeWorker } from "../../task/records/decode-members.ts";
+import { decodeWorker } from "../../task/records/process-records.ts";
 
 /** Most workers that are read to explain one task. */
 const READS_MAX = 20;

@@ -10,7 +10,7 @@ import { type TimesByType, type UsualTime, usualTime } from "../../task/read/usu
 import { generationOf, loopRound, roundOf, snoozesOf, waitOf } from "../../task/records/current.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { isPaused } from "../../task/steps/paused.ts";
-import { OWN_TIME, STALL_MS } from "./rules.ts";
+import { SLOW_TASK_RULES, STALL_MS } from "./rules.ts";
 
 /** With fewer successes, a type's usual time can only lengthen the default allowance. */
 const SAMPLES_MIN = 5;
@@ -22,7 +22,7 @@ const SNOOZES_MIN = 10;
 /** The period after which a task counts as late: its `warnAfter`, or one learned from its type. */
 export interface Allowance {
   /** What lasts too long: running, waiting for a signal (`steps`), or snoozing (`put-off`). */
-  readonly code: keyof typeof OWN_TIME;
+  readonly code: keyof typeof SLOW_TASK_RULES;
   readonly since: number;
   readonly until: number;
   /** A sentence that says where `until` comes from. */
@@ -89,7 +89,7 @@ function byUsualTime(
   usual: UsualTime,
   limitMs = 0,
 ): Allowance {
-  const { factor, afterMs } = OWN_TIME[code];
+  const { factor, afterMs } = SLOW_TASK_RULES[code];
   const isKnown = usual.count >= SAMPLES_MIN;
   const ms = Math.max(factor * usual.ms, isKnown ? STALL_MS : Math.max(afterMs, limitMs));
   const basis = isKnown

@@ -6,7 +6,7 @@
 import { ageText } from "../../base/time/duration.ts";
 import type { Store } from "../../store/store.ts";
 import { agentKey } from "../../task/keys/keyspace.ts";
-import { type Acceptance, isDown, listAcceptances } from "../../task/nodes/acceptances.ts";
+import { type Acceptance, hasLeftNodeDown, listAcceptances } from "../../task/nodes/acceptances.ts";
 import { downNodeAdvice } from "../../task/nodes/node-permits.ts";
 import { agentIn, readRestart } from "../../task/read/live-agents.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
@@ -41,7 +41,7 @@ export async function whyAtNode(
       shownAgent === undefined ? LIST_AGENTS : (`etask agents get ${shownAgent}` as const);
     return [because("at-node", text, show)];
   }
-  const hasMissedReboot = calls.some(isDown);
+  const hasMissedReboot = calls.some(hasLeftNodeDown);
   if (hasMissedReboot) {
     const text = `Its method stopped ${name}, which counts as down until it is back or forgotten`;
     return [because("at-node", `${text}. ${downNodeAdvice(shownAgent ?? "NAME")}`, LIST_AGENTS)];

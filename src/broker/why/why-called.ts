@@ -22,18 +22,18 @@ import { readKnownNodes } from "../../task/nodes/nodes.ts";
 import { listLiveAgents } from "../../task/read/live-agents.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import type { TaskView } from "../../task/read/view.ts";
+import type { AgentRecord } from "../../task/records/process-records.ts";
 import {
   decodeAgent,
   decodeAway,
   decodeDrain,
   decodeRestart,
   decodeUnreachable,
-} from "../../task/records/decode-members.ts";
-import type { AgentRecord } from "../../task/records/member-records.ts";
+} from "../../task/records/process-records.ts";
 import { type NodeCall, readRecordedCalls, withLostCalls } from "../nodes/calls.ts";
 import { type NodeFaults, readNodeFaults } from "../nodes/faults.ts";
 import { judgeNode } from "../nodes/judge-node.ts";
-import { listNodes, type NodeState, type NodeView, signsOfNode } from "../nodes/list.ts";
+import { flagsOfNode, listNodes, type NodeState, type NodeView } from "../nodes/list.ts";
 import { readReboots } from "../nodes/reboots.ts";
 import { CHANGES } from "./changes.ts";
 import { because, stalled, type WhyReason, type WhyRemedy } from "./reason.ts";
@@ -84,7 +84,7 @@ const STATE_WORDS: Readonly<Record<NodeState, string>> = {
 };
 
 function stateWord(node: NodeView): string {
-  const { condition } = judgeNode(signsOfNode(node));
+  const { condition } = judgeNode(flagsOfNode(node));
   if (condition === "down") return node.state === "off" ? "off" : "unreachable";
   return condition === "rebooting" ? condition : STATE_WORDS[node.state];
 }
@@ -130,7 +130,7 @@ async function whyByLabels(
 
 /** Whether a drained node is healthy enough that resuming it can be advised. */
 function mayResume(node: NodeView, faultsOf: NodeFaults): boolean {
-  return judgeNode({ ...signsOfNode(node), ...faultsOf(node.name) }).advice === "resumeAgent";
+  return judgeNode({ ...flagsOfNode(node), ...faultsOf(node.name) }).advice === "resumeAgent";
 }
 
 /** Explains the wait for one agent: it is drained, unreachable, busy or offline. */

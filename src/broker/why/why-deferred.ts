@@ -64,7 +64,7 @@ async function whyOpenSteps(open: readonly StoredTask[], due: string, explainChi
 function whyHooks({ own, forgotten: [failure] }: Awaited & { readonly is: "hooks" }): WhyReason {
   const id = (own[0] ?? failure?.hooks[0])?.id;
   const of = own.length === 0 && failure ? ` of task ${failure.task.id}` : "";
-  const isCancelled = own.length > 0 || failure?.isTakenBack;
+  const isCancelled = own.length > 0 || failure?.isRetried;
   const end = isCancelled ? "has stopped, which is being cancelled" : "has ended";
   const text = `It starts when the onFailed hook ${id}${of} ${end}`;
   return because("earlier-steps", text, `etask tasks why ${id}`);

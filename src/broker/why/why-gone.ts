@@ -6,7 +6,7 @@ import { TASK_KEYS_MAX, taskKey, taskRange } from "../../task/keys/keyspace.ts";
 import { currentRevision } from "../../task/read/current-revision.ts";
 import { joinTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
-import { because, type See, type WhyReason } from "./reason.ts";
+import { because, type RedactTask, type WhyReason } from "./reason.ts";
 import { whyEnded } from "./why-ended.ts";
 
 /** Silence after which a watch is taken to have sent all that it has. */
@@ -17,7 +17,7 @@ export async function whyGone(
   store: Store,
   clock: Clock,
   id: string,
-  redact: See,
+  redact: RedactTask,
 ): Promise<WhyReason> {
   const task = await readRemoved(store, clock, id);
   if (!task) {

@@ -22,11 +22,11 @@ import { pauseOf } from "../limits/pauses.ts";
 import type { PermitCache } from "../limits/permit-cache.ts";
 import { readPermitCache } from "../limits/permits-of.ts";
 import { CHANGES } from "./changes.ts";
+import { DeadlockSearch } from "./deadlock-search.ts";
 import { holdersOf, type LimitHolder } from "./limit-holders.ts";
 import { because, stalled, type WhyLimit, type WhyReason, withRemedy } from "./reason.ts";
-import { RESTART_HITS } from "./rules.ts";
+import { RESTART_CAUTION } from "./rules.ts";
 import { withoutHigherLimit, withStateOfHolders } from "./stalled-holders.ts";
-import { CircleSearch } from "./why-circle.ts";
 
 /** A waiting task with its limits, and the running tasks among which holders are looked up. */
 interface LimitedTask {
@@ -51,7 +51,7 @@ export async function whyLimited(
   now: number,
   task: LimitedTask,
 ): Promise<readonly WhyReason[]> {
-  const deadlocks = new CircleSearch(store, now);
+  const deadlocks = new DeadlockSearch(store, now);
   const explain = async (limit: LimitRecord) => {
     const { settings } = await readLimit(store, limit.name);
     const pause = pauseOf(settings, limit.key, now);
@@ -84,7 +84,7 @@ async function whyFull(
   task: LimitedTask,
   limit: LimitRecord,
   describe: (holders: readonly LimitHolder[]) => WhyReason,
-  deadlocks: CircleSearch,
+  deadlocks: DeadlockSearch,
 ): Promise<WhyReason> {
   const holders = await holdersOf(store, limit);
   const atNodes = await permitsAtNodes(store, limit, holders);
@@ -98,9 +98,10 @@ async function whyFull(
     return areAllOverdue ? { ...reason, stalled: true } : reason;
   }
   const full = describe(holders);
-  if (await deadlocks.shuts(limit, task.id)) return stalled(withRaise(full, limit), DEADLOCK);
+  if (await deadlocks.isDeadlockedFor(limit, task.id))
+    return stalled(withRaise(full, limit), DEADLOCK);
   if (holders[0]?.hangsIn) {
-    const advice = `If the handler does not return, restart that worker to free the permit (${RESTART_HITS})`;
+    const advice = `If the handler does not return, restart that worker to free the permit (${RESTART_CAUTION})`;
     return stalled(withoutHigherLimit(full, "etask workers list"), advice);
   }
   const node = await guardedNode(store, limit, holders);

@@ -13,7 +13,7 @@ import { mailRange } from "../../task/keys/step-keys.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { generationOf, hasSteps } from "../../task/records/current.ts";
 import { isCallbackSignal } from "../../task/steps/callback-token.ts";
-import { takeForgotten } from "../../task/steps/forgotten-steps.ts";
+import { extractForgotten } from "../../task/steps/forgotten-steps.ts";
 import { racesIn, readAllSteps, type StepRecord } from "../../task/steps/step-record.ts";
 import { because, type WhyReason } from "./reason.ts";
 import { leftText } from "./time-left.ts";
@@ -36,12 +36,12 @@ export async function whyOpenWaits(
   // Reading all steps is costly, and a workflow that is only queued will soon sleep again.
   const isUnserved = state.state === "pending" && has("no-worker");
   if (!isUnserved && !has("worker-gone") && !has("worker-silent")) return [];
-  const { records, passed } = await readAllSteps(store, id);
+  const { records, notes } = await readAllSteps(store, id);
   // Ignore discarded steps, the losers of races, and steps that the handler no longer reaches.
-  takeForgotten(spec, records);
+  extractForgotten(spec, records);
   const lost = new Set(racesIn(records).flatMap((race) => race.lost));
   const isLeftOut = (key: string) =>
-    Object.hasOwn(passed.steps, key) && passed.steps[key]?.left !== "resumed";
+    Object.hasOwn(notes.steps, key) && notes.steps[key]?.left !== "resumed";
   const open = [...records]
     .filter(([key]) => !lost.has(key) && !isLeftOut(key))
     .map(([key, { record }]) => ({ name: key, ...record }))

@@ -13,11 +13,11 @@ import { type TaskView, viewOf } from "../../task/read/view.ts";
 import { isUndoing } from "../../task/records/current.ts";
 import {
   departureText,
-  exitsText,
+  divergenceAdvice,
   leavesOutWork,
   rollbackText,
 } from "../../task/steps/divergence-text.ts";
-import { readPassed } from "../../task/steps/step-record.ts";
+import { readHistoryNotes } from "../../task/steps/step-record.ts";
 import { because, type WhyReason, withDetails } from "./reason.ts";
 
 /** Whether a paused task waits for the encryption key of its data. */
@@ -67,7 +67,7 @@ function codeOf({ state }: StoredTask): string {
  * message, that record is not encrypted, and every reader may see it.
  */
 async function explainDivergence(store: Store, { id, state }: StoredTask) {
-  const { diverged } = await readPassed(store, id);
+  const { diverged } = await readHistoryNotes(store, id);
   // The record counts only if the last attempt has written it.
   const divergence = diverged?.takenAt === state?.takenAt ? diverged : undefined;
   // Without strict replay, only a workflow that is being undone has such a pause.
@@ -85,7 +85,7 @@ async function explainDivergence(store: Store, { id, state }: StoredTask) {
     const isWork = await leavesOutWork(store, id, divergence);
     return {
       cause: departureText(divergence, isUndoing(state)),
-      exits: exitsText(id, divergence, { isWork, isStrict }),
+      exits: divergenceAdvice(id, divergence, { isWork, isStrict }),
     };
   }
   if (divergence.is === "since") {

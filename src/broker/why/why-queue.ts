@@ -18,8 +18,8 @@ import { PageReader } from "../../store/page-reader.ts";
 import { countIn, prefixRange } from "../../store/range.ts";
 import { sampleIteration, sampleSize } from "../../store/sampling.ts";
 import type { Store } from "../../store/store.ts";
-import { onceMoreName } from "../../task/define/limit-options.ts";
-import { isRareShard, rareRange, readyRange, shardsOf } from "../../task/keys/ready-keys.ts";
+import { successorLimitName } from "../../task/define/limit-options.ts";
+import { isRareShard, readyRange, shardsOf, upperShardsRange } from "../../task/keys/ready-keys.ts";
 import type { LiveWorker } from "../../task/read/live-workers.ts";
 import { workersFor, workersOf } from "../../task/read/missing-worker.ts";
 import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
@@ -110,7 +110,7 @@ function chooseGroups(groups: readonly Group[], workers: readonly LiveWorker[], 
   const hasWorker = ({ name }: SampledTask) => workers.some(({ kinds }) => canRun(kinds, name));
   const isHeldBack = ({ first, limit }: Group) => {
     // The task that waits for a unique key may be replaced again and again, and so is never old.
-    const waitsForUniqueKey = limit === onceMoreName(first.name);
+    const waitsForUniqueKey = limit === successorLimitName(first.name);
     return !hasWorker(first) || now - first.readyAt >= HELD_AFTER_MS || waitsForUniqueKey;
   };
   const byAge = groups.filter(isHeldBack).toSorted((a, b) => a.first.readyAt - b.first.readyAt);
@@ -296,7 +296,7 @@ async function sampleQueue(
     if (!whole.more) return { tasks: weighted(decodeWaiting(whole.entries)), isComplete: true };
   }
   // Most queues use only their first shards, so one read checks whether the others have any task.
-  const rare = await store.range(rareRange(queue), { limit: 1, keysOnly: true });
+  const rare = await store.range(upperShardsRange(queue), { limit: 1, keysOnly: true });
   const used = shardsOf(queue).filter(({ shard }) => rare.entries[0] || !isRareShard(shard));
   const shards = await mapConcurrent(used, ({ prefix }) =>
     store.range(prefixRange(prefix), { limit: PER_SHARD_MAX }),

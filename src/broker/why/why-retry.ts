@@ -11,12 +11,12 @@ import { InvalidOptionsError } from "../../base/errors.ts";
 import { shown } from "../../base/values/options.ts";
 import type { Store } from "../../store/store.ts";
 import { TaskNotUniqueError } from "../../task/failure.ts";
-import { lostByRetry } from "../../task/indexes/refused.ts";
+import { refusedCallWarning } from "../../task/indexes/refused.ts";
 import { removingKey } from "../../task/keys/step-keys.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { hasSteps, isUndoing } from "../../task/records/current.ts";
 import { isFinal } from "../../task/records/state.ts";
-import { requireFree } from "../moves/claim-holder.ts";
+import { requireKeyFree } from "../moves/claim-holder.ts";
 import { mayHaveDoneWork } from "../retry/done-work.ts";
 import { readEndedRun } from "../retry/ended-run.ts";
 import { planRetry } from "../retry/plan.ts";
@@ -70,7 +70,7 @@ async function adviceFor(
   if (isUndoing(state)) return undoAdvice(store, task);
   // A call from an SQL transaction that was refused leaves a failed task, which may lack the call's
   // id or options such as `unique`. A retry would run without them.
-  const difference = lostByRetry(task);
+  const difference = refusedCallWarning(task);
   if (difference) {
     const sentences = [difference, "Correct the call and repeat it, then remove this task"];
     return { sentences, remedy: `etask tasks get ${task.id}` };
@@ -80,7 +80,7 @@ async function adviceFor(
     return { sentences, remedy: `etask tasks why ${spec.parent.id}` };
   }
   try {
-    await requireFree(store, spec, state?.at ?? 0);
+    await requireKeyFree(store, spec, state?.at ?? 0);
   } catch (error) {
     if (!(error instanceof TaskNotUniqueError)) throw error;
     const sentences = [`Task ${error.holder} has its unique key now, so it cannot be retried`];

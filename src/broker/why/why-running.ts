@@ -21,7 +21,7 @@ import { readJournal } from "../../task/steps/step-record.ts";
 import { isUnlisted } from "../moves/relist.ts";
 import { isReclaimed } from "../moves/rescue-grace.ts";
 import { template } from "./changes.ts";
-import { because, type See, type WhyReason, withDetails } from "./reason.ts";
+import { because, type RedactTask, type WhyReason, withDetails } from "./reason.ts";
 import { expiryText, findSilent, type SilentWorker, silenceText } from "./silent-workers.ts";
 import { whyAtNode } from "./why-at-node.ts";
 import { BLOCKED, whySteps } from "./why-scheduled.ts";
@@ -54,7 +54,7 @@ export async function whyRunning(
   store: Store,
   now: number,
   task: StoredTask,
-  redact: See,
+  redact: RedactTask,
 ): Promise<readonly WhyReason[]> {
   const refusal = await readRefusal(store, now, task);
   const redacted = redact({ ...viewOf(task), ...(refusal && { error: refusal.error }) });

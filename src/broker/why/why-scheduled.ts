@@ -10,7 +10,12 @@ import type { Store } from "../../store/store.ts";
 import { summaryOf, type TaskSummary } from "../../task/read/summary.ts";
 import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../../task/read/view.ts";
-import { currentState, hasYielded, isDeferred, pauseCauseOf } from "../../task/records/current.ts";
+import {
+  currentState,
+  hasSnoozedOrSlept,
+  isDeferred,
+  pauseCauseOf,
+} from "../../task/records/current.ts";
 import type { AsleepRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { isCallbackSignal } from "../../task/steps/callback-token.ts";
@@ -21,9 +26,9 @@ import { GRACE_MS } from "./rules.ts";
 import { leftText } from "./time-left.ts";
 import { whyCalled } from "./why-called.ts";
 import { type ExplainChild, whyDeferred } from "./why-deferred.ts";
-import { isPostponedCall, whyPostponedCall } from "./why-held-call.ts";
 import { whyNoBeat } from "./why-no-beat.ts";
 import { whyPaused } from "./why-paused.ts";
+import { isPostponedCall, whyPostponedCall } from "./why-postponed-call.ts";
 
 /** The text before the database error for which a transactional step waits. */
 export const BLOCKED = "A transactional step cannot use its database, and waits until it can";
@@ -154,7 +159,7 @@ function laterReason({ id, spec, state }: StoredTask, redacted: TaskView, left: 
         : `Attempt ${state.attempt + 1}`;
     return withError(because("retry-later", `${next} starts in ${left}`, remedy), redacted.error);
   }
-  if (hasYielded(state)) {
+  if (hasSnoozedOrSlept(state)) {
     const what = redacted.waitsFor ? `: ${redacted.waitsFor}` : "";
     return because("put-off", `Its handler postponed it; it continues in ${left}${what}`, remedy);
   }

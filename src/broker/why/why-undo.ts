@@ -9,7 +9,7 @@ import { tasksBelow } from "../../task/read/steps-of.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { hasSteps } from "../../task/records/current.ts";
 import { isFinal } from "../../task/records/state.ts";
-import { takeForgotten } from "../../task/steps/forgotten-steps.ts";
+import { extractForgotten } from "../../task/steps/forgotten-steps.ts";
 import { readJournal, readRaces, type StepRecord } from "../../task/steps/step-record.ts";
 import {
   hasSkippedUndos,
@@ -58,9 +58,9 @@ export async function whyUndo(store: Store, task: StoredTask): Promise<readonly 
 }
 
 async function readUndos(store: Store, { id, spec }: StoredTask, isSkipped: boolean) {
-  // Undo records are stored with those of races. `takeForgotten` drops those of discarded steps.
+  // Undo records are stored with those of races. `extractForgotten` drops those of discarded steps.
   const undos = undosIn((await readRaces(store, id)).steps);
-  takeForgotten(spec, undos);
+  extractForgotten(spec, undos);
   if (isSkipped) {
     // An undo that would not have run anyway, given its step's outcome, is not listed as skipped.
     for (const [key, step] of (await readJournal(store, id)).steps) {

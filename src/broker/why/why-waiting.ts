@@ -11,9 +11,9 @@ import { firstFew } from "../../base/text/first-few.ts";
 import { ageText } from "../../base/time/duration.ts";
 import { inRange } from "../../store/range.ts";
 import type { Store } from "../../store/store.ts";
-import { limitOnceMore } from "../../task/define/limit-options.ts";
+import { successorLimitOf } from "../../task/define/limit-options.ts";
 import { keyText } from "../../task/keys/key-text.ts";
-import { subqueueRange, subqueuesRange } from "../../task/keys/limit-keys.ts";
+import { allSubqueuesRange, rangeOfOwnSubqueue } from "../../task/keys/limit-keys.ts";
 import { readyOrder, shardsOf } from "../../task/keys/ready-keys.ts";
 import { locationText } from "../../task/keys/worker-name.ts";
 import { REVIEW_AUTHOR } from "../../task/processes/loss-record.ts";
@@ -22,17 +22,17 @@ import { workersFor } from "../../task/read/missing-worker.ts";
 import { listRunning, type RunningTask } from "../../task/read/running-view.ts";
 import { readOr, type StoredTask } from "../../task/read/task-reader.ts";
 import { decodeReady } from "../../task/records/decode.ts";
-import { openLimits, waitingKey } from "../../task/records/index-entries.ts";
+import { limitsToPass, waitingKey } from "../../task/records/index-entries.ts";
 import type { LimitRecord } from "../../task/records/limit-record.ts";
 import { positionOf } from "../../task/records/position.ts";
 import type { QueueRecord } from "../../task/records/queue-record.ts";
 import { mayStartAt } from "../limits/permits-of.ts";
 import { sampleSubqueues } from "../limits/subqueue-limits.ts";
 import { readQueueSettings } from "../queues/queue-settings.ts";
-import { CHANGES, type CheckedRemedy, type Look, template } from "./changes.ts";
+import { CHANGES, type CheckedRemedy, type ReadOnlyCommand, template } from "./changes.ts";
 import { holdersOf } from "./limit-holders.ts";
 import { because, stalled, type WhyReason } from "./reason.ts";
-import { RESTART_HITS, STALL_MS } from "./rules.ts";
+import { RESTART_CAUTION, STALL_MS } from "./rules.ts";
 import { withStateOfHolders } from "./stalled-holders.ts";
 import { whyLimited } from "./why-limited.ts";
 import { whyZombie, zombieWithPermit } from "./why-zombie.ts";
@@ -89,9 +89,9 @@ export async function obstaclesTo(
 ): Promise<readonly WhyReason[]> {
   const { settings, workers, running, readsLeases } = snapshot;
   const { queue, idle: needsIdleHost = false } = positionOf(spec, state);
-  const allLimits = openLimits(spec, state);
+  const allLimits = limitsToPass(spec, state);
   // The internal limit that runs tasks with one `unique` key in sequence gets its own explanation.
-  const uniqueLimit = limitOnceMore({ name: spec.name, limits: allLimits });
+  const uniqueLimit = successorLimitOf({ name: spec.name, limits: allLimits });
   const ofUniqueKey = uniqueLimit ? await whyUniqueKeyInUse(store, now, spec, uniqueLimit) : [];
   const limits = allLimits.filter((limit) => limit !== uniqueLimit);
   const limited = { id: spec.id, limits, tasksAhead: ahead.inSubqueue, running, readsLeases };
@@ -118,7 +118,10 @@ function pausedReason(queue: string, paused: NonNullable<QueueRecord["paused"]>,
 }
 
 /** The command that resumes a queue. If a restore has paused it, the review must come first. */
-export function resumeRemedy(queue: string, pausedBy: string | undefined): Look | CheckedRemedy {
+export function resumeRemedy(
+  queue: string,
+  pausedBy: string | undefined,
+): ReadOnlyCommand | CheckedRemedy {
   return pausedBy === REVIEW_AUTHOR ? "etask store review" : CHANGES.resumeQueue(queue);
 }
 
@@ -192,7 +195,7 @@ function hangingText(workers: readonly LiveWorker[]): string {
   const count = stuck.reduce((sum, { hanging = 0 }) => sum + hanging, 0);
   const where = stuck.map((worker) => `on ${locationText(worker)}`);
   const whose = `${count} held by handlers still running after their attempts ended`;
-  return `, ${whose}: restart the worker ${firstFew(where, 3)} (${RESTART_HITS})`;
+  return `, ${whose}: restart the worker ${firstFew(where, 3)} (${RESTART_CAUTION})`;
 }
 
 function strictReason(queue: string, first: string): WhyReason {
@@ -217,7 +220,9 @@ interface Ahead {
  */
 async function countAhead(store: Store, now: number, key: string, queue: string): Promise<Ahead> {
   const order = readyOrder(key);
-  const ownPrefix = inRange(subqueuesRange(queue), key) ? subqueueRange(key).start : undefined;
+  const ownPrefix = inRange(allSubqueuesRange(queue), key)
+    ? rangeOfOwnSubqueue(key).start
+    : undefined;
   const { subqueues, complete } = await sampleSubqueues(store, queue);
   const rivals = subqueues.flatMap(({ range: { start: prefix }, heads: [head], limits }) => {
     const hasTaskAhead = head && prefix !== ownPrefix && readyOrder(head.key) < order;

@@ -7,13 +7,13 @@ import type { Store } from "../../store/store.ts";
 import { permitRange } from "../../task/keys/limit-keys.ts";
 import { readWorkers } from "../../task/read/live-workers.ts";
 import { readOr, readTask } from "../../task/read/task-reader.ts";
-import { decodePermit } from "../../task/records/decode-limit.ts";
 import type { LimitRecord } from "../../task/records/limit-record.ts";
+import { decodePermit } from "../../task/records/limit-record.ts";
 import { isFinal } from "../../task/records/state.ts";
 import type { Zombie } from "../moves/zombie-markers.ts";
 import { workerText } from "./limit-holders.ts";
 import { because, stalled, type WhyReason } from "./reason.ts";
-import { RESTART_HITS } from "./rules.ts";
+import { RESTART_CAUTION } from "./rules.ts";
 
 /** `id` is the zombie's task, and `root` is the replaced task: the same one, or an ancestor. */
 export async function whyZombie(store: Store, { id, root, worker }: Zombie): Promise<WhyReason> {
@@ -27,7 +27,7 @@ export async function whyZombie(store: Store, { id, root, worker }: Zombie): Pro
   const reason = because("earlier-steps", text, "etask workers list");
   if (!(await hasEnded(store, target))) return reason;
   const advice =
-    `If the handler does not return, restart that worker (${RESTART_HITS}). After a cancel of ` +
+    `If the handler does not return, restart that worker (${RESTART_CAUTION}). After a cancel of ` +
     `${target} with --no-undo, this task starts beside that handler, which may then write last`;
   return stalled(reason, advice);
 }

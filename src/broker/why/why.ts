@@ -15,7 +15,7 @@ import type { Clock } from "../../base/time/clock.ts";
 import type { Store } from "../../store/store.ts";
 import { isOutcomeUnknown } from "../../task/failure.ts";
 import { REQUEST_LEADER_KEY } from "../../task/keys/request-keys.ts";
-import { overKey } from "../../task/keys/step-keys.ts";
+import { treeStopKey } from "../../task/keys/step-keys.ts";
 import { readWorkers } from "../../task/read/live-workers.ts";
 import { type LocateDeps, locateTask, type RequestWait } from "../../task/read/locate-task.ts";
 import { missingWhenDue } from "../../task/read/missing-worker.ts";
@@ -24,12 +24,12 @@ import { viewOf } from "../../task/read/view.ts";
 import { currentState, hasSteps, isUndoing } from "../../task/records/current.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { stoppedBy } from "../../task/steps/above.ts";
-import { readPassed } from "../../task/steps/step-record.ts";
+import { readHistoryNotes } from "../../task/steps/step-record.ts";
 import { readFailedWorkflow, wasUndone } from "../retry/failed-step.ts";
 import { assessed } from "./assess.ts";
 import { CHANGES, type CheckedRemedy, retryPlan, template } from "./changes.ts";
 import { HoldUpSearch } from "./hold-up.ts";
-import { because, type See, type TaskWhy, type WhyReason, withDetails } from "./reason.ts";
+import { because, type RedactTask, type TaskWhy, type WhyReason, withDetails } from "./reason.ts";
 import { whyAtNode } from "./why-at-node.ts";
 import { whyEnded } from "./why-ended.ts";
 import { whyGone } from "./why-gone.ts";
@@ -55,7 +55,7 @@ const READS_MAX = 5;
 export async function findWhy(
   deps: LocateDeps,
   given: string,
-  redact?: See,
+  redact?: RedactTask,
   wait?: RequestWait,
 ): Promise<TaskWhy> {
   const read = (store: Store, id: string) => whyOf(store, deps.clock, id, redact);
@@ -77,7 +77,7 @@ export async function whyOf(
   store: Store,
   clock: Clock,
   id: string,
-  redact: See = (task) => task,
+  redact: RedactTask = (task) => task,
 ): Promise<TaskWhy> {
   for (let reads = 1; ; reads += 1) {
     const task = await readTask(store, id);
@@ -98,7 +98,7 @@ export async function whyOf(
   }
 }
 
-async function allReasons(store: Store, now: number, task: StoredTask, redact: See) {
+async function allReasons(store: Store, now: number, task: StoredTask, redact: RedactTask) {
   const main = await reasonsOf(store, now, task, redact);
   const noWorker = await whyNoWorker(store, task);
   const explain = (step: StoredTask) => reasonsOf(store, now, step, redact);
@@ -119,7 +119,7 @@ export async function reasonsOf(
   store: Store,
   now: number,
   task: StoredTask,
-  redact: See,
+  redact: RedactTask,
 ): Promise<readonly WhyReason[]> {
   const reasons = await ownReasons(store, now, task, redact);
   return withHoldUps(new HoldUpSearch(store, now, redact), task, reasons);
@@ -130,7 +130,7 @@ async function ownReasons(
   store: Store,
   now: number,
   task: StoredTask,
-  redact: See,
+  redact: RedactTask,
   depth = 0,
 ): Promise<readonly WhyReason[]> {
   const redacted = redact(viewOf(task));
@@ -160,7 +160,7 @@ async function ownReasons(
  */
 async function whyParentEnded(store: Store, { spec, state }: StoredTask): Promise<WhyReason[]> {
   const above = stoppedBy(spec, state);
-  const ends = await Promise.all(above.map((id) => store.get(overKey(id))));
+  const ends = await Promise.all(above.map((id) => store.get(treeStopKey(id))));
   const ended = above.find((_, index) => ends[index] !== undefined);
   if (ended === undefined) return [];
   const text = `Task ${ended}, of which it is a step, has ended or starts over, so the Beat will cancel it`;
@@ -177,7 +177,7 @@ async function whyNoWorker(store: Store, task: StoredTask): Promise<readonly Why
 /** Names recorded steps in whose place the handler now requests others, as after a rename. */
 async function whyStepsReplaced(store: Store, { id, state }: StoredTask): Promise<WhyReason[]> {
   if (!hasSteps(state)) return [];
-  const { steps } = await readPassed(store, id);
+  const { steps } = await readHistoryNotes(store, id);
   const renamed = Object.entries(steps).flatMap(([name, { instead }]) =>
     instead === undefined ? [] : [`${name} (replaced by ${instead})`],
   );

@@ -366,7 +366,7 @@ test("checked watches: a task's watch that begins again repeats no state", async
   storage.commit([{ guards: [], writes: [put(taskKey(id, "spec"), spec)] }]);
   const seen: string[] = [];
   const watching = (async () => {
-    const options = { signal: stop.signal, openAt: () => undefined };
+    const options = { signal: stop.signal, unfinishedAt: () => undefined };
     for await (const task of watchTask(store, id, options)) seen.push(task.id);
   })();
   await clock.settle();

@@ -20,7 +20,7 @@ import {
 } from "../../base/values/options.ts";
 import type { Act, Acted } from "../../client/contract.ts";
 import { requireRight } from "../access.ts";
-import { operate, operationNamed, type Requester } from "../operate.ts";
+import { operationNamed, type Requester, runOperation } from "../operate.ts";
 import { actOnTasks, responseFor, retryGroup, withoutEmptyFields } from "./tasks.ts";
 
 const SKIPS = ["skipWarnings", "skipCautions"];
@@ -104,7 +104,7 @@ export async function performAct(requester: Requester, act: Act): Promise<Acted>
   const fields = withoutEmptyFields(act);
   const input = inputFor(operation, fields, target);
   try {
-    const { id, changed } = await operate<Receipt>(requester, name, input);
+    const { id, changed } = await runOperation<Receipt>(requester, name, input);
     const wasNeedless = (action === "resumeAgent" || action === "dismiss") && !changed;
     if (wasNeedless) return responseFor([]);
     // A new task is named by its id, and a limit with a key as in "emails for tenant-7".

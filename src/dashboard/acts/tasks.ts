@@ -31,7 +31,7 @@ import { viewOf } from "../../task/read/view.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { requireRight } from "../access.ts";
 import { failureTest, groupFailures } from "../failure-groups.ts";
-import { authorOf, CHANGED_MAX, operate, type Requester } from "../operate.ts";
+import { authorOf, CHANGED_MAX, type Requester, runOperation } from "../operate.ts";
 import { isWithin, resolveRange } from "../time-range.ts";
 
 type BulkReport = Pick<RetryManyReport, "ids" | "cursor" | "warned">;
@@ -86,7 +86,7 @@ export async function actOnTasks(
   const { tasks, ...skipped } = await applySkips(requester, selected, request, change ?? {});
   const response = await actOnEach(tasks, async ({ id, revision: ifRevision }) => {
     const input = { ...change, ...withoutEmptyFields({ id, ifRevision, reason }) };
-    const { outcome } = await operate<{ outcome?: string }>(requester, name, input);
+    const { outcome } = await runOperation<{ outcome?: string }>(requester, name, input);
     if (outcome === "ended") throw new InvalidOptionsError("It has already ended.");
   });
   return { ...response, ...skipped };
@@ -120,7 +120,7 @@ async function actOnFilter(
     skipWarnings,
     skipCautions,
   });
-  const report = await operate<BulkReport>(requester, `${name}Many`, input);
+  const report = await runOperation<BulkReport>(requester, `${name}Many`, input);
   const skipped = report.warned && skippedOf(report.warned, request);
   return responseFor(report.ids, { cursor: report.cursor, ...skipped });
 }
@@ -136,7 +136,7 @@ async function removeFailed(
 ): Promise<Acted> {
   const range = resolveRange(filter, systemClock.now());
   const input = withoutEmptyFields({ filter, cursor: request.cursor, dryRun: true });
-  const { ids, cursor } = await operate<BulkReport>(requester, "tasks.removeMany", input);
+  const { ids, cursor } = await runOperation<BulkReport>(requester, "tasks.removeMany", input);
   const found = await readBounded(requester.app.services.store, ids, async (id, store) => {
     const task = await readOutline(store, id);
     if (!task) return [];
@@ -144,7 +144,7 @@ async function removeFailed(
     return state === "failed" && isWithin(range, finishedAt) ? [{ id, revision }] : [];
   });
   const response = await actOnEach(found.flat(), async ({ id, revision: ifRevision }) => {
-    if (!request.dryRun) await operate(requester, "tasks.remove", { id, ifRevision });
+    if (!request.dryRun) await runOperation(requester, "tasks.remove", { id, ifRevision });
   });
   return { ...response, cursor };
 }

@@ -8,7 +8,7 @@
 import type { HeldWork } from "../../broker/why/why-queue.ts";
 import type { Concern } from "../../client/overview-answer.ts";
 import { checkWork, problemsIn } from "../../diagnosis/diagnose.ts";
-import { FACTS, type Finding } from "../../diagnosis/finding.ts";
+import { type Finding, INTERNAL } from "../../diagnosis/finding.ts";
 import { checkServers } from "../../diagnosis/servers.ts";
 import { checkSpace } from "../../diagnosis/space.ts";
 import { withErrorOnce } from "./error-once.ts";
@@ -50,7 +50,7 @@ function withPeriod(text: string): string {
 function concernOf(finding: Finding): Concern {
   const { key = "", level, check, message, advice, since, reason, queue, task, dismiss } = finding;
   const text = sentenceOf(message, finding);
-  const brief = sentenceOf(withErrorOnce(message, finding[FACTS]?.quotes), finding);
+  const brief = sentenceOf(withErrorOnce(message, finding[INTERNAL]?.quotedError), finding);
   // The dashboard has no button for a retry from a given step, so omit that fix.
   const remedy = finding.fix && "from" in finding.fix ? undefined : finding.fix;
   const singleTask =

@@ -4,11 +4,11 @@
  * This file removes the repetition.
  */
 
-import type { FindingFacts } from "../../diagnosis/finding.ts";
+import type { FindingInternals } from "../../diagnosis/finding.ts";
 import { failureText, type TaskFailure } from "../../task/failure.ts";
 
 /** Removes from a finding's message the parts of its error that its prefix has already named. */
-export function withErrorOnce(message: string, quotes: FindingFacts["quotes"]): string {
+export function withErrorOnce(message: string, quotes: FindingInternals["quotedError"]): string {
   if (!quotes?.prefix || !message.startsWith(quotes.prefix)) return message;
   const { prefix, error } = quotes;
   const fullErrorText = `: ${failureText(error)}`;

@@ -15,11 +15,11 @@ import { readNodeDetails } from "../../broker/nodes/details.ts";
 import { readFailingNodes } from "../../broker/nodes/faults.ts";
 import { judgeNode } from "../../broker/nodes/judge-node.ts";
 import {
+  flagsOfNode,
   listNodes,
   type NodeFailures,
   type NodeView,
   nodesWith,
-  signsOfNode,
 } from "../../broker/nodes/list.ts";
 import type { NodeAnswer } from "../../client/contract.ts";
 import type { NodeCounts, NodeList, NodeRow, NodeStatus } from "../../client/node-answer.ts";
@@ -98,7 +98,7 @@ export const NODE_VIEW: View = {
     const agent = (await readAgents(deps.store)).find(({ name }) => name === node.name);
     const failing = (await readFailingNodes(deps.store)).get(node.name);
     const details = { node: asSent({ ...node, failing }), ...(agent && { agent: asSent(agent) }) };
-    const verdict = judgeNode({ ...signsOfNode(node), isFailing: failing !== undefined });
+    const verdict = judgeNode({ ...flagsOfNode(node), isFailing: failing !== undefined });
     const isRebooting = verdict.condition === "rebooting";
     const needsDrain = verdict.advice === "drainAgent";
     return { ...details, isRebooting, needsDrain, ...momentOf(deps) } satisfies NodeAnswer;
@@ -116,7 +116,7 @@ export async function countNodes(store: Store): Promise<Pick<Overview, "nodes">>
 }
 
 function statusOf(node: NodeView, calls: number, failing?: NodeFailures): NodeStatus {
-  const { condition } = judgeNode({ ...signsOfNode(node), isFailing: failing !== undefined });
+  const { condition } = judgeNode({ ...flagsOfNode(node), isFailing: failing !== undefined });
   if (condition !== "busy" && condition !== "ready") return condition;
   return calls > 0 ? "working" : "idle";
 }

@@ -18,7 +18,7 @@ import { pause, type Runtime } from "../../base/async/loop.ts";
 import { InvalidOptionsError, messageOf } from "../../base/errors.ts";
 import { publish } from "../../base/events/events.ts";
 import { shown } from "../../base/values/options.ts";
-import type { HeadroomRecord } from "../../task/records/member-records.ts";
+import type { HeadroomRecord } from "../../task/records/process-records.ts";
 import { type HostMeter, type HostSample, openHostMeter } from "../meter/host-meter.ts";
 import {
   type HeadroomState,

@@ -1,5 +1,5 @@
 import type { Runtime } from "../../base/async/loop.ts";
-import type { HeadroomRecord } from "../../task/records/member-records.ts";
+import type { HeadroomRecord } from "../../task/records/process-records.ts";
 import { HeadroomWatch } from "./headroom-watch.ts";
 import type { ResolvedIdleOptions } from "./idle-options.ts";
 import { IdleWork } from "./idle-work.ts";

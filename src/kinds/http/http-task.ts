@@ -18,7 +18,7 @@ import { VERSION } from "../../base/version.ts";
 import {
   type BaseTask,
   defineTask,
-  type MayBeKeyed,
+  type HttpContextFields,
   type TaskContext,
 } from "../../task/define/task-kind.ts";
 import { computed } from "../computed.ts";
@@ -110,7 +110,7 @@ function signerOf(header: string, secret: string, clock: Clock): HttpRequest["si
   return (body) => ({ [header]: signBody(secret, body, clock.now()) });
 }
 
-function ownHeaders(context: TaskContext & MayBeKeyed): Record<string, string> {
+function ownHeaders(context: TaskContext & HttpContextFields): Record<string, string> {
   const { id, attempt, fence, headers } = context;
   const { traceparent, tracestate } = headers;
   return {

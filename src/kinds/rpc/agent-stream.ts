@@ -15,6 +15,7 @@ import type { CancelTimer } from "../../base/time/clock.ts";
 import { fieldsIn } from "../../base/values/json.ts";
 import { DecodeFailedError } from "../../task/codec/codec.ts";
 import { AttemptAbortedError, AttemptStaleError } from "../../task/failure.ts";
+import { type AgentStatus, askAgentStatus } from "./agent-status.ts";
 import { type CallOptions, isByName } from "./call-options.ts";
 import { type CallState, changeOfStatus } from "./call-state.ts";
 import { type CallEnd, ClientCall, type StreamListener } from "./client-call.ts";
@@ -36,7 +37,6 @@ import {
   AgentProtocolError,
   AgentRestartedError,
 } from "./rpc-errors.ts";
-import { type AgentStatus, askAgentStatus } from "./whereabouts.ts";
 
 /** How long to wait for a result that may already be on its way. */
 const LATE_RESULT_MS = 500;

@@ -22,8 +22,8 @@ import { within } from "../../base/async/within.ts";
 import { consoleLogger } from "../../base/events/event-log.ts";
 import { publish } from "../../base/events/events.ts";
 import { PackageReplacedError } from "../../base/package-folder.ts";
-import { beforeProcessEnds } from "../../base/process/last-acts.ts";
-import { leaveAtSignals } from "../../base/process/leave-at-signals.ts";
+import { beforeProcessEnds } from "../../base/process/exit-hooks.ts";
+import { stopAtSignals } from "../../base/process/stop-at-signals.ts";
 import { stoppedBySignals } from "../../base/process/stop-signals.ts";
 import { isSystemClock } from "../../base/time/clock.ts";
 import type { Duration } from "../../base/time/duration.ts";
@@ -58,11 +58,11 @@ import { CallDispatcher } from "./call-dispatcher.ts";
 import { CallRecorder } from "./call-recorder.ts";
 import { CallRecovery } from "./call-recovery.ts";
 import { CapacityReporter, type ReportingAgent } from "./capacity-reporter.ts";
+import { LostCalls } from "./lost-calls.ts";
 import { type AgentPresence, certificateOf, newIncarnation, register } from "./presence.ts";
 import { PROTOCOL } from "./protocol.ts";
 import { Restarts } from "./restarts.ts";
 import { AgentNameTakenError } from "./rpc-errors.ts";
-import { LostCalls } from "./stray-calls.ts";
 import { isCallWanted } from "./task-wanted.ts";
 import { Waitlist } from "./waitlist.ts";
 
@@ -197,7 +197,7 @@ export class Agent implements AsyncDisposable {
     // Also while the agent stops, because its methods may go on for long.
     void this.#recovery.run(this.#closing.signal);
     void this.#lostCalls.run(this.#closing.signal);
-    this.#removeSignalHandlers = leaveAtSignals(options.clock, () => this.stop());
+    this.#removeSignalHandlers = stopAtSignals(options.clock, () => this.stop());
     const stopWatching = this.#layout.onNewer(() => void this.stop().catch(() => {}));
     onAbort(stop, stopWatching);
     return this;

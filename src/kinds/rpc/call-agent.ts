@@ -10,13 +10,13 @@
  * method has begun unless the agent explicitly refused the call.
  */
 import { DecodeFailedError } from "../../task/codec/codec.ts";
+import { askAgentStatus } from "./agent-status.ts";
 import { canReattach, lossError, runStream } from "./agent-stream.ts";
 import { type CallOptions, isByName } from "./call-options.ts";
 import { type CallState, isBegun, nextState } from "./call-state.ts";
 import { offerRecorded } from "./follow-call.ts";
 import type { KnownAgent } from "./known-agent.ts";
 import { NotAccepted } from "./rpc-errors.ts";
-import { askAgentStatus } from "./whereabouts.ts";
 
 /** Most connections in a row that may break before the agent has accepted the call. */
 const BREAKS_MAX = 5;
@@ -52,7 +52,7 @@ async function callUnrecorded(options: CallOptions, agent: KnownAgent): Promise<
   const { calls, signal } = options.context;
   await calls?.beginUnrecorded();
   const callNumber = (calls?.begun ?? 0) + 1;
-  const onBegin = () => calls?.accepted(agent.name, callNumber);
+  const onBegin = () => calls?.noteAccepted(agent.name, callNumber);
   let state: CallState = "offered";
   for (let breaks = 0; ; breaks += 1) {
     signal.throwIfAborted();

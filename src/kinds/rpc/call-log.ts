@@ -12,7 +12,7 @@
  */
 
 import { LOG_LINE_BYTES, lastLogLines } from "../../task/attempts/log.ts";
-import type { AttemptFacts, TaskContext } from "../../task/define/task-kind.ts";
+import type { RpcContextFields, TaskContext } from "../../task/define/task-kind.ts";
 import type { LogTail } from "../../task/nodes/acceptances.ts";
 
 /** Limit for the kept lines of a call. They fit into a task's log, after the notice of a gap. */
@@ -90,8 +90,11 @@ export function linesAfter({ first, lines }: LogTail, count: number): readonly s
 }
 
 /** Adds the lines to the task's log that it does not have yet. */
-export function relayLog(context: TaskContext<never> & Partial<AttemptFacts>, tail: LogTail): void {
-  const count = context.calls?.linesOf(tail.call) ?? 0;
+export function relayLog(
+  context: TaskContext<never> & Partial<RpcContextFields>,
+  tail: LogTail,
+): void {
+  const count = context.calls?.relayedLinesOf(tail.call) ?? 0;
   const lines = linesAfter(tail, count);
   if (lines.length === 0) return;
   const log = () => context.log(`${lines.join("\n")}\n`);

@@ -19,15 +19,15 @@ import {
   isUnderWay,
   listAcceptances,
   type MethodEnd,
-  type Offerer,
+  type OfferingAttempt,
   readAcceptance,
   storeEnd,
 } from "../../task/nodes/acceptances.ts";
 import {
   type KnownCall,
-  readStanding,
+  type RestoredCallStatus,
+  readRestoredStatus,
   recordAgain,
-  type Standing,
 } from "../../task/nodes/restored-calls.ts";
 import type { CallRequest } from "./protocol.ts";
 import type { ServedCall } from "./served-call.ts";
@@ -71,7 +71,7 @@ export class CallRecorder {
   async accept(
     request: CallRequest,
     incarnation: string,
-    conditions: Pick<Offerer, "whileDrained" | "isTakeover" | "isWanted">,
+    conditions: Pick<OfferingAttempt, "whileDrained" | "isTakeover" | "isWanted">,
   ): Promise<boolean> {
     const { store, agent, giveUp } = this.#deps;
     const { task: id, method, input, fence, begun = 1 } = request;
@@ -125,13 +125,13 @@ export class CallRecorder {
    * whether the task still needs the call (`due`), has its outcome (`settled`) or is itself
    * `missing`, or to `undefined` if the store has failed.
    */
-  restore(served: ServedCall, incarnation: string): Promise<Standing["is"] | undefined> {
+  restore(served: ServedCall, incarnation: string): Promise<RestoredCallStatus["is"] | undefined> {
     const { store, agent } = this.#deps;
     const id = served.request.task;
     return this.#enqueueWrite(id, async () => {
       const epoch = this.#epoch;
       const call = this.#describe(served.request, served.digest, incarnation);
-      const need = await readStanding(store, id, call);
+      const need = await readRestoredStatus(store, id, call);
       let accepted = await readAcceptance(store, { agent, id });
       const { outcome: end } = served;
       const isRunning = served.state !== "ended";

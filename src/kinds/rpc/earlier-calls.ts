@@ -14,7 +14,7 @@ import { untilAnswered } from "../../coordination/until-answered.ts";
 import {
   type Acceptance,
   hasBegunIn,
-  isDown,
+  hasLeftNodeDown,
   isUnderWay,
   judgeCall,
   readAcceptance,
@@ -53,12 +53,12 @@ export async function readEarlierCalls(options: CallOptions): Promise<EarlierCal
  */
 export async function requireFirstCall({ context, directory }: CallOptions): Promise<void> {
   const { id, store, calls, signal, edition = "", outcomes } = context;
-  if (!calls?.mustBeFirst || (!calls.isRepeat && calls.agents.length === 0)) return;
+  if (!calls?.needsRecordCheck || (!calls.isRepeat && calls.agents.length === 0)) return;
   const search = () => searchAcceptances(store, id);
   for (const { agent, record } of await untilAnswered(search, directory.runtime, signal)) {
     if (!hasBegunIn(record, edition) || record.outcomes !== outcomes) continue;
     // Once the worker knows of the begun call, `requireRepeatable` throws.
-    calls.accepted(agent, record.begun);
+    calls.noteAccepted(agent, record.begun);
     calls.requireRepeatable(`the method, input or node of its call at ${agent} changed`);
   }
 }
@@ -116,7 +116,7 @@ async function endIfOver(options: CallOptions, call: Acceptance): Promise<Accept
 function isBlocking({ context, choice }: CallOptions, call: Acceptance): boolean {
   const { edition, outcomes, retriedAs } = call.record;
   const isFromBeforeRetry = retriedAs === context.edition;
-  if (isFromBeforeRetry) return isUnderWay(call) || isDown(call);
+  if (isFromBeforeRetry) return isUnderWay(call) || hasLeftNodeDown(call);
   const isOfThisAttempt = edition === context.edition && outcomes === context.outcomes;
   return !isByName(choice) && !isOfThisAttempt && isUnderWay(call);
 }

@@ -16,11 +16,12 @@ import {
   type Acceptance,
   type CallLoss,
   callDigest,
-  decides,
   judgeCall,
   type MethodEnd,
   readAcceptance,
+  settlesAttempt,
 } from "../../task/nodes/acceptances.ts";
+import { askAgentStatus } from "./agent-status.ts";
 import { isWorkerLeaving, lossError, runStream, type StreamEnd } from "./agent-stream.ts";
 import { LOG_END_MISSING, relayLog } from "./call-log.ts";
 import type { CallOptions } from "./call-options.ts";
@@ -29,7 +30,6 @@ import { causedByExit, errorOf } from "./failure-message.ts";
 import type { KnownAgent } from "./known-agent.ts";
 import { startRestartCountdown } from "./restarts.ts";
 import { AgentGoneError, AgentNotBackError, NotAccepted } from "./rpc-errors.ts";
-import { askAgentStatus } from "./whereabouts.ts";
 
 /** How often the record is read while the agent does not answer. */
 const POLL_MS = 1_000;
@@ -42,7 +42,7 @@ export function isRecordOf(
   { record }: Acceptance,
 ): boolean {
   const { edition = "", outcomes = 0 } = context;
-  return decides(record, { edition, outcomes, call: callDigest(method, input, repeat) });
+  return settlesAttempt(record, { edition, outcomes, call: callDigest(method, input, repeat) });
 }
 
 /** Makes a new call. The arguments, the result and the errors are those of `callAgent`. */
@@ -114,7 +114,7 @@ class RecordedCall {
     const { clock } = directory.runtime;
     const { signal, store } = context;
     let giveUpAt = Number.POSITIVE_INFINITY;
-    this.#calls.accepted(this.#agent, accepted.record.begun);
+    this.#calls.noteAccepted(this.#agent, accepted.record.begun);
     for (; ; accepted = await this.#readAgain()) {
       const { end: outcome } = accepted.record;
       if (outcome)
@@ -146,7 +146,7 @@ class RecordedCall {
   }
 
   #freeSlotForReboot(): void {
-    this.retakeSlot ??= this.#calls.rest();
+    this.retakeSlot ??= this.#calls.freeSlot();
   }
 
   /** Connects to the agent process that accepted the call, unless it has exited as announced. */
@@ -177,7 +177,7 @@ class RecordedCall {
       onBegin: () => {
         this.#hasReceivedLog = true;
         this.#calls.note(this.#agent, { is: "open" });
-        this.#calls.accepted(this.#agent, callNumber);
+        this.#calls.noteAccepted(this.#agent, callNumber);
       },
       onReboot: () => {
         // If this fails, `judgeCall` starts the countdown.
@@ -211,7 +211,7 @@ class RecordedCall {
     const { context } = this.#options;
     const hasReturned = end.is === "result" || end.is === "failure";
     this.#calls.note(this.#agent, { is: hasReturned ? "returned" : end.is });
-    if (end.is === "stopped" && end.notBegun && this.#calls.withdrawn()) {
+    if (end.is === "stopped" && end.notBegun && this.#calls.withdrawAcceptance()) {
       throw new NotAccepted(new AgentGoneError(`The ${text} stopped before the method began.`));
     }
     if (end.log) relayLog(context, end.log);

@@ -20,9 +20,9 @@ import { acceptanceKey, restartKey } from "../../task/keys/call-keys.ts";
 import {
   acceptanceAsRead,
   acceptanceIn,
-  isDown,
+  fixRestartDeadline,
+  hasLeftNodeDown,
   isUnderWay,
-  restartDeadline,
 } from "../../task/nodes/acceptances.ts";
 import {
   listRestarts,
@@ -134,7 +134,7 @@ export class Restarts {
       const [answer] = await this.#store.commit([{ guards, writes, otherwise: [key] }]);
       if (answer?.applied) return;
       const call = acceptanceIn(answer?.reads[0]);
-      if (!call || !(isUnderWay(call) || isDown(call))) {
+      if (!call || !(isUnderWay(call) || hasLeftNodeDown(call))) {
         throw new AgentGoneError(
           `Task ${task} may not end agent ${this.#agent}, because its call counts as lost. ` +
             `Run: etask tasks why ${task}`,
@@ -180,5 +180,5 @@ export async function isAwaitingRestart(call: CallOptions): Promise<boolean> {
 export async function startRestartCountdown(call: CallOptions, agent: string): Promise<number> {
   const { store, id } = call.context;
   const entry = await store.get(restartKey(agent, id));
-  return restartDeadline(store, entry, call.directory.runtime.clock.now());
+  return fixRestartDeadline(store, entry, call.directory.runtime.clock.now());
 }

@@ -180,7 +180,7 @@ async function runAttempt<Input>(
     payloadOf(input, { what: "input", of: route.method, bytesMax, bounded: "agents" });
   }
   // One attempt may make the same call several times. The count tells those calls apart.
-  const repeat = (await calls?.count(callDigest(route.method, bytes))) ?? 0;
+  const repeat = (await calls?.countCall(callDigest(route.method, bytes))) ?? 0;
   const directory = AgentDirectory.of(calls?.lastingStore ?? context.store);
   const releaseDirectory = directory.use();
   const options = { ...route, directory, choice, input: bytes, repeat, context };
@@ -192,7 +192,7 @@ async function followOrCall(options: CallOptions, beforeCall?: () => unknown): P
   const { calls } = options.context;
   const { records, sameCall, blockingCall } = await readEarlierCalls(options);
   // Reads which of the method's log lines the task has, so that none is added twice.
-  if (calls?.isRepeat || sameCall) await calls?.recallLog();
+  if (calls?.isRepeat || sameCall) await calls?.readRelayedCounts();
   if (sameCall) {
     return followRecorded(options, sameCall)
       .catch((error: unknown) => handleCallError(error, { ...options, isRecorded: true }))
@@ -241,7 +241,7 @@ async function callChosenAgent(
 async function handleCallError(error: unknown, call: CallOptions, called?: CalledAgent) {
   if (!isStartFailure(error)) return snoozeOrThrow(error, call, called);
   called?.agent.startFailures.failed(call.method);
-  if (isNotStarted(error)) call.context.calls?.notStarted();
+  if (isNotStarted(error)) call.context.calls?.noteNotStarted();
   if (!isByName(call.choice)) Object.assign(error as Error, { final: false });
   throw error;
 }

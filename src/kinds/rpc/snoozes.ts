@@ -14,7 +14,7 @@ import type { EtaskError } from "../../base/errors.ts";
 import { DecodeFailedError } from "../../task/codec/codec.ts";
 import { type AgentWait, type Snooze, snooze } from "../../task/define/task-kind.ts";
 import { failureOf } from "../../task/failure.ts";
-import { type Acceptance, isDown } from "../../task/nodes/acceptances.ts";
+import { type Acceptance, hasLeftNodeDown } from "../../task/nodes/acceptances.ts";
 import { encodeSelector, labelsText } from "../../task/nodes/node-selector.ts";
 import { isExpiredCertificate } from "../../task/nodes/nodes.ts";
 import { readLeader } from "../../task/read/live-agents.ts";
@@ -69,7 +69,7 @@ export async function snoozeUntilCallEnds(call: CallOptions, earlier: Acceptance
   const { directory, choice } = call;
   const { agent } = earlier;
   await directory.untilListed();
-  if (isDown(earlier) && !directory.get(agent)) {
+  if (hasLeftNodeDown(earlier) && !directory.get(agent)) {
     const only = isByName(choice) ? choice : { labels: {}, only: agent };
     return { ...(await snoozeUntilBack({ ...call, choice: only }, agent)), unbegun: true };
   }

@@ -196,7 +196,7 @@ export class Caller {
         const mostMs = this.#mostMs;
         const route = { transport, endpoint: endpoint.name, headers, timeoutMs, mostMs };
         const answer = await this.#send(call, route);
-        pool.answered();
+        pool.noteAnswer();
         return answer;
       } catch (error) {
         if (!(error instanceof RpcError)) throw error;
@@ -216,7 +216,7 @@ export class Caller {
         }
         if (verdict.kind === "unavailable" || verdict.kind === "tls") {
           this.#noteFailed(endpoint, call.purpose, error);
-        } else pool.answered();
+        } else pool.noteAnswer();
         if (verdict.kind === "tls") refusedTls.add(endpoint);
         if (pool.usable.every((each) => refusedTls.has(each))) throw failure();
         const isUnreachable = verdict.kind === "unavailable" || verdict.kind === "tls";
@@ -247,7 +247,7 @@ export class Caller {
   }
 
   #noteFailed(endpoint: Endpoint, purpose: Purpose, error: RpcError): void {
-    if (this.#pool.silent(endpoint, purpose, error.text)) this.onEndpointFailed();
+    if (this.#pool.noteNoAnswer(endpoint, purpose, error.text)) this.onEndpointFailed();
   }
 
   #failure(

@@ -88,7 +88,7 @@ export class ConnectionProofs {
     if (proven !== this.#proven || connection !== route.transport.connection) return;
     if (verdict !== "kept") {
       this.#witness = new HistoryWitness();
-      this.#witness.reached(revision);
+      this.#witness.noteRevision(revision);
       this.#proven = new WeakSet();
     }
     this.#proven.add(connection);

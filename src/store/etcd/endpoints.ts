@@ -135,7 +135,7 @@ export class EndpointPool {
    * Like {@link failed}, for a call that got no answer. Also publishes the reconnection, and counts
    * the failure towards an outage of the whole cluster.
    */
-  silent(endpoint: Endpoint, purpose: Purpose, reason: string): boolean {
+  noteNoAnswer(endpoint: Endpoint, purpose: Purpose, reason: string): boolean {
     const used = this.failed(endpoint);
     const usable = this.usable.map(({ name }) => name);
     const alone = this.#outage.failed(endpoint.name, usable, reason);
@@ -146,7 +146,7 @@ export class EndpointPool {
   }
 
   /** Notes that a server answered a call. */
-  answered(): void {
+  noteAnswer(): void {
     this.#outage.answered();
   }
 

@@ -16,7 +16,7 @@ import {
   encodeLeaseKeepAliveRequest,
   type LeaseKeepAliveResponse,
 } from "./proto/generated/etcd.ts";
-import { isTimeout, judgeError, silence, storeError, wantsToken } from "./status.ts";
+import { isTimeout, judgeError, silenceError, storeError, wantsToken } from "./status.ts";
 import { type Duplex, type Headers, RpcError, type Transport } from "./transport.ts";
 
 const PAUSE_FIRST_MS = 25;
@@ -97,7 +97,7 @@ export class LeaseRenewals {
       const { kind } = judgeError(reason);
       // `moves` means that the server only asked us to reconnect, which is not a failure.
       const failed = !reason.moves && (kind === "unavailable" || kind === "tls");
-      if (failed) this.#pool.silent(endpoint, "lease", reason.text);
+      if (failed) this.#pool.noteNoAnswer(endpoint, "lease", reason.text);
     });
     this.#stream = stream;
     return stream;
@@ -152,7 +152,7 @@ class KeepAliveStream {
     this.#waiting.set(lease, waiting.add(answer));
     const { clock, tryMs } = this.#options;
     const cancelTimer = limitSilence(clock, { ms: tryMs }, () => {
-      this.fail(silence(`no answer within ${tryMs} ms`));
+      this.fail(silenceError(`no answer within ${tryMs} ms`));
     });
     // Keeps the process alive until the answer arrives.
     this.#duplex.hold(true);

@@ -158,7 +158,7 @@ export function isTimeout({ code }: RpcError): boolean {
 }
 
 /** The error for a stream on which the server is silent. */
-export function silence(text: string): RpcError {
+export function silenceError(text: string): RpcError {
   return new RpcError(RPC_CODE.DEADLINE_EXCEEDED, text);
 }
 

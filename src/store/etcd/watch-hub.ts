@@ -107,7 +107,7 @@ export class WatchHub implements SubscriptionOwner {
    */
   watch(range: KeyRange, { after, signal, background, onSkip }: WatchOptions): Subscription {
     const watch = new Subscription(range, after, signal, this);
-    if (watch.over) return watch;
+    if (watch.hasEnded) return watch;
     if (this.#closed) {
       watch.close(new StoreClosedError());
       return watch;
@@ -143,7 +143,7 @@ export class WatchHub implements SubscriptionOwner {
 
   /** Lets the stream keep the process alive only while there is a foreground watch. */
   #updateProcessRef(): void {
-    this.#stream?.hold(this.#foreground.size > 0);
+    this.#stream?.keepProcessAlive(this.#foreground.size > 0);
   }
 
   #failAll(error: StoreError): void {
@@ -190,7 +190,7 @@ export class WatchHub implements SubscriptionOwner {
   /** The server has confirmed a watch. `revision` is that server's current revision. */
   #onCreated(watch: Subscription, { revision }: WatchMessage): void {
     this.#failures = Math.min(this.#failures, CREATED_FAILURES_MAX);
-    this.#pool.answered();
+    this.#pool.noteAnswer();
     if (this.#mustCheckHistory) {
       this.#reopenAfter((signal) => this.#checkHistory(signal));
       return;
@@ -234,7 +234,7 @@ export class WatchHub implements SubscriptionOwner {
   #onReceived(watch: Subscription, message: WatchMessage): void {
     this.#failures = 0;
     const { proofs } = this.#options;
-    proofs.witnessIn(proofs.epochs.current)?.watched(message.events);
+    proofs.witnessIn(proofs.epochs.current)?.noteEvents(message.events);
     if (message.events.length > 0) watch.feed.accept(message);
     else if (!message.fragment) this.#progress(watch, message.revision);
     if (watch.feed.full) {
@@ -278,7 +278,7 @@ export class WatchHub implements SubscriptionOwner {
   /** Replaces the stream after a backoff. If `failed`, the next stream prefers another server. */
   #reopenAfterBackoff(reason: string, failed = true): void {
     const endpoint = this.#stream?.endpoint;
-    if (endpoint !== undefined && failed) this.#pool.silent(endpoint, "watch", reason);
+    if (endpoint !== undefined && failed) this.#pool.noteNoAnswer(endpoint, "watch", reason);
     const delayMs = this.#nextBackoffMs();
     this.#reopenAfter((signal) => this.#options.clock.sleep(delayMs, signal));
   }
@@ -305,7 +305,7 @@ export class WatchHub implements SubscriptionOwner {
   /** Advances a watch to `revision` without any events. */
   #progress(watch: Subscription, revision: Revision): void {
     const { proofs } = this.#options;
-    proofs.witnessIn(proofs.epochs.current)?.reached(revision);
+    proofs.witnessIn(proofs.epochs.current)?.noteRevision(revision);
     watch.feed.progress(revision);
   }
 

@@ -15,7 +15,7 @@ import {
   encodeWatchRequest,
   type WatchRequest,
 } from "./proto/generated/etcd.ts";
-import { isTimeout, silence } from "./status.ts";
+import { isTimeout, silenceError } from "./status.ts";
 import type { Duplex, Headers, RpcError, Transport } from "./transport.ts";
 
 /** Silence after which the server is probed. */
@@ -111,7 +111,7 @@ export class WatchStream {
     this.#listener = options.listener;
     this.#lastMessageAt = this.#clock.monotonic();
     this.#cancelWatchdog = limitSilence(this.#clock, { ms: options.firstFrameMs }, () => {
-      this.#end(silence(`no frame within ${options.firstFrameMs} ms`));
+      this.#end(silenceError(`no frame within ${options.firstFrameMs} ms`));
     });
     this.#transport = endpoint.transport("watch");
     this.#duplex = this.#transport.duplex({
@@ -137,7 +137,7 @@ export class WatchStream {
   }
 
   /** Sets whether the stream keeps the process alive. */
-  hold(held: boolean): void {
+  keepProcessAlive(held: boolean): void {
     this.#duplex.hold(held);
   }
 
@@ -200,7 +200,7 @@ export class WatchStream {
     // The server has used our id, so it is not a proxy and answers in order.
     if (message.watchId === watchId) this.#creatingMax = CREATING_MAX;
     const refused = message.canceled || message.watchId < 0;
-    const isWanted = watch !== undefined && watch !== PROBE && !watch.over && !watch.paused;
+    const isWanted = watch !== undefined && watch !== PROBE && !watch.hasEnded && !watch.paused;
     if (isWanted) {
       if (refused) {
         this.#listener.onEnded(watch, message);
@@ -245,7 +245,7 @@ export class WatchStream {
   #probe(): void {
     if (this.#unansweredProbes === PROBES_MAX) {
       const silentMs = this.#clock.monotonic() - this.#lastMessageAt;
-      this.#end(silence(`no frame for ${Math.round(silentMs)} ms`));
+      this.#end(silenceError(`no frame for ${Math.round(silentMs)} ms`));
       return;
     }
     this.#unansweredProbes += 1;

@@ -64,23 +64,23 @@ export class HistoryWitness {
    * below the highest revision seen, so if the loss of that revision went unnoticed, it would
    * refuse all reads.
    */
-  reached(revision: Revision): void {
+  noteRevision(revision: Revision): void {
     this.#revision = Math.max(this.#revision, revision);
   }
 
   /** Notes the entries that a read has returned. */
-  read({ entries, revision }: RangePage, { keysOnly }: RangeOptions = {}): void {
-    this.reached(revision);
+  noteRead({ entries, revision }: RangePage, { keysOnly }: RangeOptions = {}): void {
+    this.noteRevision(revision);
     for (const entry of entries) {
       this.#notePut(keysOnly ? { key: entry.key, modRevision: entry.modRevision } : entry);
     }
   }
 
   /** Notes the events of a watch, which are in order. */
-  watched(events: readonly WatchEvent[]): void {
+  noteEvents(events: readonly WatchEvent[]): void {
     const last = events.at(-1);
     if (!last) return;
-    this.reached(last.modRevision);
+    this.noteRevision(last.modRevision);
     const put = events.findLast((event) => event.type === "put");
     if (put) this.#notePut(put.entry);
     if (last.type === "delete") this.#noteDeletion(last);
@@ -90,9 +90,9 @@ export class HistoryWitness {
    * Notes the results of a commit. An applied part shows its writes, and a failed one the entries
    * that it has read.
    */
-  committed(parts: readonly Part[], results: readonly PartResult[]): void {
+  noteCommit(parts: readonly Part[], results: readonly PartResult[]): void {
     for (const [index, { applied, revision: modRevision, reads }] of results.entries()) {
-      this.reached(modRevision);
+      this.noteRevision(modRevision);
       for (const entry of reads) if (entry) this.#notePut(entry);
       // All parts share the revision, so one put stands for them.
       if (!applied || (this.#put?.value && this.#put.modRevision === modRevision)) continue;
@@ -103,7 +103,7 @@ export class HistoryWitness {
     }
   }
 
-  /** Checks that the server still has the noted changes. Throws what `read` throws. */
+  /** Checks that the server still has the noted changes. Throws what `noteRead` throws. */
   async prove(read: ReadKey): Promise<{ verdict: ProofVerdict; revision: Revision }> {
     // Copied, because answers that arrive during the reads change the fields.
     const [put, deletions, highestSeen] = [this.#put, this.#deletions, this.#revision];

@@ -19,7 +19,7 @@ import { isOlderVersion } from "../../base/version.ts";
 import { StoreRefusedError } from "../store-errors.ts";
 import { Execution, type Parameter, type PreparedStatement, type Row } from "./execution.ts";
 import { sqlStateOf } from "./failure.ts";
-import { PINS } from "./sql/common.ts";
+import { QUERY_SETTINGS } from "./sql/common.ts";
 
 /** A connection that is silent for this long during a statement may be dead. */
 export const OVERDUE_MS = 3_000;
@@ -31,7 +31,7 @@ const CLOSE_MS = 1_000;
  * reach other clients, so the SQL functions also set what they need, for their own transaction.
  */
 const SETTINGS = JSON.stringify({
-  ...PINS,
+  ...QUERY_SETTINGS,
   statement_timeout: "0",
   transaction_timeout: "0",
   idle_session_timeout: "0",

@@ -36,7 +36,7 @@ const TEND: Procedure = {
   columns: ["integer", "boolean", "integers", "text", "integer?"],
 };
 
-/** The answer of {@link Database.tend}. */
+/** The answer of {@link Database.maintain}. */
 export interface TendResult {
   /** The inbox has further rows in the range. */
   readonly more: boolean;
@@ -54,7 +54,9 @@ export class Database {
   readonly quotedSchema: string;
   readonly installed: Installed;
   readonly secret: HintSecret;
-  readonly epochs: DriverEpochs = new DriverEpochs(() => this.tend(), { hasUniqueRevisions: true });
+  readonly epochs: DriverEpochs = new DriverEpochs(() => this.maintain(), {
+    hasUniqueRevisions: true,
+  });
   readonly stepRows: StepRows = new StepRows();
   /** Whether it is known that a user's transaction has ever left a request (`../inbox.ts`). */
   hasHadRequests = false;
@@ -120,7 +122,7 @@ export class Database {
     } catch (error) {
       if (sqlStateOf((error as Error).cause) !== RAISED.otherServer) throw error;
       // A new server refuses reads until it has written its first revision, which this makes it do.
-      await this.tend();
+      await this.maintain();
       return this.statements.rows(request);
     }
   }
@@ -173,7 +175,7 @@ export class Database {
 
   /** Asks which server the store is on now; `undefined` if it does not answer. */
   identifyServer(): Promise<string | undefined> {
-    this.#identifying ??= this.tend()
+    this.#identifying ??= this.maintain()
       .then(({ server }) => server)
       .catch(() => undefined)
       .finally(() => {
@@ -186,7 +188,7 @@ export class Database {
    * Ends expired leases, moves some of the writes that users' transactions have left for `range`
    * from the inbox to their keys, and makes all revisions durable. A reader does none of that.
    */
-  async tend(
+  async maintain(
     range: KeyRange = NO_KEYS,
     transactions: readonly string[] = [],
     tries: TryLimits = {},

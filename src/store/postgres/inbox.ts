@@ -142,7 +142,7 @@ export class TickingInbox implements StoreInbox {
   }
 
   /** Postpones the regular tick, if the stamp shows that another process has just made it. */
-  heardTick(stamp: string): void {
+  onTickStamp(stamp: string): void {
     if (!this.#stamps.accept(stamp) || this.#isTickRunning() || this.#isClosed) return;
     if (this.#hasOwnWork() || !this.#owner.needsRegularTicks()) return;
     // Without ticks the idle connection would close, and the next task would wait for a login.
@@ -196,7 +196,7 @@ export class TickingInbox implements StoreInbox {
     const ids = transactions.map(([id]) => id);
     // The procedure has no parameter for the stamp, so it is appended to the end of the range.
     const range = { ...EVERYTHING, end: EVERYTHING.end + stamp };
-    const { more, open, server, expiryMs } = await this.#database.tend(range, ids, { isOnce });
+    const { more, open, server, expiryMs } = await this.#database.maintain(range, ids, { isOnce });
     this.#inboxHasMore = more;
     const stillOpen = new Set(open);
     for (const [id, transaction] of transactions) {

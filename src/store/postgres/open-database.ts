@@ -50,7 +50,7 @@ export async function openDatabase(
   const installed = await (isReader ? requireInstalled : ensureInstalled)(statements, location);
   const database = new Database(statements, location, installed);
   // The first poll ends expired leases, and learns the server's identity and newest revision.
-  await database.tend(undefined, [], { budgetMs });
+  await database.maintain(undefined, [], { budgetMs });
   if (installed.secret?.server === database.server) database.secret.use(installed.secret.hex);
   else if (!isLeaseThread) await database.secret.load({ budgetMs });
   return database;

@@ -129,7 +129,7 @@ export class PostgresStore implements Store, StoreUpkeep {
     this.#runtime = runtime;
     this.#pages = new PastReader(database, new PageSource(database, runtime.clock), runtime.clock);
     this.#watches = new Watches(database, runtime.clock);
-    this.#watches.onTick = (stamp) => this.inbox.heardTick(stamp);
+    this.#watches.onTick = (stamp) => this.inbox.onTickStamp(stamp);
   }
 
   /** @internal */

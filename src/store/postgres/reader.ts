@@ -121,7 +121,7 @@ export class PageSource {
 
   async #moveDeposits(range: KeyRange, rounds: number): Promise<void> {
     for (let round = 0; round < rounds; round += 1) {
-      if (!(await this.#database.tend(range)).more) return;
+      if (!(await this.#database.maintain(range)).more) return;
     }
   }
 

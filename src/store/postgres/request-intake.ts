@@ -43,7 +43,7 @@ export class RequestIntake implements StoreRequests {
     const found = await (this.#mayCheckRowsOnly ? this.#checkRows() : this.#checkRowsAndEntries());
     let more = found?.hasRows === true;
     for (let round = 0; more && round < INTAKES_MAX; round += 1) {
-      ({ more } = await this.#database.tend(prefixRange("")));
+      ({ more } = await this.#database.maintain(prefixRange("")));
     }
     if (found && !more) this.#takenIn = found.at;
   });

@@ -104,7 +104,7 @@ export class RequestSearch {
     const columns = ["text?", "boolean"] as const;
     const [json, awaitsFlush] = await this.#database.statements.row({ text, values, columns });
     // The query has seen revisions that ordinary reads show only once this has made them durable.
-    if (awaitsFlush === "t") await this.#database.tend();
+    if (awaitsFlush === "t") await this.#database.maintain();
     return JSON.parse(json ?? "[]");
   }
 }

@@ -74,7 +74,7 @@ export class RequestedSubjects {
     if (!json) return undefined;
     if (before && (at.server !== before.server || at.revision < before.revision)) return undefined;
     // The query saw revisions that are not durable yet; `tend` makes them visible to reads.
-    if (awaitsFlush === "t") await this.#database.tend();
+    if (awaitsFlush === "t") await this.#database.maintain();
     const subjects = before?.subjects ?? new Set<string>();
     for (const subject of (JSON.parse(json) as string[][]).flat()) subjects.add(subject);
     return { ...at, subjects };

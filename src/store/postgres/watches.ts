@@ -133,7 +133,7 @@ export class Watches implements SubscriptionOwner {
   watch(range: KeyRange, { after, signal, background }: WatchOptions): Subscription {
     const watch = new Subscription(range, after, signal, this);
     if (this.#isClosed) watch.close(new StoreClosedError());
-    if (watch.over || this.#isClosed) return watch;
+    if (watch.hasEnded || this.#isClosed) return watch;
     this.#states.set(watch, { position: after, awaitsConsumer: false, holdsProcess: !background });
     if (!background) holdProcess();
     this.#cancelIdleTimer();

@@ -1,6 +1,6 @@
 /**
  * Tells which task's handler the running code belongs to, from the async context that
- * `worker/run/strays.ts` sets.
+ * `worker/run/unhandled-errors.ts` sets.
  */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { processWide } from "../../base/process/process-wide.ts";

@@ -21,7 +21,7 @@ export interface Attempt {
   readonly id: string;
   readonly fence: Revision;
   /** If the attempt has rewritten the task's state: that revision, which guards use for `fence`. */
-  readonly heldAt?: Revision;
+  readonly rewriteRevision?: Revision;
   /** The state record by which it was taken, or the one that replaced it. */
   readonly state: RunningState;
   /**
@@ -82,7 +82,7 @@ export function attemptWith(attempt: Attempt, changes: Changes<RunningState>): A
 }
 
 /** The fields that a task's state has from its first step on. */
-export function withSteps({ state, trace }: Attempt): Pick<StateRecord, "steps" | "trace"> {
+export function firstStepFields({ state, trace }: Attempt): Pick<StateRecord, "steps" | "trace"> {
   const first = state.trace ?? trace;
   return { steps: 1, ...(first === undefined ? undefined : { trace: first }) };
 }
@@ -95,20 +95,20 @@ export interface HeldAttempt {
    * Call this after a refused write, with the attempt from which that was built. False means that
    * the attempt has only rewritten its own state meanwhile, and still has the task.
    */
-  lostBy(attempt: Attempt): Promise<boolean>;
+  hasLostTask(attempt: Attempt): Promise<boolean>;
 }
 
 /** Guards every write of an attempt: holds until the task is taken away, given back or ended. */
-export function attemptHolds(attempt: Pick<Attempt, "id" | "fence" | "heldAt">): Guard {
-  const { id, heldAt, fence } = attempt;
-  return keyUnchanged(taskKey(id, "state"), heldAt ?? fence);
+export function attemptHolds(attempt: Pick<Attempt, "id" | "fence" | "rewriteRevision">): Guard {
+  const { id, rewriteRevision, fence } = attempt;
+  return keyUnchanged(taskKey(id, "state"), rewriteRevision ?? fence);
 }
 
 /**
  * The fields that the task's index entries need. They come from the spec, or from the ready entry
  * if the spec is missing, damaged or has another id.
  */
-export function indexedTask(
+export function indexFieldsOf(
   { ready, position }: Attempt,
   spec: IndexedTask | undefined = ready.spec,
 ): IndexedTask {

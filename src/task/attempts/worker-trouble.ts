@@ -1,6 +1,6 @@
 /**
  * Marks errors that are the worker's fault and not the task's, as when it cannot load the handler's
- * module. `worker/run/own-trouble.ts` checks the marker when an attempt fails. The error objects
+ * module. `worker/run/worker-trouble.ts` checks the marker when an attempt fails. The error objects
  * are remembered by identity, because a handler that did run can throw errors with the same codes.
  */
 const troubles = new WeakSet<object>();

@@ -27,7 +27,7 @@ import { cleanupKey } from "../keys/cleanup-keys.ts";
 import { taskKey } from "../keys/keyspace.ts";
 import { isBeingRemoved, readOr, type StoredTask } from "../read/task-reader.ts";
 import { type TaskView, viewOf } from "../read/view.ts";
-import { COMMON, type Decoder, decoder } from "../records/record-members.ts";
+import { COMMON, type Decoder, decoder } from "../records/record-schema.ts";
 import { encodeRecord } from "../records/records.ts";
 import { changeTask, type Decided, type Decision } from "./change.ts";
 import type { IfRevision } from "./if-revision.ts";

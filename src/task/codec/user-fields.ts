@@ -11,7 +11,7 @@ import { fieldsIn } from "../../base/values/json.ts";
 import { FAMILIES, familyOfKey, PREFIX, type UserData } from "../keys/families.ts";
 import { taskNameOfHook } from "../keys/hook-names.ts";
 import { type FieldKind, SHAPES, type UserShape } from "../keys/user-shapes.ts";
-import { isObject } from "../records/record-members.ts";
+import { isObject } from "../records/record-schema.ts";
 import type { CodecContext } from "./codec.ts";
 
 /** A parsed record, or an object within one. */

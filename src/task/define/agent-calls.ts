@@ -9,7 +9,7 @@
 import type { Revision, Store } from "../../store/store.ts";
 
 /** Additional fields of the context, for tasks that run on an agent. */
-export interface AttemptFacts {
+export interface RpcContextFields {
   /** Identifies this run of the task; see `editionOf`. */
   readonly edition: string;
   /** Number of attempts that ended with an outcome; snoozes count, lost workers do not. */
@@ -22,7 +22,7 @@ export interface AttemptFacts {
 }
 
 /** An additional field of the context, for HTTP tasks. */
-export interface MayBeKeyed {
+export interface HttpContextFields {
   /** Whether the task is a step whose HTTP request carries its idempotency key, not its id. */
   readonly isKeyedStep?: boolean;
 }
@@ -75,18 +75,18 @@ export interface AgentCalls {
   /** Remembers the latest status of the attempt's call to this agent. */
   note(agent: string, status: CallStatus): void;
   /** Counts a call by the digest of its method and input. Returns how often it was made before. */
-  count(digest: string): Promise<number>;
+  countCall(digest: string): Promise<number>;
   /** Reports that an agent has accepted a call. `begun` counts the task's begun methods so far. */
-  accepted(agent: string, begun: number): void;
+  noteAccepted(agent: string, begun: number): void;
   /**
    * Reports that the agent has refused the last accepted call after all, so the task has not begun.
    * Returns false, and changes nothing, if other work of the task may have begun.
    */
-  withdrawn(): boolean;
+  withdrawAcceptance(): boolean;
 
   // For tasks with `atMostOnce`.
   /** The task has `atMostOnce`, and only an agent's record could show that it has already begun. */
-  readonly mustBeFirst: boolean;
+  readonly needsRecordCheck: boolean;
   /**
    * Call this before repeating work that may have begun. `why` describes the interruption.
    *
@@ -96,7 +96,7 @@ export interface AgentCalls {
   /** Call this before a call that its agent will not record. It stores that the task has begun. */
   beginUnrecorded(): Promise<void>;
   /** Reports that the last accepted method has done nothing, so that a retry may be allowed. */
-  notStarted(): void;
+  noteNotStarted(): void;
 
   // Encrypted data.
   /** The worker has a codec, so an agent that stores results may need one too. */
@@ -116,16 +116,16 @@ export interface AgentCalls {
   readonly forgottenSeen: Revision | undefined;
 
   // The method's log, which is copied into the task's. If a worker dies after copying 40 lines, the
-  // next attempt calls `recallLog`, gets 40 from `linesOf`, and passes only later lines to `relay`.
-  recallLog(): Promise<void>;
+  // next attempt calls `readRelayedCounts`, gets 40 from `relayedLinesOf`, and passes only later lines to `relay`.
+  readRelayedCounts(): Promise<void>;
   /** How many lines the task's log has of the run of a method that `call` names. */
-  linesOf(call: string): number;
+  relayedLinesOf(call: string): number;
   /** Calls `log` to write the lines, even in a replay, and stores their new total, `lines`. */
   relay(call: string, lines: number, log: () => void): void;
 
   // Long waits, as for a reboot of the node.
   /** Frees the handler's slot and pauses its timeout. The returned function restores both. */
-  rest(): () => Promise<void>;
+  freeSlot(): () => Promise<void>;
   /** Only pauses the timeout. The returned function starts it anew. */
   pauseTimeout(): () => void;
   /** A store that stays usable after the worker has lost its lease. Writes must use `ctx.store`. */

@@ -4,7 +4,7 @@
  * Each task of a batch has its own id, attempt, result and retries, and the worker calls its `run`
  * like any other. But that `run` does not do the work itself:
  *
- * 1. It adds its input to the worker's collector for the batch, the {@link BatchMeeting}, which it
+ * 1. It adds its input to the worker's collector for the batch, the {@link BatchCollector}, which it
  *    finds in its context.
  * 2. When the batch is full or its wait is over, the collector calls the user's handler once.
  * 3. Each `run` returns, or throws, the output at its own index.
@@ -92,14 +92,14 @@ export type CallTogether = (
 ) => Promise<void>;
 
 /** Collects the tasks of a batch in a worker, until it is full or its wait is over. */
-export interface BatchMeeting {
+export interface BatchCollector {
   /** Adds a task to the batch. Once the batch is complete, `callTogether` is called for it. */
   join(call: BatchedCall, callTogether: CallTogether): void;
 }
 
 /** The field that a worker adds to the context of a batched task. */
-export interface MayMeet {
-  readonly meeting: BatchMeeting | undefined;
+export interface BatchContextField {
+  readonly meeting: BatchCollector | undefined;
 }
 
 /** The step methods of an ordinary context. A batch's context throws when one is accessed. */
@@ -251,7 +251,7 @@ function handlerOfOne(
   return async (input, context) => {
     const { promise, resolve, reject } = createDeferred<unknown>();
     const call = { input, context, resolve, reject };
-    const { meeting } = context as Partial<MayMeet>;
+    const { meeting } = context as Partial<BatchContextField>;
     if (meeting) meeting.join(call, callTogether);
     else callTogether([call], context);
     const output = await promise;

@@ -26,7 +26,7 @@ export interface Named {
 /** An open app, as tasks see it. */
 export interface Host extends Enqueuer {
   readonly app: HandlerApp;
-  /** How many of its running handlers have no async context that names it; see {@link runFor}. */
+  /** How many of its running handlers have no async context that names it; see {@link runInHost}. */
   unmarked: number;
   /**
    * For hot reloads: replaces the app's definition of the same name with `task`, and returns
@@ -82,7 +82,7 @@ export function bindTask(task: Named, app: Enqueuer): () => void {
 }
 
 /** Like {@link bindTask}, for an app that is not open yet. */
-export function bindComing(task: Named, app: Enqueuer): () => void {
+export function bindUnopened(task: Named, app: Enqueuer): () => void {
   const binding = ensureBinding(task);
   binding.unopenedApp = app;
   return () => {
@@ -111,7 +111,7 @@ export function addHost(host: Host, tasks: readonly Named[]): () => void {
 }
 
 /** The app itself while it is open; after that, another open app of its store if there is one. */
-export function hostFor(host: Host): Host {
+export function openHostFor(host: Host): Host {
   return HOSTS.has(host) ? host : ([...HOSTS].find(({ place }) => place === host.place) ?? host);
 }
 
@@ -124,7 +124,7 @@ export function hostFor(host: Host): Host {
  * cannot be distinguished from other code. So all code without a context uses their app until they
  * have ended.
  */
-export function runFor<Out>(host: Host, attempt: () => Promise<Out>): Promise<Out> {
+export function runInHost<Out>(host: Host, attempt: () => Promise<Out>): Promise<Out> {
   const isNeeded = AMBIGUOUS.tasks.size > 0 || AMBIGUOUS.isTested;
   if (IS_CONTEXT_CHEAP || isNeeded) return CURRENT_HOST.run(() => host, attempt);
   const running = attempt();
@@ -141,12 +141,12 @@ export function enterHost(host: () => Host | undefined): void {
 }
 
 /** The app of the handler or the test to which the running code belongs. */
-export function hostHere(): Host | undefined {
+export function callerHost(): Host | undefined {
   return CURRENT_HOST.getStore()?.();
 }
 
 /** Lets a derived or composed task use the apps of its `sources`, as long as no app lists it. */
-export function bindLike(task: Named, sources: readonly Named[]): void {
+export function bindToSources(task: Named, sources: readonly Named[]): void {
   ensureBinding(task).sources = sources;
 }
 
@@ -188,7 +188,7 @@ function rebindAfterReload(task: Named): boolean {
 /** Rules 1 and 2: the app of the running handler or test, or else the newest. */
 function chooseOpenApp(task: Named, apps: readonly Enqueuer[]): Enqueuer | undefined {
   if (apps.length > 1) {
-    const currentHost = hostHere() ?? [...HOSTS].find(({ unmarked }) => unmarked > 0);
+    const currentHost = callerHost() ?? [...HOSTS].find(({ unmarked }) => unmarked > 0);
     if (currentHost && apps.includes(currentHost)) return currentHost;
   }
   const newest = apps.at(-1);

@@ -12,12 +12,12 @@ import type { TaskSettings } from "../records/records.ts";
 import { checkTagsOption } from "../tags.ts";
 import { checkClaims } from "./claim.ts";
 import { resolveIsolate } from "./isolate.ts";
-import { DELAY_OPTIONS, LATE, OPTION_ROWS } from "./option-cells.ts";
+import { DELAY_OPTIONS, OPTION_ROWS, WORKER_ADDED_OPTIONS } from "./option-table.ts";
 import { resolveRetry } from "./retry-policy.ts";
 import type { DelayOptions, TaskOptions } from "./task-options.ts";
 import { resolveTimeout } from "./timeout.ts";
 
-export * from "./option-cells.ts";
+export * from "./option-table.ts";
 export * from "./retention-options.ts";
 export type * from "./task-options.ts";
 
@@ -78,7 +78,7 @@ export function resolveDelayOptions(
  * options of the definition the caller has overridden.
  */
 function explicitOptionsOf(call: DelayOptions): string[] {
-  const stated: string[] = LATE.filter((option) => call[option] !== undefined);
+  const stated: string[] = WORKER_ADDED_OPTIONS.filter((option) => call[option] !== undefined);
   if (call.queue === DEFAULT_QUEUE) stated.push("queue");
   if (call.priority === DEFAULT_PRIORITY) stated.push("priority");
   if (call.unique === false) stated.push("unique");

@@ -15,7 +15,7 @@ import { resolveClaimWithWarning } from "./claim.ts";
 import { type ResolvedDelayOptions, resolveDelayOptions } from "./enqueue-options.ts";
 import type { EnqueueRequest } from "./enqueuer.ts";
 import { schemaOutput } from "./input.ts";
-import { resolveLimits, withOnceMore } from "./limit-options.ts";
+import { resolveLimits, withSuccessorLimit } from "./limit-options.ts";
 import type { DelayOptions, TaskOptions } from "./task-options.ts";
 import { withChanges } from "./variant.ts";
 
@@ -101,7 +101,7 @@ function buildRequest(
   let claim = resolved?.claim;
   if (claim && task.claimScope) claim = { ...claim, key: `${task.claimScope}/${claim.key}` };
   // `unique.again` and `unique.replace` are implemented with one more limit.
-  const limits = withOnceMore(
+  const limits = withSuccessorLimit(
     name,
     claim,
     resolveLimits(name, task.limit, call.limit, parsedInput),

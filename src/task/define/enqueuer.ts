@@ -43,7 +43,7 @@ export interface EnqueueRequest {
 }
 
 /** A value, or a promise of it. */
-export type Coming<T> = T | Promise<T>;
+export type ValueOrPromise<T> = T | Promise<T>;
 
 /** A task's access to the broker. `app/app.ts` provides it, so tasks need not import the broker. */
 export interface Enqueuer {
@@ -55,7 +55,7 @@ export interface Enqueuer {
   enqueue(request: EnqueueRequest, wait?: WaitOptions): Promise<TaskHandle>;
   /** Enqueues any number of tasks, in order. @throws EnqueuePartialError */
   enqueueMany(
-    requests: Iterable<Coming<EnqueueRequest>>,
+    requests: Iterable<ValueOrPromise<EnqueueRequest>>,
     wait?: WaitOptions,
   ): Promise<TaskHandle[]>;
   /** Enqueues tasks of one kind while their requests are read. @throws EnqueueCutError */

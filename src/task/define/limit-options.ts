@@ -108,7 +108,7 @@ export function resolveLimits(
  * them. The limit allows one unfinished task per key, so the new task waits until the running one
  * has ended.
  */
-export function withOnceMore(
+export function withSuccessorLimit(
   task: string,
   claim: ResolvedClaim | undefined,
   limits: readonly LimitRecord[] | undefined,
@@ -117,18 +117,20 @@ export function withOnceMore(
   const isAgain = claim?.kind === "debounce" && claim.again;
   if (!claim || !(isAgain || cancelsHolder(claim))) return limits;
   const what = `With ${isAgain ? "again" : "replace"}, the task name plus ".again"`;
-  const name = requireTaskName(onceMoreName(task), what);
+  const name = requireTaskName(successorLimitName(task), what);
   return [{ name, key: claim.key, kind: "unfinished", count: 1 }, ...(limits ?? [])];
 }
 
-/** Finds the limit that {@link withOnceMore} has added to a task; `undefined` if there is none. */
-export function limitOnceMore(task: Pick<SpecRecord, "name" | "limits">): LimitRecord | undefined {
-  const name = onceMoreName(task.name);
+/** Finds the limit that {@link withSuccessorLimit} has added to a task; `undefined` if there is none. */
+export function successorLimitOf(
+  task: Pick<SpecRecord, "name" | "limits">,
+): LimitRecord | undefined {
+  const name = successorLimitName(task.name);
   return task.limits?.find((limit) => limit.name === name && limit.kind === "unfinished");
 }
 
-/** The name of the limit that {@link withOnceMore} adds to tasks of this name. */
-export function onceMoreName(task: string): string {
+/** The name of the limit that {@link withSuccessorLimit} adds to tasks of this name. */
+export function successorLimitName(task: string): string {
   return `${task}.again`;
 }
 

@@ -4,8 +4,8 @@
  * a manual retry changes the input.
  */
 import { publish } from "../../base/events/events.ts";
-import { cellOf, OPTION_TABLE, optionsWhere, type TaskOptions } from "./enqueue-options.ts";
-import { CELL_REASONS, type StepWay } from "./option-cells.ts";
+import { OPTION_TABLE, optionEffectIn, optionsWhere, type TaskOptions } from "./enqueue-options.ts";
+import { EFFECT_REASONS, type StepUse } from "./option-table.ts";
 
 type Option = keyof TaskOptions;
 
@@ -16,15 +16,15 @@ const IGNORED_IN_STEPS = optionsWhere(({ steps }) =>
 const WARNED = new Set<string>();
 
 /** Warns of the options of a definition that do not apply to a step. */
-export function warnOfStep(task: TaskOptions & { readonly name: string }, call: StepWay): void {
+export function warnOfStep(task: TaskOptions & { readonly name: string }, call: StepUse): void {
   for (const option of IGNORED_IN_STEPS) {
     if (task[option]) warnOfOption(task.name, option, call);
   }
 }
 
 /** Warns if `OPTION_TABLE` says so, once per process for each task name, option and reason. */
-export function warnOfOption(name: string, option: Option, call: StepWay | "edit" | "retry"): void {
-  const cell = cellOf(OPTION_TABLE[option], call);
+export function warnOfOption(name: string, option: Option, call: StepUse | "edit" | "retry"): void {
+  const cell = optionEffectIn(OPTION_TABLE[option], call);
   const key = `${name} ${option} ${cell}`;
   if (!cell?.startsWith("warns") || WARNED.has(key)) return;
   WARNED.add(key);
@@ -35,7 +35,7 @@ export function warnOfOption(name: string, option: Option, call: StepWay | "edit
           "a step",
           "pass task.derive({ unique: false }) to accept that, or call delay() in ctx.step",
         ];
-  const reason = CELL_REASONS[cell as keyof typeof CELL_REASONS];
+  const reason = EFFECT_REASONS[cell as keyof typeof EFFECT_REASONS];
   const warning = `${option} of ${name} does not apply to ${what}: ${reason}; ${advice}`;
   publish("etask:task:option-ignored", { name, option, warning });
 }

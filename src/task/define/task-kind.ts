@@ -2,7 +2,7 @@
 
 export { clampPercent, detailOf, percentIn } from "../attempts/progress.ts";
 export { asWorkerTrouble } from "../attempts/worker-trouble.ts";
-export type { AgentCalls, AttemptFacts, MayBeKeyed, TaskContext } from "./context.ts";
+export type { AgentCalls, HttpContextFields, RpcContextFields, TaskContext } from "./context.ts";
 export { TASK_OPTIONS } from "./enqueue-options.ts";
 export { InvalidInputError, parseWith, requireSchema } from "./input.ts";
 export { type AgentWait, isDirective, isSnooze, type Snooze, snooze } from "./outcome.ts";

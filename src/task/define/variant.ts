@@ -8,7 +8,7 @@
  * read from the worker's definition, so {@link withChanges} adds them to the options of the call.
  * Code, such as another `run`, cannot be stored, and enqueueing such a variant throws.
  */
-import { bindLike, type Named } from "./bindings.ts";
+import { bindToSources, type Named } from "./bindings.ts";
 import type { DelayOptions, TaskOptions } from "./enqueue-options.ts";
 import { TaskUnboundError } from "./enqueuer.ts";
 import { type RetryOptions, resolveRetry, type StoredRetryOptions } from "./retry-policy.ts";
@@ -32,7 +32,7 @@ export function noteDerived(task: Named, base: Named, extension: TaskOptions): v
   if (task.name !== base.name) return;
   const given = Object.entries(extension).filter(([, value]) => value !== undefined);
   DERIVED.set(task, { base, changes: Object.fromEntries(given) });
-  bindLike(task, [base]);
+  bindToSources(task, [base]);
 }
 
 /**

@@ -46,8 +46,8 @@ export async function requireJoinableById(
 ): Promise<void> {
   if (!mayRefuseJoin(call, reads)) return;
   const task = await readTask(store, call.id);
-  if (task) requireOtherJoinable(store, call, task);
-  else if (showsRemoval(call, reads)) throw beingRemoved(call.id);
+  if (task) checkJoinWithOtherInput(store, call, task);
+  else if (showsRemoval(call, reads)) throw beingRemovedError(call.id);
 }
 
 /** Whether the join might be refused, so that the whole task must be read. */
@@ -69,7 +69,7 @@ function hasOtherInput(call: SpecRecord, [specEntry]: EnqueueReads): boolean {
 }
 
 /** For a call with another input than the task: refuses it, or warns that its input is unused. */
-export function requireOtherJoinable(
+export function checkJoinWithOtherInput(
   store: Store,
   call: SpecRecord,
   task: StoredTask | undefined,
@@ -82,7 +82,7 @@ export function requireOtherJoinable(
 
 /** @throws TaskCancellingError if the task is being removed, cancelled or undone. */
 export function requireNotCancelling(task: StoredTask | undefined, advice: string): void {
-  if (task && isBeingRemoved(task)) throw beingRemoved(task.id);
+  if (task && isBeingRemoved(task)) throw beingRemovedError(task.id);
   if (!task?.state || isFinal(task.state.state)) return;
   const { id, state, cancel } = task;
   if (!cancel && !isUndoing(state)) return;
@@ -91,6 +91,6 @@ export function requireNotCancelling(task: StoredTask | undefined, advice: strin
 }
 
 /** The error for a call whose id belongs to a task that is being removed. */
-export function beingRemoved(id: string): TaskCancellingError {
+export function beingRemovedError(id: string): TaskCancellingError {
   return new TaskCancellingError(id, `Task ${id} is being removed. Try again in a moment.`);
 }

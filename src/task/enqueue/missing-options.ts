@@ -6,29 +6,29 @@
  * some of its options in the store. If the definition has `queue: "mail"` and a call passes no
  * queue, `queue` is missing. The workers' `codec` counts as such an option too.
  */
-import { cellOf, type DelayOptions, optionsWhere } from "../define/enqueue-options.ts";
+import { type DelayOptions, optionEffectIn, optionsWhere } from "../define/enqueue-options.ts";
 import { CLAIM_KINDS } from "../keys/claim-keys.ts";
-import { COMMON, type Decoder, decoder, type RecordOf } from "../records/record-members.ts";
-import type { DefinitionFacts } from "./published-definition.ts";
+import { COMMON, type Decoder, decoder, type RecordOf } from "../records/record-schema.ts";
+import type { PublishedOptions } from "./published-definition.ts";
 
 /** The options of a call, as far as they matter here. */
 export type StatedOptions = { readonly [Option in keyof DelayOptions]?: unknown };
 
 /** The options that the definition has, and that a call has neither set nor turned off. */
-export type MissingOptions = Omit<DefinitionFacts, "tags" | "onFailed">;
+export type MissingOptions = Omit<PublishedOptions, "tags" | "onFailed">;
 
 /**
  * The options that a call by name must pass itself, because no worker can add them later: `queue`,
  * `priority`, the three claims, and `codec`.
  */
 const CALLER_MUST_PASS = [
-  ...optionsWhere((row) => cellOf(row, "byName") === "warns:pass"),
+  ...optionsWhere((row) => optionEffectIn(row, "byName") === "warns:pass"),
   "codec",
 ];
 
 /** Picks the options with these names from a published definition; `undefined` if it has none. */
-export function factsNamed(
-  published: DefinitionFacts,
+export function pickPublished(
+  published: PublishedOptions,
   names: readonly string[],
 ): MissingOptions | undefined {
   const found = Object.entries(published).filter(([name]) => names.includes(name));
@@ -36,9 +36,9 @@ export function factsNamed(
 }
 
 /** The options that at least one of the calls lacks. `encodes`: the caller has a codec. */
-export function missingIn(
+export function missingOptionsIn(
   calls: readonly StatedOptions[],
-  published: DefinitionFacts,
+  published: PublishedOptions,
   encodes: boolean,
 ): MissingOptions | undefined {
   const isPassed = (call: StatedOptions, option: string) => {
@@ -52,7 +52,7 @@ export function missingIn(
   const lacked = CALLER_MUST_PASS.filter(
     (name) => name in published && !calls.every((call) => isPassed(call, name)),
   );
-  return factsNamed(published, lacked);
+  return pickPublished(published, lacked);
 }
 
 /** The first sentence of the warning, which lists the missing options as "a, b and c". */

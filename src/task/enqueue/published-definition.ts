@@ -13,13 +13,13 @@ import { CLAIM_KINDS } from "../keys/claim-keys.ts";
 import { definitionKey } from "../keys/definition-keys.ts";
 import { DEFAULT_PRIORITY, DEFAULT_QUEUE } from "../keys/names.ts";
 import { readOr } from "../read/task-reader.ts";
-import { COMMON, type Decoder, decoder } from "../records/record-members.ts";
+import { COMMON, type Decoder, decoder } from "../records/record-schema.ts";
 
 /** The value of `unique`, `throttle` or `debounce`, without a `key` that is a function. */
 type ClaimSettings = Readonly<Record<string, unknown>>;
 
 /** The options of a definition that a call by name would miss. Defaults are left out. */
-export interface DefinitionFacts {
+export interface PublishedOptions {
   readonly queue?: string;
   readonly priority?: number;
   readonly unique?: ClaimSettings;
@@ -34,7 +34,7 @@ export interface DefinitionFacts {
 }
 
 /** The record at `definition/{name}`. */
-export interface PublishedDefinition extends DefinitionFacts {
+export interface PublishedDefinition extends PublishedOptions {
   /** The digest of the published options. */
   readonly hash: string;
   /** The digests of the definitions that this one has replaced. */
@@ -59,7 +59,7 @@ export const decodePublished: Decoder<PublishedDefinition> = decoder(COMMON, {
 });
 
 /** The options to publish for a definition. `encodes`: its app has a codec. */
-export function factsOf(task: TaskOptions, encodes: boolean): DefinitionFacts {
+export function optionsToPublish(task: TaskOptions, encodes: boolean): PublishedOptions {
   const { queue = DEFAULT_QUEUE, priority = DEFAULT_PRIORITY, tags = [] } = task;
   const claims = CLAIM_KINDS.filter((kind) => task[kind]).map((kind) => {
     const { key, ...settings } = typeof task[kind] === "object" ? task[kind] : { key: task[kind] };

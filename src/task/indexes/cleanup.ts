@@ -37,7 +37,7 @@ import {
 } from "../keys/cleanup-keys.ts";
 import { taskKey } from "../keys/keyspace.ts";
 import { readOr } from "../read/task-reader.ts";
-import { type Decoder, decoder, type Guards, isListOf } from "../records/record-members.ts";
+import { type Decoder, decoder, isListOf, type Validators } from "../records/record-schema.ts";
 import { encodeRecord } from "../records/records.ts";
 
 /** What to delete once a task is gone. */
@@ -52,7 +52,7 @@ const TASKS_AT_ONCE = 96;
 /** Few, because a store may return the tasks' records with their keys, and these may be large. */
 const SPECS_AT_ONCE = 25;
 
-const VALIDATORS: Guards<{ key: string; keys: readonly string[] }> = {
+const VALIDATORS: Validators<{ key: string; keys: readonly string[] }> = {
   key: isKey,
   keys: (value) => isListOf(value, isKey) && (value as string[]).length < PART_OPS_MAX,
 };

@@ -17,9 +17,9 @@ import { findingKey, findingRange } from "../keys/diagnosis-keys.ts";
 import { readOutline } from "../read/outline.ts";
 import { hasTaskEnded, readOr, type StoredTask } from "../read/task-reader.ts";
 import { isUndoing } from "../records/current.ts";
-import { type IndexedTask, isWhole } from "../records/index-entries.ts";
+import { type IndexedTask, isFullSpec } from "../records/index-entries.ts";
 import { positionOf } from "../records/position.ts";
-import { COMMON, type Decoder, decoder, type RecordOf } from "../records/record-members.ts";
+import { COMMON, type Decoder, decoder, type RecordOf } from "../records/record-schema.ts";
 import { encodeRecord } from "../records/records.ts";
 import { isFinal } from "../records/state.ts";
 import type { StateRecord } from "../records/state-record.ts";
@@ -56,7 +56,7 @@ const decodeFinding: Decoder<FindingRecord> = decoder(COMMON, FINDING);
 function codeOf(task: IndexedTask, state: StateRecord): FindingRecord["code"] | undefined {
   if (state.state !== "failed") return undefined;
   if (isUndoing(state)) return "undo-failed";
-  if (isWhole(task) && task.hookOf) return "hook-failed";
+  if (isFullSpec(task) && task.hookOf) return "hook-failed";
   if (task.replace && state.error?.code === "REPLACED_TOO_LATE") return "replaced-too-late";
   // An unknown outcome counts only for a top-level task. That of a step is left to its workflow.
   return !task.parent && isOutcomeUnknown(state.error) ? "outcome-unknown" : undefined;
@@ -84,7 +84,7 @@ function failureWrites(task: IndexedTask, from: StateRecord, to: StateRecord): W
   const code = codeOf(task, to);
   if (!code) return [];
   const { queue } = positionOf(task, to);
-  const tags = isWhole(task) ? task.tags : undefined;
+  const tags = isFullSpec(task) ? task.tags : undefined;
   const record = { code, id, name, queue, at: to.at, root: parent?.root ?? parent?.id, tags };
   return [put(findingKey(id, to.at), encodeRecord(record))];
 }
@@ -106,7 +106,7 @@ export function missingHookWrite({ spec, state }: StoredTask, at: number): Write
 
 /** Deletes the finding `hook-missing` when its hook ends. */
 export function missingHookDeletes(task: IndexedTask): Write[] {
-  return isWhole(task) && task.hookOf ? [del(missingHookKey(task.id))] : [];
+  return isFullSpec(task) && task.hookOf ? [del(missingHookKey(task.id))] : [];
 }
 
 /** Decodes these entries, and returns the findings that pass `wanted` and still apply. */

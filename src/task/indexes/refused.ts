@@ -14,7 +14,7 @@ export const REFUSED_CALL = "etask.request";
  * `undefined` if it would not. The failed task may lack options of the call (`spec.dropped`), and
  * may have a substitute id that begins with `refused/`.
  */
-export function lostByRetry({ id, spec, state }: StoredTask): string | undefined {
+export function refusedCallWarning({ id, spec, state }: StoredTask): string | undefined {
   if (spec.name === REFUSED_CALL) return "It records a refused call, and no worker can run it.";
   // `generation` is set after a manual retry. Whoever made that one has accepted the difference.
   if (spec.parent || state?.generation) return undefined;

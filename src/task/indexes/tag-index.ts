@@ -11,7 +11,7 @@ import type { Entry } from "../../store/store.ts";
 import { stepTagPrefix, tagPosition, tagPrefix } from "../keys/tag-keys.ts";
 import { readOr } from "../read/task-reader.ts";
 import { positionOf } from "../records/position.ts";
-import { COMMON, type Decoder, decoder } from "../records/record-members.ts";
+import { COMMON, type Decoder, decoder } from "../records/record-schema.ts";
 import { encodeRecord, type SpecRecord } from "../records/records.ts";
 import { ownTags } from "../tags.ts";
 import { cleanupWrite } from "./cleanup.ts";

@@ -17,7 +17,7 @@ import { createHash } from "node:crypto";
 import { type KeyRange, prefixRange } from "../../store/range.ts";
 import { PREFIX } from "./families.ts";
 import type { AgentChoice } from "./names.ts";
-import { levelOf, type ReadyPosition } from "./ready-keys.ts";
+import { priorityTextOf, type ReadyPosition } from "./ready-keys.ts";
 
 /** The first character of a callee that is a digest of labels. No agent's name contains it. */
 const LABELS_MARKER = "@";
@@ -46,7 +46,7 @@ export function callKey(
 
 /** The position of a task in the waitlist of its agent, as text that sorts. */
 export function callOrder(at: ReadyPosition): string {
-  return `${levelOf(at)}${at.sequence}`;
+  return `${priorityTextOf(at)}${at.sequence}`;
 }
 
 /** The waitlist of a callee. Idle tasks, which begin with `x`, are included only if `idle`. */

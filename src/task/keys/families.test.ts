@@ -2,12 +2,12 @@ import { expect, test } from "vitest";
 import { REQUEST_PREFIX, REQUESTED_PREFIX } from "../../store/inbox.ts";
 import { userRecordIn } from "../codec/user-fields.ts";
 import { encodeRecord } from "../records/records.ts";
-import { PASSED_STEPS } from "../steps/step-record.ts";
+import { HISTORY_NOTES_KEY } from "../steps/step-record.ts";
 import { acceptanceKey, restartKey } from "./call-keys.ts";
 import { familyOfKey, PREFIX } from "./families.ts";
 import { failedKey, refusedDepositKey, taskKey } from "./keyspace.ts";
 import { startKey } from "./signal-keys.ts";
-import { mailKey, raceKey, stepKey } from "./step-keys.ts";
+import { raceKey, stepKey, unreadSignalKey } from "./step-keys.ts";
 
 const ID = "a/b";
 const OWN = { name: "t", tags: [] };
@@ -27,10 +27,10 @@ test.each([
   [taskKey(ID, "state"), ID, ["value result", "failure error"]],
   [failedKey("q", 1, ID), ID, ["value result", "failure error"]],
   [stepKey(ID, "s"), ID, ["failure error", "value result"]],
-  [stepKey(ID, PASSED_STEPS), ID, ["failure error"]],
+  [stepKey(ID, HISTORY_NOTES_KEY), ID, ["failure error"]],
   [raceKey(ID, "r!"), ID, ["failure error"]],
   [startKey(ID), ID, ["input value"]],
-  [mailKey(ID, "s", "1"), ID, ["value"]],
+  [unreadSignalKey(ID, "s", "1"), ID, ["value"]],
   [acceptanceKey("n", ID), ID, ["value result"]],
   [restartKey("n", ID), ID, ["value result"]],
 ])("the codec finds the task and the user data of %s", (key, task, fields) => {

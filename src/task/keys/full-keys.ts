@@ -8,17 +8,17 @@ import { type KeyRange, prefixRange } from "../../store/range.ts";
 import { PREFIX } from "./families.ts";
 
 /** The busy flags of the workers that serve exactly these queues, or of all workers. */
-export function fullRange(queues?: readonly string[]): KeyRange {
+export function busyFlagRange(queues?: readonly string[]): KeyRange {
   if (!queues) return prefixRange(PREFIX.full);
   return prefixRange(`${PREFIX.full}${digestOf(queues.toSorted()).slice(0, 8)}/`);
 }
 
 /** `full/{digest of its queues}/{worker}`: a worker's busy flag. It is deleted with its lease. */
-export function fullKey(worker: string, queues: readonly string[]): string {
-  return `${fullRange(queues).start}${worker}`;
+export function busyFlagKey(worker: string, queues: readonly string[]): string {
+  return `${busyFlagRange(queues).start}${worker}`;
 }
 
-/** The worker in a {@link fullKey}. */
-export function workerOfFullKey(key: string): string {
+/** The worker in a {@link busyFlagKey}. */
+export function workerOfBusyFlag(key: string): string {
   return key.slice(key.lastIndexOf("/") + 1);
 }

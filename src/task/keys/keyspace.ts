@@ -8,10 +8,10 @@
  *
  * compat(data): in these indexes, the id of a task that uses newer features, such as steps or
  * limits, is preceded by one character, a *marker*, which hides it from older versions
- * (`apart.ts`). The parsers here strip the marker.
+ * (`compat-levels.ts`). The parsers here strip the marker.
  */
 import { type KeyRange, prefixRange } from "../../store/range.ts";
-import { MARKERS } from "../apart.ts";
+import { MARKERS } from "../compat-levels.ts";
 import { type FamilyName, PREFIX } from "./families.ts";
 
 /**
@@ -163,7 +163,7 @@ export function problemKey(index: ProblemIndex, at: number, id: string): string 
 }
 
 /** The entries after `from`, up to `until`. */
-export function troubleRange(index: ProblemIndex, from: number, until: number): KeyRange {
+export function problemRange(index: ProblemIndex, from: number, until: number): KeyRange {
   return { start: timedRange(index, from).end, end: timedRange(index, until).end };
 }
 
@@ -177,7 +177,7 @@ export const RETRY_RANGE: KeyRange = prefixRange(PREFIX.retry);
 export const PAUSED_RANGE: KeyRange = prefixRange(PREFIX.paused);
 
 /** The time and the id in a key of a {@link ProblemIndex}; `undefined` for other keys. */
-export function parseTroubleKey(key: string): { at: number; id: string } | undefined {
+export function parseProblemKey(key: string): { at: number; id: string } | undefined {
   return (
     parseTimedKey("retry", key) ?? parseTimedKey("expired", key) ?? parseTimedKey("paused", key)
   );
@@ -299,7 +299,7 @@ export function expireBetween(fromMs: number, toMs: number): KeyRange {
 }
 
 /**
- * Splits the `expire/` entries of one minute. With `withSteps`, returns the range of the ids that
+ * Splits the `expire/` entries of one minute. With `firstStepFields`, returns the range of the ids that
  * have a marker; otherwise the two ranges before and after it.
  */
 export function expireOf(minuteMs: number, withSteps: boolean): KeyRange[] {

@@ -23,7 +23,7 @@
 import { hash } from "../../base/values/hash.ts";
 import { type KeyRange, prefixRange } from "../../store/range.ts";
 import { PREFIX } from "./families.ts";
-import { levelOf, type ReadyPosition, readyOrder } from "./ready-keys.ts";
+import { priorityTextOf, type ReadyPosition, readyOrder } from "./ready-keys.ts";
 
 /** Subqueues are spread over this many ranges: on etcd, a read costs as much as its whole range. */
 export const SUBQUEUE_BUCKETS = 64;
@@ -38,7 +38,7 @@ const BUDGETS_PREFIX = `${PREFIX.permit}$/`;
 export const PERMITS_RANGE: KeyRange = prefixRange(PREFIX.permit);
 
 /** `limit/{name}`: the settings of a limit; absent if no app has declared it. */
-export function limitKey(name: string): string {
+export function limitSettingsKey(name: string): string {
   return `${PREFIX.limit}${name}`;
 }
 
@@ -134,7 +134,7 @@ export function subqueueOf(limits: readonly KeyedLimit[]): string {
 
 /** A workflow that has paid a budget must not wait behind tasks that have yet to pay. */
 function encodeLimitKey({ key = "", kind, cost }: KeyedLimit): string {
-  // `openLimits` rewrites a paid budget like this.
+  // `limitsToPass` rewrites a paid budget like this.
   const isPaidBudget = kind === "ready" && cost === 0;
   return `${key.replaceAll("/", "~")}${isPaidBudget ? "#" : ""}`;
 }
@@ -150,21 +150,21 @@ export function subqueuePrefix(queue: string, subqueue: string): string {
 
 /** The key of a task that waits in a subqueue. */
 export function subqueueKey(subqueue: string, at: ReadyPosition): string {
-  return `${subqueuePrefix(at.queue, subqueue)}${levelOf(at)}${at.sequence}`;
+  return `${subqueuePrefix(at.queue, subqueue)}${priorityTextOf(at)}${at.sequence}`;
 }
 
 /** The range of the subqueue in which the task with this key waits. */
-export function subqueueRange(readyKey: string): KeyRange {
+export function rangeOfOwnSubqueue(readyKey: string): KeyRange {
   return prefixRange(readyKey.slice(0, readyKey.length - readyOrder(readyKey).length));
 }
 
 /** All subqueues of a queue. */
-export function subqueuesRange(queue: string): KeyRange {
+export function allSubqueuesRange(queue: string): KeyRange {
   return prefixRange(allSubqueuesPrefix(queue));
 }
 
 /** The subqueues of a queue whose tasks have limits of these names; of one bucket, or of all. */
-export function subqueuesOf(queue: string, names: string, bucket?: number): KeyRange {
+export function subqueuesWithLimits(queue: string, names: string, bucket?: number): KeyRange {
   const prefix = `${allSubqueuesPrefix(queue)}${names}/`;
   return prefixRange(bucket === undefined ? prefix : `${prefix}${bucketText(bucket)}/`);
 }
@@ -201,7 +201,7 @@ export function limitKeysIn(readyKey: string): string[] | undefined {
  * The limit key of the limit `name` in a subqueue's prefix: "" if that limit has no key, and
  * `undefined` if the subqueue does not have that limit.
  */
-export function limitKeyIn(prefix: string, name: string): string | undefined {
+export function keyOfNamedLimit(prefix: string, name: string): string | undefined {
   const index = limitNamesIn(prefix)?.split("+").indexOf(name) ?? -1;
   return limitKeysIn(prefix.replaceAll("#", ""))?.[index];
 }

@@ -9,13 +9,13 @@
  *
  * Ordinary tasks use the shards 0 to 7. compat(data): tasks with features that older versions must
  * not touch, such as steps, use further groups of eight shards, such as 80 to 87. Each group
- * belongs to one *compatibility level* (`apart.ts`). Tasks with limits wait in subqueues instead of
+ * belongs to one *compatibility level* (`compat-levels.ts`). Tasks with limits wait in subqueues instead of
  * shards; see `limit-keys.ts`.
  */
 import { decodeTime, encodeTime } from "ulid";
 import { hash } from "../../base/values/hash.ts";
 import { type KeyRange, prefixRange } from "../../store/range.ts";
-import { LEVELS } from "../apart.ts";
+import { LEVELS } from "../compat-levels.ts";
 import { PREFIX } from "./families.ts";
 import { PRIORITY_MAX } from "./names.ts";
 
@@ -57,11 +57,11 @@ export function readyKey(id: string, at: ReadyPosition): string {
 
 /** The ready key in a given shard. */
 export function readyKeyIn(shard: number, at: ReadyPosition): string {
-  return `${shardPrefix(at.queue, shard)}${levelOf(at)}${at.sequence}`;
+  return `${shardPrefix(at.queue, shard)}${priorityTextOf(at)}${at.sequence}`;
 }
 
 /** The priority as it is written in a key, such as `4` or `x4`. It is no compatibility level. */
-export function levelOf({ idle, priority }: ReadyPosition): string {
+export function priorityTextOf({ idle, priority }: ReadyPosition): string {
   return `${idle ? IDLE_MARKER : ""}${PRIORITY_MAX - priority}`;
 }
 
@@ -103,7 +103,7 @@ export function isRareShard(shard: number): boolean {
 }
 
 /** All waiting tasks of a queue above the first compatibility level, without those in subqueues. */
-export function rareRange(queue: string): KeyRange {
+export function upperShardsRange(queue: string): KeyRange {
   const [first, last] = [Math.min(...RARE_SHARDS), Math.max(...RARE_SHARDS)];
   return { start: shardPrefix(queue, first), end: shardRange(queue, last).end };
 }
@@ -123,8 +123,8 @@ export function isIdleOrder(order: string): boolean {
   return order.startsWith(IDLE_MARKER);
 }
 
-/** The part of a {@link readyOrder} that {@link levelOf} has written, such as `4` or `x4`. */
-export function readyLevel(order: string): string {
+/** The part of a {@link readyOrder} that {@link priorityTextOf} has written, such as `4` or `x4`. */
+export function priorityTextIn(order: string): string {
   return order.slice(0, isIdleOrder(order) ? 2 : 1);
 }
 

@@ -32,11 +32,11 @@ export function stepsBelowRange(id: string): KeyRange {
 }
 
 /** `mail/{id}#{signal}/{sequence}`: a signal that its task has not received yet. */
-export function mailKey(id: string, signal: string, sequence: string): string {
+export function unreadSignalKey(id: string, signal: string, sequence: string): string {
   return `${PREFIX.mail}${id}#${signal}/${sequence}`;
 }
 
-/** The signal in a key of {@link mailKey}. */
+/** The signal in a key of {@link unreadSignalKey}. */
 export function signalInKey(key: string): string {
   return key.slice(key.indexOf("#") + 1, key.lastIndexOf("/"));
 }
@@ -72,7 +72,7 @@ export function inputsKey(id: string, step: string, first: number): string {
 }
 
 /** All stored inputs of a `ctx.map`. */
-export function inputsRange(id: string, step: string): KeyRange {
+export function mapInputsRange(id: string, step: string): KeyRange {
   return prefixRange(folderPrefix(id, step));
 }
 
@@ -122,25 +122,25 @@ export function racesRange(id: string): KeyRange {
 export const RACE_MARKER = "!";
 
 /** Whether a record is that of a race, an undo, an answer or a `ctx.since`, and not of a step. */
-export function isRaceKey(historyKey: string): boolean {
+export function isNonStepKey(historyKey: string): boolean {
   return historyKey.includes(RACE_MARKER);
 }
 
 /** The store key of the record with this history key. */
 export function recordKey(id: string, historyKey: string): string {
-  return isRaceKey(historyKey) ? raceKey(id, historyKey) : stepKey(id, historyKey);
+  return isNonStepKey(historyKey) ? raceKey(id, historyKey) : stepKey(id, historyKey);
 }
 
 /**
  * `mail/{id}#/~sent/{digest}`: records that a signal with this name and id was accepted, so that a
  * repetition has no effect. It also holds the workflow's answer.
  */
-export function sentKey(id: string, digest: string): string {
-  return `${sentRange(id).start}${digest}`;
+export function signalIdKey(id: string, digest: string): string {
+  return `${signalIdsRange(id).start}${digest}`;
 }
 
-/** All keys of {@link sentKey} of a task. */
-export function sentRange(id: string): KeyRange {
+/** All keys of {@link signalIdKey} of a task. */
+export function signalIdsRange(id: string): KeyRange {
   return prefixRange(folderPrefix(id, "~sent"));
 }
 
@@ -180,14 +180,14 @@ export function removingKey(id: string): string {
  * active, and when a run is deferred. While the key exists, workers take no task below that
  * workflow. The Beat cancels those tasks, and then deletes the key.
  */
-export function overKey(id: string): string {
+export function treeStopKey(id: string): string {
   return `${PREFIX.over}${id}`;
 }
 
 /** All ended tasks with steps that may have to be cancelled. */
 export const OVER_RANGE: KeyRange = prefixRange(PREFIX.over);
 
-/** The workflow's id in a key of {@link overKey}. */
+/** The workflow's id in a key of {@link treeStopKey}. */
 export function idOfOverKey(key: string): string {
   return key.slice(PREFIX.over.length);
 }
@@ -196,6 +196,6 @@ export function idOfOverKey(key: string): string {
  * `bell/{id}`: notifies a running workflow of a signal, or of the urgent end of a child task, which
  * it must read before it goes to sleep.
  */
-export function bellKey(id: string): string {
+export function notificationKey(id: string): string {
   return `${PREFIX.bell}${id}`;
 }

@@ -48,11 +48,11 @@ import {
 import { agentKey, taskKey, workerKey } from "../keys/keyspace.ts";
 import { drainKey } from "../keys/node-keys.ts";
 import { readOr } from "../read/task-reader.ts";
-import { decodeAcceptance, decodeAgent, decodeRestart } from "../records/decode-members.ts";
-import type { AcceptanceRecord, CallLoss, MethodEnd } from "../records/member-records.ts";
+import type { AcceptanceRecord, CallLoss, MethodEnd } from "../records/process-records.ts";
+import { decodeAcceptance, decodeAgent, decodeRestart } from "../records/process-records.ts";
 import { encodeRecord } from "../records/records.ts";
 
-export type { AcceptanceRecord, CallLoss, LogTail, MethodEnd } from "../records/member-records.ts";
+export type { AcceptanceRecord, CallLoss, LogTail, MethodEnd } from "../records/process-records.ts";
 
 /** A decoded record, with its agent, its task's id, and the revision of its last write. */
 export interface Acceptance {
@@ -63,7 +63,7 @@ export interface Acceptance {
 }
 
 /** The attempt that offers a call to an agent. */
-export interface Offerer {
+export interface OfferingAttempt {
   readonly worker: string;
   /** The revision of the task's state. */
   readonly revision: Revision;
@@ -95,7 +95,7 @@ export function isUnderWay({ record }: Acceptance): boolean {
  * Whether the call has shut its node down, as by a reboot, and the agent has not come back in time.
  * That ends when an operator gives the node up with `etask agents forget`.
  */
-export function isDown({ record: { end } }: Acceptance): boolean {
+export function hasLeftNodeDown({ record: { end } }: Acceptance): boolean {
   return end?.is === "lost" && end.code === "AGENT_NOT_BACK" && !end.forgotten;
 }
 
@@ -122,7 +122,7 @@ export function isOfEdition(record: AcceptanceRecord, edition: string): boolean 
  *
  * A manual retry starts a new edition, which inherits only a result (`retriedAs`).
  */
-export function decides(
+export function settlesAttempt(
   record: AcceptanceRecord,
   attempt: Pick<AcceptanceRecord, "edition" | "outcomes"> & { readonly call?: string },
 ): boolean {
@@ -164,14 +164,14 @@ export function acceptanceAsRead({ agent, id, revision }: Omit<Acceptance, "reco
 /**
  * Records that an agent accepts a call, and waits out an outage of the store. Returns `undefined`
  * if the method must not begin: the call is no longer wanted, the attempt is over or cancelled, the
- * node is drained, the agent is not registered, or the record of an earlier call {@link decides}
+ * node is drained, the agent is not registered, or the record of an earlier call {@link settlesAttempt}
  * the attempt.
  */
 export async function acceptCall(
   store: Store,
   runtime: Runtime,
   { agent, id, record }: Omit<Acceptance, "revision">,
-  offerer: Offerer,
+  offerer: OfferingAttempt,
   giveUp: AbortSignal,
 ): Promise<Acceptance | undefined> {
   const key = acceptanceKey(agent, id);
@@ -206,7 +206,7 @@ export async function acceptCall(
     if (isOwnRecord) return found;
     const foundRevision = foundEntry?.modRevision ?? 0;
     const hasPreconditionFailed = foundRevision === expectedRevision;
-    if (hasPreconditionFailed || (found && decides(found.record, record))) return undefined;
+    if (hasPreconditionFailed || (found && settlesAttempt(found.record, record))) return undefined;
     expectedRevision = foundRevision;
   }
 }
@@ -262,7 +262,7 @@ export async function judgeCall(
   // Each start of an agent has a new `incarnation`.
   const hasRestarted = liveAgent !== undefined && liveAgent.incarnation !== record.incarnation;
   const isAnnounced = restart?.edition === record.edition;
-  const isOverdue = isDown(accepted);
+  const isOverdue = hasLeftNodeDown(accepted);
   let end: MethodEnd;
   if (hasRestarted && (isAnnounced || isOverdue)) {
     end = { is: "result", result: restart?.result };
@@ -270,7 +270,8 @@ export async function judgeCall(
     end = { is: "lost", code: "AGENT_RESTARTED" };
   } else if (isAnnounced || isOverdue) {
     // An overdue call is already recorded as lost, but still succeeds if its agent comes back.
-    if (isOverdue || now <= (await restartDeadline(store, announcement, now))) return "ends agent";
+    if (isOverdue || now <= (await fixRestartDeadline(store, announcement, now)))
+      return "ends agent";
     end = { is: "lost", code: "AGENT_NOT_BACK" };
   } else {
     if (!loss) return "open";
@@ -286,7 +287,7 @@ export async function judgeCall(
  * The node's clock may be far off, so the agent stores a duration, `withinMs`. The first worker or
  * Beat to read the entry replaces the duration with a time by its own clock.
  */
-export async function restartDeadline(
+export async function fixRestartDeadline(
   store: Store,
   entry: Entry | undefined,
   now: number,

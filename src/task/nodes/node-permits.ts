@@ -12,9 +12,9 @@ import type { Revision, Store } from "../../store/store.ts";
 import { keyText } from "../keys/key-text.ts";
 import { heldRange, parsePermitKey } from "../keys/limit-keys.ts";
 import { readOr } from "../read/task-reader.ts";
-import { decodeHold } from "../records/decode-limit.ts";
 import type { HoldRecord } from "../records/limit-record.ts";
-import { type Acceptance, isDown, isUnderWay, listAcceptances } from "./acceptances.ts";
+import { decodeHold } from "../records/limit-record.ts";
+import { type Acceptance, hasLeftNodeDown, isUnderWay, listAcceptances } from "./acceptances.ts";
 
 /** The record of a held permit, as of the revision of its last write. */
 export interface PermitHold {
@@ -57,7 +57,7 @@ export function callHolds(call: Acceptance, { record, revision }: PermitHold): b
   const isFromHolder =
     call.id === record.id || (record.steps && call.id.startsWith(`${record.id}/`));
   const isUnderPermit = fence >= record.since && (fence <= revision || record.inherited);
-  return Boolean(isFromHolder && isUnderPermit) && (isUnderWay(call) || isDown(call));
+  return Boolean(isFromHolder && isUnderPermit) && (isUnderWay(call) || hasLeftNodeDown(call));
 }
 
 /** The permits that one node holds, or all nodes. Several nodes may hold a workflow's permit. */
@@ -72,7 +72,7 @@ export async function listNodePermits(store: Store, node?: string): Promise<Node
     return [...new Set(holding.map(({ agent }) => agent))].map((agent) => ({
       node: agent,
       ...permit,
-      overdue: holding.some((call) => call.agent === agent && isDown(call)),
+      overdue: holding.some((call) => call.agent === agent && hasLeftNodeDown(call)),
     }));
   });
 }

@@ -20,8 +20,8 @@ import { DRAINS_RANGE, drainKey, NODES_RANGE, nodeKey, unreachableKey } from "..
 import { listRestarts } from "../read/live-agents.ts";
 import { readNamed, readOr } from "../read/task-reader.ts";
 import { decodeSpec } from "../records/decode.ts";
-import { decodeAway, decodeDrain, decodeNode } from "../records/decode-members.ts";
-import type { NodeRecord, UnreachableRecord } from "../records/member-records.ts";
+import type { NodeRecord, UnreachableRecord } from "../records/process-records.ts";
+import { decodeAway, decodeDrain, decodeNode } from "../records/process-records.ts";
 import { encodeRecord } from "../records/records.ts";
 import type { NodeFacts } from "./node-selector.ts";
 

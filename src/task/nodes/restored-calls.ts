@@ -3,7 +3,7 @@
  *
  * An agent stores a record for each call that it accepts, which keeps the method from being started
  * twice (`acceptances.ts`). A restore may lose that record while the agent still runs the call or
- * has its result. For each call that it remembers, the agent therefore asks {@link readStanding}
+ * has its result. For each call that it remembers, the agent therefore asks {@link readRestoredStatus}
  * whether the restored task still needs the call's outcome. If so, the call is *due*, and
  * {@link recordAgain} writes the record again.
  */
@@ -38,10 +38,14 @@ interface DueCall {
  * - `missing`: the store lacks this edition of the task. A workflow or schedule may create it
  *   again.
  */
-export type Standing = DueCall | { readonly is: "settled" | "missing" };
+export type RestoredCallStatus = DueCall | { readonly is: "settled" | "missing" };
 
 /** Compares a call with its task. */
-export async function readStanding(store: Store, id: string, call: KnownCall): Promise<Standing> {
+export async function readRestoredStatus(
+  store: Store,
+  id: string,
+  call: KnownCall,
+): Promise<RestoredCallStatus> {
   const { task, stateRevision } = await readRecords(store, id);
   if (!task) return { is: "missing" };
   const state = currentState(task.spec, task.state);

@@ -21,7 +21,7 @@ import {
 import { NODES_RANGE } from "../keys/node-keys.ts";
 import { readOr } from "../read/task-reader.ts";
 import { encodeLayout, LAYOUT_MAX, readMeta } from "../records/meta.ts";
-import { decodeObject } from "../records/record-members.ts";
+import { decodeObject } from "../records/record-schema.ts";
 
 /** A known process that does not read the newest layout. */
 export interface OlderProcess {

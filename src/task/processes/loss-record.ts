@@ -17,7 +17,7 @@ import { StoreBusyError } from "../../store/store-errors.ts";
 import { PREFIX } from "../keys/families.ts";
 import { heartbeatKey, RESTORED_KEY } from "../keys/keyspace.ts";
 import { readOr } from "../read/task-reader.ts";
-import { COMMON, type Decoder, decoder, type RecordOf } from "../records/record-members.ts";
+import { COMMON, type Decoder, decoder, type RecordOf } from "../records/record-schema.ts";
 import { encodeRecord } from "../records/records.ts";
 
 /** The id under which the finding is dismissed. */
@@ -89,7 +89,7 @@ export async function recordLoss(
 ): Promise<LossRecord> {
   const record = await changeLoss(store, (stored) => {
     const isSameLoss = stored !== undefined && stored.at > lastAnswerAt;
-    if (!isSameLoss) return lossAfter(stored, loss);
+    if (!isSameLoss) return mergeLoss(stored, loss);
     const canFillInStart = stored.from === undefined && loss.from !== undefined;
     return canFillInStart ? { ...stored, from: loss.from } : stored;
   });
@@ -97,7 +97,7 @@ export async function recordLoss(
 }
 
 /** Merges a new loss with the stored record: widens an open one, and replaces any other. */
-export function lossAfter(stored: LossRecord | undefined, loss: LossRecord): LossRecord {
+export function mergeLoss(stored: LossRecord | undefined, loss: LossRecord): LossRecord {
   if (!stored) return loss;
   // The stored record has either survived this loss or describes it. Either way, writes before its
   // `from` are safe, so that time can stand in for an unknown start.

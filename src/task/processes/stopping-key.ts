@@ -40,7 +40,7 @@ export function lentKey(worker: string): string {
  * compat(data): versions that do not know this key read it as an in-flight list. It sorts last, so
  * they treat that task as the one that was started last, and therefore suspect it.
  */
-export function strayKey(worker: string): string {
+export function unhandledErrorKey(worker: string): string {
   return `${PREFIX.hand}${worker}/stray`;
 }
 
@@ -50,4 +50,4 @@ export function exitedKey(worker: string): string {
 }
 
 /** The value of a status key that names no task: an empty in-flight list. */
-export const NO_TASKS: InFlightRecord = { queues: {} };
+export const EMPTY_IN_FLIGHT_LIST: InFlightRecord = { queues: {} };

@@ -18,7 +18,7 @@ import { requireId } from "../keys/names.ts";
 import { readyRange } from "../keys/ready-keys.ts";
 import { currentRevision } from "../read/current-revision.ts";
 import { costOf, readTaskKeys, readTasks, type TasksRead } from "../read/read-tasks.ts";
-import { listHeld } from "../read/running-view.ts";
+import { listInFlightIds } from "../read/running-view.ts";
 import { joinTask, readOr } from "../read/task-reader.ts";
 import { decodeReady } from "../records/decode.ts";
 import { CandidateReader, candidatesOf } from "./candidates.ts";
@@ -110,7 +110,7 @@ export async function runningOrPendingIds(
       if (ready) ids.add(ready.id);
     }
   }
-  if (states.includes("running")) for (const id of await listHeld(store)) ids.add(id);
+  if (states.includes("running")) for (const id of await listInFlightIds(store)) ids.add(id);
   // Sort by store key, as the scan does. That order can differ from the order of the bare ids.
   const keyOf = (id: string) => taskKey(id, "spec");
   const idsInRange = [...ids].filter((id) => inRange(range, keyOf(id)));

@@ -22,7 +22,7 @@ export interface DeadLetter {
 }
 
 /** Reads an index entry; `undefined` if it is damaged, which is reported, or not from etask. */
-export function readLetter(entry: Entry): DeadLetter | undefined {
+export function deadLetterIn(entry: Entry): DeadLetter | undefined {
   const key = parseFailedKey(entry.key);
   const record = key && readOr(entry, decodeFailed);
   if (!key || !record) return undefined;
@@ -35,7 +35,7 @@ export function readLetter(entry: Entry): DeadLetter | undefined {
  * Applies `redact`, which removes what a user must not see, to a dead letter. `redact` takes a
  * whole task, so this reads the task. Returns `undefined` if the task has been removed.
  */
-export async function redactedLetter(
+export async function redactedDeadLetter(
   store: Store,
   deadLetter: DeadLetter,
   redact: (task: TaskView) => TaskView,

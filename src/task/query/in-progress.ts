@@ -16,10 +16,10 @@ import { afterKey, inRange, type KeyRange, overlap, pagesOf } from "../../store/
 import type { Entry, Store } from "../../store/store.ts";
 import { PREFIX } from "../keys/families.ts";
 import { dueRange, idOfDueKey, mayHaveSteps } from "../keys/keyspace.ts";
-import { rareRange, readyRange } from "../keys/ready-keys.ts";
+import { readyRange, upperShardsRange } from "../keys/ready-keys.ts";
 import { currentRevision } from "../read/current-revision.ts";
 import { KEYS_READ_MAX } from "../read/read-tasks.ts";
-import { listHeld, listRunning } from "../read/running-view.ts";
+import { listInFlightIds, listRunning } from "../read/running-view.ts";
 import { readOr, readTask, type StoredTask } from "../read/task-reader.ts";
 import { hasSteps } from "../records/current.ts";
 import { decodeDue, decodeReady } from "../records/decode.ts";
@@ -124,14 +124,14 @@ async function* possibleWorkflows(store: Store, after = IN_FLIGHT_CURSOR): Candi
   if (after.startsWith(IN_FLIGHT_CURSOR)) yield* inFlightCandidates(store, after);
   if (!inRange(ALL_DUE, after)) yield* readyWithSteps(store, rangeAfter(readyRange(), after));
   yield* entriesIn(store, rangeAfter(ALL_DUE, after), (entry) => {
-    // A workflow's key has a marker (`apart.ts`). An entry with a spec is of a task yet to begin.
+    // A workflow's key has a marker (`compat-levels.ts`). An entry with a spec is of a task yet to begin.
     const mayBeAsleep = mayHaveSteps(entry.key) && !readOr(entry, decodeDue)?.spec;
     return mayBeAsleep ? idOfDueKey(entry.key) : undefined;
   });
 }
 
 async function* inFlightCandidates(store: Store, after = IN_FLIGHT_CURSOR): Candidates {
-  const ids = (await listHeld(store)).filter((id) => IN_FLIGHT_CURSOR + id > after).sort();
+  const ids = (await listInFlightIds(store)).filter((id) => IN_FLIGHT_CURSOR + id > after).sort();
   for (let at = 0; at < ids.length; at += PAGE_SIZE) {
     const listed = ids
       .slice(at, at + PAGE_SIZE)
@@ -149,7 +149,7 @@ async function* readyWithSteps(store: Store, { start, end }: KeyRange): Candidat
     const [first] = (await store.range({ start: from, end }, { limit: 1, keysOnly: true })).entries;
     if (!first) return;
     const queue = first.key.split("/")[1] ?? "";
-    const afterPlainShards = { ...readyRange(queue), start: rareRange(queue).start };
+    const afterPlainShards = { ...readyRange(queue), start: upperShardsRange(queue).start };
     const range = overlap({ start: from, end }, afterPlainShards);
     yield* entriesIn(store, range, (entry) => {
       const ready = readOr(entry, decodeReady);

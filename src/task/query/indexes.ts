@@ -23,13 +23,13 @@ import {
 import type { Entry, RangeOptions, Store } from "../../store/store.ts";
 import { idOfTagEntry } from "../indexes/tag-index.ts";
 import { dueRange, failedKey, failedRange, idOfDueKey, parseFailedKey } from "../keys/keyspace.ts";
-import { subqueuesRange } from "../keys/limit-keys.ts";
+import { allSubqueuesRange } from "../keys/limit-keys.ts";
 import { readyOrder, readyRange, shardsOf } from "../keys/ready-keys.ts";
 import { isTagPosition, tagPrefix } from "../keys/tag-keys.ts";
 import { currentRevision } from "../read/current-revision.ts";
 import { readOr } from "../read/task-reader.ts";
 import { decodeReady } from "../records/decode.ts";
-import { readLetter } from "./dead-letter.ts";
+import { deadLetterIn } from "./dead-letter.ts";
 import { longestRunningFirst, oldestWorkflowFirst } from "./in-progress.ts";
 import {
   inTimeOrder,
@@ -71,7 +71,7 @@ export const STATE_INDEXES: Readonly<Record<StateOrder, (listing: Listing) => Sl
 
 /** Applies the filter to a dead letter, which names neither a node nor a parent. */
 function idIfMatching({ matches }: Listing, entry: Entry): string | undefined {
-  const deadLetter = readLetter(entry);
+  const deadLetter = deadLetterIn(entry);
   if (!deadLetter) return undefined;
   const ms = deadLetter.failedAt.getTime();
   const isMatch = matches({ ...deadLetter, state: "failed", createdMs: ms, changedMs: ms });
@@ -133,7 +133,7 @@ export async function* byTag(listing: Listing): Slices {
 async function* nextTakenFirst(listing: Listing): Slices {
   const { store, queue, limit } = listing;
   if (queue === undefined) return yield* STATE_INDEXES.ready(listing);
-  const subqueues = subqueuesRange(queue);
+  const subqueues = allSubqueuesRange(queue);
   let { cursor } = listing;
   while (cursor === undefined || !inRange(subqueues, cursor)) {
     const pages = await mapConcurrent(shardsOf(queue), ({ prefix }) => {

@@ -8,7 +8,7 @@
  * test of two proportions) rules out chance.
  */
 import { groupBy } from "../../base/collections/group-by.ts";
-import { keepsFailing, type OutcomeCounts } from "../records/member-records.ts";
+import { keepsFailing, type OutcomeCounts } from "../records/process-records.ts";
 import type { LiveWorker } from "./live-workers.ts";
 
 /** A cluster needs this many failing tasks. Fewer may each have a cause of their own. */

@@ -1,5 +1,5 @@
 import type { Store } from "../../store/store.ts";
-import { overKey } from "../keys/step-keys.ts";
+import { treeStopKey } from "../keys/step-keys.ts";
 import { tasksBelow } from "./steps-of.ts";
 import { hasTaskEnded, type StoredTask } from "./task-reader.ts";
 
@@ -13,7 +13,7 @@ export async function* leftoverTasks(
   readMax: number = Number.POSITIVE_INFINITY,
 ): AsyncGenerator<StoredTask, void> {
   // The Beat deletes this key when all of them have ended.
-  const over = await store.get(overKey(id));
+  const over = await store.get(treeStopKey(id));
   if (!over) return;
   let read = 0;
   for await (const { task } of tasksBelow(store, id)) {

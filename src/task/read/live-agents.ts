@@ -24,15 +24,15 @@ import {
   type WaitingCall,
 } from "../keys/call-keys.ts";
 import { AGENTS_RANGE, LEADER_KEY } from "../keys/keyspace.ts";
-import { decodeAgent, decodeLeader, decodeRestart } from "../records/decode-members.ts";
-import type { AgentRecord, LeaderRecord, RestartRecord } from "../records/member-records.ts";
+import type { AgentRecord, LeaderRecord, RestartRecord } from "../records/process-records.ts";
+import { decodeAgent, decodeLeader, decodeRestart } from "../records/process-records.ts";
 import { encodeRecord } from "../records/records.ts";
 import { readNamed, readOr } from "./task-reader.ts";
 
 export { agentKey } from "../keys/keyspace.ts";
 export type { AgentChoice } from "../keys/names.ts";
 export { isIdleOrder } from "../keys/ready-keys.ts";
-export type { AgentRecord, HeadroomRecord, RestartRecord } from "../records/member-records.ts";
+export type { AgentRecord, HeadroomRecord, RestartRecord } from "../records/process-records.ts";
 
 /** Reads an agent's record; a damaged one is reported and read as `undefined`. */
 export function agentIn(entry: Entry): AgentRecord | undefined {

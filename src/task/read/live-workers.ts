@@ -2,8 +2,8 @@ import { listAll } from "../../coordination/follower.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { nameOfKey, WORKERS_RANGE } from "../keys/keyspace.ts";
 import { takesFrom } from "../keys/names.ts";
-import { decodeWorker } from "../records/decode-members.ts";
-import type { WorkerRecord } from "../records/member-records.ts";
+import type { WorkerRecord } from "../records/process-records.ts";
+import { decodeWorker } from "../records/process-records.ts";
 import { readOr } from "./task-reader.ts";
 
 /** A worker's record with its id and the revision at which it registered. */

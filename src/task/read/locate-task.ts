@@ -99,7 +99,7 @@ async function requestsDone(deps: LocateDeps, id: string, wait: RequestWait): Pr
   let request = await waitingRequest(store, id);
   if (!request) return true;
   const signal = typeof wait === "string" ? undefined : wait;
-  if (wait === "never" || (!signal && (await isOpen(store, id)))) return false;
+  if (wait === "never" || (!signal && (await isTaskUnfinished(store, id)))) return false;
   using limit = limitWait({ clock, ms: signal ? undefined : WAIT_MS, signal, late: () => "" });
   for (let ms = POLL_MS.first; request; ms = Math.min(2 * ms, POLL_MS.max)) {
     const { key } = request;
@@ -113,7 +113,7 @@ async function requestsDone(deps: LocateDeps, id: string, wait: RequestWait): Pr
 }
 
 /** Whether a task exists, and has not ended. */
-export async function isOpen(store: Store, id: string): Promise<boolean> {
+export async function isTaskUnfinished(store: Store, id: string): Promise<boolean> {
   const task = await readTask(store, id);
   return task !== undefined && !hasTaskEnded(task);
 }

@@ -7,7 +7,7 @@
 import { put } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
 import { releaseKey, releaseRange } from "../keys/stat-keys.ts";
-import { COMMON, type Decoder, decoder, type RecordOf } from "../records/record-members.ts";
+import { COMMON, type Decoder, decoder, type RecordOf } from "../records/record-schema.ts";
 import { encodeRecord } from "../records/records.ts";
 import { readWorkers } from "./live-workers.ts";
 import { readOr } from "./task-reader.ts";

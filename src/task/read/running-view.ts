@@ -62,7 +62,7 @@ export async function listRunning(
 }
 
 /** The ids of all tasks that may be running, without a check of each; some may have ended. */
-export async function listHeld(store: Store): Promise<readonly string[]> {
+export async function listInFlightIds(store: Store): Promise<readonly string[]> {
   const { entries } = await listAll(store, inFlightRange());
   return entries.flatMap(tasksInList).map(({ id }) => id);
 }

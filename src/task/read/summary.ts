@@ -7,8 +7,8 @@
  * its state is `scheduled`, and `state.asleep` says what wakes it. If it is *awake*, its handler
  * stays in memory, its state is `running`, and `progress.awake` says what it waits for.
  */
-import { currentState, hasShownWork, isUndoing, ownDueAt } from "../records/current.ts";
-import { type AwakeRecord, isAwakeRecord } from "../records/entry-records.ts";
+import { continuesAt, currentState, isUndoing, looksUnderWay } from "../records/current.ts";
+import { type AwakeWaitRecord, isAwakeWaitRecord } from "../records/entry-records.ts";
 import type { AsleepRecord, CancelRecord, ProgressRecord, SpecRecord } from "../records/records.ts";
 import { isFinal, type TaskState, type TaskStatus } from "../records/state.ts";
 import type { StateRecord } from "../records/state-record.ts";
@@ -47,7 +47,7 @@ export function summaryOf(task: SummedRecords): TaskSummary {
   const awake = awakeIn(task.progress, state);
   const scheduled = state.state === "scheduled" ? state : undefined;
   const steps = awake ? { ...awake, on: [] } : scheduled?.asleep;
-  const until = state.state === "running" ? awake?.until : ownDueAt(state);
+  const until = state.state === "running" ? awake?.until : continuesAt(state);
   const { waitsFor } = awake ?? scheduled ?? {};
   return { status: statusOf(task, state, steps, until), waitsFor, until, steps };
 }
@@ -69,9 +69,9 @@ export function shownStateOf(task: SummedRecords): ShownState {
 function awakeIn(
   progress: ProgressRecord | undefined,
   { state, takenAt }: StateRecord,
-): AwakeRecord | undefined {
+): AwakeWaitRecord | undefined {
   const awake = progress?.awake;
-  const isCurrent = state === "running" && isAwakeRecord(awake) && awake.takenAt === takenAt;
+  const isCurrent = state === "running" && isAwakeWaitRecord(awake) && awake.takenAt === takenAt;
   return isCurrent ? awake : undefined;
 }
 
@@ -95,7 +95,7 @@ function statusOf(
   if (current.error) return "retrying";
   // A `silent` progress record only names an agent; the handler has reported nothing.
   const hasReported = progress !== undefined && !progress.silent;
-  const isUnderWay = hasShownWork(spec, current) || hasReported;
+  const isUnderWay = looksUnderWay(spec, current) || hasReported;
   if (state === "scheduled" && until !== undefined) return isUnderWay ? "sleeping" : "planned";
   return isUnderWay ? "working" : "queued";
 }

@@ -14,7 +14,7 @@ import type { Entry, Revision, Store } from "../../store/store.ts";
 import { nameOfKey, parseTaskKey, TASK_KEYS_MAX, taskKey, taskRange } from "../keys/keyspace.ts";
 import { decodeSpec, decodeState } from "../records/decode.ts";
 import { decodeAttempt, decodeCancel, decodeProgress } from "../records/entry-records.ts";
-import { isNewerRecord } from "../records/record-members.ts";
+import { isNewerRecord } from "../records/record-schema.ts";
 import type {
   AttemptRecord,
   CancelRecord,

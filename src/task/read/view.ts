@@ -21,7 +21,7 @@ import {
 import type {
   AttemptOutcome,
   AttemptRecord,
-  CancelFacts,
+  CancelDetails,
   FailReason,
   LateExit,
   LateResult,
@@ -324,7 +324,7 @@ function lastOutcome({ state, reason }: StateRecord): AttemptView["outcome"] | u
   return reason === "timeout" || reason === "worker-lost" ? reason : "failed";
 }
 
-function cancelView(cancel: CancelFacts | undefined): CancelView | undefined {
+function cancelView(cancel: CancelDetails | undefined): CancelView | undefined {
   if (!cancel) return undefined;
   const { reason, by, at, forced = false, undo } = cancel;
   return { reason, by, at: new Date(at), forced, ...(undo === false && { undo }) };

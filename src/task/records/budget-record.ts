@@ -8,13 +8,13 @@ import {
   COMMON,
   type Decoder,
   decoder,
-  fitting,
-  type Guards,
+  type FieldTypes,
   isListOf,
   isObject,
-  type Kinds,
   type RecordOf,
-} from "./record-members.ts";
+  typeGuardFor,
+  type Validators,
+} from "./record-schema.ts";
 
 /**
  * The summed cost of starts that are close in time, with the times of the first and the last. The
@@ -51,7 +51,7 @@ const NEXT = {
 /** The waiting task for which a budget keeps capacity. */
 export interface NextRecord extends RecordOf<typeof NEXT> {}
 
-interface BudgetFieldTypes extends Kinds {
+interface BudgetFieldTypes extends FieldTypes {
   readonly slices: readonly Slice[];
   readonly next: NextRecord;
 }
@@ -61,10 +61,10 @@ const BUDGET = { perMs: "number", slices: "slices", next: "next?" } as const;
 /** `permit/$/{name}/{key}`: the costs of recent starts. */
 export interface BudgetRecord extends RecordOf<typeof BUDGET, BudgetFieldTypes> {}
 
-const VALIDATORS: Guards<BudgetFieldTypes> = {
+const VALIDATORS: Validators<BudgetFieldTypes> = {
   ...COMMON,
   slices: (value) => isListOf(value, isThreeNumbers),
-  next: fitting(COMMON, NEXT),
+  next: typeGuardFor(COMMON, NEXT),
 };
 
 /** Reads the record of a budget. */

@@ -4,17 +4,17 @@
  * its state. `current.ts` interprets the counters, and `next-counts.ts` changes them.
  */
 import type { Paid } from "./budget-record.ts";
-import type { Kinds, RecordOf } from "./record-members.ts";
+import type { FieldTypes, RecordOf } from "./record-schema.ts";
 
-/** The field types that {@link COUNTED} can name. */
-export interface CountFieldTypes extends Kinds {
+/** The field types that {@link COUNT_FIELDS} can name. */
+export interface CountFieldTypes extends FieldTypes {
   /** The keys of permits. */
   readonly permits: readonly string[];
   readonly paid: Paid;
 }
 
 /** The fields of {@link Counts}, in the order in which they are written. */
-export const COUNTED = {
+export const COUNT_FIELDS = {
   /** Attempts begun, not counting those given back or snoozed. */
   attempt: "number",
   /** Of `attempt`: those whose worker died, if the task is blamed for that. */
@@ -70,9 +70,9 @@ export const COUNTED = {
 } as const;
 
 /** The counters of a task. */
-export interface Counts extends RecordOf<typeof COUNTED, CountFieldTypes> {}
+export interface Counts extends RecordOf<typeof COUNT_FIELDS, CountFieldTypes> {}
 
-const NUMERIC_COUNTS = Object.entries(COUNTED)
+const NUMERIC_COUNTS = Object.entries(COUNT_FIELDS)
   .filter(([, kind]) => kind.startsWith("number"))
   .map(([member]) => member as keyof Counts);
 

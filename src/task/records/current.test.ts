@@ -1,12 +1,12 @@
 import { expect, test } from "vitest";
 import {
   hasBegun,
-  hasBegunThisRun,
-  hasShownWork,
-  isUnstarted,
+  hasCountedAttempt,
+  looksUnderWay,
   mayHaveCalls,
   UNDO,
   waitOf,
+  waitsForFirstStart,
 } from "./current.ts";
 import type { SpecRecord } from "./records.ts";
 import type { StateRecord } from "./state-record.ts";
@@ -27,10 +27,10 @@ test.each([
 ])("has it begun: a pending task that %s", (_, fields, expected) => {
   const state = stateWith(fields);
   const answers = Object.entries({
-    unstarted: isUnstarted(state),
+    unstarted: waitsForFirstStart(state),
     begun: hasBegun(state),
-    thisRun: hasBegunThisRun(state),
-    shown: hasShownWork(SPEC, state),
+    thisRun: hasCountedAttempt(state),
+    shown: looksUnderWay(SPEC, state),
     calls: mayHaveCalls(state),
   });
   expect(answers.filter(([, isSo]) => isSo).map(([name]) => name)).toEqual(expected);

@@ -80,7 +80,7 @@ export function isDeferred(state: StateRecord | undefined): boolean {
  * The time at which a waiting task continues by itself. Returns `undefined` if it waits only for an
  * event: every scheduled state has a `dueAt`, but then that is just the Beat's next check.
  */
-export function ownDueAt(state: StateRecord): number | undefined {
+export function continuesAt(state: StateRecord): number | undefined {
   if (state.calls) return undefined;
   const { asleep, deferred, dueAt } = state;
   // A reschedule can hold a sleeping workflow back, but does not shorten its step's wait.
@@ -98,7 +98,7 @@ export function deadlineOf(spec: SpecRecord, state: StateRecord): number | undef
 }
 
 /** Whether the task has snoozed, slept or started over since it was enqueued or retried by hand. */
-export function hasYielded({ snoozed = 0 }: Partial<Counts> = {}): boolean {
+export function hasSnoozedOrSlept({ snoozed = 0 }: Partial<Counts> = {}): boolean {
   return snoozed > 0;
 }
 
@@ -113,7 +113,7 @@ export function snoozesOf({ snoozed = 0, slept = 0 }: Partial<Counts>): number {
  * Whether this run still waits for its first start, as after an enqueue or a manual retry. A
  * failing map cancels such tasks. A task that a worker took and gave back does not count.
  */
-export function isUnstarted(state: StateRecord | undefined): boolean {
+export function waitsForFirstStart(state: StateRecord | undefined): boolean {
   if (!state) return true;
   // An undo begins with a new record, which has no `takenAt`.
   if (waitOf(state) === undefined || isUndoing(state)) return false;
@@ -131,13 +131,13 @@ export function hasBegun(counts: Partial<Counts>): boolean {
 }
 
 /** Whether an attempt has begun since the last manual retry, which an end may have interrupted. */
-export function hasBegunThisRun({ attempt, spent = 0, unbegun = 0 }: Counts): boolean {
+export function hasCountedAttempt({ attempt, spent = 0, unbegun = 0 }: Counts): boolean {
   // One attempt may be both written off (`spent`) and without work, so the two are not added up.
   return attempt > spent && attempt > unbegun;
 }
 
 /** Whether people are shown a waiting task as under way. A lost attempt leaves nothing to show. */
-export function hasShownWork(spec: SpecRecord, counts: Counts): boolean {
+export function looksUnderWay(spec: SpecRecord, counts: Counts): boolean {
   return hasSteps(counts) || snoozesOf(counts) > 0 || loopRound(spec) > 1;
 }
 
@@ -184,7 +184,7 @@ export function hasSteps<Given extends Partial<Counts>>(
 }
 
 /** Whether the task has steps or is a step, also after its end. */
-export function hasFamily(
+export function isWorkflowOrStep(
   { parent }: Pick<ReadyRecord, "parent">,
   counts?: Partial<Counts>,
 ): boolean {

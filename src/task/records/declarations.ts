@@ -6,7 +6,7 @@
  * - each stored definition has its digest, and those of the definitions that it has replaced;
  * - each worker and Beat publishes the digests of the definitions in its code, its *declarations*.
  */
-import { COMMON, type Decoder, decoder, fitting, isObject } from "./record-members.ts";
+import { COMMON, type Decoder, decoder, isObject, typeGuardFor } from "./record-schema.ts";
 
 /** What has happened since a definition was stored. A new definition starts without flags. */
 export interface DefinitionFlags {
@@ -45,7 +45,7 @@ export interface DeclaringBeatRecord {
   readonly declares: Declarations;
 }
 
-const isDeclaration = fitting(COMMON, { hash: "text", version: "number?", knew: "texts?" });
+const isDeclaration = typeGuardFor(COMMON, { hash: "text", version: "number?", knew: "texts?" });
 
 /** Whether `value` has the shape of {@link Declarations}. */
 export function isDeclarations(value: unknown): boolean {

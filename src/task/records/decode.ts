@@ -1,6 +1,6 @@
 /**
  * Decodes the main records of a task: its spec, its state, and its entries under `ready/` and
- * `due/`. They are validated, because other programs may write to the store. `record-members.ts`
+ * `due/`. They are validated, because other programs may write to the store. `record-schema.ts`
  * explains the tables, such as `SPEC`, from which the checks are built.
  */
 
@@ -8,19 +8,19 @@ import { decodeJson } from "../../base/values/json.ts";
 import { parsePermitKey } from "../keys/limit-keys.ts";
 import { isSequence, SEQUENCE_LENGTH } from "../keys/ready-keys.ts";
 import { isPaid } from "./budget-record.ts";
-import { COUNTED } from "./counts.ts";
-import { CANCEL_FACTS } from "./entry-records.ts";
+import { COUNT_FIELDS } from "./counts.ts";
+import { CANCEL_DETAILS } from "./entry-records.ts";
 import { isLimitRecords } from "./limit-record.ts";
 import {
   COMMON,
-  checked,
   decodeObject,
-  fitting,
-  type Guards,
   isListOf,
   isObject,
   malformed,
-} from "./record-members.ts";
+  parserFor,
+  typeGuardFor,
+  type Validators,
+} from "./record-schema.ts";
 import {
   type DueRecord,
   type MetaRecord,
@@ -45,44 +45,47 @@ import { ASLEEP, DEFERRED, NEXT_STEP } from "./wait-records.ts";
 
 export * from "./entry-records.ts";
 
-const VALIDATORS: Guards<TaskFieldTypes> = {
+const VALIDATORS: Validators<TaskFieldTypes> = {
   ...COMMON,
   state: (value) => TASK_STATES.some((state) => state === value),
   idle: (value) => value === "idle",
   sequence: isSequence,
-  retry: fitting(COMMON, RETRY),
-  timeout: fitting(COMMON, TIMEOUT),
-  retention: fitting(COMMON, RETENTION),
+  retry: typeGuardFor(COMMON, RETRY),
+  timeout: typeGuardFor(COMMON, TIMEOUT),
+  retention: typeGuardFor(COMMON, RETENTION),
   limits: isLimitRecords,
   paid: isPaid,
   permits: (value) => isListOf(value, isPermitKey),
-  schedule: fitting(COMMON, { tick: "number" }),
-  replace: fitting(COMMON, { key: "id", of: "id?", always: "number?" }),
-  throttle: fitting(COMMON, { key: "id", until: "number" }),
-  debounce: fitting(COMMON, { key: "id", latestAt: "number" }),
-  parent: fitting(COMMON, PARENT),
-  cancel: fitting(COMMON, CANCEL_FACTS),
-  hookOf: fitting(COMMON, HOOK),
-  ending: fitting(COMMON, ENDING),
-  task: fitting(COMMON, { id: "id", name: "text", queue: "queue", priority: "priority" }),
+  schedule: typeGuardFor(COMMON, { tick: "number" }),
+  replace: typeGuardFor(COMMON, { key: "id", of: "id?", always: "number?" }),
+  throttle: typeGuardFor(COMMON, { key: "id", until: "number" }),
+  debounce: typeGuardFor(COMMON, { key: "id", latestAt: "number" }),
+  parent: typeGuardFor(COMMON, PARENT),
+  cancel: typeGuardFor(COMMON, CANCEL_DETAILS),
+  hookOf: typeGuardFor(COMMON, HOOK),
+  ending: typeGuardFor(COMMON, ENDING),
+  task: typeGuardFor(COMMON, { id: "id", name: "text", queue: "queue", priority: "priority" }),
   asleep: (value) => isAsleep(value),
-  deferred: fitting(COMMON, DEFERRED),
+  deferred: typeGuardFor(COMMON, DEFERRED),
   nextSteps: (value) => isListOf(value, isNextStep),
   spec: (value) => isObject(value) && asSpec(value) !== undefined,
 };
 
 /** A ready entry has the counters of the task's state, but only if the task has a state. */
-const OPTIONAL_COUNTS = { ...COUNTED, attempt: "number?" } as const;
+const OPTIONAL_COUNTS = { ...COUNT_FIELDS, attempt: "number?" } as const;
 const READY_FIELDS: ReadonlySet<string> = new Set(Object.keys({ ...READY, ...OPTIONAL_COUNTS }));
 
-const isAsleep = fitting(VALIDATORS, ASLEEP);
-const isNextStep = fitting(VALIDATORS, NEXT_STEP);
-const asSpecFields: (record: unknown) => SpecRecord = checked(VALIDATORS, { ...SPEC, ...SETTINGS });
-const asState = checked(VALIDATORS, { ...COUNTED, ...STATE });
-const asShortReady = checked(VALIDATORS, { ...READY, ...OPTIONAL_COUNTS });
-const asReadyWithSpec = checked(VALIDATORS, { ...SPEC, ...SETTINGS, ...OPTIONAL_COUNTS });
-const asDue = checked(VALIDATORS, { id: "id", name: "text" });
-const asMeta: (record: unknown) => MetaRecord = checked(COMMON, { schema: "number" });
+const isAsleep = typeGuardFor(VALIDATORS, ASLEEP);
+const isNextStep = typeGuardFor(VALIDATORS, NEXT_STEP);
+const asSpecFields: (record: unknown) => SpecRecord = parserFor(VALIDATORS, {
+  ...SPEC,
+  ...SETTINGS,
+});
+const asState = parserFor(VALIDATORS, { ...COUNT_FIELDS, ...STATE });
+const asShortReady = parserFor(VALIDATORS, { ...READY, ...OPTIONAL_COUNTS });
+const asReadyWithSpec = parserFor(VALIDATORS, { ...SPEC, ...SETTINGS, ...OPTIONAL_COUNTS });
+const asDue = parserFor(VALIDATORS, { id: "id", name: "text" });
+const asMeta: (record: unknown) => MetaRecord = parserFor(COMMON, { schema: "number" });
 
 /** @throws RecordMalformedError (`RECORD_MALFORMED`) when the bytes are not a spec. */
 export function decodeSpec(bytes: Uint8Array): SpecRecord {
@@ -119,7 +122,8 @@ function pickReadyFields(record: Record<string, unknown>): ReadyRecord & { spec?
 
 /** The state's fields would be stale if the spec from a ready entry were stored again. */
 function withoutStateFields(spec: SpecRecord): SpecRecord {
-  const isOfState = (name: string) => name in COUNTED || name === "since" || name === "reserved";
+  const isOfState = (name: string) =>
+    name in COUNT_FIELDS || name === "since" || name === "reserved";
   const fields = Object.entries(spec).filter(([name]) => !isOfState(name));
   return Object.fromEntries(fields) as unknown as SpecRecord;
 }

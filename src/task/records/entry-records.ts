@@ -1,30 +1,30 @@
 /**
  * The types and decoders of a task's smaller records: a pending cancel, earlier attempts, progress
- * and log, and the index entries that name the task. `record-members.ts` explains the tables.
+ * and log, and the index entries that name the task. `record-schema.ts` explains the tables.
  */
 
 import { COMMIT_PARTS_MAX } from "../../store/limits.ts";
 import type { TaskFailure } from "../failure.ts";
-import type { AcceptanceRecord } from "./member-records.ts";
+import type { AcceptanceRecord } from "./process-records.ts";
 import {
   COMMON,
   type Decoder,
   decoder,
-  type Guards,
+  type FieldTypes,
   isListOf,
   isObject,
   isTexts,
-  type Kinds,
   type RecordOf,
-} from "./record-members.ts";
+  type Validators,
+} from "./record-schema.ts";
 
-interface EntryFieldTypes extends Kinds {
+interface EntryFieldTypes extends FieldTypes {
   readonly idsByQueue: Readonly<Record<string, readonly string[]>>;
   readonly sharedIds: readonly string[];
   readonly lines: readonly (readonly [at: number, attempt: number, text: string])[];
 }
 
-const VALIDATORS: Guards<EntryFieldTypes> = {
+const VALIDATORS: Validators<EntryFieldTypes> = {
   ...COMMON,
   idsByQueue: (value) => isObject(value) && Object.values(value).every(isTexts),
   // The ids of tasks that share one `expire/` entry. They are removed in one commit, which needs
@@ -43,8 +43,8 @@ function isLogLine(line: unknown): boolean {
   return Number.isFinite(at) && Number.isFinite(attempt) && typeof text === "string";
 }
 
-/** The checked fields of {@link CancelFacts}. */
-export const CANCEL_FACTS = {
+/** The checked fields of {@link CancelDetails}. */
+export const CANCEL_DETAILS = {
   reason: "text?",
   by: "text?",
   /** When the task was cancelled, by the caller's clock. */
@@ -52,7 +52,7 @@ export const CANCEL_FACTS = {
 } as const;
 
 /** The author, time and reason of a cancellation. */
-export interface CancelFacts extends RecordOf<typeof CANCEL_FACTS> {
+export interface CancelDetails extends RecordOf<typeof CANCEL_DETAILS> {
   /** The handler did not stop in time. */
   readonly forced?: boolean;
   /** The handler of a child workflow has returned after the cancel; its steps were undone. */
@@ -67,11 +67,11 @@ const CANCEL = {
 } as const;
 
 /** `task/{id}#cancel`: a running task is to be cancelled. */
-export interface CancelRecord extends CancelFacts, RecordOf<typeof CANCEL> {}
+export interface CancelRecord extends CancelDetails, RecordOf<typeof CANCEL> {}
 
 /** Reads a cancellation. */
 export const decodeCancel: Decoder<CancelRecord> = decoder(VALIDATORS, {
-  ...CANCEL_FACTS,
+  ...CANCEL_DETAILS,
   ...CANCEL,
 });
 
@@ -139,12 +139,12 @@ export interface ProgressRecord extends RecordOf<typeof PROGRESS> {
   readonly lateExit?: LateExit;
   /** Set once the task's removal has begun: the revision of its state at that time. */
   readonly removing?: number;
-  /** Not checked by the decoder; see {@link isAwakeRecord}. */
-  readonly awake?: AwakeRecord;
+  /** Not checked by the decoder; see {@link isAwakeWaitRecord}. */
+  readonly awake?: AwakeWaitRecord;
 }
 
 /** What a running workflow waits for while its handler stays in memory. */
-export interface AwakeRecord {
+export interface AwakeWaitRecord {
   /** The `takenAt` of the attempt that waits. */
   readonly takenAt: number;
   readonly waitsFor: string;
@@ -156,8 +156,8 @@ export interface AwakeRecord {
   readonly stopping?: 1;
 }
 
-/** Whether a stored value is an {@link AwakeRecord}. */
-export function isAwakeRecord(value: unknown): value is AwakeRecord {
+/** Whether a stored value is an {@link AwakeWaitRecord}. */
+export function isAwakeWaitRecord(value: unknown): value is AwakeWaitRecord {
   const { takenAt, waitsFor, signals = [], until = 0 } = Object(value);
   return [takenAt, until].every(Number.isFinite) && isTexts(signals) && isTexts([waitsFor]);
 }

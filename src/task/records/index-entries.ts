@@ -27,7 +27,7 @@ import { claimKey } from "../keys/claim-keys.ts";
 import { failedKey, type ProblemIndex, problemKey } from "../keys/keyspace.ts";
 import { semaphoreOf, subqueueKey, subqueueOf } from "../keys/limit-keys.ts";
 import { type Counts, countsOf } from "./counts.ts";
-import { hasSteps, hasYielded, isUndoing, pauseCauseOf, waitsForFix } from "./current.ts";
+import { hasSnoozedOrSlept, hasSteps, isUndoing, pauseCauseOf, waitsForFix } from "./current.ts";
 import type { CallRecord, ExpireRecord, FailedRecord } from "./entry-records.ts";
 import type { LimitRecord } from "./limit-record.ts";
 import { positionOf } from "./position.ts";
@@ -149,7 +149,7 @@ function permitEntries(task: IndexedTask, state: StateRecord): IndexEntry[] {
  */
 export function waitingKey(task: IndexedTask, state: StateRecord | undefined): string {
   const at = positionOf(task, state);
-  const limits = openLimits(task, state);
+  const limits = limitsToPass(task, state);
   if (limits.length > 0) return subqueueKey(subqueueOf(limits), at);
   return formatOf(task, state).readyKey(task.id, at);
 }
@@ -162,7 +162,7 @@ export function waitingKey(task: IndexedTask, state: StateRecord | undefined): s
  *   undoes its steps. So when it continues, `{ kind: "starts", count: 90000, cost: 500 }` becomes
  *   `{ kind: "ready", count: 1, cost: 0 }`. That kind has no permits, but can still be paused.
  */
-export function openLimits(
+export function limitsToPass(
   { limits = NO_LIMITS }: Pick<ReadyRecord, "limits">,
   counts: Partial<Counts> = {},
 ): readonly LimitRecord[] {
@@ -212,11 +212,11 @@ export function expireRecord(
 }
 
 function sizeOf(task: IndexedTask): number {
-  return isWhole(task) ? encodeRecord(task).byteLength : 0;
+  return isFullSpec(task) ? encodeRecord(task).byteLength : 0;
 }
 
 /** Whether `task` is a whole spec, and not only a summary. */
-export function isWhole(task: IndexedTask): task is SpecRecord {
+export function isFullSpec(task: IndexedTask): task is SpecRecord {
   return "createdAt" in task;
 }
 
@@ -250,10 +250,10 @@ function readyValue(task: IndexedTask, state: StateRecord): Uint8Array {
   const format = formatOf(task, state);
   // Workflows, steps and snoozed tasks keep an older position in the queue. So the key does not
   // show since when they have been ready, and `since` does.
-  const hasOlderPosition = task.parent || hasSteps(state) || hasYielded(state);
+  const hasOlderPosition = task.parent || hasSteps(state) || hasSnoozedOrSlept(state);
   const since = hasOlderPosition ? { since: state.at } : undefined;
   const stateFields = { ...countsOf(state), ...since, reserved: state.reserved };
-  if (isWhole(task)) {
+  if (isFullSpec(task)) {
     const full = format.encode({ ...task, ...stateFields });
     if (full.byteLength <= SPEC_COPY_BYTES_MAX) return full;
   }

@@ -12,13 +12,13 @@ import {
   COMMON,
   type Decoder,
   decoder,
-  fitting,
-  type Guards,
+  type FieldTypes,
   isListOf,
-  type Kinds,
   malformed,
   type RecordOf,
-} from "./record-members.ts";
+  typeGuardFor,
+  type Validators,
+} from "./record-schema.ts";
 
 /**
  * The kind of a limit, which determines how long a task holds its permit:
@@ -38,7 +38,7 @@ export function hasHolders({ kind }: Pick<LimitRecord, "kind">): boolean {
   return kind === "running" || kind === "unfinished";
 }
 
-interface LimitFieldTypes extends Kinds {
+interface LimitFieldTypes extends FieldTypes {
   readonly limitKind: LimitKind;
   readonly count: number;
   readonly perMs: number;
@@ -150,7 +150,7 @@ const HOLD = {
  */
 export interface HoldRecord extends RecordOf<typeof HOLD> {}
 
-const VALIDATORS: Guards<LimitFieldTypes> = {
+const VALIDATORS: Validators<LimitFieldTypes> = {
   ...COMMON,
   limitKind: (value) => LIMIT_KINDS.some((known) => known === value),
   count: (value) => Number.isInteger(value) && Number(value) > 0,
@@ -160,9 +160,9 @@ const VALIDATORS: Guards<LimitFieldTypes> = {
   pausesByKey: (value) => Object.values(Object(value)).every((each) => isPause(each)),
 };
 
-const isLimitNumber = fitting(VALIDATORS, LIMIT_NUMBER);
-const isPause = fitting(VALIDATORS, LIMIT_PAUSE);
-const isLimitRecord = fitting(VALIDATORS, { ...LIMIT_NUMBER, ...LIMIT_RECORD });
+const isLimitNumber = typeGuardFor(VALIDATORS, LIMIT_NUMBER);
+const isPause = typeGuardFor(VALIDATORS, LIMIT_PAUSE);
+const isLimitRecord = typeGuardFor(VALIDATORS, { ...LIMIT_NUMBER, ...LIMIT_RECORD });
 const settingsIn: Decoder<LimitSettings> = decoder(VALIDATORS, {
   ...LIMIT_NUMBER,
   ...LIMIT_SETTINGS,

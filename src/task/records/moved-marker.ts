@@ -6,7 +6,7 @@
  * compat(data): the rewritten `meta` has a layout that no release reads, so that older releases
  * refuse the store too.
  */
-import { COMMON, type Decoder, decodeObject, decoder, type RecordOf } from "./record-members.ts";
+import { COMMON, type Decoder, decodeObject, decoder, type RecordOf } from "./record-schema.ts";
 import { encodeRecord } from "./records.ts";
 
 /** The layout of a store that has moved. */

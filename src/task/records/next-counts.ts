@@ -40,7 +40,7 @@ export function afterLoss(
  * The task has ended an attempt without killing its worker, which clears it of suspicion
  * (`broker/moves/suspects.ts`). It stays blamed for at most `lossesMax` deaths.
  */
-export function afterAcquittal(
+export function afterCleared(
   { lost = 0, spent = 0 }: Partial<Counts>,
   lossesMax: number,
 ): Pick<Counts, "lost" | "spent" | "accused"> {

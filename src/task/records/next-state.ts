@@ -197,6 +197,6 @@ export function firstStartOf({
 }
 
 /** Like {@link firstStartOf}, and also saves the start of an attempt that continues later. */
-export function startsOf(state: StateRecord): Pick<Counts, "firstAt" | "attemptAt"> {
+export function savedStartTimes(state: StateRecord): Pick<Counts, "firstAt" | "attemptAt"> {
   return { ...firstStartOf(state), attemptAt: state.attemptAt || (state.takenAt ?? 0) };
 }

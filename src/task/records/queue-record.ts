@@ -4,13 +4,13 @@ import {
   COMMON,
   type Decoder,
   decoder,
-  type Guards,
-  type Kinds,
+  type FieldTypes,
   type RecordOf,
-} from "./record-members.ts";
+  type Validators,
+} from "./record-schema.ts";
 import type { RetentionRecord, RetryRecord, TimeoutRecord } from "./records.ts";
 
-interface QueueFieldTypes extends Kinds {
+interface QueueFieldTypes extends FieldTypes {
   readonly pause: PauseRecord;
   readonly retry: RetryRecord;
   readonly timeout: TimeoutRecord;
@@ -46,7 +46,7 @@ export interface PauseRecord {
 }
 
 const isAnyObject = (value: unknown) => value !== null && typeof value === "object";
-const VALIDATORS: Guards<QueueFieldTypes> = {
+const VALIDATORS: Validators<QueueFieldTypes> = {
   ...COMMON,
   pause: isAnyObject,
   retry: isAnyObject,

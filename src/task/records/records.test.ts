@@ -10,7 +10,7 @@ import {
   decodeSpec,
   decodeState,
 } from "./decode.ts";
-import { decodeWorker } from "./decode-members.ts";
+import { decodeWorker } from "./process-records.ts";
 import { encodeRecord } from "./records.ts";
 import { TASK_STATES } from "./state.ts";
 import { WITH_STEPS } from "./task-format.ts";

@@ -4,8 +4,8 @@
  * store's record `meta`, and the function that encodes all records as JSON.
  */
 import type { CountFieldTypes, Counts } from "./counts.ts";
-import type { CancelFacts } from "./entry-records.ts";
-import type { RecordOf } from "./record-members.ts";
+import type { CancelDetails } from "./entry-records.ts";
+import type { RecordOf } from "./record-schema.ts";
 import type { SpecFieldTypes, SpecRecord } from "./spec-record.ts";
 import type { TaskState } from "./state.ts";
 import type { AsleepRecord, DeferredRecord, WaitFieldTypes } from "./wait-records.ts";
@@ -19,7 +19,7 @@ export * from "./wait-records.ts";
 export interface TaskFieldTypes extends SpecFieldTypes, CountFieldTypes, WaitFieldTypes {
   readonly state: TaskState;
   readonly sequence: string;
-  readonly cancel: CancelFacts;
+  readonly cancel: CancelDetails;
   readonly asleep: AsleepRecord;
   readonly deferred: DeferredRecord;
 }

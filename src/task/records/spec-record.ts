@@ -1,14 +1,14 @@
 /**
- * The spec of a task, `task/{id}#spec`, and the objects nested in it. `record-members.ts` explains
+ * The spec of a task, `task/{id}#spec`, and the objects nested in it. `record-schema.ts` explains
  * the tables. A flag is stored as 1, or is absent.
  */
 import type { TaskFailure } from "../failure.ts";
-import type { CancelFacts, FailReason } from "./entry-records.ts";
+import type { CancelDetails, FailReason } from "./entry-records.ts";
 import type { LimitRecord } from "./limit-record.ts";
-import type { Kinds, RecordOf } from "./record-members.ts";
+import type { FieldTypes, RecordOf } from "./record-schema.ts";
 
 /** The field types that the tables of a spec can name. */
-export interface SpecFieldTypes extends Kinds {
+export interface SpecFieldTypes extends FieldTypes {
   readonly idle: "idle";
   readonly retry: RetryRecord;
   readonly timeout: TimeoutRecord;
@@ -177,7 +177,7 @@ export const ENDING = {
 export interface EndingRecord extends RecordOf<typeof ENDING> {
   readonly error?: TaskFailure | undefined;
   readonly reason?: FailReason | undefined;
-  readonly cancel?: CancelFacts;
+  readonly cancel?: CancelDetails;
   /** Set when a child's failed undos are retried by themselves; see `steps/first-end.ts`. */
   readonly first?: FirstEndRecord;
 }

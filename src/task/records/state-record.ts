@@ -11,7 +11,7 @@
  */
 import type { AgentChoice } from "../keys/names.ts";
 import type { FailReason } from "./entry-records.ts";
-import type { RecordOf } from "./record-members.ts";
+import type { RecordOf } from "./record-schema.ts";
 import type { Counts, ResolvedRecord, TaskFieldTypes } from "./records.ts";
 import { type FinalState, isFinal } from "./state.ts";
 

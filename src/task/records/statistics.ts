@@ -11,12 +11,12 @@ import {
   COMMON,
   type Decoder,
   decoder,
-  fitting,
-  type Guards,
+  type FieldTypes,
   isListOf,
-  type Kinds,
   type RecordOf,
-} from "./record-members.ts";
+  typeGuardFor,
+  type Validators,
+} from "./record-schema.ts";
 
 /** Upper bounds of the time buckets, in seconds; one more bucket holds longer times. */
 export const TIME_BUCKETS_S: readonly number[] = [
@@ -33,7 +33,7 @@ export const OTHERS = "_other";
 export type AttemptEnding =
   "succeeded" | "failed" | "cancelled" | "retry" | "timeout" | "snoozed" | "released";
 
-interface StatisticsFieldTypes extends Kinds {
+interface StatisticsFieldTypes extends FieldTypes {
   readonly numbers: readonly number[];
   readonly endings: Readonly<Partial<Record<AttemptEnding, number>>>;
   readonly times: TimeCounts;
@@ -89,7 +89,7 @@ const STATISTICS = { kinds: "kinds", release: "text?" } as const;
 /** `stat/…`: the statistics of a worker in a minute, or of all workers in an hour. */
 export interface StatisticsRecord extends RecordOf<typeof STATISTICS, StatisticsFieldTypes> {}
 
-const VALIDATORS: Guards<StatisticsFieldTypes> = {
+const VALIDATORS: Validators<StatisticsFieldTypes> = {
   ...COMMON,
   numbers: (value) => isListOf(value, COMMON.number),
   endings: (value) => Object.values(Object(value)).every(COMMON.number),
@@ -97,8 +97,8 @@ const VALIDATORS: Guards<StatisticsFieldTypes> = {
   kinds: (value) => isListOf(value, isKind),
 };
 
-const isTimes = fitting(VALIDATORS, TIMES);
-const isKind = fitting(VALIDATORS, KIND);
+const isTimes = typeGuardFor(VALIDATORS, TIMES);
+const isKind = typeGuardFor(VALIDATORS, KIND);
 
 /** Reads statistics. */
 export const decodeStatistics: Decoder<StatisticsRecord> = decoder(VALIDATORS, STATISTICS);

@@ -1,14 +1,14 @@
 import { expect, test } from "vitest";
 import { inRange } from "../../store/range.ts";
-import { LEVELS } from "../apart.ts";
+import { LEVELS } from "../compat-levels.ts";
 import { expireOf, idOfExpireKey, mayHaveSteps, parseDeadlineKey } from "../keys/keyspace.ts";
 import { isId } from "../keys/names.ts";
 import {
   firstShardLike,
   parseReadyKey,
-  rareRange,
   readyKey,
   shardsOf,
+  upperShardsRange,
 } from "../keys/ready-keys.ts";
 import { encodeRecord } from "./records.ts";
 import { formatOf, WITH_STEPS } from "./task-format.ts";
@@ -52,10 +52,9 @@ test("format: no two levels share a key range, and each is read by those who kno
   const key = WITH_STEPS.readyKey("a", PLACE);
   expect(parseReadyKey(key)).toEqual(PLACE);
   expect(shardsOf("q").filter(({ prefix }) => key.startsWith(prefix))).toHaveLength(1);
-  expect([key, PLAIN.readyKey("a", PLACE)].map((each) => inRange(rareRange("q"), each))).toEqual([
-    true,
-    false,
-  ]);
+  expect(
+    [key, PLAIN.readyKey("a", PLACE)].map((each) => inRange(upperShardsRange("q"), each)),
+  ).toEqual([true, false]);
   expect(parseDeadlineKey(WITH_STEPS.deadlineKey(AT, "a/b"))).toEqual({ at: AT, id: "a/b" });
 });
 

@@ -3,11 +3,11 @@
  * that of a workflow which sleeps between its steps. A flag is stored as 1, or is absent.
  */
 import type { TaskFailure } from "../failure.ts";
-import type { Kinds, RecordOf } from "./record-members.ts";
+import type { FieldTypes, RecordOf } from "./record-schema.ts";
 import type { SpecRecord, SpecSummary } from "./spec-record.ts";
 
 /** The field types that the tables in this file can name. */
-export interface WaitFieldTypes extends Kinds {
+export interface WaitFieldTypes extends FieldTypes {
   readonly nextSteps: readonly NextStep[];
   readonly spec: SpecRecord;
   readonly task: SpecSummary;

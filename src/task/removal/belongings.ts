@@ -18,8 +18,8 @@ import { familiesRemovedBy, PREFIX, type RemovedBy } from "../keys/families.ts";
 import { tasksRange } from "../keys/keyspace.ts";
 import { logKeys } from "../keys/log-keys.ts";
 import {
-  bellKey,
   mailBelowRange,
+  notificationKey,
   noUndoKey,
   ownerInKey,
   stepsBelowRange,
@@ -41,9 +41,9 @@ const FLAG_FAMILIES = familiesRemovedBy("mark");
 /** Everything that belongs to a task besides its own records. */
 export interface Belongings {
   /** Whether all descendants have ended, and no no-undo marker holds their hooks back. */
-  readonly ended: boolean;
+  readonly isRemovable: boolean;
   /** Whether the tasks are below one with `unique.replace`, whose replacement may read them. */
-  readonly hasClaim: boolean;
+  readonly isBelowReplace: boolean;
   /** The keys to delete. */
   readonly keys: readonly string[];
   /**
@@ -78,8 +78,8 @@ export async function readBelongings(
     // The ranges may include unrelated tasks with similar ids.
     ...recordKeys.filter((key) => workflowIds.has(ownerInKey(key))),
     // The top task's other flags, `removing/` and `over/`, are deleted last, with the task itself.
-    bellKey(id),
-    ...[...workflowIds].filter((each) => each !== id).flatMap(markersOf),
+    notificationKey(id),
+    ...[...workflowIds].filter((each) => each !== id).flatMap(flagKeysOf),
   ];
   if (keys.length > keysMax) return undefined;
   const hookAncestors = new Set(tasks.flatMap((task) => ancestorsIfHooked(id, task)));
@@ -89,7 +89,7 @@ export async function readBelongings(
   const guards = tasks.filter(mayBeRetried).map(({ task }) => stateAsRead(task));
   if (!keys.includes(noUndoKey(id))) guards.push(keyAbsent(noUndoKey(id)));
   const hasClaim = tasks.some(({ task }) => task.spec.parent?.claim);
-  return { ended, hasClaim, keys, guards };
+  return { isRemovable: ended, isBelowReplace: hasClaim, keys, guards };
 }
 
 /** If a child task has `onFailed` hooks: the ids of its ancestors, from `top` down. */
@@ -119,7 +119,7 @@ export function withBelongings(own: Part, { keys, guards }: Belongings): Part | 
  * The flags that a child workflow may have. They include `removing/`, because a child that a retry
  * has discarded may be partly removed already.
  */
-export function markersOf(id: string): string[] {
+export function flagKeysOf(id: string): string[] {
   return FLAG_FAMILIES.map((family) => `${PREFIX[family]}${id}`);
 }
 

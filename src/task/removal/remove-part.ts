@@ -8,7 +8,7 @@ import { deadlineDeletes } from "../indexes/deadline-entries.ts";
 import type { RemovedBy } from "../keys/families.ts";
 import { attemptKeys, taskKey } from "../keys/keyspace.ts";
 import { logKeys } from "../keys/log-keys.ts";
-import { overKey, removingKey } from "../keys/step-keys.ts";
+import { removingKey, treeStopKey } from "../keys/step-keys.ts";
 import type { StoredTask } from "../read/task-reader.ts";
 import { currentState, hasSteps } from "../records/current.ts";
 import { entriesOf } from "../records/index-entries.ts";
@@ -35,7 +35,7 @@ export function recordDeletes(id: string, attempts: number, hasLog: boolean): Wr
  * begun, so that it can be finished after a crash, and must therefore be deleted last.
  */
 export function intentDeletes(id: string): Write[] {
-  return [del(removingKey(id)), del(overKey(id))];
+  return [del(removingKey(id)), del(treeStopKey(id))];
 }
 
 /** Removes a task that waits or has ended, with all its keys, if it is still as it was read. */

@@ -26,19 +26,19 @@ import type { PartResult, Store } from "../../store/store.ts";
 import { progressWrite } from "../attempts/progress.ts";
 import { stateAsRead, taskAsRead } from "../changes/change.ts";
 import { familiesRemovedBy, PREFIX, type RemovedBy } from "../keys/families.ts";
-import { bellKey, removingKey } from "../keys/step-keys.ts";
+import { notificationKey, removingKey } from "../keys/step-keys.ts";
 import { tasksBelow } from "../read/steps-of.ts";
 import { isBeingRemoved, type StoredTask } from "../read/task-reader.ts";
 import { currentState, hasSteps } from "../records/current.ts";
 import { failedEntry } from "../records/index-entries.ts";
 import { WITH_STEPS } from "../records/task-format.ts";
-import { overWrite } from "../steps/over.ts";
+import { treeStopWrite } from "../steps/over.ts";
 import {
   ancestorsIfHooked,
   anyHasNoUndoMarker,
   type Belongings,
+  flagKeysOf,
   keysOf,
-  markersOf,
   mayBeRetried,
   readBelongings,
   stepEnded,
@@ -72,7 +72,7 @@ export interface TreeRemoval {
 /** How far a removal has come. */
 export interface RemovedTree {
   /** Whether everything that belongs to the task is gone. */
-  readonly isEmpty: boolean;
+  readonly areBelongingsGone: boolean;
   /** The result of `last`, if that was committed. */
   readonly result?: PartResult | undefined;
 }
@@ -99,7 +99,7 @@ export function removalOf(task: StoredTask, also: readonly Write[] = []): TreeRe
   const { id } = task;
   const hiding = hidingWrites(task);
   // The Beat looks at every workflow with an `over/` key, and so finds an unfinished removal.
-  const intent = hiding.length > 0 ? [...hiding, overWrite(id, task.state?.at ?? 0)] : [];
+  const intent = hiding.length > 0 ? [...hiding, treeStopWrite(id, task.state?.at ?? 0)] : [];
   return { id, guards: taskAsRead(task), intent: [...intent, ...also], last: removePart(task) };
 }
 
@@ -117,15 +117,15 @@ export async function* removingTree(
   tree: TreeRemoval,
 ): AsyncGenerator<void, RemovedTree> {
   const fewBelongings = await readBelongings(store, tree.id, DELETIONS_MAX);
-  if (fewBelongings && !fewBelongings.ended) return { isEmpty: false };
+  if (fewBelongings && !fewBelongings.isRemovable) return { areBelongingsGone: false };
   const singlePart = fewBelongings && asSinglePart(tree, fewBelongings);
   if (singlePart) {
     const [result] = await store.commit([singlePart]);
-    return { isEmpty: result?.applied === true, result };
+    return { areBelongingsGone: result?.applied === true, result };
   }
   const isEmpty = yield* deleteBelongings(store, tree, fewBelongings);
   const [result] = isEmpty && tree.last ? await store.commit([tree.last]) : [];
-  return { isEmpty, result };
+  return { areBelongingsGone: isEmpty, result };
 }
 
 /**
@@ -205,10 +205,10 @@ async function* keysInOrder(store: Store, id: string): AsyncGenerator<readonly s
   }
   for (const parent of parents.reverse()) {
     yield* storedSteps(source, parent.id);
-    yield [...markersOf(parent.id), ...parent.keys];
+    yield [...flagKeysOf(parent.id), ...parent.keys];
   }
   yield* storedSteps(source, id);
-  yield [bellKey(id)];
+  yield [notificationKey(id)];
 }
 
 /** The keys of the records of a task's steps and signals, page by page. */

@@ -8,7 +8,7 @@
  */
 
 import { parseTaskKey, taskKey } from "../keys/keyspace.ts";
-import { idOfOverKey, overKey } from "../keys/step-keys.ts";
+import { idOfOverKey, treeStopKey } from "../keys/step-keys.ts";
 import { isUndoing } from "../records/current.ts";
 import type { Counts, ReadyRecord } from "../records/records.ts";
 
@@ -44,7 +44,7 @@ export function stoppedBy(
 export function stopKeysOf(record: ReadyRecord): readonly string[] {
   const above = stoppedBy(record, record);
   const cancels = above.slice(0, ANCESTORS_MAX - above.length).map((id) => taskKey(id, "cancel"));
-  return [...above.map(overKey), ...cancels];
+  return [...above.map(treeStopKey), ...cancels];
 }
 
 /** The id of the ancestor in a key from {@link stopKeysOf}. */

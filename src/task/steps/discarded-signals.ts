@@ -12,14 +12,16 @@ import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { listAll } from "../../coordination/follower.ts";
 import { del, keyUnchanged } from "../../store/part.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
-import { sentRange, signalsRange } from "../keys/step-keys.ts";
+import { signalIdsRange, signalsRange } from "../keys/step-keys.ts";
 import { readOr } from "../read/task-reader.ts";
-import { decodeMail, decodeSent } from "../records/mail.ts";
 import type { SpecRecord } from "../records/records.ts";
+import { decodeSent, decodeUnreadSignal } from "../records/signal-records.ts";
 
 /** Whether `signalsAfter` discards an unread signal. */
 export function isDiscarded(signal: Entry, signalsAfter: Revision = 0): boolean {
-  return signal.createRevision <= signalsAfter && readOr(signal, decodeMail)?.ask === undefined;
+  return (
+    signal.createRevision <= signalsAfter && readOr(signal, decodeUnreadSignal)?.ask === undefined
+  );
 }
 
 /** The discarded signals that are still stored. */
@@ -40,7 +42,7 @@ export async function deleteDiscarded(
   if (signalsAfter === undefined) return;
   const entries = await discardedSignals(store, id, signalsAfter);
   if (entries.length === 0) return;
-  const sent = await listAll(store, sentRange(id));
+  const sent = await listAll(store, signalIdsRange(id));
   const sentKeyBySignal = new Map(
     sent.entries.map((entry) => [readOr(entry, decodeSent)?.key, entry.key]),
   );

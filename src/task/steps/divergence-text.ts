@@ -53,7 +53,7 @@ export function rollbackText(isStrict: boolean): string {
  * Advice on how to fix a divergence, the safest way first, as one sentence without its period.
  * `isWork` says that the recorded step is not a sleep or a wait. Only then can `formerly` help.
  */
-export function exitsText(
+export function divergenceAdvice(
   id: string,
   { requested, recorded }: PathDivergence,
   { isWork, isStrict }: Record<"isWork" | "isStrict", boolean>,

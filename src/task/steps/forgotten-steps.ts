@@ -73,7 +73,10 @@ export function isForgottenByRetry(
 }
 
 /** Takes the records of forgotten steps out of `records`, and returns them. */
-export function takeForgotten<T>(spec: ForgettingFields, records: Map<string, T>): [string, T][] {
+export function extractForgotten<T>(
+  spec: ForgettingFields,
+  records: Map<string, T>,
+): [string, T][] {
   const forgotten = spec.round ? [...records].filter(([key]) => isForgotten(spec, key)) : [];
   for (const [key] of forgotten) records.delete(key);
   return forgotten;

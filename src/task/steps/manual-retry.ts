@@ -8,12 +8,12 @@
  * (`broker/retry/decision.ts`). {@link ManualRetry} applies that list, both for the worker that
  * replays the workflow and for the plan that a dry run shows.
  */
-import { isRaceKey } from "../keys/step-keys.ts";
+import { isNonStepKey } from "../keys/step-keys.ts";
 import type { StoredTask } from "../read/task-reader.ts";
 import { generationOf } from "../records/current.ts";
 import type { SpecRecord } from "../records/records.ts";
 import type { StateRecord } from "../records/state-record.ts";
-import { type PassedSteps, type RaceRecord, raceIn, type StoredStep } from "./step-record.ts";
+import { type HistoryNotes, type RaceRecord, raceIn, type StoredStep } from "./step-record.ts";
 
 /** What the caller of a retry says about steps, by their names. */
 export interface RetryChoice {
@@ -37,7 +37,10 @@ export interface StepTask {
  * The keys of the failed steps that the retry which began `generation` keeps. compat(data):
  * `undefined` for a retry before 0.4.0, which stored no list.
  */
-export function keptIn({ retried }: SpecRecord, generation: number): readonly string[] | undefined {
+export function keptFailuresOf(
+  { retried }: SpecRecord,
+  generation: number,
+): readonly string[] | undefined {
   return retried?.generation === generation ? retried.keeps : undefined;
 }
 
@@ -51,7 +54,10 @@ export function hasSucceeded({ record }: StoredStep, task: StepTask | undefined)
  * The workflow's generation in which a step failed; else `undefined`. A child that names no parent
  * gets 0, which is before every retry.
  */
-export function failedIn({ record }: StoredStep, task: StepTask | undefined): number | undefined {
+export function failedGenerationOf(
+  { record }: StoredStep,
+  task: StepTask | undefined,
+): number | undefined {
   if (record.error) return generationOf(record);
   return task?.failed && (task.failed.spec.parent?.generation ?? 0);
 }
@@ -65,7 +71,7 @@ function handledFailuresIn(
   tasks: ReadonlyMap<string, StepTask>,
 ): string[] {
   return [...records]
-    .filter(([key, stored]) => !isRaceKey(key) && hasSucceeded(stored, tasks.get(key)))
+    .filter(([key, stored]) => !isNonStepKey(key) && hasSucceeded(stored, tasks.get(key)))
     .flatMap(([, { record }]) => record.handles ?? []);
 }
 
@@ -75,7 +81,7 @@ export class ManualRetry {
   readonly reopened: string[] = [];
   readonly #generation: number;
   /** The failures that have ended the workflow, each with the generation that it ended. */
-  readonly #fatalFailures: NonNullable<PassedSteps["fatal"]>;
+  readonly #fatalFailures: NonNullable<HistoryNotes["fatal"]>;
   readonly #keptFailures: ReadonlySet<string>;
   /** Stands in for the list of kept failures if there is none; see {@link handledFailuresIn}. */
   readonly #handledFailures: ReadonlySet<string>;
@@ -91,7 +97,7 @@ export class ManualRetry {
     generation: number,
     records: ReadonlyMap<string, StoredStep>,
     tasks: ReadonlyMap<string, StepTask>,
-    fatal: PassedSteps["fatal"] = {},
+    fatal: HistoryNotes["fatal"] = {},
     kept?: readonly string[],
     isForgotten: (key: string) => boolean = () => false,
   ) {
@@ -102,15 +108,15 @@ export class ManualRetry {
     this.#sortRaces(records, (key) => {
       const stored = records.get(key);
       if (!stored) return isForgotten(key);
-      const failedGeneration = failedIn(stored, tasks.get(key));
-      return failedGeneration !== undefined && this.forgets(key, failedGeneration);
+      const failedGeneration = failedGenerationOf(stored, tasks.get(key));
+      return failedGeneration !== undefined && this.rerunsFailure(key, failedGeneration);
     });
   }
 
   /** Finds the races that stay decided, and those that are reopened. */
   #sortRaces(records: ReadonlyMap<string, StoredStep>, runsAgain: (key: string) => boolean): void {
     const races = [...records].flatMap(([key, stored]) => {
-      const race = isRaceKey(key) ? raceIn(stored) : undefined;
+      const race = isNonStepKey(key) ? raceIn(stored) : undefined;
       return race ? [{ key, ...race }] : [];
     });
     const winnerRunsAgain = ({ failures }: RaceRecord) => failures?.some(runsAgain);
@@ -126,17 +132,17 @@ export class ManualRetry {
   }
 
   /** Whether the failure of a step in `generation` is discarded, so that the step runs again. */
-  forgets(key: string, generation: number): boolean {
+  rerunsFailure(key: string, generation: number): boolean {
     const wasFatal =
       Object.hasOwn(this.#fatalFailures, key) && (this.#fatalFailures[key] ?? 0) >= generation;
-    return this.redoes(key, generation) && (wasFatal || !this.#handledFailures.has(key));
+    return this.rerunsUnlessKept(key, generation) && (wasFatal || !this.#handledFailures.has(key));
   }
 
   /**
-   * Like {@link forgets}, but without asking whether the handler has dealt with the failure. This
+   * Like {@link rerunsFailure}, but without asking whether the handler has dealt with the failure. This
    * is for failures that it never received as an error, such as those that a map has collected.
    */
-  redoes(key: string, generation: number): boolean {
+  rerunsUnlessKept(key: string, generation: number): boolean {
     if (this.#keptFailures.has(key)) return false;
     return generation < this.#generation && !this.#lostSteps.has(key);
   }

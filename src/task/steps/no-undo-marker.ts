@@ -10,11 +10,11 @@
  */
 import { del, type Guard, keyUnchanged, put, type Write } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
-import { noUndoKey, overKey } from "../keys/step-keys.ts";
+import { noUndoKey, treeStopKey } from "../keys/step-keys.ts";
 import { readOr } from "../read/task-reader.ts";
 import { decodeCancel } from "../records/decode.ts";
 import { type CancelRecord, encodeRecord } from "../records/records.ts";
-import { overWrite } from "./over.ts";
+import { treeStopWrite } from "./over.ts";
 
 /** A valid marker. */
 export interface NoUndoMarker {
@@ -28,7 +28,7 @@ export interface NoUndoMarker {
 
 /** The writes that mark a workflow, which has ended at the time `at` or ends in the same commit. */
 export function noUndoWrites(id: string, { at, graceMs }: CancelRecord): Write[] {
-  return [put(noUndoKey(id), encodeRecord({ at, graceMs })), overWrite(id, at, true)];
+  return [put(noUndoKey(id), encodeRecord({ at, graceMs })), treeStopWrite(id, at, true)];
 }
 
 /** The marker of a task, if it has a valid one. */
@@ -39,7 +39,7 @@ export async function readNoUndoMarker(
   const marker = await store.get(noUndoKey(id));
   if (!marker) return undefined;
   const revision = marker.modRevision;
-  const over = await store.get(overKey(id));
+  const over = await store.get(treeStopKey(id));
   if (!over || over.createRevision > revision) {
     // The marker is invalid. Delete it here, because a removal that read the task before the marker
     // was written would leave it behind forever.

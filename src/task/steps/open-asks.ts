@@ -16,11 +16,11 @@ import type { Clock } from "../../base/time/clock.ts";
 import { keyUnchanged, put } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
 import type { Attempt } from "../attempts/attempt.ts";
-import { sentKey } from "../keys/step-keys.ts";
+import { signalIdKey } from "../keys/step-keys.ts";
 import { readOr, type StoredTask } from "../read/task-reader.ts";
-import { decodeSent, type SentRecord } from "../records/mail.ts";
+import { decodeSent, type SentRecord } from "../records/signal-records.ts";
 import { WITH_STEPS } from "../records/task-format.ts";
-import { attachedKey, takeForgotten } from "./forgotten-steps.ts";
+import { attachedKey, extractForgotten } from "./forgotten-steps.ts";
 import { readAllSteps, type StoredStep } from "./step-record.ts";
 
 const STARTED_OVER = { name: "Error", message: "The workflow started over without answering." };
@@ -39,7 +39,7 @@ export async function refuseAsks(
   asks: readonly string[],
 ): Promise<void> {
   await mapConcurrent(asks, async (ask) => {
-    const key = sentKey(id, ask);
+    const key = signalIdKey(id, ask);
     const sent = await store.get(key);
     if (!sent || readOr(sent, decodeSent)?.answer) return;
     const refusal: SentRecord = { at: runtime.clock.now(), answer: { error: STARTED_OVER } };
@@ -61,6 +61,6 @@ export async function refuseForgottenAsks(
   // A task that has never forgotten a step has no `round`.
   if (!spec.round) return;
   const { records } = await readAllSteps(store, id);
-  const asks = openAsksIn(new Map(takeForgotten(spec, records)));
+  const asks = openAsksIn(new Map(extractForgotten(spec, records)));
   await refuseAsks({ store, runtime: { clock } }, task, asks);
 }

@@ -4,8 +4,8 @@
  */
 import { decodeJson } from "../../base/values/json.ts";
 import { del, put, type Write } from "../../store/part.ts";
-import { overKey } from "../keys/step-keys.ts";
-import { COMMON, checked, type RecordOf } from "../records/record-members.ts";
+import { treeStopKey } from "../keys/step-keys.ts";
+import { COMMON, parserFor, type RecordOf } from "../records/record-schema.ts";
 import { WITH_STEPS } from "../records/task-format.ts";
 
 const OVER = {
@@ -18,20 +18,20 @@ const OVER = {
 /** The value of `over/{id}`. */
 export interface OverRecord extends RecordOf<typeof OVER> {}
 
-const asOver = checked(COMMON, OVER);
+const asOver = parserFor(COMMON, OVER);
 
 /** Records that a task ended at this time, and that some of its steps may still be active. */
-export function overWrite(id: string, at: number, isMarked = false): Write {
+export function treeStopWrite(id: string, at: number, isMarked = false): Write {
   const record: OverRecord = isMarked ? { at, marked: 1 } : { at };
-  return put(overKey(id), WITH_STEPS.encode(record));
+  return put(treeStopKey(id), WITH_STEPS.encode(record));
 }
 
 /**
  * Deletes the key, once all steps have ended. compat(data): releases up to 0.6.0 have also written
  * a deadline entry.
  */
-export function overDeletes(id: string, { at }: OverRecord): Write[] {
-  return [del(overKey(id)), del(WITH_STEPS.deadlineKey(at, id))];
+export function treeStopDeletes(id: string, { at }: OverRecord): Write[] {
+  return [del(treeStopKey(id)), del(WITH_STEPS.deadlineKey(at, id))];
 }
 
 /** @throws RecordMalformedError (`RECORD_MALFORMED`) when the bytes are not such a record. */

@@ -2,7 +2,7 @@
  * With `ctx.run(…, { streams: true })`, a workflow *shows* the streams of a child to its own
  * readers, and that child may show its children. A reader keeps this tree in memory, as one
  * {@link ShownTask} per task. It loads the tree with `refresh`, passes the changes from its watch
- * to `apply`, and calls `refresh` again whenever `hasStale` says so. `stream-records.ts` explains
+ * to `apply`, and calls `refresh` again whenever `needsRefresh` says so. `stream-records.ts` explains
  * heads, parts and resets.
  *
  * For each shown child, the workflow stores a *link*: a part of its special stream {@link LINKS}.
@@ -160,7 +160,7 @@ export class ShownTask {
    * All tasks must be up to date as of the revision `upToDateAt`. Returns whether it has reset a
    * link.
    */
-  settle(upToDateAt: Revision): boolean {
+  resetFailedLinks(upToDateAt: Revision): boolean {
     const { state, stateRevision = 0 } = this.task ?? {};
     if (!state || !this.#hadSucceeded(upToDateAt)) return false;
     const before = this.resets.size;
@@ -180,17 +180,17 @@ export class ShownTask {
    */
   isRemoved(upToDateAt: Revision): boolean {
     if (!this.#hadSucceeded(upToDateAt)) return !this.task;
-    const isShown = (link: string) => !this.resets.has(link) && !this.hasLost(link);
+    const isShown = (link: string) => !this.resets.has(link) && !this.hasUnknownParts(link);
     return [...this.children].some(([link, child]) => isShown(link) && child.isRemoved(upToDateAt));
   }
 
   /** Whether {@link refresh} has something to read. */
-  get hasStale(): boolean {
+  get needsRefresh(): boolean {
     return this.#isStale || this.#linksToStale.size > 0;
   }
 
   /** Whether a link's child was discarded and removed, and the link does not list its parts. */
-  hasLost(link: string): boolean {
+  hasUnknownParts(link: string): boolean {
     const { child = "", below } = this.link(link);
     const isMissing = !below && !this.children.get(link)?.task;
     return isMissing && this.task !== undefined && isForgotten(this.task.spec, child);
@@ -214,7 +214,7 @@ export class ShownTask {
     for (const [id, { name, below = [] }] of this.streams?.parts ?? []) {
       const child = this.children.get(id);
       const shown = child?.task ? child.parts : below;
-      if (!shown || (child && this.hasLost(id))) return undefined;
+      if (!shown || (child && this.hasUnknownParts(id))) return undefined;
       if (!child) all.push({ name, part: id, task: this.id });
       for (const each of shown) all.push({ ...each, part: `${id}.${each.part}` });
     }
@@ -281,7 +281,7 @@ export class ShownTask {
         shown.#isStale = false;
         shown.isComplete = true;
       }
-      if (shown.hasStale) this.#linksToStale.add(id);
+      if (shown.needsRefresh) this.#linksToStale.add(id);
       this.children.set(id, shown);
     }
     for (const id of this.resets.keys()) if (!this.children.has(id)) this.resets.delete(id);

@@ -12,17 +12,17 @@
 import { decodeJson } from "../../base/values/json.ts";
 import { afterKey, type KeyRange, pagesOf } from "../../store/range.ts";
 import type { Revision, Store } from "../../store/store.ts";
-import { isRaceKey, racesRange, stepKey, stepRange } from "../keys/step-keys.ts";
+import { isNonStepKey, racesRange, stepKey, stepRange } from "../keys/step-keys.ts";
 import { readOr } from "../read/task-reader.ts";
 import {
   COMMON,
-  checked,
-  fitting,
-  type Guards,
+  type FieldTypes,
   isListOf,
-  type Kinds,
+  parserFor,
   type RecordOf,
-} from "../records/record-members.ts";
+  typeGuardFor,
+  type Validators,
+} from "../records/record-schema.ts";
 import type { ResolvedRecord, SpecRecord } from "../records/records.ts";
 import { currentKey } from "./forgotten-steps.ts";
 
@@ -53,10 +53,10 @@ export function chunkKey(spec: SpecRecord): string {
 /** Most steps of one task. */
 export const STEPS_MAX = 1_000;
 
-/** The key of the record with {@link PassedSteps}. No step can have this name. */
-export const PASSED_STEPS = "~passed";
+/** The key of the record with {@link HistoryNotes}. No step can have this name. */
+export const HISTORY_NOTES_KEY = "~passed";
 
-interface StepFieldTypes extends Kinds {
+interface StepFieldTypes extends FieldTypes {
   readonly stepKind: StepKind;
   readonly failedTries: readonly FailedTry[];
 }
@@ -225,17 +225,17 @@ export function raceIn({ record }: StoredStep): RaceRecord | undefined {
 
 /** The races among these records that have a winner. */
 export function racesIn(records: ReadonlyMap<string, StoredStep>): RaceRecord[] {
-  return [...records].flatMap(([key, stored]) => (isRaceKey(key) && raceIn(stored)) || []);
+  return [...records].flatMap(([key, stored]) => (isNonStepKey(key) && raceIn(stored)) || []);
 }
 
 const STEP_KINDS: readonly unknown[] = ["function", "task", "tasks", "time", "signal"];
-const isFailedTry = fitting(COMMON, FAILED_TRY);
-const VALIDATORS: Guards<StepFieldTypes> = {
+const isFailedTry = typeGuardFor(COMMON, FAILED_TRY);
+const VALIDATORS: Validators<StepFieldTypes> = {
   ...COMMON,
   stepKind: (value) => STEP_KINDS.includes(value),
   failedTries: (value) => isListOf(value, isFailedTry),
 };
-const asStep = checked(VALIDATORS, STEP);
+const asStep = parserFor(VALIDATORS, STEP);
 
 /** @throws RecordMalformedError (`RECORD_MALFORMED`) when the bytes are not a step's record. */
 export function decodeStep(bytes: Uint8Array): StepRecord {
@@ -251,7 +251,7 @@ export interface StoredStep {
 }
 
 /** A recorded step that the handler no longer requests, as after a change of its code. */
-export interface PassedStep {
+export interface SkippedStepNote {
   /**
    * A replay normally holds later results back until the handler has requested this step. For
    * results from this revision on, it does not.
@@ -300,9 +300,9 @@ export type DivergenceFacts =
   { readonly is: "since" | "kind"; readonly name: string } | PathDivergence;
 
 /** Notes about a workflow's history as a whole, above all the steps that are no longer reached. */
-export interface PassedSteps {
+export interface HistoryNotes {
   /** By their names. */
-  readonly steps: Readonly<Record<string, PassedStep>>;
+  readonly steps: Readonly<Record<string, SkippedStepNote>>;
   /** How many calls of the handler in a row started other steps than the call before. */
   readonly laps?: number;
   /**
@@ -319,7 +319,7 @@ export interface PassedSteps {
 /** The recorded steps of a task by name, as of one revision. */
 export interface StoredSteps {
   readonly steps: ReadonlyMap<string, StoredStep>;
-  readonly passed: PassedSteps;
+  readonly notes: HistoryNotes;
   readonly revision: Revision;
 }
 
@@ -327,9 +327,9 @@ export interface StoredSteps {
 export async function readJournal(store: Store, id: string, at?: Revision): Promise<StoredSteps> {
   const { steps, revision } = await readRange(store, stepRange(id), at);
   // The notes are stored among the steps, so that they are removed with them.
-  const notes = steps.get(PASSED_STEPS);
-  steps.delete(PASSED_STEPS);
-  return { steps, passed: passedIn(notes?.record), revision };
+  const notes = steps.get(HISTORY_NOTES_KEY);
+  steps.delete(HISTORY_NOTES_KEY);
+  return { steps, notes: historyNotesIn(notes?.record), revision };
 }
 
 /** Reads the recorded races of a task, like {@link readJournal}. */
@@ -344,13 +344,13 @@ export function readRaces(
 /** Reads the records of a task's steps and races together, including forgotten ones. */
 export async function readAllSteps(store: Store, id: string): Promise<AllSteps> {
   const [own, raced] = await Promise.all([readJournal(store, id), readRaces(store, id)]);
-  return { records: new Map([...own.steps, ...raced.steps]), passed: own.passed };
+  return { records: new Map([...own.steps, ...raced.steps]), notes: own.notes };
 }
 
 /** The records of a task's steps and races, by key. */
 export interface AllSteps {
   readonly records: Map<string, StoredStep>;
-  readonly passed: PassedSteps;
+  readonly notes: HistoryNotes;
 }
 
 /** Reads all records in a range, as of one revision, by their keys without the range's prefix. */
@@ -374,14 +374,14 @@ async function readRange(store: Store, range: KeyRange, at: Revision | undefined
 }
 
 /** Reads which recorded steps the handler of a task no longer reaches. */
-export async function readPassed(store: Store, id: string): Promise<PassedSteps> {
-  const entry = await store.get(stepKey(id, PASSED_STEPS));
-  return passedIn(entry && readOr(entry, decodeStep));
+export async function readHistoryNotes(store: Store, id: string): Promise<HistoryNotes> {
+  const entry = await store.get(stepKey(id, HISTORY_NOTES_KEY));
+  return historyNotesIn(entry && readOr(entry, decodeStep));
 }
 
-/** The contents of the record {@link PASSED_STEPS}. */
-export function passedIn(record: StepRecord | undefined): PassedSteps {
-  return { steps: {}, ...(record?.result as Partial<PassedSteps> | undefined) };
+/** The contents of the record {@link HISTORY_NOTES_KEY}. */
+export function historyNotesIn(record: StepRecord | undefined): HistoryNotes {
+  return { steps: {}, ...(record?.result as Partial<HistoryNotes> | undefined) };
 }
 
 /** Records per read: results may be large, and one new record is enough. */

@@ -19,7 +19,7 @@ import { listAll } from "../../coordination/follower.ts";
 import { prefixRange } from "../../store/range.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import { streamHeadKey } from "../keys/stream-keys.ts";
-import { COMMON, type Decoder, decoder, type RecordOf } from "../records/record-members.ts";
+import { COMMON, type Decoder, decoder, type RecordOf } from "../records/record-schema.ts";
 import type { SpecRecord } from "../records/records.ts";
 import { attachedKey, isForgotten } from "./forgotten-steps.ts";
 import { type Position, racesIn, type StoredStep } from "./step-record.ts";
@@ -171,7 +171,7 @@ export function streamFloor(head: StreamHead | undefined, name: string): string 
  * How a try of a step has ended, according to the step's record. `void`: the step was undone,
  * discarded, or resolved by a person.
  */
-export interface TryFate {
+export interface TryOutcome {
   readonly is: "succeeded" | "failed" | "unrecorded" | "void";
   /** The step has lost a race. */
   readonly hasLost: boolean;
@@ -182,10 +182,10 @@ export interface TryFate {
  * `fence` is enough to identify that try, because the parts of its earlier tries are reset before
  * the step is recorded.
  */
-export function fateOfTries(
+export function tryOutcomesIn(
   spec: SpecRecord,
   records: ReadonlyMap<string, StoredStep>,
-): (step: string, fence: Revision) => TryFate {
+): (step: string, fence: Revision) => TryOutcome {
   const lost = new Set(racesIn(records).flatMap((race) => race.lost));
   return (step, fence) => {
     const hasLost = lost.has(step);

@@ -14,8 +14,8 @@ import { startKey } from "../keys/signal-keys.ts";
 import { signalInKey, signalsRange } from "../keys/step-keys.ts";
 import { readOr } from "../read/task-reader.ts";
 import { decodeSpec } from "../records/decode.ts";
-import { decodeMail, type StartRecord } from "../records/mail.ts";
 import type { SpecRecord } from "../records/records.ts";
+import { decodeUnreadSignal, type StartRecord } from "../records/signal-records.ts";
 import { isCallbackSignal } from "./callback-token.ts";
 
 const PAGE_ENTRIES = 100;
@@ -39,7 +39,7 @@ export async function readUnread(store: Store, id: string): Promise<UnreadSignal
   for await (const { entries } of pagesOf(source, signalsRange(id), { limit: PAGE_ENTRIES })) {
     for (const entry of entries) {
       if (isCallbackSignal(signalInKey(entry.key))) continue;
-      const { starts, ask } = readOr(entry, decodeMail) ?? {};
+      const { starts, ask } = readOr(entry, decodeUnreadSignal) ?? {};
       const flags = { starts: starts === 1, asks: ask !== undefined };
       unread.push({ name: signalInKey(entry.key), revision: entry.createRevision, ...flags });
     }
@@ -72,7 +72,7 @@ export async function readStartSignals(store: Store, id: string): Promise<StartS
   const { modRevision: revision, version: sent } = start;
   const all = await readUnread(store, id);
   const unread = all.filter((signal) => signal.starts && signal.revision <= revision).length;
-  return { revision, call: readOr(start, decodeMail), read: sent - unread, unread };
+  return { revision, call: readOr(start, decodeUnreadSignal), read: sent - unread, unread };
 }
 
 /**

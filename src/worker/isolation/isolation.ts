@@ -18,7 +18,7 @@ import { PackageReplacedError } from "../../base/package-folder.ts";
 import type { CancelTimer } from "../../base/time/clock.ts";
 import type { BytesMax } from "../../base/values/payload.ts";
 import { asWorkerTrouble } from "../../task/attempts/worker-trouble.ts";
-import type { MayBeKeyed, TaskContext } from "../../task/define/context.ts";
+import type { HttpContextFields, TaskContext } from "../../task/define/context.ts";
 import { resolveIsolate } from "../../task/define/isolate.ts";
 import { again, retryAt, snooze } from "../../task/define/outcome.ts";
 import { asRefusedInput } from "../../task/define/stored-input.ts";
@@ -73,7 +73,7 @@ interface IsolationDeps {
   /** Whether the worker is that of a test app. */
   readonly inTest: boolean;
   /** Called when no runner can start any more, because a deploy has removed its files. */
-  readonly replaced: (error: PackageReplacedError) => void;
+  readonly onPackageReplaced: (error: PackageReplacedError) => void;
 }
 
 interface IsolatedSetup {
@@ -153,7 +153,7 @@ export class Isolation {
       if (!isolated.wasLoaded) throw error;
       const now = clock.monotonic();
       const pauseMs = Math.min(LOAD_PAUSE.msMax, LOAD_PAUSE.factor * (now - beganAt));
-      // The mark on the error pauses the task instead of failing it (`run/own-trouble.ts`).
+      // The mark on the error pauses the task instead of failing it (`run/worker-trouble.ts`).
       isolated.trouble = { error: asWorkerTrouble(error), until: now + pauseMs };
       throw error;
     }
@@ -174,7 +174,7 @@ export class Isolation {
       return this.#pool.take(make);
     } catch (error) {
       if (error instanceof PackageReplacedError) {
-        this.#deps.replaced(error);
+        this.#deps.onPackageReplaced(error);
         attempt.abort("shutdown");
       }
       throw error;
@@ -222,7 +222,7 @@ export class Isolation {
     runner: Runner,
     location: TaskLocation,
     { id, createdAt, sequence, seed, parentInputs, round, newInputs, input }: KeySource,
-    context: TaskContext & MayBeKeyed,
+    context: TaskContext & HttpContextFields,
     resultBytesMax: BytesMax,
   ): Promise<unknown> {
     const { queue, priority, headers, tags, attempt, fence, signal, isKeyedStep = false } = context;

@@ -11,7 +11,7 @@ import type { CancelTimer, Clock } from "../../base/time/clock.ts";
 import type { AttemptAbort } from "../../task/attempts/attempt-abort.ts";
 import { requireLogText } from "../../task/attempts/log.ts";
 import { clampPercent, detailOf, percentIn, reportIn } from "../../task/attempts/progress.ts";
-import type { MayBeKeyed, TaskContext } from "../../task/define/context.ts";
+import type { HttpContextFields, TaskContext } from "../../task/define/context.ts";
 import { type RealCost, realCostOf } from "../../task/define/limit-options.ts";
 import type { TaskSteps } from "../../task/define/steps.ts";
 import { idempotencyKeyOf } from "../../task/steps/idempotency-key.ts";
@@ -71,7 +71,7 @@ export class RunnerContext {
   }
 
   /** Creates the context for the attempt that `call` describes. */
-  of(call: RunCall, abort: AttemptAbort): TaskContext & MayBeKeyed {
+  of(call: RunCall, abort: AttemptAbort): TaskContext & HttpContextFields {
     const { id, name, queue, priority, headers, tags, attempt, fence, isKeyedStep } = call;
     const missing = (member: string, what: string): never => {
       throw new NotInRunnerError(

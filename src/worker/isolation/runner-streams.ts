@@ -54,7 +54,11 @@ export class RunnerStreams {
       this.#rejectedWrites ??= new Refusals();
       return this.#rejectedWrites;
     };
-    return createStreamWriter(name, { add, refusals, pipes: () => abort.signal });
+    return createStreamWriter(name, {
+      add,
+      refusalTracker: refusals,
+      beginPipe: () => abort.signal,
+    });
   }
 
   /** Called when the handler has returned. Rejects if it has ignored the error of a write. */

@@ -23,7 +23,7 @@ import { isRefusedInput, parseStoredInput } from "../../task/define/stored-input
 import type { RegisteredTask } from "../../task/define/task.ts";
 import { type FailureHints, failureOf, hintsOf, invalidRetryAfter } from "../../task/failure.ts";
 import { inputOf, resultOf } from "../../task/read/task-payloads.ts";
-import { givenTo } from "../steps/engine/loose-failures.ts";
+import { ownerOfError } from "../steps/engine/loose-failures.ts";
 import { findTask } from "./find-task.ts";
 import { markRunner } from "./in-runner.ts";
 import type {
@@ -55,7 +55,7 @@ export function serveRunner(port: RunnerPort): void {
   process.on("unhandledRejection", (error, promise) => {
     // If etask itself gave this error to a handler that still runs, as for a refused stream write,
     // the handler may yet await the promise. Any other unhandled rejection is a crash.
-    if (!givenTo(error)?.forgotten(promise, error)) crash(error);
+    if (!ownerOfError(error)?.onUnhandled(promise, error)) crash(error);
   });
   // A runner has no logger, so the worker has to warn.
   listen("etask:task:getters-lost", (warning) => port.send({ kind: "getters-lost", warning }));

@@ -23,7 +23,7 @@
 
 import { pause, type Runtime } from "../../base/async/loop.ts";
 import { fieldsIn } from "../../base/values/json.ts";
-import { clearSignals } from "../../broker/moves/rescue-worker.ts";
+import { deleteWorkerMessages } from "../../broker/moves/rescue-worker.ts";
 import { follow } from "../../coordination/follower.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { del, keyUnchanged } from "../../store/part.ts";
@@ -92,7 +92,7 @@ export class CancelInbox {
 
   /** Deletes the remaining signals of a worker that has stopped. Throws what the store throws. */
   async clear(): Promise<void> {
-    await clearSignals(this.#store, this.#worker);
+    await deleteWorkerMessages(this.#store, this.#worker);
   }
 
   #onEntry(entry: Entry, signal: AbortSignal): void {

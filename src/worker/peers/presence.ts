@@ -14,7 +14,7 @@ import type { Runtime } from "../../base/async/loop.ts";
 import { publish } from "../../base/events/events.ts";
 import type { CancelTimer } from "../../base/time/clock.ts";
 import type { Session } from "../../coordination/session.ts";
-import type { WorkerRecord } from "../../task/records/member-records.ts";
+import type { WorkerRecord } from "../../task/records/process-records.ts";
 import { encodeRecord } from "../../task/records/records.ts";
 
 const PAUSE_MS = 3_000;

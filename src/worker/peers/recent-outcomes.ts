@@ -11,7 +11,7 @@
 import { remember } from "../../base/collections/remember.ts";
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
 import { digestOf } from "../../base/values/digest.ts";
-import { keepsFailing, type OutcomeCounts } from "../../task/records/member-records.ts";
+import { keepsFailing, type OutcomeCounts } from "../../task/records/process-records.ts";
 
 /** Counts cover the last 20 periods with attempts: 40 s of a busy type, and up to 10 minutes. */
 const PERIOD_MS = 2_000;

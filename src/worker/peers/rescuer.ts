@@ -32,7 +32,7 @@ import type { Store, WatchBatch } from "../../store/store.ts";
 import { PREFIX } from "../../task/keys/families.ts";
 import { nameOfKey, RECLAIMED_RANGE } from "../../task/keys/keyspace.ts";
 import { AuditWhenChanged } from "../../task/read/audit-when-changed.ts";
-import type { WorkerRecord } from "../../task/records/member-records.ts";
+import type { WorkerRecord } from "../../task/records/process-records.ts";
 import type { Roster } from "./roster.ts";
 
 const AUDIT_MS = 10_000;

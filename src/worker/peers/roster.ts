@@ -10,8 +10,8 @@ import type { Attempt } from "../../task/attempts/attempt.ts";
 import { nameOfKey, WORKERS_RANGE } from "../../task/keys/keyspace.ts";
 import { takesFrom } from "../../task/keys/names.ts";
 import { readOr } from "../../task/read/task-reader.ts";
-import { decodeWorker } from "../../task/records/decode-members.ts";
-import type { OutcomeCounts, WorkerRecord } from "../../task/records/member-records.ts";
+import type { OutcomeCounts, WorkerRecord } from "../../task/records/process-records.ts";
+import { decodeWorker } from "../../task/records/process-records.ts";
 import type { Peer } from "../take/arbiter/candidates.ts";
 import { weigh } from "../take/arbiter/shares.ts";
 
@@ -142,10 +142,10 @@ export class Roster implements FollowerSink {
     const record = readOr(entry, decodeWorker);
     if (!record) return undefined;
     if (record.outcomes) this.#events.outcomesReported?.();
-    const kindsText = [...record.kinds].sort().join(" ");
+    const teamId = [...record.kinds].sort().join(" ");
     const { queues, concurrency } = record;
-    const text = [queues.join(" "), kindsText, concurrency > 0].join("/");
-    const rostered = { record, kindsText, text };
+    const text = [queues.join(" "), teamId, concurrency > 0].join("/");
+    const rostered = { record, teamId, text };
     this.#workers.set(nameOfKey(entry.key), rostered);
     return rostered;
   }

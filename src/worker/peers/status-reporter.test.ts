@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import type { HeadroomRecord } from "../../task/records/member-records.ts";
+import type { HeadroomRecord } from "../../task/records/process-records.ts";
 import { createVirtualClock } from "../../testing/virtual-clock.ts";
 import { StatusReporter } from "./status-reporter.ts";
 

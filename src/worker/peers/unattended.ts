@@ -11,8 +11,8 @@
  * against them.
  */
 import { pause, type Runtime } from "../../base/async/loop.ts";
-import { type Adopter, type AtNode, adoption } from "../../broker/moves/adopt.ts";
-import { readLists, rescueOwn } from "../../broker/moves/rescue-worker.ts";
+import { type AdoptableTask, type Adopter, buildAdoption } from "../../broker/moves/adopt.ts";
+import { decodeInFlightLists, rescueOwn } from "../../broker/moves/rescue-worker.ts";
 import { commitUntilKnown } from "../../coordination/commit-until-known.ts";
 import { listAll } from "../../coordination/follower.ts";
 import { QuietRanges } from "../../coordination/quiet-ranges.ts";
@@ -51,12 +51,12 @@ export class Unattended implements Adopter {
   }
 
   /** Whether this worker could adopt the task. */
-  serves({ task: { spec }, state }: AtNode): boolean {
+  serves({ task: { spec }, state }: AdoptableTask): boolean {
     return this.#deps.serves(spec.name, positionOf(spec, state).queue);
   }
 
   /** Adopts a task whose call an agent has accepted. Resolves to whether this worker got it. */
-  adopt(found: AtNode): Promise<boolean> {
+  adopt(found: AdoptableTask): Promise<boolean> {
     const adopting = this.#adopt(found);
     this.#adoptions.add(adopting);
     return adopting.finally(() => this.#adoptions.delete(adopting));
@@ -83,7 +83,7 @@ export class Unattended implements Adopter {
     // The range also has status keys of the worker, which have no batch number.
     const hasBatch = entries.some(({ key }) => batchOfInFlightKey(key) !== undefined);
     if (!hasBatch) this.#inFlightWatch.readAt(revision, signal);
-    for (const { key, ids } of readLists(entries)) {
+    for (const { key, ids } of decodeInFlightLists(entries)) {
       const batch = batchOfInFlightKey(key);
       if (batch === undefined) continue;
       const unattendedIds = ids.filter((id) => !takenBatches.attends(batch, id));
@@ -96,13 +96,13 @@ export class Unattended implements Adopter {
     }
   }
 
-  async #adopt(found: AtNode): Promise<boolean> {
+  async #adopt(found: AdoptableTask): Promise<boolean> {
     const { store, runtime, worker, session, takenBatches, run } = this.#deps;
     if (!this.serves(found)) return false;
     // An adoption counts as a take of one task. `hand` is the number of its batch.
     const hand = takenBatches.begin();
     const by = { worker, alive: session.alive(), hand, at: runtime.clock.now() };
-    const { part, attempt } = adoption(found, by);
+    const { part, attempt } = buildAdoption(found, by);
     const [result] = await commitUntilKnown(store, [part], runtime, session.lost);
     takenBatches.taken(hand, result?.applied ? [found.task.id] : []);
     if (result?.applied) run(attempt(result.revision));

@@ -24,7 +24,7 @@ import type { RegisteredTask } from "../../task/define/task.ts";
 import { isUndoing } from "../../task/records/current.ts";
 import { AttemptContext, type ContextRun } from "../run/attempt-context.ts";
 import { checkedInput } from "../run/call-handler.ts";
-import { hadPassed, pauseAfter } from "../steps/engine/pause.ts";
+import { earlierCallGotFurther, pauseAfterThrow } from "../steps/engine/pause.ts";
 import { endsWithoutPause } from "../steps/kinds/turn-undos.ts";
 import { createStreamWriter } from "../streams/stream-writer.ts";
 import type { DryHost } from "./dry-host.ts";
@@ -61,7 +61,7 @@ async function replay(host: DryHost, task: RegisteredTask, context: AttemptConte
   // A workflow that is being undone is replayed only until its handler has registered every
   // `undo` function that is needed.
   const undos = isUndoing(attempt.state) ? host.workflow.undos : undefined;
-  if (undos?.areGiven || host.giveUp.aborted) return;
+  if (undos?.areAllRegistered || host.giveUp.aborted) return;
   host.calledAt = runtime.clock.monotonic();
   // As in a worker, this tells the engine that the handler has not reached its first `await`.
   host.isCalling = true;
@@ -70,18 +70,18 @@ async function replay(host: DryHost, task: RegisteredTask, context: AttemptConte
   if (undos) return replayForUndos(host, running);
   const result = await running;
   // A handler that asks to run later has not ended, so it cannot have skipped a step by returning.
-  if (!isSnooze(result) && !isRetryAt(result)) await host.workflow.judgeReturn();
+  if (!isSnooze(result) && !isRetryAt(result)) await host.workflow.checkEarlyReturn();
   if (host.workflow.misuse) throw host.workflow.misuse;
 }
 
 /** As in `run/undo-attempt.ts`: an error of the handler matters only if it pauses the workflow. */
 async function replayForUndos({ workflow }: DryHost, running: Promise<unknown>): Promise<void> {
   try {
-    await workflow.undos.replayed(running);
+    await workflow.undos.followReplay(running);
     // If the handler has ended, the engine must check at this position for skipped steps.
     if (workflow.undos.replay?.hasSettled) workflow.returnedAt = workflow.history.last;
   } catch (error) {
-    if (!endsWithoutPause(workflow)) await pauseAfter(workflow, error);
+    if (!endsWithoutPause(workflow)) await pauseAfterThrow(workflow, error);
   }
   workflow.loop.wake();
   // Never resolve: the engine ends the replay when it has delivered all the events that it can.
@@ -95,11 +95,11 @@ async function replayForUndos({ workflow }: DryHost, running: Promise<unknown>):
  */
 async function judgeThrown(host: DryHost, error: unknown): Promise<void> {
   const { workflow } = host;
-  if (await pauseAfter(workflow, error)) return;
+  if (await pauseAfterThrow(workflow, error)) return;
   // Stop the engine's loop. Other branches may still request steps in this turn of the event loop.
   workflow.hasReturned = true;
   await nextTurn(host.runtime.clock);
-  if (workflow.misuse || hadPassed(workflow)) host.fail(workflow.misuse ?? error);
+  if (workflow.misuse || earlierCallGotFurther(workflow)) host.fail(workflow.misuse ?? error);
 }
 
 /** The stand-in for the running attempt that a context needs. It discards all output. */
@@ -116,10 +116,10 @@ function contextRunOf(host: DryHost): ContextRun {
     sharesSignal: false,
     output: { report: discard, advance: discard, setCost: discard, log: discard },
     beginWorkflow: () => host.workflow,
-    usesStreams: () => ({
-      writer: (name) => createStreamWriter(name, { add, pipes: () => signal }),
+    ensureStreams: () => ({
+      writer: (name) => createStreamWriter(name, { add, beginPipe: () => signal }),
     }),
-    callsAgents: () => {
+    ensureAgentCalls: () => {
       throw new InvalidOptionsError("A replay cannot call an agent. Move the call into ctx.run.");
     },
   };

@@ -23,13 +23,13 @@ import type {
   HostCommits,
   HostPolicy,
   HostSlot,
-  Pause,
+  SlotWait,
   StepsDeps,
   StepsHost,
 } from "../steps/engine/host.ts";
 import { Journal } from "../steps/engine/journal.ts";
 import { undoMissing } from "../steps/engine/misuse.ts";
-import { hadPassed } from "../steps/engine/pause.ts";
+import { earlierCallGotFurther } from "../steps/engine/pause.ts";
 import { Workflow } from "../steps/engine/workflow.ts";
 import { hangs, problemOf, type ReplayProblem } from "./problem.ts";
 
@@ -73,21 +73,21 @@ export class DryHost implements StepsHost {
     guardsMax: 1,
     commit: refuseWrite,
     start: refuseWrite,
-    lostBy: refuseWrite,
-    declaresUndo: nothing,
+    hasLostTask: refuseWrite,
+    declareUndo: nothing,
   };
   readonly policy: HostPolicy = {
     timeout: undefined,
     judge: refuseWrite,
     claimTry: () => false,
-    timedOut: nothing,
-    runs: nothing,
+    onStepTimeout: nothing,
+    setHandlerRunning: nothing,
   };
   readonly nextSequence: StepsHost["nextSequence"] = refuseWrite;
   readonly slot: HostSlot = {
     wait: (pause) => this.#wait(pause),
-    restMs: () => 0,
-    rest: () => this.#extendTimeoutForDivergence(),
+    msUntilSleep: () => 0,
+    free: () => this.#extendTimeoutForDivergence(),
     resume: () => undefined,
     beforeSleep: refuseWrite,
     onLateActivity: nothing,
@@ -155,7 +155,7 @@ export class DryHost implements StepsHost {
       // The handler waits for the engine's own reads, which is not its fault.
       if (this.workflow.reads.arePending) this.restartTimeout();
       // It hangs only if the workflow once got further. New code may take as long as it likes.
-      else this.end(hadPassed(this.workflow) ? hangs(this.#timeoutMs) : undefined);
+      else this.end(earlierCallGotFurther(this.workflow) ? hangs(this.#timeoutMs) : undefined);
     };
     this.runtime.clock
       .sleep(graceMs + this.#timeoutMs, this.#timeout.signal)
@@ -167,25 +167,26 @@ export class DryHost implements StepsHost {
    * earlier calls, the event would lead only to code that none of them has finished. Then this ends
    * the replay and returns true, so that the event is not delivered.
    */
-  replays(revision: Revision): boolean {
+  interceptDelivery(revision: Revision): boolean {
     const { workflow } = this;
     const { history, undos } = workflow;
     // An event without a revision is the refusal of a step.
-    if (revision === 0 || history.isReplaying || !undos.areGiven) return false;
+    if (revision === 0 || history.isReplaying || !undos.areAllRegistered) return false;
     // With `atMostOnce`, the code after the last step must not begin twice.
-    if (findDivergence(workflow) || (hadPassed(workflow) && !this.spec.atMostOnce)) return false;
+    if (findDivergence(workflow) || (earlierCallGotFurther(workflow) && !this.spec.atMostOnce))
+      return false;
     workflow.close(true);
     this.leave();
     return true;
   }
 
   /** Called before each event. The timeout counts from the last one. */
-  delivers(): void {
+  onDeliver(): void {
     this.restartTimeout();
   }
 
   /** Called when an error would pause the workflow. */
-  pauses(error: unknown): void {
+  onPause(error: unknown): void {
     this.end(problemOf(error, "pause"));
   }
 
@@ -197,7 +198,7 @@ export class DryHost implements StepsHost {
     const { undos, journal } = this.workflow;
     // The prefix "" selects the steps of an ordinary task, which has only one input.
     const recordedUndos = [...undosIn(journal.recordsOf(""))];
-    const [key, undo] = recordedUndos.find(([key]) => undos.awaits(key)) ?? [];
+    const [key, undo] = recordedUndos.find(([key]) => undos.isMissing(key)) ?? [];
     if (key === undefined) this.end(undefined);
     else this.fail(undoMissing(undo?.record.name ?? key, !undo?.record.unsure, undefined));
   }
@@ -220,7 +221,7 @@ export class DryHost implements StepsHost {
    * Waits for a branch that was slow in an earlier call, and extends the timeout by as much.
    * Returns false, because the steps need no new read: the replay sees a snapshot.
    */
-  async #wait({ ms, wakeup }: Pause): Promise<boolean> {
+  async #wait({ ms, wakeup }: SlotWait): Promise<boolean> {
     if (Number.isFinite(ms)) {
       this.restartTimeout(ms);
       await wakeup.waitFor(ms, this.runtime.clock);

@@ -23,7 +23,7 @@ import {
   type Attempt,
   attemptHolds,
   attemptWith,
-  indexedTask,
+  indexFieldsOf,
 } from "../../task/attempts/attempt.ts";
 import { changeTask, taskAsRead } from "../../task/changes/change.ts";
 import { TaskNotFoundError } from "../../task/failure.ts";
@@ -35,7 +35,10 @@ import type { AttemptRunDeps } from "./run-deps.ts";
 
 /** The members of an attempt that record whether it has begun. */
 export interface OnceRun
-  extends Pick<StepsRun, "attempt" | "spec" | "signal" | "aborted" | "tracksWrite" | "lose"> {
+  extends Pick<
+    StepsRun,
+    "attempt" | "spec" | "signal" | "aborted" | "trackStateWrite" | "onTaskLost"
+  > {
   readonly workflow: Workflow | undefined;
   readonly acceptingAgent: string | undefined;
   /** Resolves when no write of the task's state is under way. */
@@ -52,9 +55,9 @@ export interface OnceRun
  */
 export async function markBegun(run: OnceRun, deps: AttemptRunDeps): Promise<void> {
   await run.stateWritten;
-  if (!run.attempt.state.began && !run.aborted) await run.tracksWrite(writeBegun(run, deps));
+  if (!run.attempt.state.began && !run.aborted) await run.trackStateWrite(writeBegun(run, deps));
   // The store has refused the write, so the attempt has lost its task. `lose` aborts the signal.
-  if (!run.attempt.state.began && !run.aborted) run.lose("start");
+  if (!run.attempt.state.began && !run.aborted) run.onTaskLost("start");
   run.signal.throwIfAborted();
   run.hasBegun = true;
 }
@@ -67,10 +70,10 @@ async function writeBegun(
   // The value is the lease time, for which a rescuer waits for the worker to come back.
   const { state } = attemptWith(attempt, { began: leaseTtlMs });
   const witness = taskKey(attempt.id, "state");
-  const writes = [put(witness, encodeState(indexedTask(attempt, spec), state))];
+  const writes = [put(witness, encodeState(indexFieldsOf(attempt, spec), state))];
   const part = { guards: [attemptHolds(attempt)], writes, witness };
   const heldAt = await commitHeld(store, part, runtime, giveUp);
-  return heldAt === undefined ? undefined : { ...attempt, state, heldAt };
+  return heldAt === undefined ? undefined : { ...attempt, state, rewriteRevision: heldAt };
 }
 
 /** Replaces `released`, which would requeue the task, by a failure if the task has begun. */
@@ -79,7 +82,7 @@ export function onlyOnce(run: OnceRun, outcome: Outcome): Outcome {
   // A workflow that only waits for steps may be requeued, because a replay repeats none of them.
   // The exception is a `ctx.step` that was stopped half-way.
   const loop = run.workflow?.loop;
-  if (loop?.rests && !loop.hasCutOffFunction) return outcome;
+  if (loop?.isIdle && !loop.hasCutOffFunction) return outcome;
   const why = run.aborted === "preempted" ? "it was preempted" : "its worker stopped";
   return { kind: "failed", error: outcomeUnknown(run.attempt.ready, why), reason: "no-retry" };
 }
@@ -94,7 +97,7 @@ export function amendEndedAttempt(
   partFor: (task: StoredTask) => Part | undefined,
 ): Promise<unknown> {
   const decide = (task: StoredTask) => {
-    if (task.stateRevision === (run.attempt.heldAt ?? run.attempt.fence)) {
+    if (task.stateRevision === (run.attempt.rewriteRevision ?? run.attempt.fence)) {
       throw new StoreUnavailableError(`The end of task ${task.id} is not stored yet.`, "no");
     }
     const part = partFor(task);

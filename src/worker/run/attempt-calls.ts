@@ -63,7 +63,7 @@ export class RecordChanged extends Error {
   }
 }
 
-interface CallsRun extends OnceRun, DecodingRun, Pick<StepsRun, "slot" | "runs"> {
+interface CallsRun extends OnceRun, DecodingRun, Pick<StepsRun, "slot" | "setHandlerRunning"> {
   readonly output: HandlerOutput;
   readonly isAtMostOnce: boolean;
   isAwaitingAgent: boolean;
@@ -103,8 +103,8 @@ export class AttemptCalls implements AgentCalls {
 
   /** The revision of the task's state. An agent accepts a call only while that is unchanged. */
   get revision(): Revision {
-    const { heldAt, fence } = this.#run.attempt;
-    return heldAt ?? fence;
+    const { rewriteRevision, fence } = this.#run.attempt;
+    return rewriteRevision ?? fence;
   }
 
   get order(): string {
@@ -143,7 +143,7 @@ export class AttemptCalls implements AgentCalls {
   }
 
   /** The task has `atMostOnce`, and only an agent's record could show that it has begun before. */
-  get mustBeFirst(): boolean {
+  get needsRecordCheck(): boolean {
     return this.#run.isAtMostOnce && this.#isOnlyCall && !this.#run.workflow;
   }
 
@@ -205,7 +205,7 @@ export class AttemptCalls implements AgentCalls {
   }
 
   /** Registers a call by its digest, and returns how often the attempt has made it before. */
-  async count(digest: string): Promise<number> {
+  async countCall(digest: string): Promise<number> {
     const before = this.#callCountByDigest.get(digest) ?? 0;
     remember(this.#callCountByDigest, digest, before + 1, DIGESTS_MAX);
     const isFirst = before === 0 && this.#callCountByDigest.size === 1;
@@ -222,14 +222,14 @@ export class AttemptCalls implements AgentCalls {
   }
 
   /** Called when an agent has begun a method for the task, for the `begun`th time. */
-  accepted(agent: string, begun: number): void {
+  noteAccepted(agent: string, begun: number): void {
     this.stateFields = { agent, accepted: Math.max(begun, this.begun) };
     this.#run.hasBegun = true;
     this.#run.output.progress.setAgent(agent);
   }
 
   /** Called when the accepted method has done nothing, so that `atMostOnce` may allow a retry. */
-  notStarted(): void {
+  noteNotStarted(): void {
     const { spec, workflow } = this.#run;
     if (!this.#isOnlyCall || !this.stateFields) return;
     this.stateFields = { ...this.stateFields, accepted: this.stateFields.accepted - 1 };
@@ -239,14 +239,14 @@ export class AttemptCalls implements AgentCalls {
   }
 
   /** Called when the accepted call was refused after all. Returns false if other work has begun. */
-  withdrawn(): boolean {
+  withdrawAcceptance(): boolean {
     if (!this.#isOnlyCall || this.#run.workflow) return false;
     this.stateFields = undefined;
     this.#run.hasBegun = false;
     return true;
   }
 
-  async recallLog(): Promise<void> {
+  async readRelayedCounts(): Promise<void> {
     const { store, runtime } = this.#deps;
     const { attempt, output, signal } = this.#run;
     if (!attempt.state.logged || output.relayed) return;
@@ -255,7 +255,7 @@ export class AttemptCalls implements AgentCalls {
     output.relayed ??= records.findLast(({ relayed }) => relayed)?.relayed;
   }
 
-  linesOf(call: string): number {
+  relayedLinesOf(call: string): number {
     const { relayed = {} } = this.#run.output;
     return Object.hasOwn(relayed, call) ? (relayed[call] as number) : 0;
   }
@@ -268,23 +268,23 @@ export class AttemptCalls implements AgentCalls {
   }
 
   /** Frees the handler's slot and stops its timeout. The returned function restores both. */
-  rest(): () => Promise<void> {
+  freeSlot(): () => Promise<void> {
     const run = this.#run;
     this.#hasGivenUpSlot = true;
     run.isAwaitingAgent = true;
-    run.runs(false);
+    run.setHandlerRunning(false);
     run.slot?.lend();
     return async () => {
       run.isAwaitingAgent = false;
       // The call has ended either way, so the handler goes on even without a slot.
       if (!run.aborted) await run.slot?.regain();
-      run.runs(true);
+      run.setHandlerRunning(true);
     };
   }
 
   pauseTimeout(): () => void {
-    this.#run.runs(false);
-    return () => this.#run.runs(true);
+    this.#run.setHandlerRunning(false);
+    return () => this.#run.setHandlerRunning(true);
   }
 
   get lastingStore(): Store {

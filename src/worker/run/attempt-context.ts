@@ -12,12 +12,12 @@ import { requireNoOptions } from "../../base/values/options.ts";
 import { isPreemptible } from "../../broker/moves/take.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { reportIn } from "../../task/attempts/progress.ts";
-import type { BatchMeeting, MayMeet } from "../../task/define/batch.ts";
-import { type Host, runFor } from "../../task/define/bindings.ts";
+import type { BatchCollector, BatchContextField } from "../../task/define/batch.ts";
+import { type Host, runInHost } from "../../task/define/bindings.ts";
 import type {
   AgentCalls,
-  AttemptFacts,
-  MayBeKeyed,
+  HttpContextFields,
+  RpcContextFields,
   TaskContext,
 } from "../../task/define/context.ts";
 import type { TaskHeaders } from "../../task/define/headers.ts";
@@ -41,8 +41,8 @@ export interface ContextRun
   extends Pick<AttemptRun, "attempt" | "spec" | "signal" | "sharesSignal" | "beginWorkflow">,
     Partial<Pick<AttemptRun, "streams" | "batch">> {
   readonly output: ContextOutput;
-  callsAgents(): AgentCalls;
-  usesStreams(prefix: string): Pick<NonNullable<AttemptRun["streams"]>, "writer">;
+  ensureAgentCalls(): AgentCalls;
+  ensureStreams(prefix: string): Pick<NonNullable<AttemptRun["streams"]>, "writer">;
 }
 
 interface ContextDeps {
@@ -54,7 +54,9 @@ interface ContextDeps {
  * The context that the handler of one attempt gets. Its members are created when they are first
  * used, and keep working when taken out of the context, as in `{ progress, signal }`.
  */
-export class AttemptContext implements AttemptCall, AttemptFacts, MayBeKeyed, MayMeet {
+export class AttemptContext
+  implements AttemptCall, RpcContextFields, HttpContextFields, BatchContextField
+{
   readonly id: string;
   readonly name: string;
   readonly queue: string;
@@ -111,7 +113,7 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayBeKeyed, Ma
     const workflow = context.#run.beginWorkflow(context.#stepPrefix, context.#isReplaced);
     const { attempt } = context;
     // Inside a `ctx.step`, `ctx.attempt` grows with each try of that step.
-    const get = () => attempt + (workflow.call?.retries ?? 0);
+    const get = () => attempt + (workflow.currentTry?.retries ?? 0);
     Object.defineProperty(context, "attempt", { get, enumerable: true });
     context.#workflow = workflow;
     return workflow;
@@ -170,7 +172,7 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayBeKeyed, Ma
   }
 
   get calls(): AgentCalls {
-    return this.#run.callsAgents();
+    return this.#run.ensureAgentCalls();
   }
 
   get schedule(): string | undefined {
@@ -185,7 +187,7 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayBeKeyed, Ma
 
   /** Inside a `ctx.step`, the signal of its current try. Elsewhere, that of the attempt. */
   get signal(): AbortSignal {
-    const call = this.#workflow?.call;
+    const call = this.#workflow?.currentTry;
     // The handler may pass the attempt's signal into a step, so a step's timeout must abort it too.
     this.#run.sharesSignal ||= !call;
     return (call ?? this.#run).signal;
@@ -255,11 +257,11 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayBeKeyed, Ma
   }
 
   /** For a batched task: `join` lets the tasks of the batch share one call of a handler. */
-  get meeting(): BatchMeeting | undefined {
+  get meeting(): BatchCollector | undefined {
     const { batch } = this.#run;
-    const join: BatchMeeting["join"] = (call, batchHandler) =>
+    const join: BatchCollector["join"] = (call, batchHandler) =>
       // The shared call has the async context of none of its tasks, but belongs to their app.
-      batch?.join(call, (...args) => runFor(this.#deps.host, () => batchHandler(...args)));
+      batch?.join(call, (...args) => runInHost(this.#deps.host, () => batchHandler(...args)));
     return batch && { join };
   }
 
@@ -267,9 +269,9 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayBeKeyed, Ma
     return (stream, ...extra: []) => {
       requireNoOptions("ctx.stream", extra);
       const name = requireStreamName(stream);
-      if (!this.#isReplaced) return this.#run.usesStreams(this.#stepPrefix).writer(name);
+      if (!this.#isReplaced) return this.#run.ensureStreams(this.#stepPrefix).writer(name);
       const add = () => refuseLateWrite(name);
-      return createStreamWriter(name, { add, pipes: () => this.#run.signal });
+      return createStreamWriter(name, { add, beginPipe: () => this.#run.signal });
     };
   }
 

@@ -21,8 +21,8 @@ import type { Write } from "../../store/part.ts";
 import {
   type Attempt,
   attemptWith,
+  firstStepFields,
   type HeldAttempt,
-  withSteps,
 } from "../../task/attempts/attempt.ts";
 import { AttemptAbort } from "../../task/attempts/attempt-abort.ts";
 import { stepInBatch } from "../../task/define/batch.ts";
@@ -45,7 +45,7 @@ import type { TaskBatch } from "../take/task-batch.ts";
 import { AttemptCalls } from "./attempt-calls.ts";
 import { HandlerOutput } from "./handler-output.ts";
 import type { AttemptRunDeps } from "./run-deps.ts";
-import type { HandlerScope } from "./strays.ts";
+import type { HandlerScope } from "./unhandled-errors.ts";
 
 interface AttemptRunEvents {
   /** Called when the store refused a write because the attempt has lost its task. */
@@ -117,7 +117,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   hasBegun: boolean;
   /** The handler has given up its slot, and only waits until an agent is back. */
   isAwaitingAgent = false;
-  /** Resolves when no write of the task's state is under way; see {@link tracksWrite}. */
+  /** Resolves when no write of the task's state is under way; see {@link trackStateWrite}. */
   stateWritten: Promise<void> | undefined;
   /** A write of the state got no answer, so a refused outcome does not prove the task lost. */
   isWriteInDoubt = false;
@@ -150,7 +150,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     this.#deps = deps;
     this.#events = events;
     this.hasBegun = Boolean(attempt.accepted?.length);
-    if (attempt.accepted) this.callsAgents();
+    if (attempt.accepted) this.ensureAgentCalls();
   }
 
   onHandlerCall(): void {
@@ -167,7 +167,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     return this.#output;
   }
 
-  callsAgents(): AttemptCalls {
+  ensureAgentCalls(): AttemptCalls {
     this.agentCalls ??= new AttemptCalls(this, this.#deps);
     return this.agentCalls;
   }
@@ -239,7 +239,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   }
 
   /** Retracts what was copied from the streams of the selected steps' tasks, before removal. */
-  async forgetShown(isSelected: (step: string) => boolean): Promise<void> {
+  async retractChildStreams(isSelected: (step: string) => boolean): Promise<void> {
     if (this.attempt.state.logged) await (await this.#readStreams())?.forget(isSelected);
   }
 
@@ -251,7 +251,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   }
 
   /** Returns the streams, created at the first use. `prefix` is as in {@link beginWorkflow}. */
-  usesStreams(prefix: string): AttemptStreams {
+  ensureStreams(prefix: string): AttemptStreams {
     if (this.streams) return this.streams;
     this.streams = new AttemptStreams(this.#deps, this);
     this.streams.begin(prefix);
@@ -298,7 +298,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
    * Tracks a write of the task's state. `done` resolves to the attempt as it is after that write,
    * or to `undefined` if the store refused it. Resolves when {@link attempt} is up to date.
    */
-  tracksWrite(done: Promise<Attempt | undefined>): Promise<void> {
+  trackStateWrite(done: Promise<Attempt | undefined>): Promise<void> {
     const writing = async () => {
       this.attempt = (await done) ?? this.attempt;
     };
@@ -309,22 +309,22 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   }
 
   /** Sets the progress, now or with the outcome. Returns false if the handler reports its own. */
-  stepsAt(percent: number, writesNow: boolean): boolean {
+  setProgressFromSteps(percent: number, writesNow: boolean): boolean {
     return this.output.progress.setBySteps(percent, writesNow);
   }
 
   /** Shows users what the handler waits for while it stays in memory; `undefined` clears that. */
-  waits(wait: AwakeWait | undefined): void {
+  showWait(wait: AwakeWait | undefined): void {
     this.output.progress.setWait(wait);
   }
 
   /** Called before the handler receives an event, such as the result of a step. */
-  delivers(): void {
+  onDeliver(): void {
     this.#output?.onDeliver();
   }
 
   /** Restarts the timeouts when the handler runs, and stops them when it waits for steps. */
-  runs(isRunning: boolean): void {
+  setHandlerRunning(isRunning: boolean): void {
     for (const { cancel } of this.#timeouts) cancel();
     if (!isRunning) return;
     this.#timeouts = this.#timeouts.map(({ ms, action }) => this.#startTimeout(ms, action));
@@ -334,7 +334,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
    * Called when a `ctx.step` without a timeout of its own has exceeded the task's. Aborts the
    * attempt's signal, if the step may use that.
    */
-  timedOut(): void {
+  onStepTimeout(): void {
     if (this.sharesSignal) this.abort("timeout");
   }
 
@@ -342,7 +342,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
    * Whether a refused write that was made as `attempt` proves that the task is lost. It does not if
    * this attempt has rewritten the state itself meanwhile.
    */
-  async lostBy(attempt: Attempt): Promise<boolean> {
+  async hasLostTask(attempt: Attempt): Promise<boolean> {
     await this.stateWritten;
     return this.attempt === attempt;
   }
@@ -357,7 +357,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     const output = this.streams?.exist ? { ...logFields, logged: 1 } : logFields;
     const agent = this.agentCalls?.stateFields;
     if (!output && !this.#storesSteps && !agent) return attempt;
-    const steps = this.#storesSteps ? withSteps(attempt) : undefined;
+    const steps = this.#storesSteps ? firstStepFields(attempt) : undefined;
     return attemptWith(attempt, { ...output, ...agent, ...steps });
   }
 
@@ -401,7 +401,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
    * never settle.
    */
   #abandonHandler(workflow: Workflow): void {
-    workflow.loop.left.then(() => {
+    workflow.loop.untilAbandoned.then(() => {
       this.#markHandlerEnded();
       // If a stopping worker has requeued the task already, the executor still awaits an outcome.
       this.#resolveOutcome?.({ kind: "released" });
@@ -410,7 +410,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   }
 
   /** Called when the store has refused a write of `what`, which shows that the task is lost. */
-  lose(what: string): void {
+  onTaskLost(what: string): void {
     this.#events.onStale(what);
     this.abort("lease-lost");
     if (what === "step") this.leave({ kind: "released" });
@@ -456,8 +456,8 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
 
   /** Whether the handler is working, and not waiting for a step or for its batch to fill. */
   get isActive(): boolean {
-    if (this.handlerEnded || this.batch?.gathers) return false;
-    return !this.workflow?.loop.rests || this.#steps?.rehearsed?.call.doesIo === true;
+    if (this.handlerEnded || this.batch?.isGathering) return false;
+    return !this.workflow?.loop.isIdle || this.#steps?.testCall?.call.doesIo === true;
   }
 
   /** Resolves when the handler has ended or was abandoned at a step. */
@@ -483,9 +483,9 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
 
   /** Ends the attempt without waiting for its handler. No effect once the outcome is decided. */
   endWith(outcome: Outcome): void {
-    if (this.workflow?.loop.rests) this.#markHandlerEnded();
+    if (this.workflow?.loop.isIdle) this.#markHandlerEnded();
     // A chunk of a map may replace the outcome when it is cut short.
-    this.#resolveOutcome?.(this.#steps?.chunk?.cut(outcome) ?? outcome);
+    this.#resolveOutcome?.(this.#steps?.chunk?.outcomeIfCutShort(outcome) ?? outcome);
   }
 
   /** Calls `action` after `ms`, unless the outcome is decided first. */

@@ -11,7 +11,7 @@ import { RecordMalformedError } from "../../base/errors.ts";
 import { copyJson } from "../../base/values/json.ts";
 import type { BytesMax } from "../../base/values/payload.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
-import { heldByReplaced } from "../../broker/moves/earlier-holders.ts";
+import { outcomeIfReplacedBlocks } from "../../broker/moves/earlier-holders.ts";
 import type { Host } from "../../task/define/bindings.ts";
 import { isAgain, isRetryAt, isSnooze } from "../../task/define/outcome.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
@@ -21,8 +21,8 @@ import type { SpecRecord } from "../../task/records/records.ts";
 import type { Isolation, ReservedRunner } from "../isolation/isolation.ts";
 import { mayHaveHistory } from "../steps/engine/journal.ts";
 import { unlessInterrupted } from "../steps/interrupted.ts";
-import { readOut } from "../steps/map/map-results.ts";
-import { isTerminated, possibleMarkers } from "../steps/no-undo-check.ts";
+import { expandMapResults } from "../steps/map/map-results.ts";
+import { ancestorIdsOf, isTerminated } from "../steps/no-undo-check.ts";
 import type { StepsWorker } from "../steps/steps-run.ts";
 import { pauseLimit } from "../take/limits/pause-limit.ts";
 import { markBegun } from "./at-most-once.ts";
@@ -57,7 +57,7 @@ export interface StagesDeps
   extends AttemptRunDeps,
     VerdictDeps,
     DeployDeps,
-    Pick<StepsWorker, "rehearsal" | "interruption"> {
+    Pick<StepsWorker, "testHooks" | "interruption"> {
   readonly host: Host;
   readonly resultBytesMax: BytesMax;
   readonly isolation: Isolation;
@@ -86,7 +86,7 @@ export async function runStages(
     const task = requireTask(run, spec);
 
     // 2. With `unique.replace`, wait for the tasks that this one replaces.
-    const waitOutcome = spec.replace && (await heldByReplaced(run.attempt, spec, deps));
+    const waitOutcome = spec.replace && (await outcomeIfReplacedBlocks(run.attempt, spec, deps));
     if (waitOutcome) return waitOutcome;
 
     // 3. Load what the handler needs. An isolated runner and `undoSteps` check the input later.
@@ -113,22 +113,23 @@ export async function runStages(
     if (isUndo) return await undoSteps(run, spec, context, deps);
     let result = await (runner
       ? runner.run(spec, context, bytesMaxOf(spec, deps.resultBytesMax))
-      : callHandler(run, input, context, deps.rehearsal));
+      : callHandler(run, input, context, deps.testHooks));
 
     // 6. Finish its streams and steps. A replay must not return before its recorded steps.
     const runsAgainLater = isSnooze(result) || isRetryAt(result);
-    const divergenceCheck = runsAgainLater || runner ? undefined : replayOf(run)?.judgeReturn();
+    const divergenceCheck =
+      runsAgainLater || runner ? undefined : replayOf(run)?.checkEarlyReturn();
     if (divergenceCheck) await divergenceCheck;
     if (run.streams && !spec.chunk) await run.streams.requireHandled();
     if (run.workflow) {
-      await run.workflow.returned(runsAgainLater);
+      await run.workflow.onReturn(runsAgainLater);
       // A child workflow with undos that was cancelled meanwhile ends as cancelled.
       const cancelled = await cancelAfterReturn(run.workflow, result);
       // The workflow stays open, so that its running functions record results for their undos.
       if (cancelled) return cancelled;
       run.workflow.close(false);
       // The result of `ctx.map` is read lazily, so turn it into an array.
-      result = await readOut(result);
+      result = await expandMapResults(result);
     }
 
     // 7. Turn what it returned into an outcome.
@@ -156,7 +157,7 @@ function requireTask({ task }: AttemptRun, { name }: SpecRecord): RegisteredTask
  */
 function mayHaveCancelledAncestor({ attempt }: AttemptRun, spec: SpecRecord): boolean {
   const isUnguarded = spec.hookOf !== undefined || isUndoing(attempt.state);
-  return isUnguarded && possibleMarkers(spec).length > 0;
+  return isUnguarded && ancestorIdsOf(spec).length > 0;
 }
 
 /** Whether the steps of earlier attempts must be read before the handler is called. */
@@ -167,12 +168,12 @@ function needsHistory(run: AttemptRun, runner: Runner): boolean {
 /**
  * The outcome of an attempt whose handler must not start; `undefined` if it may. While the earlier
  * stages waited, the attempt may have been aborted, or the task's deadline may have passed. Or the
- * time that a rate limit or budget had reserved for this start may have passed (`isLate`).
+ * time that a rate limit or budget had reserved for this start may have passed (`measureAndCheckIfLate`).
  */
 function refusedStart(run: AttemptRun, spec: SpecRecord, deps: StagesDeps): Outcome | undefined {
   if (run.mustSkipHandler) return outcomeOfError(run, deps, run.signal.reason);
   if (isPastDeadline(spec, deps.runtime.clock)) return totalTimeoutVerdict(verdictInput(run, deps));
-  if (run.reservation?.isLate()) return { kind: "released" };
+  if (run.reservation?.measureAndCheckIfLate()) return { kind: "released" };
   return undefined;
 }
 
@@ -188,7 +189,7 @@ function needsBeginMarker(run: AttemptRun, task: RegisteredTask, runner: Runner)
 async function markBegunInTime(run: AttemptRun, deps: StagesDeps): Promise<boolean> {
   const hadBegun = run.hasBegun;
   await markBegun(run, deps);
-  if (!run.reservation?.isLate()) return true;
+  if (!run.reservation?.measureAndCheckIfLate()) return true;
   // `markBegun` has set `hasBegun`, which forbids a requeue. But the handler will not be called.
   run.hasBegun = hadBegun;
   return false;

@@ -11,9 +11,13 @@
 import { copyJson } from "../../base/values/json.ts";
 import { BudgetCheck } from "../../broker/limits/budget-check.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
-import { LATE, OPTION_TABLE, resolveDelayOptions } from "../../task/define/enqueue-options.ts";
+import {
+  OPTION_TABLE,
+  resolveDelayOptions,
+  WORKER_ADDED_OPTIONS,
+} from "../../task/define/enqueue-options.ts";
 import { resolveLimits } from "../../task/define/limit-options.ts";
-import type { OptionRow } from "../../task/define/option-cells.ts";
+import type { OptionRow } from "../../task/define/option-table.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import type { SpecRecord, TaskSettings } from "../../task/records/records.ts";
@@ -26,7 +30,7 @@ import type { AttemptRunDeps } from "./run-deps.ts";
 export function mayLackDefinition({ spec, task, attempt }: AttemptRun): boolean {
   // A task whose call an agent has already accepted cannot be requeued.
   if ((spec && !spec.byName) || attempt.accepted) return false;
-  return task?.tags !== undefined || LATE.some((option) => task?.[option]);
+  return task?.tags !== undefined || WORKER_ADDED_OPTIONS.some((option) => task?.[option]);
 }
 
 /**
@@ -73,7 +77,7 @@ export async function completeSpec(
 /** The settings of the definition that the spec lacks, except those that the producer has set. */
 function missingSettings(spec: SpecRecord, defined: TaskSettings, byProducer: readonly string[]) {
   const missing: { -readonly [Field in keyof TaskSettings]?: TaskSettings[Field] } = {};
-  for (const option of LATE) {
+  for (const option of WORKER_ADDED_OPTIONS) {
     const { stored: field }: OptionRow = OPTION_TABLE[option];
     if (!field || !defined[field] || spec[field]) continue;
     // No call can turn `atMostOnce` off.

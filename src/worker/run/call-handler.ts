@@ -17,8 +17,8 @@ import { hasSteps } from "../../task/records/current.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { runChunk } from "../steps/map/chunk.ts";
 import { requireNoHook } from "../steps/map/chunk-hook.ts";
-import type { Rehearsal } from "../steps/rehearsal.ts";
-import { runOf } from "../steps/replay-check.ts";
+import { runKeyOf } from "../steps/replay-check.ts";
+import type { TestHooks } from "../steps/test-hooks.ts";
 import type { AttemptContext } from "./attempt-context.ts";
 import type { AttemptRun } from "./attempt-run.ts";
 
@@ -39,11 +39,11 @@ export function callHandler(
   run: AttemptRun,
   input: unknown,
   context: AttemptContext,
-  rehearsal: Rehearsal | undefined,
+  testHooks: TestHooks | undefined,
 ): unknown {
   const spec = run.spec as SpecRecord;
   if (spec.chunk) return callForEachInput(run, input as unknown[], context);
-  if (rehearsal && !run.batch) return callWithReplays(run, input, context, rehearsal);
+  if (testHooks && !run.batch) return callWithReplays(run, input, context, testHooks);
   return callOnce(run, input, context);
 }
 
@@ -89,7 +89,7 @@ function callWithReplays(
   run: AttemptRun,
   firstInput: unknown,
   firstContext: AttemptContext,
-  rehearsal: Rehearsal,
+  testHooks: TestHooks,
 ): Promise<unknown> {
   const [task, spec] = [run.task as RegisteredTask, run.spec as SpecRecord];
   let context = firstContext;
@@ -97,8 +97,8 @@ function callWithReplays(
     const callObserved = (input: unknown) => {
       const thisContext = context;
       const isReplay = thisContext !== firstContext || hasSteps(run.attempt.state);
-      const runKey = runOf({ spec, attempt: run.attempt });
-      const observed = rehearsal.observe({ spec, runKey, isReplay });
+      const runKey = runKeyOf({ spec, attempt: run.attempt });
+      const observed = testHooks.observe({ spec, runKey, isReplay });
       const startReplay = () => {
         observed.end();
         run.abandonCallForReplay();
@@ -107,7 +107,7 @@ function callWithReplays(
         Promise.resolve(checkedInput(task, spec, copyJson(spec.input))).then(callObserved, reject);
       };
       if (run.steps.isClosed) observed.end();
-      else run.steps.rehearsed = { call: observed, again: startReplay };
+      else run.steps.testCall = { call: observed, startReplay: startReplay };
       // Only the latest call settles the promise. The `async` wrapper catches a synchronous throw.
       (async () => observed.around(() => callOnce(run, input, context)))().then(
         (result) => thisContext === context && resolve(result),

@@ -11,7 +11,7 @@
 import { hasListeners, publish } from "../../base/events/events.ts";
 import { restartFor } from "../../broker/enqueue/signal-or-start.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
-import { type Ended, type EndingCommit, endAttempt } from "../../broker/moves/finish.ts";
+import { type AttemptEndResult, type EndingCommit, endAttempt } from "../../broker/moves/finish.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { keyUnchanged, put } from "../../store/part.ts";
 import { startKey, unreadKey } from "../../task/keys/signal-keys.ts";
@@ -44,7 +44,7 @@ export async function endWithSignals(
   commit: EndingCommit,
   { run, attempt, facts }: EndingAttempt,
   outcome: Outcome,
-): Promise<Ended | undefined> {
+): Promise<AttemptEndResult | undefined> {
   const { store, runtime, giveUp } = deps;
   const { id } = attempt;
   const read = () => untilAnswered(() => readStartSignals(store, id), runtime, giveUp);
@@ -86,7 +86,7 @@ export async function endWithSignals(
 export async function reportUnread(
   { store }: AttemptRunDeps,
   { attempt }: AttemptRun,
-  { kind }: Ended,
+  { kind }: AttemptEndResult,
 ): Promise<void> {
   if (!FINAL_OUTCOMES.includes(kind) || !hasListeners("etask:task:signals-unread")) return;
   const { id } = attempt;

@@ -32,7 +32,7 @@
 import { LinkedList } from "../../base/collections/linked-list.ts";
 import { isEtaskError } from "../../base/errors.ts";
 import { publish } from "../../base/events/events.ts";
-import { isStoryFollowed } from "../../base/events/story.ts";
+import { isTimelineFollowed } from "../../base/events/timeline.ts";
 import type { Interruption } from "../../base/process/interruption.ts";
 import { createIdSource, type IdSource } from "../../base/time/ids.ts";
 import { isBudget } from "../../broker/limits/budget-cache.ts";
@@ -43,7 +43,7 @@ import type { Store } from "../../store/store.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import { encodingStore } from "../../task/codec/encoding-store.ts";
 import { contextOf } from "../../task/codec/user-fields.ts";
-import { runFor } from "../../task/define/bindings.ts";
+import { runInHost } from "../../task/define/bindings.ts";
 import type { Middleware } from "../../task/define/middleware.ts";
 import type { Registry } from "../../task/define/registry.ts";
 import { type ReplayMode, replayOptionOf } from "../../task/define/replay.ts";
@@ -66,7 +66,7 @@ import { runStagesInMiddleware } from "./attempt-middleware.ts";
 import { AttemptRun } from "./attempt-run.ts";
 import { readSpec, readStepsBesideSpec } from "./attempt-spec.ts";
 import { runStages, type StagesDeps } from "./attempt-stages.ts";
-import { addStartToTimeline } from "./attempt-story.ts";
+import { addStartToTimeline } from "./attempt-timeline.ts";
 import { awakeTimeoutOf, runsCanvas } from "./awake-timeout.ts";
 import { completeSpec, mayLackDefinition, requireBudgets, withRequestRevision } from "./by-name.ts";
 import { KeyWaits } from "./key-waits.ts";
@@ -78,9 +78,9 @@ import {
 } from "./outcome-recorder.ts";
 import { keepLateEnd } from "./program-end.ts";
 import { withDeployBackoff } from "./rolling-deploy.ts";
-import { HandlerScope } from "./strays.ts";
 import { outcomeOfError, outcomeOfStepTry } from "./thrown-outcome.ts";
 import { mustAwaitSteps } from "./undo-attempt.ts";
+import { HandlerScope } from "./unhandled-errors.ts";
 import { awaitProgram, endIsolated, killOrMarkZombie } from "./zombies.ts";
 
 interface ExecutorDeps extends OutcomeRecorderDeps, StagesDeps, Pick<StepsWorker, "leaseLost"> {
@@ -140,7 +140,7 @@ export class Executor {
     this.keyWaits = new KeyWaits(workerDeps.runtime.clock);
     this.#deps = deps;
     this.#outcomes = new OutcomeRecorder(deps);
-    this.#inputCheck = new InputCheck(deps.rehearsal !== undefined);
+    this.#inputCheck = new InputCheck(deps.testHooks !== undefined);
     this.awake = new AwakeHandlers(deps.slots);
     this.abandonedHandlers = new AbandonedHandlers(deps);
   }
@@ -165,7 +165,7 @@ export class Executor {
     run.batch = slot.batch;
     const remove = this.#running.add(run);
     publish("etask:task:taken", { id, name: ready.name, attempt: state.attempt, worker });
-    if (isStoryFollowed()) addStartToTimeline(attempt);
+    if (isTimelineFollowed()) addStartToTimeline(attempt);
     this.#deps.interruption.noteTake(worker);
     run.slot = slot;
     if (this.#deps.coder.encodes) this.#runsWithCodec.set(id, run);
@@ -179,7 +179,8 @@ export class Executor {
         outcome = await unlessInterrupted(this.#deps.interruption, outcome);
       }
       // Before a workflow undoes its steps, those that still run must record their results.
-      if (run.workflow && mustAwaitSteps(run.attempt.state, outcome)) await run.workflow.fails();
+      if (run.workflow && mustAwaitSteps(run.attempt.state, outcome))
+        await run.workflow.prepareToFail();
       if (outcome.kind === "asleep" && !runsCanvas(attempt)) this.abandonedHandlers.note(attempt);
       if (run.handlerEnded) slot.leave();
       else killOrMarkZombie(run, slot, this.#deps);
@@ -348,8 +349,8 @@ export class Executor {
     const decide = () => (mayLackDefinition(run) ? this.#startIfDefined(run) : this.#start(run));
     const scope = new HandlerScope(run.attempt, run.batch !== undefined);
     run.scope = scope;
-    // `runFor` binds the handler's calls of `delay()` to this app.
-    return run.runHandler(() => runFor(this.#deps.host, () => scope.run(decide)));
+    // `runInHost` binds the handler's calls of `delay()` to this app.
+    return run.runHandler(() => runInHost(this.#deps.host, () => scope.run(decide)));
   }
 
   /**

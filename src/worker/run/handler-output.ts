@@ -13,7 +13,7 @@
  */
 
 import { publish } from "../../base/events/events.ts";
-import { isStoryFollowed, tell } from "../../base/events/story.ts";
+import { addToTimeline, isTimelineFollowed } from "../../base/events/timeline.ts";
 import type { Write } from "../../store/part.ts";
 import type { Revision } from "../../store/store.ts";
 import type { HeldAttempt } from "../../task/attempts/attempt.ts";
@@ -35,7 +35,7 @@ interface OutputRun extends HeldAttempt {
   readonly spec: SpecRecord | undefined;
   readonly workflow: Workflow | undefined;
   /** Called when the store has refused a write, because the attempt no longer holds its task. */
-  lose(what: string): void;
+  onTaskLost(what: string): void;
 }
 
 /** The outputs of a handler in one attempt. */
@@ -60,17 +60,19 @@ export class HandlerOutput {
     this.#deps = deps;
     this.#run = run;
     this.#alreadyWritten = { told, toldAt };
-    this.progress = new ProgressReporter(deps.store, deps.runtime, run, () => run.lose("progress"));
+    this.progress = new ProgressReporter(deps.store, deps.runtime, run, () =>
+      run.onTaskLost("progress"),
+    );
   }
 
   log(text: string): void {
     requireLogText(text);
     if (this.#isClosed || this.#countAndCheckRepeat()) return;
     const counts = () => ({ told: this.#outputCountInLog(), relayed: this.relayed });
-    const events = { stale: () => this.#run.lose("log"), counts };
+    const events = { stale: () => this.#run.onTaskLost("log"), counts };
     this.#log ??= new LogWriter({ ...this.#deps, ...events }, this.#run);
     this.#log.add(text);
-    if (isStoryFollowed()) tell(this.#run.attempt, { is: "log", text });
+    if (isTimelineFollowed()) addToTimeline(this.#run.attempt, { is: "log", text });
   }
 
   /** Calls `log`, which adds an agent's lines. These count in `relayed`, and are never skipped. */
@@ -157,7 +159,7 @@ export class HandlerOutput {
   #countAndCheckRepeat(): boolean {
     const { workflow, spec } = this.#run;
     // Neither the code of a `ctx.step` nor a chunk of a map is replayed, so their output is new.
-    if (workflow?.call || spec?.chunk || this.#isRelaying) return false;
+    if (workflow?.currentTry || spec?.chunk || this.#isRelaying) return false;
     this.#count += 1;
     const { told, toldAt } = this.#alreadyWritten;
     return this.#count <= told && (workflow?.history.revision ?? 0) <= toldAt;
@@ -170,7 +172,8 @@ export class HandlerOutput {
   #countAndCheckProgressRepeat(): boolean {
     const { workflow } = this.#run;
     return (
-      this.#countAndCheckRepeat() || (workflow?.history.isReplaying === true && !workflow.call)
+      this.#countAndCheckRepeat() ||
+      (workflow?.history.isReplaying === true && !workflow.currentTry)
     );
   }
 

@@ -8,7 +8,7 @@
  * has come for {@link RECOVERED_MS}.
  */
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
-import type { KeyWaitsRecord } from "../../task/records/member-records.ts";
+import type { KeyWaitsRecord } from "../../task/records/process-records.ts";
 
 /** A shorter outage of a key service is not reported. */
 const REPORT_AFTER_MS = 10_000;

@@ -1,10 +1,10 @@
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
-import { orphaned } from "../../broker/moves/cancel.ts";
+import { orphanCancelReason } from "../../broker/moves/cancel.ts";
 import { cancelFacts } from "../../broker/moves/cancel-facts.ts";
 import { isDirective } from "../../task/define/outcome.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
-import { overKey } from "../../task/keys/step-keys.ts";
+import { treeStopKey } from "../../task/keys/step-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeCancel } from "../../task/records/decode.ts";
 import { tasksAbove } from "../../task/steps/above.ts";
@@ -25,8 +25,8 @@ export async function cancelAfterReturn(
   const { store, runtime, spec, attempt } = host;
   // `state.undo` is set once a step with an undo has begun.
   if (!spec.parent || !attempt.state.undo) return undefined;
-  // `overKey` exists while a workflow has ended and some of its tasks may not have.
-  const ancestorKeys = tasksAbove(spec).flatMap((id) => [taskKey(id, "cancel"), overKey(id)]);
+  // `treeStopKey` exists while a workflow has ended and some of its tasks may not have.
+  const ancestorKeys = tasksAbove(spec).flatMap((id) => [taskKey(id, "cancel"), treeStopKey(id)]);
   const [ownCancel, ...ancestorEntries] = await mapConcurrent(
     [taskKey(spec.id, "cancel"), ...ancestorKeys],
     (key) => journal.withRetry(() => store.get(key)),
@@ -36,7 +36,7 @@ export async function cancelAfterReturn(
   // Without a request of its own, the child is cancelled because of its parent.
   const cancel = cancelRequest
     ? cancelFacts(cancelRequest)
-    : orphaned(spec.parent.id, runtime.clock.now());
+    : orphanCancelReason(spec.parent.id, runtime.clock.now());
   return {
     kind: "cancelled",
     // `returned` notes that the handler had a result, as opposed to a directive such as `snooze()`.

@@ -159,10 +159,10 @@ export class LogWriter {
     const { attempt } = this.#owner;
     const part = { guards: [attemptHolds(attempt)], writes };
     const [result] = await this.#deps.store.commit([part]);
-    // `lostBy` is false if the guard failed only because the attempt had rewritten its own state.
+    // `hasLostTask` is false if the guard failed only because the attempt had rewritten its own state.
     if (result?.applied) {
       for (const [index, piece] of changed.entries()) piece.written = lengths[index] ?? 0;
-    } else if (!this.#closed && (await this.#owner.lostBy(attempt))) {
+    } else if (!this.#closed && (await this.#owner.hasLostTask(attempt))) {
       this.#closed = true;
       this.#deps.stale();
     }

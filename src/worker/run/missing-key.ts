@@ -57,7 +57,7 @@ function wouldRepeatStep({ workflow, mustNotRepeat }: DecodingRun): boolean {
   if (!workflow || workflow.isClosed) return false;
   // The read comes from inside a step, which waits for it. Interrupt that step, unless its task has
   // `atMostOnce`.
-  if (workflow.call) return mustNotRepeat;
+  if (workflow.currentTry) return mustNotRepeat;
   const open = [...workflow.open];
   return open.some(({ kind, state }) => kind === "function" && state.is === "working");
 }

@@ -16,21 +16,21 @@
  */
 
 import { createIdSource, type IdSource } from "../../base/time/ids.ts";
-import type { FinishFacts, Outcome } from "../../broker/moves/attempt-outcome.ts";
-import { type Ending, withOwnExpiry } from "../../broker/moves/expiry.ts";
+import type { FinishContext, Outcome } from "../../broker/moves/attempt-outcome.ts";
+import { type EndPartWithExpiry, withOwnExpiry } from "../../broker/moves/expiry.ts";
 import {
-  acknowledgeWrites,
-  type Ended,
+  type AttemptEndResult,
+  cancelRequestDeletes,
   type EndingCommit,
   endAttempt,
 } from "../../broker/moves/finish.ts";
 import { encodeState } from "../../broker/moves/move-writes.ts";
-import type { ParentSeen } from "../../broker/moves/parent-update.ts";
+import type { ParentSnapshot } from "../../broker/moves/parent-update.ts";
 import { Parents } from "../../broker/moves/parents.ts";
 import { endPreemption, freePermits, permitsIn } from "../../broker/moves/permits.ts";
-import { givesBack } from "../../broker/moves/take.ts";
+import { isPreemptibleIdle } from "../../broker/moves/take.ts";
 import { zombieKey, zombieWrites } from "../../broker/moves/zombie-markers.ts";
-import { sweepUnkept } from "../../broker/sweep-entries.ts";
+import { sweepIfRetentionZero } from "../../broker/sweep-entries.ts";
 import { commitHeld } from "../../coordination/commit-until-known.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { del, type Part, put, type Write } from "../../store/part.ts";
@@ -39,14 +39,14 @@ import {
   type Attempt,
   attemptHolds,
   attemptWith,
-  indexedTask,
+  indexFieldsOf,
 } from "../../task/attempts/attempt.ts";
 import { explainedIfTooLarge } from "../../task/changes/too-large.ts";
 import { decodingStore } from "../../task/codec/decoding-store.ts";
 import { DEFAULT_RETENTION, resolveRetention } from "../../task/define/enqueue-options.ts";
 import { failureOf } from "../../task/failure.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
-import { bellKey } from "../../task/keys/step-keys.ts";
+import { notificationKey } from "../../task/keys/step-keys.ts";
 import type { Acceptance } from "../../task/nodes/acceptances.ts";
 import { usesSeeds } from "../../task/processes/known-layout.ts";
 import { hasSteps, isDeferred, loopRound } from "../../task/records/current.ts";
@@ -79,7 +79,7 @@ export interface OutcomeRecorderDeps extends StartOverDeps, ReportDeps {
   /** Wakes the workflows in this worker that wait in memory for a child task. */
   readonly notifier: StepNotifier;
   /** Leaves the retry of a task that has failed here to other workers. */
-  readonly retries: Pick<RetryHandoff, "ending">;
+  readonly retries: Pick<RetryHandoff, "noteOutcome">;
   /** Commits the ends of tasks, and takes the tasks that become ready as a result. */
   next(): Pick<NextTaker, "commit" | "passPermit">;
 }
@@ -136,11 +136,11 @@ export class OutcomeRecorder {
     let facts = this.#finishFacts(run, writes);
     const payments = paid && { paid: nextAttemptPaysAnew(run, decided) ? {} : paid };
     const attempt = payments ? attemptWith(unpaid, payments) : unpaid;
-    this.#deps.retries.ending(attempt, decided);
+    this.#deps.retries.noteOutcome(attempt, decided);
 
     // Commit. If the part is too large for the store, make it smaller and try again.
     let outcome = decided;
-    let ended: Ended | undefined;
+    let ended: AttemptEndResult | undefined;
     for (;;) {
       try {
         ended = await this.#commitOutcome(run, attempt, outcome, facts);
@@ -164,7 +164,7 @@ export class OutcomeRecorder {
     if (mayHaveSignals) void reportUnread(this.#deps, run, ended);
     const workflowId = workflowToSweep(attempt, ended, facts);
     // Awaited, so that a worker that stops finishes it. After a failure it is left to the Beat.
-    if (workflowId) await sweepUnkept(store, runtime, workflowId, giveUp).catch(() => {});
+    if (workflowId) await sweepIfRetentionZero(store, runtime, workflowId, giveUp).catch(() => {});
     return "stored";
   }
 
@@ -172,7 +172,7 @@ export class OutcomeRecorder {
    * Makes room for an `onFailed` hook in the outcome's part: commits the last log, progress and
    * steps first. Returns `facts` without these writes.
    */
-  async #writeAhead(attempt: Attempt, facts: FinishFacts, writes: readonly Write[]) {
+  async #writeAhead(attempt: Attempt, facts: FinishContext, writes: readonly Write[]) {
     const { store, runtime, giveUp } = this.#deps;
     const part = { guards: [attemptHolds(attempt)], writes };
     await untilAnswered(() => store.commit([part]), runtime, giveUp);
@@ -180,7 +180,7 @@ export class OutcomeRecorder {
   }
 
   /** Commits an outcome. The success of a step may also start the next steps. */
-  #commitOutcome(run: AttemptRun, attempt: Attempt, outcome: Outcome, facts: FinishFacts) {
+  #commitOutcome(run: AttemptRun, attempt: Attempt, outcome: Outcome, facts: FinishContext) {
     const commit = this.#commitFunctionFor(run, outcome);
     if (endsWithSignals(run, outcome)) {
       return endWithSignals(this.#deps, commit, { run, attempt, facts }, outcome);
@@ -194,7 +194,7 @@ export class OutcomeRecorder {
     if (!parent || outcome.kind !== "succeeded") return end();
     // Siblings that a next step waits for end one at a time, as each is guarded by the others.
     const ended = this.parents.exclusively(parent.id, attempt.id, end);
-    this.#deps.notifier.succeeds(taskKey(attempt.id, "state"), ended);
+    this.#deps.notifier.onStoringSuccess(taskKey(attempt.id, "state"), ended);
     return ended;
   }
 
@@ -202,7 +202,7 @@ export class OutcomeRecorder {
   #commitFunctionFor(run: AttemptRun, outcome: Outcome): EndingCommit {
     const { agentCalls } = run;
     const write = run.attempt.state.permits
-      ? (ending: Ending) => this.#sendAndPassPermit(run.attempt, ending)
+      ? (ending: EndPartWithExpiry) => this.#sendAndPassPermit(run.attempt, ending)
       : this.#send;
     const commit = mayHoldPermits(run) ? withPermitHolds(run, this.#deps, write) : write;
     if (!agentCalls) return commit;
@@ -225,8 +225,8 @@ export class OutcomeRecorder {
   #freeResources(
     run: AttemptRun,
     outcome: Outcome,
-    facts: FinishFacts,
-    ended: Ended | undefined,
+    facts: FinishContext,
+    ended: AttemptEndResult | undefined,
   ): void {
     const { attempt } = run;
     if (ended && run.spec?.hookOf) this.#onHookEnded(run.spec.hookOf.id);
@@ -260,16 +260,17 @@ export class OutcomeRecorder {
   }
 
   /** Reports the end of a step to its parent, which may be asleep or awake in this worker. */
-  #notifyParent({ id, ready }: Attempt, { kind }: Outcome, parent: ParentSeen): void {
+  #notifyParent({ id, ready }: Attempt, { kind }: Outcome, parent: ParentSnapshot): void {
     this.#stepsEnded.note(id, parent, kind === "succeeded");
     if (isDeferred(parent.state)) this.#deps.deferredRuns.note(parent.id);
-    this.#deps.notifier.wrote(taskKey(id, "state"));
+    this.#deps.notifier.onKeyWritten(taskKey(id, "state"));
     // If the parent runs, the commit has written the key that tells it to read its steps again.
-    if (kind !== "succeeded" || ready.parent?.wakes) this.#deps.notifier.wrote(bellKey(parent.id));
+    if (kind !== "succeeded" || ready.parent?.wakes)
+      this.#deps.notifier.onKeyWritten(notificationKey(parent.id));
   }
 
   /** An ordinary success (`expiry`) may pass one of its permits to the next task. */
-  #sendAndPassPermit(attempt: Attempt, ending: Ending) {
+  #sendAndPassPermit(attempt: Attempt, ending: EndPartWithExpiry) {
     if (!ending.expiry) return this.#send(ending);
     const commit = (part: Part) => this.#send({ ...ending, part });
     return this.#deps.next().passPermit(attempt, ending.part, commit);
@@ -279,7 +280,7 @@ export class OutcomeRecorder {
    * Sends the part to the store. `ending.expiry` is set for the success of an ordinary task: it is
    * the entry by which the task is removed after its retention, which several tasks can share.
    */
-  readonly #send = (ending: Ending) => {
+  readonly #send = (ending: EndPartWithExpiry) => {
     const queue = ending.expiry?.record.queue;
     // A queue that limits its ended tasks (`keep`) needs an entry for each of them.
     const keepsCount =
@@ -291,9 +292,13 @@ export class OutcomeRecorder {
   };
 
   /** Deletes a cancel request that came during the commit, and a task whose retention is 0. */
-  #cleanUpAfter(run: AttemptRun, { sweep }: Ended, { acknowledge }: FinishFacts): void {
+  #cleanUpAfter(
+    run: AttemptRun,
+    { sweep }: AttemptEndResult,
+    { acknowledge }: FinishContext,
+  ): void {
     if (run.cancelRequest && !acknowledge) {
-      const writes = acknowledgeWrites(run.attempt.id, this.#deps.worker);
+      const writes = cancelRequestDeletes(run.attempt.id, this.#deps.worker);
       this.#commitCleanup([{ guards: [], writes }]);
     }
     if (sweep) this.#commitCleanup([sweep]);
@@ -308,7 +313,7 @@ export class OutcomeRecorder {
     const { attempt, handlerDone } = run;
     const { store, worker, takenBatches, runtime, giveUp } = this.#deps;
     const holder = { id: attempt.id, parent: attempt.ready.parent, worker, since: attempt.fence };
-    const isPreemptible = givesBack({ position: attempt.position, record: attempt.ready });
+    const isPreemptible = isPreemptibleIdle({ position: attempt.position, record: attempt.ready });
     try {
       // A preemption can no longer free these permits, so waiting tasks must ask other holders.
       if (isPreemptible && !run.handlerEnded) {
@@ -334,7 +339,7 @@ export class OutcomeRecorder {
   }
 
   /** Collects what the commit needs besides the outcome. `also` are further writes for it. */
-  #finishFacts(run: AttemptRun, also: readonly Write[]): FinishFacts {
+  #finishFacts(run: AttemptRun, also: readonly Write[]): FinishContext {
     const { spec, task, specBytes, cancelRequest, attempt } = run;
     const marker = run.handlerEnded ? [] : zombieWrites(spec ?? attempt.ready, attempt.state);
     const leavesPermits = !run.handlerEnded && permitsIn(attempt.state).length + marker.length > 0;
@@ -371,7 +376,11 @@ function releaseReservation(run: AttemptRun, outcome: Outcome | undefined): void
 }
 
 /** The id of a workflow to remove now: this one if its retention is 0, or an ended parent. */
-function workflowToSweep(attempt: Attempt, { kind, parent }: Ended, { retention }: FinishFacts) {
+function workflowToSweep(
+  attempt: Attempt,
+  { kind, parent }: AttemptEndResult,
+  { retention }: FinishContext,
+) {
   if (parent) return parent.state && isFinal(parent.state.state) ? parent.id : undefined;
   if (!hasSteps(attempt.state)) return undefined;
   const hasFailed = kind === "failed" || kind === "cancelled";
@@ -412,7 +421,7 @@ async function storeAsRunning(
   { store, runtime, giveUp }: AttemptRunDeps,
 ): Promise<Attempt | undefined> {
   const attempt = run.attemptToStore();
-  const task = indexedTask(attempt, run.spec);
+  const task = indexFieldsOf(attempt, run.spec);
   // The first step changes the task's record format, which would have to move it to another
   // in-flight list. Store nothing then: the replay finds the step again.
   if (formatOf(task, attempt.state) !== formatOf(task, run.attempt.state)) return run.attempt;
@@ -424,7 +433,7 @@ async function storeAsRunning(
     witness,
   };
   const heldAt = await commitHeld(store, part, runtime, giveUp);
-  return heldAt === undefined ? undefined : { ...attempt, state, heldAt };
+  return heldAt === undefined ? undefined : { ...attempt, state, rewriteRevision: heldAt };
 }
 
 /** A payload that is too large for a commit would be too large in a retry as well. */

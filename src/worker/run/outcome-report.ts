@@ -1,15 +1,15 @@
 /** Reports a stored outcome to the statistics, the middleware and the listeners of events. */
 
 import { hasListeners, publish } from "../../base/events/events.ts";
-import { isStoryFollowed } from "../../base/events/story.ts";
+import { isTimelineFollowed } from "../../base/events/timeline.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { rebuildError } from "../../task/failure.ts";
-import { hasSteps, hasYielded } from "../../task/records/current.ts";
+import { hasSnoozedOrSlept, hasSteps } from "../../task/records/current.ts";
 import type { AttemptEnding } from "../../task/records/statistics.ts";
 import { isRoutinePause } from "../../task/steps/paused.ts";
 import type { RecentOutcomes } from "../peers/recent-outcomes.ts";
 import type { AttemptRun } from "./attempt-run.ts";
-import { addOutcomeToTimeline, type RecordedOutcome } from "./attempt-story.ts";
+import { addOutcomeToTimeline, type RecordedOutcome } from "./attempt-timeline.ts";
 import type { MinuteStatistics } from "./minute-statistics.ts";
 
 /** `statistics` and `recent` are `undefined` if the worker keeps no statistics. */
@@ -48,7 +48,7 @@ export function reportOutcome(
     const paused = { id, name, delayMs, failure: pausedBy };
     publish("etask:task:paused", routine ? { ...paused, routine } : paused);
   }
-  if (isStoryFollowed()) addOutcomeToTimeline(attempt, outcome);
+  if (isTimelineFollowed()) addOutcomeToTimeline(attempt, outcome);
   if (!hasListeners("etask:task:finished")) return;
   const timeout = ending === "timeout" ? { timedOut: true as const } : undefined;
   const event = { id, name, queue, ranMs, attempt: state.attempt, state: outcome.kind, worker };
@@ -91,6 +91,6 @@ function lastedMs({ attempt, spec, workflow }: AttemptRun, ending: AttemptEnding
   const isWorkflow = workflow !== undefined || spec?.chunk || hasSteps(attempt.state);
   const isOver = ending === "succeeded" || ending === "failed" || ending === "cancelled";
   if (!isOver || !spec) return undefined;
-  const hasWaited = isWorkflow || hasYielded(attempt.state);
+  const hasWaited = isWorkflow || hasSnoozedOrSlept(attempt.state);
   return hasWaited ? Math.max(0, endedAt - spec.createdAt) : undefined;
 }

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import type { Ending } from "../../broker/moves/expiry.ts";
+import type { EndPartWithExpiry } from "../../broker/moves/expiry.ts";
 import { sweepParts } from "../../broker/moves/sweep.ts";
 import { openMemoryStore } from "../../store/memory/index.ts";
 import { keyAbsent, type Part, put } from "../../store/part.ts";
@@ -14,12 +14,16 @@ import { createSeededRandom } from "../../testing/seeded-random.ts";
 import { createVirtualClock } from "../../testing/virtual-clock.ts";
 import { OutcomeWriter } from "./outcome-writer.ts";
 
-const outcome = (key: string, bytes = 1): Ending => ({
+const outcome = (key: string, bytes = 1): EndPartWithExpiry => ({
   part: { guards: [keyAbsent(key)], writes: [put(key, new Uint8Array(bytes))], witness: key },
 });
 
 /** The outcome of a task that is kept for so many minutes. */
-const kept = (id: string, minutes: number, record: Partial<ExpireRecord> = {}): Ending => ({
+const kept = (
+  id: string,
+  minutes: number,
+  record: Partial<ExpireRecord> = {},
+): EndPartWithExpiry => ({
   ...outcome(taskKey(id, "state")),
   expiry: { id, expireAt: minutes * 60_000, record: { queue: "q", bytes: 10, ...record } },
 });
@@ -77,7 +81,7 @@ test("outcomes: a call is bounded in parts and in bytes", async () => {
 
 test("outcomes: steps that end together and look at each other are not in one call", async () => {
   const { writer, calls } = await setup();
-  const end = (key: string, others: readonly string[]): Ending => {
+  const end = (key: string, others: readonly string[]): EndPartWithExpiry => {
     const { part } = outcome(key);
     return { part: { ...part, guards: [...part.guards, ...others.map(keyAbsent)] } };
   };

@@ -21,7 +21,7 @@ import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import type { Runtime } from "../../base/async/loop.ts";
 import { inMicrotask } from "../../base/async/microtasks.ts";
 import { createIdSource, type IdSource } from "../../base/time/ids.ts";
-import { type Ending, sharedExpiryParts } from "../../broker/moves/expiry.ts";
+import { type EndPartWithExpiry, sharedExpiryParts } from "../../broker/moves/expiry.ts";
 import { commitUntilKnown } from "../../coordination/commit-until-known.ts";
 import { partBytes } from "../../store/limits.ts";
 import type { Part } from "../../store/part.ts";
@@ -41,7 +41,7 @@ const BYTES_MAX = 65_536;
 
 interface Waiting {
   /** The part that ends the attempt, and the data for its expiry entry. */
-  readonly ending: Ending;
+  readonly ending: EndPartWithExpiry;
   readonly answered: Deferred<PartResult>;
 }
 
@@ -68,7 +68,7 @@ export class OutcomeWriter {
    *
    * @throws the store's error when that is final, or when `giveUp` has aborted.
    */
-  commit(ending: Ending): Promise<PartResult> {
+  commit(ending: EndPartWithExpiry): Promise<PartResult> {
     const answered = createDeferred<PartResult>();
     // More guards mean that a workflow's step checks its siblings, to see whether it is the last.
     // They may end at the same moment, and no part may read what another part of the same call

@@ -4,7 +4,7 @@
  * to stop, and the task is requeued as if it had not been taken.
  */
 
-import { givesBack } from "../../broker/moves/take.ts";
+import { isPreemptibleIdle } from "../../broker/moves/take.ts";
 import type { Pressure } from "../take/picker.ts";
 import type { AttemptRun } from "./attempt-run.ts";
 import { resultWaitMs } from "./zombies.ts";
@@ -13,7 +13,7 @@ import { resultWaitMs } from "./zombies.ts";
 const GRACE_MS = 5_000;
 
 function canBePreempted({ attempt }: AttemptRun): boolean {
-  return givesBack({ position: attempt.position, record: attempt.ready });
+  return isPreemptibleIdle({ position: attempt.position, record: attempt.ready });
 }
 
 /** Whether a running task of this queue can be preempted. */

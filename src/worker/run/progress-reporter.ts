@@ -34,7 +34,7 @@ import {
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeProgress } from "../../task/records/decode.ts";
-import type { AwakeRecord } from "../../task/records/entry-records.ts";
+import type { AwakeWaitRecord } from "../../task/records/entry-records.ts";
 import type { ProgressRecord } from "../../task/records/records.ts";
 
 const PERIOD_MS = 250;
@@ -59,8 +59,8 @@ export class ProgressReporter {
   #reportCount = 0;
   #storedReportCount = 0;
   /** What the workflow waits for now. */
-  #wait: AwakeRecord | undefined;
-  #storedWait: AwakeRecord | undefined | "unknown";
+  #wait: AwakeWaitRecord | undefined;
+  #storedWait: AwakeWaitRecord | undefined | "unknown";
   #lastStored: ProgressRecord | undefined;
   #writing: Promise<void> | undefined;
   #cancelTimer: CancelTimer | undefined;
@@ -128,7 +128,7 @@ export class ProgressReporter {
   }
 
   /** Notes what the workflow waits for; `undefined` when it continues. */
-  setWait(wait: Omit<AwakeRecord, "takenAt"> | undefined): void {
+  setWait(wait: Omit<AwakeWaitRecord, "takenAt"> | undefined): void {
     this.#wait = wait && { ...wait, takenAt: this.#owner.attempt.state.takenAt ?? 0 };
     this.#writeSoon();
   }
@@ -207,7 +207,7 @@ export class ProgressReporter {
   }
 
   /** The attempt has lost its task, so the store would refuse all further writes. */
-  #lose(): void {
+  #onTaskLost(): void {
     this.#closed = true;
     this.#cancelTimer?.();
     this.#onStale();
@@ -241,7 +241,7 @@ export class ProgressReporter {
     const { attempt } = this.#owner;
     const [result] = await this.#store.commit([progressPart(attempt, record)]);
     if (result?.applied) return true;
-    if (!this.#closed && (await this.#owner.lostBy(attempt))) this.#lose();
+    if (!this.#closed && (await this.#owner.hasLostTask(attempt))) this.#onTaskLost();
     return false;
   }
 

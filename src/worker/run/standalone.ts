@@ -20,11 +20,11 @@ import type { RegisteredTask } from "../../task/define/task.ts";
 import { resolveTimeout } from "../../task/define/timeout.ts";
 import { NEVER_TAKEN, toRunning } from "../../task/records/next-state.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
-import type { HostSlot, Pause, StepsHost } from "../steps/engine/host.ts";
+import type { HostSlot, SlotWait, StepsHost } from "../steps/engine/host.ts";
 import { Journal } from "../steps/engine/journal.ts";
 import { Workflow } from "../steps/engine/workflow.ts";
-import type { ObservedCall } from "../steps/rehearsal.ts";
-import { witnessStrays } from "./strays.ts";
+import type { ObservedCall } from "../steps/test-hooks.ts";
+import { watchUnhandledErrors } from "./unhandled-errors.ts";
 import { stepVerdict } from "./verdict.ts";
 
 /** More jumps of the clock than this mean a step that returns `snooze` for ever. */
@@ -60,7 +60,7 @@ export async function runStandalone<Out>(
     else throw new WaitTimeoutError(`The handler did not finish after ${JUMPS_MAX} timers fired.`);
   };
   // The engine calls this to wait for its next timer, which is due in `ms`.
-  const wait = async ({ ms, rests: isIdle, wakeup }: Pause) => {
+  const wait = async ({ ms, freesSlot: isIdle, wakeup }: SlotWait) => {
     if (isIdle && !standalone.io.doesIo) jump(ms);
     else {
       // A step or the handler's own I/O is running, so wait in real time.
@@ -82,7 +82,7 @@ export async function runStandalone<Out>(
   const host = createHost(standalone, { store, clock, wait, fail: failed.reject }, state);
   const workflow = new Workflow(host, new Journal(host));
   // As in a worker, a step's failure that the handler has yet to await must not end the process.
-  const stopWatchingErrors = witnessStrays(() => []);
+  const stopWatchingErrors = watchUnhandledErrors(() => []);
   try {
     const ended = standalone.io.around(() => call(workflow));
     state.isCalling = false;
@@ -128,7 +128,7 @@ function createHost(
     isStopping: false,
     isStrict: false,
     fail,
-    delivers: ignore,
+    onDeliver: ignore,
     nextSequence: unsupported,
     leave: unsupported,
     runtime: { clock, random: systemRandom },
@@ -141,13 +141,13 @@ function createHost(
       guardsMax: 25,
       commit: async (part) => (await store.commit([part]))[0]?.revision ?? 0,
       start: unsupported,
-      declaresUndo: ignore,
-      lostBy: async () => true,
+      declareUndo: ignore,
+      hasLostTask: async () => true,
     },
     slot: {
       wait,
-      rest: ignore,
-      restMs: () => Number.POSITIVE_INFINITY,
+      free: ignore,
+      msUntilSleep: () => Number.POSITIVE_INFINITY,
       resume: () => undefined,
       beforeSleep: unsupported,
       onLateActivity: ignore,
@@ -159,8 +159,8 @@ function createHost(
         return stepVerdict({ ...input, step: { tries, retry, isUndo } }, end, false);
       },
       claimTry: () => true,
-      timedOut: ignore,
-      runs: ignore,
+      onStepTimeout: ignore,
+      setHandlerRunning: ignore,
     },
   };
 }

@@ -7,11 +7,11 @@
  */
 import { nextTurn } from "../../base/time/clock.ts";
 import type { BytesMax } from "../../base/values/payload.ts";
-import type { FinishFacts, Outcome } from "../../broker/moves/attempt-outcome.ts";
-import { type Ended, type EndingCommit, endAttempt } from "../../broker/moves/finish.ts";
+import type { FinishContext, Outcome } from "../../broker/moves/attempt-outcome.ts";
+import { type AttemptEndResult, type EndingCommit, endAttempt } from "../../broker/moves/finish.ts";
 import { requeueSequence } from "../../broker/moves/wait-again.ts";
 import { nextRunAfterHooks } from "../../broker/retry/forgotten-hooks.ts";
-import { nextRun, nextRunWrites, type Way } from "../../broker/retry/next-run.ts";
+import { nextRun, nextRunWrites, type RunCause } from "../../broker/retry/next-run.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import { untilReleased } from "../../task/changes/loop-hold.ts";
@@ -69,7 +69,7 @@ export interface EndingAttempt {
   readonly run: AttemptRun;
   readonly attempt: Attempt;
   /** What the commit needs besides the outcome, such as the time and the task's spec. */
-  readonly facts: FinishFacts;
+  readonly facts: FinishContext;
 }
 
 /**
@@ -81,15 +81,19 @@ export async function endWithNextRun(
   { store, runtime, giveUp, deferredRuns }: StartOverDeps,
   commit: EndingCommit,
   { run, attempt, facts }: EndingAttempt,
-  reason: Way,
-): Promise<Ended | undefined> {
-  const { id, state, heldAt, fence } = attempt;
+  reason: RunCause,
+): Promise<AttemptEndResult | undefined> {
+  const { id, state, rewriteRevision, fence } = attempt;
   // The next round waits for the tasks of this one. The journal of the steps knows the
   // direct children, also those that are still being started. If there may be deeper tasks or
   // `onFailed` hooks (`mayLeaveWork`), `nextRunAfterHooks` searches the store for them.
   const hasOpenSteps = hasSteps(state) && !facts.stepsEnded;
-  // `heldAt` is set if the attempt has rewritten the state since its take.
-  const previous = { spec: facts.spec as SpecRecord, state, stateRevision: heldAt ?? fence };
+  // `rewriteRevision` is set if the attempt has rewritten the state since its take.
+  const previous = {
+    spec: facts.spec as SpecRecord,
+    state,
+    stateRevision: rewriteRevision ?? fence,
+  };
   const sequence = requeueSequence(attempt, facts.nextSequence());
   const start = { at: facts.at, sequence, hasOpenSteps };
   const next = run.journal?.mayLeaveWork

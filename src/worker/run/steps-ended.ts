@@ -14,7 +14,7 @@
 
 import type { Runtime } from "../../base/async/loop.ts";
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
-import type { ParentSeen } from "../../broker/moves/parent-update.ts";
+import type { ParentSnapshot } from "../../broker/moves/parent-update.ts";
 import { keyUnchanged } from "../../store/part.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { clampPercent, progressWrite, STEPS_PERCENT_MAX } from "../../task/attempts/progress.ts";
@@ -46,7 +46,7 @@ export class StepsEnded {
   }
 
   /** Takes note that task `id`, a step of `parent`, has ended. */
-  note(id: string, { id: parent, state, revision }: ParentSeen, hasSucceeded: boolean): void {
+  note(id: string, { id: parent, state, revision }: ParentSnapshot, hasSucceeded: boolean): void {
     const { share, on = [], failures, stopping } = state?.asleep ?? {};
     if (share === undefined) return;
     // With `failures` or `stopping`, a failure may stop the parent. Only the parent can tell.

@@ -18,11 +18,10 @@ import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { cancelFacts } from "../../broker/moves/cancel-facts.ts";
 import { type AbortReason, hintsOf, isOutcomeUnknown } from "../../task/failure.ts";
 import { mayHaveHistory } from "../steps/engine/journal.ts";
-import { pauseAfter } from "../steps/engine/pause.ts";
+import { pauseAfterThrow } from "../steps/engine/pause.ts";
 import { neverAwaited } from "../steps/engine/unawaited.ts";
 import type { Workflow } from "../steps/engine/workflow.ts";
 import type { AttemptRun } from "./attempt-run.ts";
-import { snoozeIfWorkerTrouble } from "./own-trouble.ts";
 import { type DeployDeps, snoozeRefusedInput } from "./rolling-deploy.ts";
 import {
   stepVerdict,
@@ -32,6 +31,7 @@ import {
   verdictInput,
   verdictOf,
 } from "./verdict.ts";
+import { snoozeIfWorkerTrouble } from "./worker-trouble.ts";
 
 /** Only the steps of a map's chunk have a prefix. */
 const NO_PREFIX = "";
@@ -56,7 +56,7 @@ export async function pausedReplay(run: AttemptRun, error: unknown): Promise<Out
     await run.loadHistory().catch(() => {});
   }
   const workflow = replayOf(run);
-  return workflow && pauseAfter(workflow, error);
+  return workflow && pauseAfterThrow(workflow, error);
 }
 
 /**
@@ -90,7 +90,7 @@ export function outcomeOfError(run: AttemptRun, deps: ThrownDeps, thrown: unknow
 export function outcomeOfStageError(run: AttemptRun, deps: ThrownDeps, error: unknown): Outcome {
   const outcome = outcomeOfError(run, deps, run.workflow?.misuse ?? error);
   if (outcome.kind !== "failed" || !run.workflow) return outcome;
-  run.workflow.failedBy(error);
+  run.workflow.noteFailure(error);
   const { noAlert, ...alerting } = outcome.error;
   if (!noAlert) return outcome;
   // An error with `noAlert` suppresses alerts. But failed steps are reported only through their

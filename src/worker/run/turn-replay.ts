@@ -14,7 +14,7 @@ import { publish } from "../../base/events/events.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { failureOf, hintsOf, type TaskFailure } from "../../task/failure.ts";
 import { attachedKey } from "../../task/steps/forgotten-steps.ts";
-import { attachedFacts } from "../steps/engine/journal.ts";
+import { attachedFields } from "../steps/engine/journal.ts";
 import type { Workflow } from "../steps/engine/workflow.ts";
 import { checkAgainMs } from "../steps/kinds/function.ts";
 import { type OpenUndo, openUndos } from "../steps/kinds/turn-undos.ts";
@@ -46,26 +46,26 @@ export interface Replay {
 /** Returns `undefined` if the undos may run now, and otherwise the outcome of this attempt. */
 export async function replayTurn(flow: Workflow, replay: Replay): Promise<Outcome | undefined> {
   const { host, undos } = flow;
-  if (undos.areGiven) return undefined;
-  const missingUndos = () => openUndos(flow).filter(({ key }) => undos.awaits(key));
+  if (undos.areAllRegistered) return undefined;
+  const missingUndos = () => openUndos(flow).filter(({ key }) => undos.isMissing(key));
   const lacksAppUndo = () => missingUndos().some(({ savesAnswer }) => !savesAnswer);
   const { clock } = host.runtime;
 
   // 1. Replay the handler.
-  const replaying = undos.replayed(replay.call()).then(
+  const replaying = undos.followReplay(replay.call()).then(
     () => ({ is: "returned" }) as const,
     (error: unknown) => ({ is: "threw", error }) as const,
   );
   const end = (await within(replaying, { ms: HANG_MS, clock })) ?? ({ is: "hung" } as const);
-  if (end.is === "hung") undos.endReplay();
+  if (end.is === "hung") undos.abandonHandler();
   if (end.is === "threw" && host.aborted) return replay.onError(end.error);
 
   // 2. Let its other branches get their events. The engine cannot tell a branch that has ended from
   // one that does I/O, and waits up to a minute. Only an undo of the app is worth that.
-  if (lacksAppUndo()) await undos.finishReplay();
-  else await within(undos.finishReplay(), { ms: ANSWER_TIMEOUT_MS, clock });
+  if (lacksAppUndo()) await undos.untilReplayEnds();
+  else await within(undos.untilReplayEnds(), { ms: ANSWER_TIMEOUT_MS, clock });
   if (flow.isClosed) return { kind: "released" };
-  undos.endReplay();
+  undos.abandonHandler();
 
   // 3. If undos are missing, replay later or give up.
   const mayRecover = end.is === "threw" ? !hintsOf(end.error).final : lacksAppUndo();
@@ -119,7 +119,7 @@ async function giveUpSave(flow: Workflow, undo: OpenUndo, failure: TaskFailure):
   // The step exists only to register this undo. It is marked as undone so that a manual retry
   // runs it again, and registers the undo anew.
   await flow.journal.write(attachedKey(undo.key, "undo"), {
-    ...attachedFacts(undo.record),
+    ...attachedFields(undo.record),
     name: undo.record.name ?? undo.key,
     unsure: 1,
     done: 1,

@@ -13,12 +13,12 @@ import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { undoesFirst } from "../../broker/moves/begin-undo.ts";
 import { failureOf, type TaskFailure } from "../../task/failure.ts";
-import { overKey } from "../../task/keys/step-keys.ts";
+import { treeStopKey } from "../../task/keys/step-keys.ts";
 import { isUndoing } from "../../task/records/current.ts";
 import type { EndingRecord } from "../../task/records/records.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
 import type { Journal } from "../steps/engine/journal.ts";
-import { pauseAfter } from "../steps/engine/pause.ts";
+import { pauseAfterThrow } from "../steps/engine/pause.ts";
 import type { Workflow } from "../steps/engine/workflow.ts";
 import { checkAgainMs } from "../steps/kinds/function.ts";
 import { endsWithoutPause } from "../steps/kinds/turn-undos.ts";
@@ -38,7 +38,7 @@ export async function undoAttempt(flow: Workflow, replay: Replay): Promise<Outco
   const { store, attempt, spec, runtime } = host;
   const { at, cancel, error, reason = "error" } = spec.ending as EndingRecord;
   // The journal may be behind. This key exists until the Beat has seen all child tasks end.
-  const hasOpenTasks = () => journal.withRetry(() => store.get(overKey(attempt.id)));
+  const hasOpenTasks = () => journal.withRetry(() => store.get(treeStopKey(attempt.id)));
   if (!journal.areTasksOver && (await hasOpenTasks())) {
     const delayMs = checkAgainMs(runtime.clock.now() - at);
     return { kind: "snoozed", delayMs, waitsFor: "its cancelled steps to stop" };
@@ -48,7 +48,7 @@ export async function undoAttempt(flow: Workflow, replay: Replay): Promise<Outco
   const earlyOutcome = await runReplay(flow, replay);
   if (earlyOutcome) return earlyOutcome;
   try {
-    await undos.all();
+    await undos.undoAll();
   } catch (failed) {
     // In an AI chat, an answer that could not be saved need not fail the workflow.
     const isGivenUp = await giveUpFailedSaves(flow);
@@ -70,15 +70,15 @@ export async function undoAttempt(flow: Workflow, replay: Replay): Promise<Outco
 async function replayOrPause(flow: Workflow, replay: Replay): Promise<Outcome | undefined> {
   const { undos } = flow;
   try {
-    if (!undos.areGiven) await undos.replayed(replay.call());
+    if (!undos.areAllRegistered) await undos.followReplay(replay.call());
     // Note where the handler has returned, for the check that it has skipped no recorded step.
     if (undos.replay?.hasSettled) flow.returnedAt = flow.history.last;
   } catch (thrown) {
-    const paused = await pauseAfter(flow, thrown);
+    const paused = await pauseAfterThrow(flow, thrown);
     if (paused) return paused;
     const outcome = await replay.onError(thrown);
     // After a final failure no further replay comes, so run the undos that are registered.
-    if (!undos.areGiven && outcome.kind !== "failed") return outcome;
+    if (!undos.areAllRegistered && outcome.kind !== "failed") return outcome;
   }
   return undefined;
 }

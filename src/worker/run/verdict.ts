@@ -30,8 +30,8 @@ import type { RegisteredTask } from "../../task/define/task.ts";
 import {
   failureOf,
   hintsOf,
-  isFinalFailure,
-  mayHideFinal,
+  isPermanentEtaskError,
+  mayLackFinalMark,
   type TaskFailure,
   TimeoutError,
   warnOfInvalidRetryAfter,
@@ -104,7 +104,7 @@ export function verdictOf(input: VerdictInput, thrown: unknown, timedOut: boolea
   }
   warnOfInvalidRetryAfter(thrown, input.attempt.id);
   // An error of etask itself that every attempt would repeat fails the task at once.
-  return isFinalFailure(thrown)
+  return isPermanentEtaskError(thrown)
     ? failed(error, "invalid")
     : applyRetryPolicy(input, thrown, error, false);
 }
@@ -141,7 +141,7 @@ function applyRetryPolicy(
     if (hintsOf(thrown).final || rulesOutRetry(policy, record, thrown, error)) {
       // Readers may take `no-retry` without `isFinal` to mean that an error without a code, which
       // wraps one with a code, had `final: true`. So store explicitly that it had not.
-      return failed(mayHideFinal(error) ? { ...error, isFinal: false } : error, "no-retry");
+      return failed(mayLackFinalMark(error) ? { ...error, isFinal: false } : error, "no-retry");
     }
     if (input.mustNotRepeat && !input.step?.retry)
       return failed(error, timedOut ? "timeout" : "error");

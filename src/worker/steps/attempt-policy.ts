@@ -65,11 +65,11 @@ export class AttemptPolicy implements HostPolicy {
     return mayTry;
   }
 
-  timedOut(): void {
-    this.#run.timedOut();
+  onStepTimeout(): void {
+    this.#run.onStepTimeout();
   }
 
-  runs(ownCode: boolean): void {
-    this.#run.runs(ownCode);
+  setHandlerRunning(ownCode: boolean): void {
+    this.#run.setHandlerRunning(ownCode);
   }
 }

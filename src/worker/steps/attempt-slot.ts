@@ -4,21 +4,21 @@
  * 1. When the handler waits for nothing but steps, the engine calls `rest`. That frees the slot.
  *    The handler stays in memory, because one of its branches may still be doing I/O.
  * 2. `wait` blocks until a step may have ended, and `resume` then gets a slot back.
- * 3. After `awakeTimeoutMs` without activity, `restMs` is 0, and the task goes to sleep: its
+ * 3. After `awakeTimeoutMs` without activity, `msUntilSleep` is 0, and the task goes to sleep: its
  *    attempt ends, and a later one replays the handler.
  */
 import { isDeepStrictEqual } from "node:util";
 import type { CancelTimer } from "../../base/time/clock.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
-import { bellKey } from "../../task/keys/step-keys.ts";
-import type { HostSlot, Pause } from "./engine/host.ts";
+import { notificationKey } from "../../task/keys/step-keys.ts";
+import type { HostSlot, SlotWait } from "./engine/host.ts";
 import type { Journal } from "./engine/journal.ts";
 import type { Step } from "./engine/step.ts";
 import { type AwakeWait, TASKS_MAX } from "./engine/waits.ts";
 import type { Workflow } from "./engine/workflow.ts";
-import type { ObservedCall } from "./rehearsal.ts";
 import { StepProgress } from "./step-progress.ts";
 import type { StepsOptions, StepsRun, StepsWorker } from "./steps-run.ts";
+import type { ObservedCall } from "./test-hooks.ts";
 
 /** Polling interval for open steps while the handler is active or has too many to watch. */
 const POLL_MS = 500;
@@ -35,7 +35,7 @@ interface SlotOwner {
   readonly options: StepsOptions;
   readonly journal: Journal;
   readonly workflow: Workflow | undefined;
-  readonly rehearsed: { readonly call: ObservedCall } | undefined;
+  readonly testCall: { readonly call: ObservedCall } | undefined;
 }
 
 /** Frees the slot of a handler while it waits for steps, and gets one back afterwards. */
@@ -60,7 +60,7 @@ export class AttemptSlot implements HostSlot {
   }
 
   /** Frees the slot. The worker may put the task to sleep early if too many are in memory. */
-  rest(): void {
+  free(): void {
     if (this.#endRest) return;
     this.#mustSleep = false;
     const evict = () => {
@@ -76,26 +76,26 @@ export class AttemptSlot implements HostSlot {
   }
 
   /** How much longer the handler stays in memory after `idleMs` without activity. */
-  restMs(idleMs: number): number {
+  msUntilSleep(idleMs: number): number {
     if (this.#mustSleep || this.#run.aborted) return 0;
-    const { workflow, options, rehearsed } = this.#owner;
-    const testMinimumMs = this.#deps.rehearsal?.awakeMs(workflow?.steps.size ?? 0) ?? 0;
+    const { workflow, options, testCall } = this.#owner;
+    const testMinimumMs = this.#deps.testHooks?.awakeMs(workflow?.steps.size ?? 0) ?? 0;
     const leftMs = Math.max(testMinimumMs, options.awakeTimeoutMs) - idleMs;
     // A test sees the handler's own I/O, and puts off the sleep 1 ms at a time until that ends.
-    return Math.max(leftMs, rehearsed?.call.doesIo ? 1 : 0);
+    return Math.max(leftMs, testCall?.call.doesIo ? 1 : 0);
   }
 
   /**
    * Waits up to `ms`, until `wakeup` fires, or until a child task or a signal may have news.
    * Returns whether the engine should read the open steps again.
    */
-  async wait(pause: Pause): Promise<boolean> {
-    const { waits, ms, rests, wakeup } = pause;
+  async wait(pause: SlotWait): Promise<boolean> {
+    const { waits, ms, freesSlot, wakeup } = pause;
     const { clock } = this.#deps.runtime;
     const until = clock.monotonic() + ms;
     const reportProgress = () => this.#progress.reportIfDue(this.#steps);
     const nextReportMs = await this.#owner.journal.withRetry(reportProgress);
-    const showMs = this.#updateDisplay(rests ? waits.awake : undefined);
+    const showMs = this.#updateDisplay(freesSlot ? waits.awake : undefined);
     const stopListening = this.#listenForNews(pause);
     const cancelShow = showMs === undefined ? undefined : clock.after(showMs, () => this.#show());
     const leftMs = Math.min(Math.max(0, until - clock.monotonic()), nextReportMs, TIMER_MS_MAX);
@@ -137,11 +137,11 @@ export class AttemptSlot implements HostSlot {
    * Fires `wakeup` when a child task may have ended or a signal may have come. The returned
    * function stops listening, and tells whether there may be such news.
    */
-  #listenForNews({ waits, rests, wakeup }: Pause): () => boolean {
+  #listenForNews({ waits, freesSlot, wakeup }: SlotWait): () => boolean {
     const { runtime, notifier } = this.#deps;
     const keys = [...waits.tasks.keys()].map((id) => taskKey(id, "state"));
     // All signals and failed children write this one key.
-    if (waits.needsBell) keys.push(bellKey(this.#run.attempt.id));
+    if (waits.needsNotifications) keys.push(notificationKey(this.#run.attempt.id));
     let hasNews = false;
     const timers: CancelTimer[] = [];
     const wakeNow = () => {
@@ -156,7 +156,7 @@ export class AttemptSlot implements HostSlot {
     const unsubscribe = canWatchAll
       ? notifier.listen(keys, waits.seenAt, wakeNow)
       : notifier.listen(keys, undefined, wakeSoon);
-    const mustPoll = keys.length > 0 && !(rests && canWatchAll);
+    const mustPoll = keys.length > 0 && !(freesSlot && canWatchAll);
     if (mustPoll) timers.push(runtime.clock.after(POLL_MS, wakeNow));
     return () => {
       for (const cancel of timers) cancel();
@@ -169,7 +169,7 @@ export class AttemptSlot implements HostSlot {
   #updateDisplay(wait: AwakeWait | undefined): number | undefined {
     const { clock } = this.#deps.runtime;
     if (!isDeepStrictEqual(wait, this.#display?.wait)) {
-      if (this.#display?.isShown) this.#run.waits(undefined);
+      if (this.#display?.isShown) this.#run.showWait(undefined);
       const isShort = !wait || (wait.until ?? Infinity) - clock.now() <= 2 * SHOWN_AFTER_MS;
       const showAt = clock.monotonic() + SHOWN_AFTER_MS;
       this.#display = isShort ? undefined : { wait, showAt, isShown: false };
@@ -181,7 +181,7 @@ export class AttemptSlot implements HostSlot {
   #show(): void {
     if (!this.#display) return;
     this.#display.isShown = true;
-    this.#run.waits(this.#display.wait);
+    this.#run.showWait(this.#display.wait);
   }
 
   get #steps(): Iterable<Step> {

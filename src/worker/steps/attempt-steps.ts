@@ -11,10 +11,10 @@
 
 import { onAbort } from "../../base/async/aborted.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
-import type { StateSeen } from "../../broker/moves/next-steps.ts";
+import type { StateEntry } from "../../broker/moves/next-steps.ts";
 import type { Write } from "../../store/part.ts";
 import type { Revision } from "../../store/store.ts";
-import { limitKey } from "../../task/keys/limit-keys.ts";
+import { limitSettingsKey } from "../../task/keys/limit-keys.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { AttemptPolicy } from "./attempt-policy.ts";
 import { AttemptSlot } from "./attempt-slot.ts";
@@ -31,7 +31,7 @@ export interface RunningChunk {
   /** The writes that store its progress with the outcome. */
   writes(): readonly Write[];
   /** Returns the outcome to record if the attempt is ended from outside with `outcome`. */
-  cut(outcome: Outcome): Outcome;
+  outcomeIfCutShort(outcome: Outcome): Outcome;
 }
 
 /** Hosts the calls of a handler in one attempt. */
@@ -57,7 +57,7 @@ export class AttemptSteps implements StepsHost {
   chunk: RunningChunk | undefined;
   isClosed = false;
   /** Set only under `testApp`, as is `#forcedReplays`. */
-  rehearsed: ReplayableCall | undefined;
+  testCall: ReplayableCall | undefined;
   readonly #forcedReplays: ForcedReplays | undefined;
   readonly #deps: StepsWorker;
 
@@ -79,7 +79,7 @@ export class AttemptSteps implements StepsHost {
     this.policy = new AttemptPolicy(worker, run, options);
     this.journal = new Journal(this);
     this.slot = new AttemptSlot(worker, run, this);
-    this.#forcedReplays = worker.rehearsal && new ForcedReplays(worker.rehearsal, this);
+    this.#forcedReplays = worker.testHooks && new ForcedReplays(worker.testHooks, this);
     onAbort(run.signal, () => {
       // The attempt's timeout does not abort a running `ctx.step`, which has a timeout of its own.
       if (run.aborted !== "timeout") this.workflow?.abort(run.aborted ?? "cancelled");
@@ -109,8 +109,8 @@ export class AttemptSteps implements StepsHost {
     if (budgets.length === 0) return undefined;
     // Read the limit afresh: the worker's cache may lack a pause or a change made a moment ago.
     const refresh = async ({ name }: { readonly name: string }) => {
-      const entry = await this.journal.withRetry(() => store.get(limitKey(name)));
-      if (entry) permits.note(new Map([[entry.key, entry]]), entry.modRevision);
+      const entry = await this.journal.withRetry(() => store.get(limitSettingsKey(name)));
+      if (entry) permits.applyReads(new Map([[entry.key, entry]]), entry.modRevision);
     };
     return {
       uncharged: () => permits.unchargedTry(this.attempt),
@@ -179,7 +179,7 @@ export class AttemptSteps implements StepsHost {
     const { workflow } = this;
     this.workflow = undefined;
     workflow?.close(continues);
-    if (workflow) this.run.runs(true);
+    if (workflow) this.run.setHandlerRunning(true);
     return workflow;
   }
 
@@ -190,35 +190,35 @@ export class AttemptSteps implements StepsHost {
     this.workflow?.close(false);
     if (this.workflow) this.#deps.inputCheck.compare(this.run.task, this.spec);
     this.slot.close();
-    this.rehearsed?.call.end();
+    this.testCall?.call.end();
     // A later attempt needs the queued records, such as the deadlines of sleeps (rule 2).
     const discardsQueued =
       kind === "succeeded" || kind === "cancelled" || this.aborted === "lease-lost";
-    if (discardsQueued) this.journal.takeNotes();
+    if (discardsQueued) this.journal.takeLaterWrites();
     await this.journal.flush().catch(() => {});
     return [...(this.chunk?.writes() ?? []), ...this.journal.lastWrites];
   }
 
-  ownSuccess(key: string): StateSeen | undefined {
+  ownSuccess(key: string): StateEntry | undefined {
     return this.#deps.notifier.successes.get(key);
   }
 
-  delivers(): void {
-    this.run.delivers();
+  onDeliver(): void {
+    this.run.onDeliver();
   }
 
-  replays(revision: Revision, isSafe: () => boolean): boolean {
+  interceptDelivery(revision: Revision, isSafe: () => boolean): boolean {
     return this.#forcedReplays?.replayBefore(revision, isSafe) ?? false;
   }
 
   /** Shows the streams of the child task of step `key` among those of this task. */
-  shows(key: string, name: string, prefix: string): void {
-    this.run.usesStreams(prefix).shows(key, name);
+  showChild(key: string, name: string, prefix: string): void {
+    this.run.ensureStreams(prefix).showChild(key, name);
   }
 
   /** Retracts the stream output of steps that are to run again, before their tasks are removed. */
-  forgets(steps: ReadonlyMap<string, unknown>): Promise<void> {
-    return this.run.forgetShown((step) => steps.has(step));
+  onForget(steps: ReadonlyMap<string, unknown>): Promise<void> {
+    return this.run.retractChildStreams((step) => steps.has(step));
   }
 
   isTerminated(): Promise<boolean> {
@@ -226,8 +226,8 @@ export class AttemptSteps implements StepsHost {
   }
 
   /** Under `testApp`, an error that pauses the workflow fails the test. */
-  pauses(error: unknown): void {
-    this.#deps.rehearsal?.fail(error);
+  onPause(error: unknown): void {
+    this.#deps.testHooks?.fail(error);
   }
 
   leave(outcome: Outcome): void {

@@ -19,7 +19,7 @@ import type { SpecRecord } from "../../task/records/records.ts";
  * The ids of a task's ancestors, any of which may have a marker: "a" and "a/b" for the child
  * "a/b/c". For a hook, these are the ancestors of the task whose failure it handles.
  */
-export function possibleMarkers({ id, parent, hookOf }: SpecRecord): string[] {
+export function ancestorIdsOf({ id, parent, hookOf }: SpecRecord): string[] {
   const names = (hookOf?.id ?? (parent ? id : "")).split("/");
   return names.slice(1).map((_, index) => names.slice(0, index + 1).join("/"));
 }
@@ -34,7 +34,7 @@ export function isTerminated(
   spec: SpecRecord,
 ): Promise<boolean> {
   const check = async () => {
-    await mapConcurrent(possibleMarkers(spec), (id) => terminateBelow(store, runtime.clock, id));
+    await mapConcurrent(ancestorIdsOf(spec), (id) => terminateBelow(store, runtime.clock, id));
     const entry = await store.get(taskKey(spec.id, "state"));
     const { state, worker, takenAt } = (entry && readOr(entry, decodeState)) ?? {};
     const own = attempt.state;

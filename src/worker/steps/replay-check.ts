@@ -33,18 +33,18 @@ export class CallTrace {
   }
 
   add(step: Step, input: unknown): void {
-    const { call, history } = this.#flow;
+    const { currentTry, history } = this.#flow;
     // A map's iterable has requested this step, and a replay need not read that iterable again.
-    if (call) return;
+    if (currentTry) return;
     // For a map (kind `tasks`), compare only its inputs, not its options.
-    const value = step.facts.kind === "tasks" ? Object(input).inputs : input;
+    const value = step.fields.kind === "tasks" ? Object(input).inputs : input;
     this.#requests.set(step.key, { step, delivered: history.delivered, input: copyOf(value) });
   }
 
   /** The error for the first difference. Both calls must have ended, or wait only for steps. */
   differenceFrom(earlier: CallTrace): StepMisusedError | undefined {
     const { host } = this.#flow;
-    if (runOf(host) !== runOf(earlier.#flow.host)) return undefined;
+    if (runKeyOf(host) !== runKeyOf(earlier.#flow.host)) return undefined;
     const [difference] = this.#differences(earlier);
     if (difference === undefined) return undefined;
     return new StepMisusedError(
@@ -74,7 +74,7 @@ export class CallTrace {
 }
 
 /** Equal for a call and its replays. After a retry or `again()`, the path may rightly differ. */
-export function runOf({ spec, attempt }: Pick<Workflow["host"], "spec" | "attempt">): string {
+export function runKeyOf({ spec, attempt }: Pick<Workflow["host"], "spec" | "attempt">): string {
   return [spec.createdAt, spec.round, attempt.state.generation, attempt.state.attempt].join();
 }
 

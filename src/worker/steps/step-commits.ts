@@ -3,7 +3,7 @@
  *
  * Each part is guarded by the revision of the task's state, so an attempt that has lost its task
  * can write nothing. That revision is the attempt's `fence` until the attempt rewrites the state
- * itself, and its `heldAt` from then on.
+ * itself, and its `rewriteRevision` from then on.
  *
  * Three cases need more:
  * - The first write also notes in the task's state that it has steps, and a later one that it has
@@ -18,17 +18,22 @@
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { encodeState } from "../../broker/moves/move-writes.ts";
-import { permitsMoved } from "../../broker/moves/permits.ts";
+import { permitRewrites } from "../../broker/moves/permits.ts";
 import { commitUntilKnown } from "../../coordination/commit-until-known.ts";
 import { tiedTo } from "../../store/epochs.ts";
 import { PART_OPS_MAX, partBytes, TOGETHER_BYTES_MAX } from "../../store/limits.ts";
 import { keyAbsent, type Part, put, type Write } from "../../store/part.ts";
 import type { PartResult, Revision } from "../../store/store.ts";
-import { type Attempt, attemptHolds, attemptWith, withSteps } from "../../task/attempts/attempt.ts";
+import {
+  type Attempt,
+  attemptHolds,
+  attemptWith,
+  firstStepFields,
+} from "../../task/attempts/attempt.ts";
 import { AttemptStaleError } from "../../task/failure.ts";
 import { deadlinesMoved } from "../../task/indexes/deadline-entries.ts";
 import { ADMISSION_KEY, inFlightKey, taskKey } from "../../task/keys/keyspace.ts";
-import { overKey } from "../../task/keys/step-keys.ts";
+import { treeStopKey } from "../../task/keys/step-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { hasSteps, UNDO } from "../../task/records/current.ts";
 import { decodeSpec } from "../../task/records/decode.ts";
@@ -65,11 +70,11 @@ export class StepCommits implements HostCommits {
     this.#run = run;
     const ancestors = stoppedBy(run.spec ?? run.attempt.ready, run.attempt.state);
     const cancels = [run.attempt.id, ...ancestors].map((task) => taskKey(task, "cancel"));
-    this.#cancelKeys = [...cancels, ...ancestors.map(overKey)];
+    this.#cancelKeys = [...cancels, ...ancestors.map(treeStopKey)];
     this.guardsMax = PART_OPS_MAX - 1 - this.#cancelKeys.length;
   }
 
-  declaresUndo(): void {
+  declareUndo(): void {
     this.#hasUndo = true;
   }
 
@@ -80,7 +85,7 @@ export class StepCommits implements HostCommits {
     return () => {
       if (rowLoss.signal.aborted) return;
       rowLoss.abort();
-      this.#run.lose("step");
+      this.#run.onTaskLost("step");
     };
   }
 
@@ -91,8 +96,8 @@ export class StepCommits implements HostCommits {
     });
   }
 
-  lostBy(attempt: Attempt): Promise<boolean> {
-    return this.#run.lostBy(attempt);
+  hasLostTask(attempt: Attempt): Promise<boolean> {
+    return this.#run.hasLostTask(attempt);
   }
 
   /** @throws AttemptStaleError (`ATTEMPT_STALE`) if the attempt has lost its task. */
@@ -124,7 +129,7 @@ export class StepCommits implements HostCommits {
     const results = resultsByBatch.flat();
     const isRefused = results.some(({ applied }) => !applied);
     // If this attempt has rewritten its own state meanwhile, repeat with the new guard.
-    if (isRefused && !(await this.#run.lostBy(attempt))) return this.start(tasks);
+    if (isRefused && !(await this.#run.hasLostTask(attempt))) return this.start(tasks);
     return results.map(({ applied, revision, reads: [existingSpec, storeIsFull] }): Started => {
       if (applied) return { is: "created", revision };
       if (!existingSpec) return storeIsFull ? { is: "no room", revision } : this.#throwTaskLost();
@@ -144,10 +149,10 @@ export class StepCommits implements HostCommits {
     const created = this.#commitFenced(part, send);
     // If the child ends in this worker, it can use its parent's state without reading it.
     const ownState = () => {
-      const { id, state, fence, heldAt = fence } = this.#run.attempt;
-      return { id, state, revision: heldAt };
+      const { id, state, fence, rewriteRevision = fence } = this.#run.attempt;
+      return { id, state, revision: rewriteRevision };
     };
-    if (isOnlyChild) parents.runsHere(this.#run.attempt.id, created.then(ownState, ownState));
+    if (isOnlyChild) parents.cacheParent(this.#run.attempt.id, created.then(ownState, ownState));
     return created;
   }
 
@@ -158,17 +163,17 @@ export class StepCommits implements HostCommits {
     const fenced = { ...part, guards: [attemptHolds(attempt), ...part.guards] };
     const isStateUpToDate = hasSteps(attempt.state) && (attempt.state.undo || !this.#hasUndo);
     if (isStateUpToDate) {
-      if (part.writes.length === 0) return attempt.heldAt ?? attempt.fence;
+      if (part.writes.length === 0) return attempt.rewriteRevision ?? attempt.fence;
       const { applied, revision } = await send(fenced);
       if (applied) return revision;
-      return (await this.#run.lostBy(attempt)) ? undefined : this.#commitFenced(part, send);
+      return (await this.#run.hasLostTask(attempt)) ? undefined : this.#commitFenced(part, send);
     }
     const rewrite = this.#commitWithState(attempt, fenced, send);
-    this.#stateWrite = this.#run.tracksWrite(rewrite).then(() => {
+    this.#stateWrite = this.#run.trackStateWrite(rewrite).then(() => {
       this.#stateWrite = undefined;
     });
     await this.#stateWrite;
-    return (await rewrite)?.heldAt;
+    return (await rewrite)?.rewriteRevision;
   }
 
   /**
@@ -181,7 +186,7 @@ export class StepCommits implements HostCommits {
     const { id, position } = attempt;
     const spec = this.#run.spec as SpecRecord;
     const undo = this.#hasUndo && { undo: UNDO.declared };
-    const newState = attemptWith(attempt, { ...withSteps(attempt), ...undo }).state;
+    const newState = attemptWith(attempt, { ...firstStepFields(attempt), ...undo }).state;
     const format = formatOf(spec, newState);
     const changesFormat = format !== formatOf(spec, attempt.state);
     const hand = changesFormat ? takenBatches.begin() : (attempt.state.hand as number);
@@ -191,13 +196,13 @@ export class StepCommits implements HostCommits {
     if (changesFormat) {
       const list: InFlightRecord = { queues: { [position.queue]: [id] } };
       writes.push(put(inFlightKey(worker, hand), format.encode(list)));
-      writes.push(...permitsMoved(attempt, state, format));
+      writes.push(...permitRewrites(attempt, state, format));
       writes.push(...deadlinesMoved([spec, attempt.state], [spec, newState]));
     }
     writes.push(...part.writes);
     const { applied, revision } = await send({ guards: part.guards, writes, witness });
     if (changesFormat) this.#noteNewList(attempt, hand, applied);
-    return applied ? { ...attempt, state, heldAt: revision } : undefined;
+    return applied ? { ...attempt, state, rewriteRevision: revision } : undefined;
   }
 
   #noteNewList({ id, state: oldState }: Attempt, hand: number, hasMoved: boolean): void {
@@ -226,7 +231,7 @@ export class StepCommits implements HostCommits {
   };
 
   #throwTaskLost(): never {
-    if (!this.#rowLoss?.signal.aborted) this.#run.lose("step");
+    if (!this.#rowLoss?.signal.aborted) this.#run.onTaskLost("step");
     throw new AttemptStaleError(`This attempt no longer holds task ${this.#run.attempt.id}.`);
   }
 }

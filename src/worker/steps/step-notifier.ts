@@ -2,7 +2,7 @@
  * Tells a workflow's handler that waits in memory when one of its child tasks may have ended, or a
  * signal may have come. It listens to store keys, such as those of its children's states.
  *
- * If a child runs in this worker, its end is reported at once through `wrote`. For children
+ * If a child runs in this worker, its end is reported at once through `onKeyWritten`. For children
  * elsewhere, and for signals and failures, the keys are watched in the store once the handler has
  * waited for {@link WATCH_AFTER_MS}. A notification is only a hint to read again. Nothing is lost
  * if it never comes, because a workflow goes to sleep only if its steps are as it last read them.
@@ -12,8 +12,8 @@
 
 import type { Runtime } from "../../base/async/loop.ts";
 import { remember } from "../../base/collections/remember.ts";
-import type { Ended } from "../../broker/moves/finish.ts";
-import type { StateSeen } from "../../broker/moves/next-steps.ts";
+import type { AttemptEndResult } from "../../broker/moves/finish.ts";
+import type { StateEntry } from "../../broker/moves/next-steps.ts";
 import { firstChange, untilKeys } from "../../coordination/until-keys.ts";
 import { keyRange } from "../../store/range.ts";
 import type { Revision, Store } from "../../store/store.ts";
@@ -32,7 +32,7 @@ const SUCCESSES_MAX = { count: 1_000, bytesEach: 4_096 };
 /** The notifications for the handlers of one worker. */
 export class StepNotifier {
   /** By key, the states of the last steps that have succeeded here. Each may be outdated. */
-  readonly successes: Map<string, StateSeen> = new Map();
+  readonly successes: Map<string, StateEntry> = new Map();
   readonly #store: Store;
   readonly #runtime: Runtime;
   /** The callback for each key that a handler listens to. */
@@ -51,8 +51,8 @@ export class StepNotifier {
    * Called while this worker stores a child's success under `key`. Caches the stored state when
    * `recorded` resolves, before the caller's own `await` of it continues.
    */
-  succeeds(key: string, recorded: Promise<Ended | undefined>): void {
-    const keep = (ended?: Ended) => {
+  onStoringSuccess(key: string, recorded: Promise<AttemptEndResult | undefined>): void {
+    const keep = (ended?: AttemptEndResult) => {
       this.#recording.delete(key);
       const state = ended?.kind === "succeeded" && ended.stored;
       if (!state || state.value.byteLength > SUCCESSES_MAX.bytesEach) return;
@@ -63,7 +63,7 @@ export class StepNotifier {
   }
 
   /** Notes that this worker has written a key. */
-  wrote(key: string): void {
+  onKeyWritten(key: string): void {
     const notify = this.#listening.get(key);
     if (notify) notify();
     else remember(this.#missed, key, true, MISSED_MAX);

@@ -13,7 +13,7 @@
  */
 
 import { CANVAS } from "../../base/values/canvas-names.ts";
-import { type CanvasInput, partsOf } from "../../canvas/plan.ts";
+import { type CanvasInput, countPlanTasks } from "../../canvas/plan.ts";
 import { STEPS_PERCENT_MAX } from "../../task/attempts/progress.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { readOr } from "../../task/read/task-reader.ts";
@@ -72,7 +72,7 @@ export class StepProgress {
   #report(when: "now" | "with the outcome"): void {
     if (this.#isDisabled) return;
     this.#reportedPercent = this.#percent;
-    const isAccepted = this.#run.stepsAt(this.#percent, when === "now");
+    const isAccepted = this.#run.setProgressFromSteps(this.#percent, when === "now");
     this.#isDisabled = !isAccepted;
   }
 
@@ -109,7 +109,9 @@ function countSteps(steps: Iterable<Step>, spec: SpecRecord | undefined) {
     if (isMap) sum.largestMap = Math.max(sum.largestMap, size);
   }
   if (spec?.name !== CANVAS) return sum;
-  const { tasks: plannedTasks, lists: plannedMaps } = partsOf((spec.input as CanvasInput).plan);
+  const { tasks: plannedTasks, lists: plannedMaps } = countPlanTasks(
+    (spec.input as CanvasInput).plan,
+  );
   // A later map usually runs over the results of an earlier one, so it is assumed to be as large.
   const ahead = plannedTasks - sum.otherSteps + (plannedMaps - sum.maps) * sum.largestMap;
   return { total: sum.total + ahead, ended: sum.ended };

@@ -28,8 +28,8 @@ import type { AwakeHandlers } from "./awake-handlers.ts";
 import type { HostStreams, StepsDeps } from "./engine/host.ts";
 import type { AwakeWait } from "./engine/waits.ts";
 import type { InputCheck } from "./input-check.ts";
-import type { Rehearsal } from "./rehearsal.ts";
 import type { StepNotifier } from "./step-notifier.ts";
+import type { TestHooks } from "./test-hooks.ts";
 
 /** The attempt whose handler requests steps. `run/attempt-run.ts` implements it. */
 export interface StepsRun {
@@ -55,27 +55,27 @@ export interface StepsRun {
   readonly timeout: TimeoutRecord | undefined;
   readonly streams: HostStreams | undefined;
   /** Returns the attempt's streams, and creates them at the first use. */
-  usesStreams(prefix: string): HostStreams;
+  ensureStreams(prefix: string): HostStreams;
   /** Retracts the stream output that was copied from the child tasks of the selected steps. */
-  forgetShown(isSelected: (step: string) => boolean): Promise<void>;
+  retractChildStreams(isSelected: (step: string) => boolean): Promise<void>;
   /** Notes that the task's state is being rewritten. Resolves when `attempt` is up to date. */
-  tracksWrite(done: Promise<Attempt | undefined>): Promise<void>;
+  trackStateWrite(done: Promise<Attempt | undefined>): Promise<void>;
   /** Whether a refused write as `attempt` means a lost task, not a state rewritten meanwhile. */
-  lostBy(attempt: Attempt): Promise<boolean>;
+  hasLostTask(attempt: Attempt): Promise<boolean>;
   /** Sets progress, now or with the outcome. Returns false if the handler reports its own. */
-  stepsAt(percent: number, writesNow: boolean): boolean;
+  setProgressFromSteps(percent: number, writesNow: boolean): boolean;
   /** Shows users what the handler waits for in memory; `undefined` when it continues. */
-  waits(wait: AwakeWait | undefined): void;
+  showWait(wait: AwakeWait | undefined): void;
   /** Ends the attempt with this outcome, and abandons the handler. */
   leave(outcome: Outcome): void;
   /** Reports that the store has refused a write of `what`, so the attempt has lost its task. */
-  lose(what: string): void;
+  onTaskLost(what: string): void;
   /** Called before the handler receives the result of a step. */
-  delivers(): void;
+  onDeliver(): void;
   /** Restarts the task's time limits when the handler runs its own code, or stops them. */
-  runs(ownCode: boolean): void;
+  setHandlerRunning(ownCode: boolean): void;
   /** Called when a step's function has exceeded the task's time limit. */
-  timedOut(): void;
+  onStepTimeout(): void;
 }
 
 /** The worker of that attempt. */
@@ -98,11 +98,11 @@ export interface StepsWorker extends Omit<StepsDeps, "store"> {
   /** Tells waiting handlers that a child may have ended. */
   readonly notifier: StepNotifier;
   /** Lets a child that ends in this worker use its parent's state without a read. */
-  readonly parents: Pick<Parents, "runsHere">;
+  readonly parents: Pick<Parents, "cacheParent">;
   readonly settings: Pick<QueueSettings, "of">;
-  readonly permits: Pick<PermitView, "budgetsOf" | "chargeTry" | "unchargedTry" | "note">;
+  readonly permits: Pick<PermitView, "budgetsOf" | "chargeTry" | "unchargedTry" | "applyReads">;
   /** Set only under `testApp`, which forces extra replays. */
-  readonly rehearsal: Rehearsal | undefined;
+  readonly testHooks: TestHooks | undefined;
   /** Lets a new child task be taken by this worker in the commit that creates it. */
   next(): Pick<NextTaker, "commit">;
 }

@@ -25,7 +25,7 @@ import { PayloadTooLargeError } from "../../base/values/payload.ts";
 import { StepMisusedError } from "../../task/define/steps.ts";
 import type { StreamWriter } from "../../task/define/stream.ts";
 import { AttemptStaleError } from "../../task/failure.ts";
-import { isRaceKey } from "../../task/keys/step-keys.ts";
+import { isNonStepKey } from "../../task/keys/step-keys.ts";
 import {
   generationOf,
   hasSteps,
@@ -38,12 +38,12 @@ import { isForgotten, isUndoKey } from "../../task/steps/forgotten-steps.ts";
 import { compare, START } from "../../task/steps/history-position.ts";
 import { racesIn, type StoredStep } from "../../task/steps/step-record.ts";
 import {
-  fateOfTries,
   type HandlerPosition,
   STREAM_BYTES_DEFAULT,
   type StreamPartRecord,
   streamFloor,
-  type TryFate,
+  type TryOutcome,
+  tryOutcomesIn,
 } from "../../task/steps/stream-records.ts";
 import type { HandlerEnd, HostStreams } from "../steps/engine/host.ts";
 import type { Journal } from "../steps/engine/journal.ts";
@@ -200,7 +200,7 @@ export class AttemptStreams implements HostStreams {
     const call = new HandlerCall(input);
     this.#handlerCall = call;
     this.#discardRefusals();
-    call.hasSteps = [...this.#stepRecords.keys()].some((key) => !isRaceKey(key));
+    call.hasSteps = [...this.#stepRecords.keys()].some((key) => !isNonStepKey(key));
     call.hasSteps ||= Boolean(this.#run.workflow?.steps.size);
     for (const part of this.#isUndoing ? [] : this.#currentParts) {
       const { place, once } = part.record;
@@ -229,8 +229,8 @@ export class AttemptStreams implements HostStreams {
     };
     return createStreamWriter(name, {
       add: (json) => (isCurrent() ? this.#add(name, json, context()) : refuseLateWrite(name)),
-      refusals: () => (isCurrent() ? this.#refusalsIn(context()) : undefined),
-      pipes: () => {
+      refusalTracker: () => (isCurrent() ? this.#refusalsIn(context()) : undefined),
+      beginPipe: () => {
         const runningTry = context()?.call;
         if (runningTry) return this.#run.signalOfTry?.(runningTry.signal) ?? runningTry.signal;
         if (this.#handlerCall.hasSteps) throw this.#misuse(PIPE_OUTSIDE);
@@ -254,7 +254,7 @@ export class AttemptStreams implements HostStreams {
    * Called when the handler requests a step or a race. This proves that the task is a workflow, and
    * that the handler has gone on after the last result or error that it received.
    */
-  requests(): void {
+  onStepRequest(): void {
     const call = this.#handlerCall;
     if (call.hasEnded) return;
     if (call.hasPiped) throw this.#misuse(PIPE_OUTSIDE);
@@ -270,9 +270,9 @@ export class AttemptStreams implements HostStreams {
    * Called before the handler receives the result or error of this step or race. If the step has
    * succeeded and its parts were `kept`, they become valid again.
    */
-  delivers(key: string): void {
+  onDeliver(key: string): void {
     const call = this.#handlerCall;
-    if (!isRaceKey(key) && !this.#isUndoing) {
+    if (!isNonStepKey(key) && !this.#isUndoing) {
       if (call.lastDeliveredStep) call.handledSteps.add(call.lastDeliveredStep);
       call.lastDeliveredStep = key;
       this.#restoreKeptParts((step) => step === key, "succeeded");
@@ -281,7 +281,7 @@ export class AttemptStreams implements HostStreams {
   }
 
   /** Shows the streams of this step's child task among those of this task, under the name `as`. */
-  shows(step: string, as: string): void {
+  showChild(step: string, as: string): void {
     this.#handlerCall.shownChildren.set(step, as);
     // A replay reaches a failed child before it knows whether the handler catches the failure. So a
     // link that an earlier call has reset is not added again here; see `end`.
@@ -290,13 +290,13 @@ export class AttemptStreams implements HostStreams {
   }
 
   /** Stops showing the streams of this step's child task, in case an earlier call showed them. */
-  hides(step: string): void {
+  hideChild(step: string): void {
     if (this.#handlerCall.hasEnded || !this.#log.head.shows) return;
     for (const link of this.#linksTo(step)) this.#log.reset(link);
   }
 
   /** Resets what a step's tries wrote. Called before each try, and when another one is planned. */
-  repeats(step: string): void {
+  onStepTry(step: string): void {
     if (this.#handlerCall.hasEnded) return;
     for (const part of this.#currentParts) if (part.record.step === step) this.#log.reset(part);
     this.#trim();
@@ -314,8 +314,8 @@ export class AttemptStreams implements HostStreams {
     if (end === "failed" && !this.#isUndoing) {
       // A failure that seemed to be caught has ended the workflow after all, so its chunks count
       // again.
-      const { passed, generation } = this.#run.journal ?? {};
-      const isFatal = (step: string) => passed?.fatal?.[step] === generation;
+      const { notes, generation } = this.#run.journal ?? {};
+      const isFatal = (step: string) => notes?.fatal?.[step] === generation;
       this.#restoreKeptParts(isFatal, "failed");
       for (const [step, as] of this.#handlerCall.shownChildren)
         if (isFatal(step)) this.#link(step, as);
@@ -487,7 +487,7 @@ export class AttemptStreams implements HostStreams {
   /** Resets the parts that are no longer valid. `end` is set once the handler's call has ended. */
   #resetObsoleteParts(end?: HandlerEnd): void {
     // A try's fate is what the step's record tells of it: succeeded, failed, unrecorded or void.
-    const fateOf = fateOfTries(this.#spec, this.#stepRecords);
+    const fateOf = tryOutcomesIn(this.#spec, this.#stepRecords);
     for (const part of this.#currentParts) {
       const { step, fence, place, child } = part.record;
       if (child && !this.#isLinkValid(child, fateOf(child, fence), end)) this.#log.reset(part);
@@ -505,7 +505,7 @@ export class AttemptStreams implements HostStreams {
   /** Adds a link to a child task, unless there is a valid one or the child's work is discarded. */
   #link(child: string, as: string): void {
     if (this.#linksTo(child).some(({ state }) => state === "valid")) return;
-    const fate = fateOfTries(this.#spec, this.#stepRecords)(child, this.#run.attempt.fence);
+    const fate = tryOutcomesIn(this.#spec, this.#stepRecords)(child, this.#run.attempt.fence);
     if (this.#handlerCall.hasEnded || this.#isChildDiscarded(child, fate)) return;
     addLink(this.#log, { child, as, ...this.#origin });
   }
@@ -514,7 +514,7 @@ export class AttemptStreams implements HostStreams {
    * Whether a child's output is invalid whatever the handler does next: its step was undone or
    * forgotten, it has lost a race, or a person has supplied its result.
    */
-  #isChildDiscarded(child: string, { is, hasLost }: TryFate): boolean {
+  #isChildDiscarded(child: string, { is, hasLost }: TryOutcome): boolean {
     const isResolved = Boolean(this.#run.journal?.tasks.get(child)?.state?.resolved);
     return is === "void" || hasLost || isResolved;
   }
@@ -523,7 +523,7 @@ export class AttemptStreams implements HostStreams {
    * Whether the link to a child stays valid. It does unless the child's work is discarded or the
    * handler has gone on without its success. The child resets the parts of its own tries.
    */
-  #isLinkValid(child: string, fate: TryFate, end?: HandlerEnd): boolean {
+  #isLinkValid(child: string, fate: TryOutcome, end?: HandlerEnd): boolean {
     if (this.#isChildDiscarded(child, fate)) return false;
     const hasSucceeded = this.#run.journal?.tasks.get(child)?.state?.state === "succeeded";
     if (end === "succeeded") return hasSucceeded && !this.#wasOutrun(child);
@@ -534,7 +534,12 @@ export class AttemptStreams implements HostStreams {
    * The state that the part of a try should have now. `fence` identifies the attempt that made the
    * try.
    */
-  #stateOfTry(step: string, fence: number, fate: TryFate, end?: HandlerEnd): LoggedPart["state"] {
+  #stateOfTry(
+    step: string,
+    fence: number,
+    fate: TryOutcome,
+    end?: HandlerEnd,
+  ): LoggedPart["state"] {
     // `hasLost`: the step is in a branch that has lost a race.
     const { is, hasLost } = fate;
     // The step was undone or forgotten, or a person has supplied its result.
@@ -584,7 +589,9 @@ export class AttemptStreams implements HostStreams {
   #isForgottenByRetry(step: string): boolean {
     const record = this.#stepRecords.get(step)?.record;
     if (step !== "" && this.#spec.round && isForgotten(this.#spec, step)) return true;
-    return Boolean(record?.error && this.#run.journal?.retry?.forgets(step, generationOf(record)));
+    return Boolean(
+      record?.error && this.#run.journal?.retry?.rerunsFailure(step, generationOf(record)),
+    );
   }
 
   /**
@@ -597,11 +604,11 @@ export class AttemptStreams implements HostStreams {
   }
 
   /** Makes the kept parts of these steps count again, if their try ended as `wanted`. */
-  #restoreKeptParts(matchesStep: (step: string) => boolean, wanted: TryFate["is"]): void {
+  #restoreKeptParts(matchesStep: (step: string) => boolean, wanted: TryOutcome["is"]): void {
     for (const part of this.#currentParts) {
       const { step = "", fence } = part.record;
       if (part.state !== "kept" || !matchesStep(step)) continue;
-      const { is, hasLost } = fateOfTries(this.#spec, this.#stepRecords)(step, fence);
+      const { is, hasLost } = tryOutcomesIn(this.#spec, this.#stepRecords)(step, fence);
       if (is !== wanted || hasLost) continue;
       this.#log.restore(part);
       this.#bytes += part.bytes;

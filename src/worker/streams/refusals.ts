@@ -16,7 +16,7 @@
  */
 import { type Clock, nextTurn } from "../../base/time/clock.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
-import { givenTo, LooseFailures } from "../steps/engine/loose-failures.ts";
+import { LooseFailures, ownerOfError } from "../steps/engine/loose-failures.ts";
 
 /** For each tracked promise, the function to call with the result of its `then`. */
 const onDerived = new WeakMap<object, (derived: Promise<unknown>) => Promise<unknown>>();
@@ -46,18 +46,18 @@ export class Refusals {
   }
 
   /** Given the promise of a refused write, returns a tracked version to give to the handler. */
-  follow(write: Promise<void>): Promise<void> {
+  trackRefusal(write: Promise<void>): Promise<void> {
     this.hasNewRefusal = true;
     let refusal: unknown;
     const rejecting = write.catch((error) => {
       refusal = error;
       // Registers the error, so that it is recognized in any other promise that rejects with it.
-      this.#unhandled.gives(error);
+      this.#unhandled.noteError(error);
       throw error;
     });
     return this.#track(
       rejecting,
-      (error) => error === refusal || givenTo(error) === this.#unhandled,
+      (error) => error === refusal || ownerOfError(error) === this.#unhandled,
     );
   }
 
@@ -86,7 +86,7 @@ export class Refusals {
       if (hasHandler) return;
       // Any other error was thrown by the user's own callback, and stays an unhandled rejection.
       if (!isRefusal(error)) throw error;
-      this.#unhandled.forgotten(promise, error);
+      this.#unhandled.onUnhandled(promise, error);
     });
     onDerived.set(promise, (derived) => {
       hasHandler = true;
@@ -105,7 +105,7 @@ let closedRefusals: Refusals | undefined;
  */
 export function ignorable(write: Promise<void>): Promise<void> {
   closedRefusals ??= new Refusals().close();
-  return closedRefusals.follow(write);
+  return closedRefusals.trackRefusal(write);
 }
 
 /** Marks a refusal as final, which prevents retries: they would write the same chunk again. */

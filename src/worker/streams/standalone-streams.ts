@@ -52,7 +52,11 @@ export class StandaloneStreams {
     const [workflow, signal] = [this.#workflow, this.#signal];
     const { host, journal } = workflow;
     // No other worker can take this attempt's task, so there is no loss to react to.
-    const held = { attempt: host.attempt, lostBy: host.commits.lostBy, lose: () => {} };
+    const held = {
+      attempt: host.attempt,
+      hasLostTask: host.commits.hasLostTask,
+      onTaskLost: () => {},
+    };
     const signalOfTry = (own: AbortSignal) => AbortSignal.any([signal, own]);
     const run = { ...held, signalOfTry, spec: host.spec, signal, workflow, journal };
     const streams = new AttemptStreams(host, run);

@@ -67,7 +67,7 @@ export interface StreamLogDeps {
 /** The attempt that writes. */
 export interface StreamLogRun extends HeldAttempt {
   /** Tells the attempt that it has lost its task. `what` names the write that found out. */
-  lose(what: string): void;
+  onTaskLost(what: string): void;
 }
 
 /** A part in memory. `record` has what was sent to the store; the rest includes queued changes. */
@@ -146,7 +146,7 @@ export class StreamLog {
   constructor(deps: StreamLogDeps, run: StreamLogRun) {
     this.#deps = deps;
     this.#run = run;
-    this.#offsetRevision = run.attempt.heldAt ?? run.attempt.fence;
+    this.#offsetRevision = run.attempt.rewriteRevision ?? run.attempt.fence;
   }
 
   /** Reads what earlier attempts have stored. Returns whether there is anything. */
@@ -416,9 +416,9 @@ export class StreamLog {
       }
       // The attempt's own state may have changed meanwhile. Then it still holds the task, and the
       // commit is repeated with the new state.
-      if (await this.#run.lostBy(attempt)) break;
+      if (await this.#run.hasLostTask(attempt)) break;
     }
-    this.#run.lose("stream");
+    this.#run.onTaskLost("stream");
     throw new AttemptStaleError(`This attempt no longer holds task ${id}.`);
   }
 

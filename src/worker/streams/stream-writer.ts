@@ -23,9 +23,9 @@ export interface ChunkSink {
   /** Takes a chunk as JSON. Returns a promise if the writer must wait. */
   add(json: string): Promise<void> | undefined;
   /** Called when a pipe begins. Returns the signal that ends it. */
-  pipes(): AbortSignal;
+  beginPipe(): AbortSignal;
   /** The tracker of the step or handler that is writing; `undefined` if that has ended. */
-  refusals?(): Refusals | undefined;
+  refusalTracker?(): Refusals | undefined;
 }
 
 /** Creates the writer of a stream. */
@@ -43,15 +43,15 @@ export function createStreamWriter<Value>(name: string, sink: ChunkSink): Stream
       return writable && ignorable(writable);
     } catch (error) {
       const refused = Promise.reject(error);
-      const tracker = sink.refusals?.();
-      return tracker ? tracker.follow(refused) : ignorable(refused);
+      const tracker = sink.refusalTracker?.();
+      return tracker ? tracker.trackRefusal(refused) : ignorable(refused);
     }
   };
   return {
     write: (value) => write(value) ?? Promise.resolve(),
     pipe: async (source, ...extra: []) => {
       requireNoOptions("pipe", extra);
-      const signal = sink.pipes();
+      const signal = sink.beginPipe();
       return drain(iteratorOf(source), write, signal);
     },
   };

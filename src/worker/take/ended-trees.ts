@@ -16,12 +16,12 @@
 import { pause, type Runtime } from "../../base/async/loop.ts";
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
-import { endedBy } from "../../broker/moves/over.ts";
+import { verifyOrDeleteStopKey } from "../../broker/moves/stop-keys.ts";
 import type { HeldBack, ReadyEntry } from "../../broker/moves/take.ts";
 import { keyRange } from "../../store/range.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { LEADER_KEY, taskKey } from "../../task/keys/keyspace.ts";
-import { overKey } from "../../task/keys/step-keys.ts";
+import { treeStopKey } from "../../task/keys/step-keys.ts";
 import { AwaitedKeys, awaitedKeyOf } from "../../task/read/awaited-keys.ts";
 import { isDeferred } from "../../task/records/current.ts";
 import { idOfStopKey, stoppedBy } from "../../task/steps/above.ts";
@@ -50,17 +50,17 @@ export class EndedTrees {
   }
 
   /** Whether to skip a waiting task: it was queued before an ancestor was found ended. */
-  has({ record, modRevision }: Pick<ReadyEntry, "record" | "modRevision">): boolean {
+  shouldSkip({ record, modRevision }: Pick<ReadyEntry, "record" | "modRevision">): boolean {
     if (this.#endedAt.size === 0 || !record.parent) return false;
     const ancestorIds = stoppedBy(record, record);
     return ancestorIds.some((id) => modRevision <= (this.#endedAt.get(id) ?? 0));
   }
 
   /** Given some refused takes, remembers the trees of those that an ended ancestor has caused. */
-  refused(heldBack: readonly HeldBack[]): void {
-    for (const { over, revision } of heldBack) {
-      if (!over) continue;
-      const id = idOfStopKey(over.key);
+  noteRefusals(heldBack: readonly HeldBack[]): void {
+    for (const { stopKey, revision } of heldBack) {
+      if (!stopKey) continue;
+      const id = idOfStopKey(stopKey.key);
       this.#endedAt.set(id, revision);
       this.#checkSoon(id);
     }
@@ -101,10 +101,10 @@ export class EndedTrees {
       awaited.set(id, [cancel.entries[0].key], cancel.revision);
       return true;
     }
-    const { entries, revision } = await store.range(keyRange(overKey(id)));
-    const endedRun = entries[0] && (await endedBy(store, entries[0]));
+    const { entries, revision } = await store.range(keyRange(treeStopKey(id)));
+    const endedRun = entries[0] && (await verifyOrDeleteStopKey(store, entries[0]));
     if (!endedRun) return false;
-    const keys = [overKey(id)];
+    const keys = [treeStopKey(id)];
     // While the workflow exists, its own state can change too, as by a manual retry.
     if (endedRun.task) keys.push(awaitedKeyOf(id));
     if (isDeferred(endedRun.state)) {

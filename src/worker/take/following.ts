@@ -4,7 +4,7 @@
  * - the shards that it owns, or all shards if the queue has strict order. With more workers than
  *   shards, it owns only a share of one;
  * - the queue's subqueues, and its rare shards (for tasks with features such as steps), once
- *   `ApartGate` has seen a task in them;
+ *   `RareRanges` has seen a task in them;
  * - for a while, shards of other workers that it helps with. `arbiter/helping.ts` chooses them
  *   after a search, which reads the first tasks of those shards.
  *
@@ -20,7 +20,6 @@ import { QuietRanges } from "../../coordination/quiet-ranges.ts";
 import type { Revision } from "../../store/store.ts";
 import { ALL_QUEUES } from "../../task/keys/names.ts";
 import { isRareShard, readyRange, shardRange } from "../../task/keys/ready-keys.ts";
-import { ApartGate } from "./apart-gate.ts";
 import type { Arbiter } from "./arbiter/arbiter.ts";
 import { HelpedShard } from "./arbiter/helped-shard.ts";
 import type { RetryHandoff } from "./arbiter/retry-handoff.ts";
@@ -30,6 +29,7 @@ import { findQueues } from "./find-queues.ts";
 import type { PermitView } from "./limits/permit-view.ts";
 import { SubqueueFollower } from "./limits/subqueue-follower.ts";
 import type { QueueSettings } from "./queue-settings.ts";
+import { RareRanges } from "./rare-ranges.ts";
 import type { FeedDeps } from "./ready-feed.ts";
 import { ShardFollower, type ShardHead } from "./shard-follower.ts";
 import type { TakingSource } from "./taking-source.ts";
@@ -55,7 +55,7 @@ interface FollowersDeps extends FeedDeps {
   readonly settings: QueueSettings;
   readonly permits: PermitView;
   /** Tells for how long to leave the retry of a task that has failed here to other workers. */
-  readonly retries: Pick<RetryHandoff, "waitMs">;
+  readonly retries: Pick<RetryHandoff, "holdBack">;
   /** Most waiting tasks known per shard. */
   readonly capacity: number;
 }
@@ -80,7 +80,7 @@ export class Followers {
   readonly #queues = new Map<string, AbortController>();
   /** The queues that have been through {@link assign} before. */
   readonly #assignedQueues = new Set<string>();
-  readonly #gate: ApartGate;
+  readonly #gate: RareRanges;
   readonly #ownShards = new Map<string, Followed>();
   readonly #subqueues = new Map<string, SubqueueFollower>();
   readonly #helped = new Map<string, HelpedShard>();
@@ -103,7 +103,7 @@ export class Followers {
     if (queues[0] !== ALL_QUEUES) {
       for (const queue of queues) this.#queues.set(queue, new AbortController());
     }
-    this.#gate = new ApartGate({ store, runtime: deps.runtime, changed: () => this.assign() });
+    this.#gate = new RareRanges({ store, runtime: deps.runtime, changed: () => this.assign() });
     onAbort(ends, () => this.#othersWatch?.stop.abort());
   }
 
@@ -148,8 +148,8 @@ export class Followers {
   /** Follows the tasks of other workers in a shard, from the head that a search has read. */
   help(head: SearchedShard): void {
     // `except` is the share of this shard that the worker owns, and so follows already.
-    const { queue, shard, except, start } = head.shard;
-    const includes = ({ record }: ReadyEntry) => !except || !isInShare(except, record.id);
+    const { queue, shard, ownShare, start } = head.shard;
+    const includes = ({ record }: ReadyEntry) => !ownShare || !isInShare(ownShare, record.id);
     const changed = () => {
       helped.changedAt = this.#deps.runtime.clock.monotonic();
       helped.reconsider();
@@ -256,7 +256,8 @@ export class Followers {
       const share = this.#isStrict(shard.queue)
         ? WHOLE
         : arbiter.candidates.shareOf(shard.queue, shard.shard);
-      if (share?.part === followed?.share.part && share?.count === followed?.share.count) continue;
+      if (share?.index === followed?.share.index && share?.count === followed?.share.count)
+        continue;
       followed?.stop.abort();
       if (share) this.#ownShards.set(name, this.#follow(shard, share));
       else this.#ownShards.delete(name);
@@ -308,7 +309,7 @@ export class Followers {
     return {
       ...this.#deps,
       leftToOthersMs: (entry: ReadyEntry) =>
-        this.#isStrict(queue) ? 0 : retries.waitMs(entry, "shard"),
+        this.#isStrict(queue) ? 0 : retries.holdBack(entry, "shard"),
       onChangeAt: (revision: Revision) => arbiter.sightings.note(revision),
     };
   }
@@ -356,7 +357,7 @@ export class Followers {
       const except = this.#ownShards.get(nameOf({ queue, shard }))?.share;
       const range = shardRange(queue, shard);
       const { paused } = this.#deps.settings.of(queue).record;
-      return except?.count === 1 || paused ? [] : [{ queue, shard, except, ...range }];
+      return except?.count === 1 || paused ? [] : [{ queue, shard, ownShare: except, ...range }];
     });
   }
 

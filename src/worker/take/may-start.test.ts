@@ -6,7 +6,7 @@ import { encodeRecord, type ReadyRecord } from "../../task/records/records.ts";
 import { createSeededRandom } from "../../testing/seeded-random.ts";
 import { createVirtualClock } from "../../testing/virtual-clock.ts";
 import { resolveWorkerOptions } from "../worker-options.ts";
-import { type Here, obstacleTo } from "./may-start.ts";
+import { obstacleTo, type StartDeps } from "./may-start.ts";
 import { Probation } from "./probation.ts";
 import { QueueSettings } from "./queue-settings.ts";
 import type { SlotTally } from "./slot-tally.ts";
@@ -29,18 +29,18 @@ function workerWith({ slotsMax = 4, queue, hasHeadroom = true, running = [] }: C
   const entry = { key: "queue/q", createRevision: 1, modRevision: 1, version: 1 };
   settings.reset(queue ? [{ ...entry, value: encodeRecord(queue) }] : [], 1);
   const tasks = { find: (name: string) => (name === "t" ? ({} as never) : undefined) };
-  const here: Here = {
+  const here: StartDeps = {
     runtime,
     slots,
     settings,
     tasks,
     hasHeadroom: () => hasHeadroom,
     options: resolveWorkerOptions({ queues: ["q"], concurrency: slotsMax }),
-    endedTrees: { has: ({ record }) => record.parent?.id === "over" },
+    endedTrees: { shouldSkip: ({ record }) => record.parent?.id === "over" },
     probation: new Probation(runtime.clock, () => {}),
     oldHandlers: { has: () => false },
     strictTakes: new Set(),
-    retries: { waitMs: () => 0 },
+    retries: { holdBack: () => 0 },
   };
   for (const its of running) slots.occupy(its);
   const batches = new TaskBatches(here);
@@ -64,7 +64,7 @@ const IDLE = { idle: true } as const;
 const PAUSED = { paused: { at: 0 } };
 
 /** How many of these tasks may start together, and what stops the next one. */
-function startable(tasks: readonly ReadyEntry[], here: Here, tally: SlotTally) {
+function startable(tasks: readonly ReadyEntry[], here: StartDeps, tally: SlotTally) {
   for (const [count, task] of tasks.entries()) {
     const next = obstacleTo(task, here, tally);
     if (next) return { count, next };

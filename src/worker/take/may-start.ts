@@ -12,7 +12,7 @@ import { isPreemptible, isTooLate, type ReadyEntry } from "../../broker/moves/ta
 import type { Registry } from "../../task/define/registry.ts";
 import { ALL_QUEUES } from "../../task/keys/names.ts";
 import { lossesOf } from "../../task/records/current.ts";
-import type { ObstacleCode } from "../../task/records/member-records.ts";
+import type { ObstacleCode } from "../../task/records/process-records.ts";
 import { concurrencyMax, type ResolvedWorkerOptions } from "../worker-options.ts";
 import type { RetryHandoff } from "./arbiter/retry-handoff.ts";
 import type { EndedTrees } from "./ended-trees.ts";
@@ -34,22 +34,22 @@ export interface StartObstacle {
 }
 
 /** What is needed to decide whether a worker may run a task at all. */
-export interface WorkerFacts {
+export interface CanRunDeps {
   readonly options: Pick<ResolvedWorkerOptions, "concurrency" | "scale" | "idle" | "queues">;
   readonly tasks: Pick<Registry, "find">;
   /** Knows the tasks whose workflows have ended or are being cancelled. */
-  readonly endedTrees: Pick<EndedTrees, "has">;
+  readonly endedTrees: Pick<EndedTrees, "shouldSkip">;
   /** Knows the tasks whose handlers still run here from before the store lost writes. */
   readonly oldHandlers: Pick<OldHandlers, "has">;
 }
 
 /** What is needed to decide whether a worker may start a task now. */
-export interface Here extends WorkerFacts {
+export interface StartDeps extends CanRunDeps {
   readonly slots: Slots;
   readonly settings: QueueSettings;
   readonly probation: Probation;
   /** Tells for how long to leave the retry of a task that has failed here to other workers. */
-  readonly retries: Pick<RetryHandoff, "waitMs">;
+  readonly retries: Pick<RetryHandoff, "holdBack">;
   /** Queues with strict order that have a take under way. They may have only one at a time. */
   readonly strictTakes: ReadonlySet<string>;
   readonly runtime: Runtime;
@@ -89,11 +89,11 @@ export const NO_PERMIT: StartObstacle = obstacle(
 /** The first obstacle to starting a task now, in addition to the tasks in `tally`, if any. */
 export function obstacleTo(
   task: ReadyEntry,
-  here: Here,
+  here: StartDeps,
   tally: SlotTally,
 ): StartObstacle | undefined {
   const { queue, idle } = task.position;
-  const general = foreign(task, here) ?? queueObstacle(queue, here);
+  const general = workerObstacle(task, here) ?? queueObstacle(queue, here);
   if (general) return general;
   if (isTooLate(task, here.runtime.clock.now())) return OBSOLETE;
   if (idle && !here.hasHeadroom()) return NO_IDLE_HOST;
@@ -104,9 +104,9 @@ export function obstacleTo(
  * Why a task is not for this worker at all; `undefined` if it is. Windows skip such tasks, and see
  * them again only when they are read afresh.
  */
-export function foreign(task: ReadyEntry, worker: WorkerFacts): StartObstacle | undefined {
+export function workerObstacle(task: ReadyEntry, worker: CanRunDeps): StartObstacle | undefined {
   const { record, position } = task;
-  if (worker.endedTrees.has(task)) return OBSOLETE;
+  if (worker.endedTrees.shouldSkip(task)) return OBSOLETE;
   if (worker.oldHandlers.has(record.id)) return LEFT_TO_OTHERS;
   if (position.idle) {
     // Idle tasks must leave one slot free. A worker with a single slot cannot do that, so it runs
@@ -118,7 +118,7 @@ export function foreign(task: ReadyEntry, worker: WorkerFacts): StartObstacle | 
 }
 
 /** What keeps all tasks of a queue from starting now, even those that would join a batch. */
-export function queueObstacle(queue: string, here: Here): StartObstacle | undefined {
+export function queueObstacle(queue: string, here: StartDeps): StartObstacle | undefined {
   const { suspect } = here.probation;
   if (suspect) return besideSuspect(suspect);
   if (here.settings.of(queue).record.paused) return PAUSED;
@@ -129,9 +129,9 @@ export function queueObstacle(queue: string, here: Here): StartObstacle | undefi
  * The retry of a task that has failed here is left to other workers for a moment. A window normally
  * hides it meanwhile. That of a strict queue does not, because the next task would pass it.
  */
-function strictRetryObstacle(task: ReadyEntry, here: Here): StartObstacle | undefined {
+function strictRetryObstacle(task: ReadyEntry, here: StartDeps): StartObstacle | undefined {
   if (!isStrict(task.position.queue, here)) return undefined;
-  return here.retries.waitMs(task, "head") > 0 ? LEFT_TO_OTHERS : undefined;
+  return here.retries.holdBack(task, "head") > 0 ? LEFT_TO_OTHERS : undefined;
 }
 
 /**
@@ -139,7 +139,7 @@ function strictRetryObstacle(task: ReadyEntry, here: Here): StartObstacle | unde
  * is not considered. With `idle`, the number for idle tasks, which leave one slot free. Negative if
  * an obstacle blocks the whole queue.
  */
-export function freeSlotsIn(queue: string, here: Here, idle = false): number {
+export function freeSlotsIn(queue: string, here: StartDeps, idle = false): number {
   if (queueObstacle(queue, here)) return QUEUE_BLOCKED;
   const { concurrency = Number.POSITIVE_INFINITY } = here.settings.of(queue).record;
   const spare = idle && concurrency !== 1 ? 1 : 0;
@@ -147,12 +147,12 @@ export function freeSlotsIn(queue: string, here: Here, idle = false): number {
 }
 
 /** Whether tasks of the queue start in order, whatever the number of workers. */
-export function isStrict(queue: string, { settings }: Pick<Here, "settings">): boolean {
+export function isStrict(queue: string, { settings }: Pick<StartDeps, "settings">): boolean {
   return settings.of(queue).record.order === "strict";
 }
 
 /** The queues of which no further task may start for lack of a slot; `*` stands for all. */
-export function fullQueues({ slots, probation, settings }: Here): readonly string[] {
+export function fullQueues({ slots, probation, settings }: StartDeps): readonly string[] {
   if (slots.free === 0 || probation.suspect) return [ALL_QUEUES];
   const isFull = (queue: string) =>
     slots.used(queue) >= (settings.of(queue).record.concurrency ?? Number.POSITIVE_INFINITY);
@@ -160,7 +160,7 @@ export function fullQueues({ slots, probation, settings }: Here): readonly strin
 }
 
 /** Whether the worker has a slot for an idle task wherever it has one for an ordinary task. */
-export function hasSlotForIdle(here: Here): boolean {
+export function hasSlotForIdle(here: StartDeps): boolean {
   const { slots } = here;
   const hasOnlySpare = (queue: string) =>
     freeSlotsIn(queue, here) > 0 && freeSlotsIn(queue, here, true) === 0;
@@ -175,7 +175,11 @@ export function hasSlotForIdle(here: Here): boolean {
  * ordinary task need not wait. There are two exceptions: a preemptible task may use a worker's only
  * slot, and any idle task may use a queue's limit of one.
  */
-function slotObstacle(task: ReadyEntry, here: Here, tally: SlotTally): StartObstacle | undefined {
+function slotObstacle(
+  task: ReadyEntry,
+  here: StartDeps,
+  tally: SlotTally,
+): StartObstacle | undefined {
   const { queue, idle } = task.position;
   const batchKind = tally.kindOf(task);
   if (tally.hasSpaceFor(batchKind)) return undefined;

@@ -17,7 +17,7 @@
 import { nextTurn } from "../../base/time/clock.ts";
 import { settleRefused } from "../../broker/moves/refused-takes.ts";
 import { isSuspect } from "../../broker/moves/suspects.ts";
-import type { ReadyEntry, TakerFacts } from "../../broker/moves/take.ts";
+import type { ReadyEntry, TakingWorker } from "../../broker/moves/take.ts";
 import { type EndWithNext, endWithNext, readiedBy } from "../../broker/moves/take-next.ts";
 import type { Session } from "../../coordination/session.ts";
 import { tiedTo } from "../../store/epochs.ts";
@@ -70,7 +70,7 @@ interface Take {
   /** The original part extended by the take, and a way to get the attempt from its result. */
   readonly extended: EndWithNext;
   /** This worker's id, and the guards under which it sent the take. */
-  readonly taker: TakerFacts;
+  readonly taker: TakingWorker;
   /** The number of the take's in-flight list, by which others find the task if this worker dies. */
   readonly listId: number;
 }
@@ -198,7 +198,7 @@ export class NextTaker {
     if (isSuspect(record) || isStrict(position.queue, this.#deps)) return false;
     if (!followers().some(({ queue }) => queue === position.queue)) return false;
     if (obstacleTo(next, this.#deps, batches.newTally(slots.free))) return false;
-    return retries.waitMs(next, next.permits ? "head" : "shard") === 0;
+    return retries.holdBack(next, next.permits ? "head" : "shard") === 0;
   }
 
   /**
@@ -252,7 +252,7 @@ export class NextTaker {
       { entry, mayHavePermits: entry.permits !== undefined, wasResent: true, revision: 0 },
     ];
     const settled = await settleRefused(store, runtime, taker, { take, held, lost: session.lost });
-    guards.voided(settled.refusedAt);
+    guards.noteVoidedAt(settled.refusedAt);
     return settled.attempts[0];
   }
 

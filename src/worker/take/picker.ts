@@ -15,10 +15,10 @@ import { groupBy } from "../../base/collections/group-by.ts";
 import type { ReadyEntry } from "../../broker/moves/take.ts";
 import { limitsOf } from "../../store/limits.ts";
 import type { Revision, Store } from "../../store/store.ts";
-import { idlePrefix, isIdleOrder, readyLevel } from "../../task/keys/ready-keys.ts";
+import { idlePrefix, isIdleOrder, priorityTextIn } from "../../task/keys/ready-keys.ts";
 import type { Arbiter } from "./arbiter/arbiter.ts";
 import type { Helping } from "./arbiter/helping.ts";
-import { freeSlotsIn, type Here, isStrict, obstacleTo } from "./may-start.ts";
+import { freeSlotsIn, isStrict, obstacleTo, type StartDeps } from "./may-start.ts";
 import type { SlotTally } from "./slot-tally.ts";
 import type { KindAlternation, NextTask, TakingSource } from "./taking-source.ts";
 import type { TaskBatches } from "./task-batches.ts";
@@ -38,12 +38,12 @@ export interface Picked {
 }
 
 /** Dependencies of a {@link Picker}. */
-export interface PickerDeps extends Here {
+export interface PickerDeps extends StartDeps {
   readonly store: Store;
   readonly batches: TaskBatches;
   readonly arbiter: Arbiter;
   /** Knows what waits in the shards of other workers, from periodic reads. */
-  readonly helping: Pick<Helping, "mayFindBefore" | "nothingWaits">;
+  readonly helping: Pick<Helping, "delayForSearch" | "nothingWaits">;
   /** The shards and subqueues that this worker follows now. */
   followers(): readonly TakingSource[];
 }
@@ -92,9 +92,9 @@ export class Picker {
     return followers.every(({ queue, window }) => {
       // A task that was left to other workers counts too, so the window must claim it first.
       window.claimAbove?.(IDLE_LEVEL);
-      const { ordinary, knownBefore } = window;
+      const { ordinaryCount, knownBefore } = window;
       const isRead = knownBefore === undefined || isIdleOrder(knownBefore);
-      return (isRead && ordinary === 0) || freeSlotsIn(queue, this.#deps) <= 0;
+      return (isRead && ordinaryCount === 0) || freeSlotsIn(queue, this.#deps) <= 0;
     });
   }
 
@@ -133,11 +133,11 @@ export class Picker {
         queues = openQueues();
         continue;
       }
-      if (this.#deps.helping.mayFindBefore(queue, next.order)) break;
+      if (this.#deps.helping.delayForSearch(queue, next.order)) break;
       const entry = window.takeHead();
       if (!entry) continue;
       if (action === "drop") {
-        window.pass(entry);
+        window.drop(entry);
         hasDropped = true;
         continue;
       }
@@ -214,13 +214,13 @@ export class Picker {
     for (const [queue, sources] of queues) {
       const { window, order = "", knownBefore, alternation } = firstInOrder(sources, tally);
       if (window?.headOrder !== undefined) {
-        const level = readyLevel(window.headOrder);
+        const level = priorityTextIn(window.headOrder);
         const lastPick = this.#lastPicks.get(queue) ?? 0;
         if (!next || level < next.level || (level === next.level && lastPick < next.lastPick)) {
           next = { window, order, level, lastPick, alternation };
         }
       } else if (knownBefore !== undefined) {
-        const level = readyLevel(knownBefore);
+        const level = priorityTextIn(knownBefore);
         if (unread === undefined || level < unread) unread = level;
       }
     }
@@ -234,7 +234,7 @@ export class Picker {
   pressures(): Pressure[] {
     const waiting = new Map<string, number>();
     for (const { queue, window } of this.#deps.followers()) {
-      waiting.set(queue, (waiting.get(queue) ?? 0) + window.ordinary);
+      waiting.set(queue, (waiting.get(queue) ?? 0) + window.ordinaryCount);
     }
     const found: Pressure[] = [];
     let waitingForWorker = 0;
@@ -253,7 +253,7 @@ export class Picker {
   get wantsSlots(): boolean {
     if (this.pressures().some(({ queue }) => queue === undefined)) return true;
     if (!this.#deps.hasHeadroom() || this.#deps.slots.free > 1) return false;
-    const hasIdle = ({ window }: TakingSource) => window.size > window.ordinary;
+    const hasIdle = ({ window }: TakingSource) => window.size > window.ordinaryCount;
     const sources = this.#deps.followers().filter(hasIdle);
     return sources.some(({ queue }) => freeSlotsIn(queue, this.#deps, true) > 0);
   }

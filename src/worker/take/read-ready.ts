@@ -5,7 +5,7 @@ import { isSubqueueKey } from "../../task/keys/limit-keys.ts";
 import { parseReadyKey } from "../../task/keys/ready-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeReady } from "../../task/records/decode.ts";
-import { openLimits } from "../../task/records/index-entries.ts";
+import { limitsToPass } from "../../task/records/index-entries.ts";
 
 /**
  * Decodes a ready entry. If the entry is damaged, or etask would not have written it, publishes an
@@ -22,7 +22,7 @@ export function readReady(entry: Entry): ReadyEntry | undefined {
   const { key, modRevision, value } = entry;
   // A task that still needs permits of its limits must wait in the subqueue of those limits.
   const isMisplaced =
-    record?.limits && !isSubqueueKey(key) && openLimits(record, record).length > 0;
+    record?.limits && !isSubqueueKey(key) && limitsToPass(record, record).length > 0;
   if (isMisplaced) {
     // A worker that took it from here would ignore its limits.
     const reason = "The task has limits but is not queued under them.";

@@ -65,7 +65,7 @@ export class ReadyWindow implements TakingWindow {
   }
 
   /** Number of its entries that are not idle; these come first. */
-  get ordinary(): number {
+  get ordinaryCount(): number {
     return this.#lowerBound(idlePrefix(this.range.start));
   }
 
@@ -128,12 +128,12 @@ export class ReadyWindow implements TakingWindow {
    * Puts back a picked entry without that check. An earlier window of the range may have had it.
    */
   restore(entry: ReadyEntry): void {
-    this.pass(entry);
+    this.drop(entry);
     if (this.wants(entry)) this.insert(entry);
   }
 
   /** Forgets that an entry was picked, so that it may return when the range is read afresh. */
-  pass(entry: ReadyEntry): void {
+  drop(entry: ReadyEntry): void {
     this.#picked?.forget(entry);
   }
 

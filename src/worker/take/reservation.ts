@@ -25,7 +25,7 @@
 import type { Runtime } from "../../base/async/loop.ts";
 import { outside } from "../../base/events/outside.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
-import { hasDatedStart, type ReadyEntry } from "../../broker/moves/take.ts";
+import { mustBeginInTime, type ReadyEntry } from "../../broker/moves/take.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import type { Paid } from "../../task/records/budget-record.ts";
 import { lossesOf } from "../../task/records/current.ts";
@@ -88,7 +88,7 @@ export class Reservation implements SlotWaiter {
     this.entry = entry;
     this.#deps = deps;
     this.#putBack = putBack;
-    if (!hasDatedStart(entry)) return;
+    if (!mustBeginInTime(entry)) return;
     const pickedAt = deps.runtime.clock.monotonic();
     const marginMs = deps.permits.margins.of(entry.record);
     this.#rateLimitTimes = { marginMs, pickedAt, takenAt: pickedAt };
@@ -120,7 +120,7 @@ export class Reservation implements SlotWaiter {
     this.#stage = "taken";
     this.#attempt = attempt;
     if (this.#rateLimitTimes) this.#rateLimitTimes.takenAt = this.#deps.runtime.clock.monotonic();
-    if (this.entry.permits) permits.taken(this.entry.permits, attempt.fence);
+    if (this.entry.permits) permits.confirmTake(this.entry.permits, attempt.fence);
     if (!mayRun) this.missedSlot();
     else if (this.#batch) this.gotSlot();
     else slots.assign(this);
@@ -151,7 +151,7 @@ export class Reservation implements SlotWaiter {
    * because it would have to wait for that call. Also feeds the measured times into the margin of
    * later starts.
    */
-  isLate(): boolean {
+  measureAndCheckIfLate(): boolean {
     const { start } = this.#attempt as Attempt;
     if (!start || !this.#rateLimitTimes || this.#stage !== "taken") return false;
     const { runtime, permits } = this.#deps;
@@ -217,8 +217,8 @@ export class Reservation implements SlotWaiter {
     if (this.#neverBegan(outcome)) permits.freeStart(attempt);
     const { lent } = attempt;
     if (!lent) return;
-    if (handlerDone) handlerDone.then(() => permits.back(lent));
-    else permits.back(lent);
+    if (handlerDone) handlerDone.then(() => permits.returnLent(lent));
+    else permits.returnLent(lent);
   }
 
   /**

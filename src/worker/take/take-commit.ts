@@ -22,10 +22,10 @@ import { publish } from "../../base/events/events.ts";
 import { settleRefused } from "../../broker/moves/refused-takes.ts";
 import {
   type HeldBack,
-  mayPass,
+  mayApplyLater,
   type ReadyEntry,
   type TakeBatch,
-  type TakerFacts,
+  type TakingWorker,
   takeBatch,
 } from "../../broker/moves/take.ts";
 import { commitUntilKnown } from "../../coordination/commit-until-known.ts";
@@ -56,7 +56,7 @@ export interface TakeCommitDeps extends ReservationDeps {
 /** A commit that the store has answered. */
 interface Answered {
   /** This worker's id, and the guards under which it sent the take. */
-  readonly taker: TakerFacts;
+  readonly taker: TakingWorker;
   /** The number of the take's in-flight list, by which others rescue its tasks. */
   readonly listId: number;
   readonly take: TakeBatch;
@@ -128,7 +128,7 @@ export class TakeCommit {
     try {
       const take = takeBatch(taker, listId, entries, runtime.clock.now());
       const results = await commitUntilKnown(store, take.parts, runtime, session.lost);
-      arbiter.storeTimes.took(runtime.clock.monotonic() - this.#pickedAt);
+      arbiter.storeTimes.noteTake(runtime.clock.monotonic() - this.#pickedAt);
       return { taker, listId, take, results };
     } catch (error) {
       takenBatches.failed(listId);
@@ -141,11 +141,11 @@ export class TakeCommit {
     const attempts = take.attempts(results);
     // Held back: the take was refused, although the task may still be waiting.
     const heldBack = take.heldBack(results);
-    const inDoubt = heldBack.filter(mayPass);
+    const inDoubt = heldBack.filter(mayApplyLater);
     const ids = [...attempts.map(({ id }) => id), ...inDoubt.map(idOf)];
     this.#deleteList(this.#deps.takenBatches.taken(listId, ids));
     const isCertain = ({ entry }: Reservation) => !inDoubt.some((held) => held.entry === entry);
-    const stillWaiting = heldBack.filter((held) => !mayPass(held));
+    const stillWaiting = heldBack.filter((held) => !mayApplyLater(held));
     this.#startOrRelease(this.#undecided().filter(isCertain), attempts, stillWaiting);
     return inDoubt;
   }
@@ -157,14 +157,16 @@ export class TakeCommit {
     const doubts = { take, held: inDoubt, lost: session.lost };
     const settled = await settleRefused(store, runtime, taker, doubts);
     // The refusal has revealed newer guards and permits than this worker knew.
-    guards.voided(settled.refusedAt);
-    permits.note(settled.found, settled.foundAt);
+    guards.noteVoidedAt(settled.refusedAt);
+    permits.applyReads(settled.found, settled.foundAt);
     const taken = new Set(settled.attempts.map(({ id }) => id));
-    // `isGone`: the session was lost before anything was found out. The tasks then stay in the
+    // `hasSessionEnded`: the session was lost before anything was found out. The tasks then stay in the
     // in-flight list, so that another worker can rescue them.
-    const notTaken = settled.isGone ? [] : inDoubt.filter((each) => !taken.has(idOf(each)));
-    const stillWaiting = notTaken.filter(({ waits }) => waits);
-    endedTrees.refused(stillWaiting);
+    const notTaken = settled.hasSessionEnded
+      ? []
+      : inDoubt.filter((each) => !taken.has(idOf(each)));
+    const stillWaiting = notTaken.filter(({ isStillPending }) => isStillPending);
+    endedTrees.noteRefusals(stillWaiting);
     // No outcome is recorded for these tasks, so none can delete the list.
     for (const each of notTaken) this.#deleteList(takenBatches.ended(listId, idOf(each), false));
     this.#startOrRelease(this.#undecided(), settled.attempts, stillWaiting);
@@ -180,7 +182,7 @@ export class TakeCommit {
     stillWaiting: readonly HeldBack[],
   ): void {
     for (const { entry, settings, revision, refusedAt } of stillWaiting) {
-      this.#deps.guards.voided(refusedAt);
+      this.#deps.guards.noteVoidedAt(refusedAt);
       this.#deps.settings.note(entry.position.queue, settings, revision);
     }
     const attemptsById = new Map<string, Attempt>();

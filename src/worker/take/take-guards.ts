@@ -1,4 +1,4 @@
-import type { TakerFacts } from "../../broker/moves/take.ts";
+import type { TakingWorker } from "../../broker/moves/take.ts";
 import type { Session } from "../../coordination/session.ts";
 import type { Revision } from "../../store/store.ts";
 import type { QueueSettings } from "./queue-settings.ts";
@@ -35,7 +35,7 @@ export class TakeGuards {
   }
 
   /** The worker and the guards of a take that is sent now. */
-  current(): TakerFacts {
+  current(): TakingWorker {
     const { worker, release, session, settings } = this.#deps;
     return {
       worker,
@@ -47,7 +47,7 @@ export class TakeGuards {
   }
 
   /** Notes that the `refused` key was written at this revision, which later takes must expect. */
-  voided(refusedAt: Revision): void {
+  noteVoidedAt(refusedAt: Revision): void {
     this.#refusedAt = Math.max(this.#refusedAt, refusedAt);
   }
 }

@@ -18,7 +18,7 @@ import { takenTogether } from "../../broker/moves/take.ts";
 import type { Revision } from "../../store/store.ts";
 import { Helping, type HelpingDeps } from "./arbiter/helping.ts";
 import type { OwnBusyFlag } from "./arbiter/own-busy-flag.ts";
-import { PermitAsks } from "./limits/permit-asks.ts";
+import { PermitRequester } from "./limits/permit-requester.ts";
 import { freeSlotsIn, fullQueues, hasSlotForIdle, isStrict } from "./may-start.ts";
 import { NextTaker } from "./next-taker.ts";
 import { type Picked, Picker, type Pressure, pickedMax } from "./picker.ts";
@@ -65,7 +65,7 @@ export class Taker {
   /** Looks for waiting tasks in the shards of other workers. */
   readonly #helping: Helping;
   /** Asks other workers for the permits that their idle tasks hold. */
-  readonly #permitRequests: PermitAsks;
+  readonly #permitRequests: PermitRequester;
   readonly #unusedSlots: UnusedSlots;
   #isLoopRunning = false;
 
@@ -82,10 +82,15 @@ export class Taker {
     this.#picker = new Picker(this.#deps);
     this.#unusedSlots = new UnusedSlots(this.#deps);
     const taking = () => [...this.#takes.values()].flat().map(({ entry }) => entry);
-    this.#permitRequests = new PermitAsks({ ...deps, clock: deps.runtime.clock, taking, wake });
+    this.#permitRequests = new PermitRequester({
+      ...deps,
+      clock: deps.runtime.clock,
+      taking,
+      wake,
+    });
     deps.permits.listen((semaphore) => {
       // Some task wants a permit of this semaphore, so an idle task here may have to be stopped.
-      if (deps.permits.wants.any(semaphore)) this.wake();
+      if (deps.permits.requests.any(semaphore)) this.wake();
     });
     this.next = new NextTaker({
       ...this.#deps,
@@ -261,8 +266,8 @@ export class Taker {
   /** Stops the idle tasks of this worker whose slots or permits other tasks wait for. */
   #preemptIdleTasks(): void {
     for (const pressure of this.#picker.pressures()) this.#deps.preempt(pressure);
-    const { wants } = this.#deps.permits;
-    if (wants.any()) this.#deps.preempt({ count: Number.POSITIVE_INFINITY, permits: wants });
+    const { requests } = this.#deps.permits;
+    if (requests.any()) this.#deps.preempt({ count: Number.POSITIVE_INFINITY, permits: requests });
   }
 
   /** Requests permits that idle tasks hold, for waiting tasks that could get a slot here. */
@@ -275,7 +280,9 @@ export class Taker {
       return free > 0 || (free === 0 && canPreempt(queue));
     };
     this.#permitRequests.update(Math.max(slots.free, freeable), () =>
-      followers().flatMap(({ queue, window }) => (window.neededOf && isOpen(queue) ? window : [])),
+      followers().flatMap(({ queue, window }) =>
+        window.limitsOfTasksAwaiting && isOpen(queue) ? window : [],
+      ),
     );
   }
 }

@@ -25,7 +25,7 @@ interface PermitQueries {
   /** Whether tasks in it wait for a permit of any semaphore. */
   readonly lacksPermit?: boolean;
   /** For each task that waits for this semaphore and is not idle, its limits; in order. */
-  neededOf?(semaphore: string): Iterable<readonly LimitRecord[]>;
+  limitsOfTasksAwaiting?(semaphore: string): Iterable<readonly LimitRecord[]>;
   /** For each task whose permits are free by now but that is left to other workers, its limits. */
   leftToOthers?(): Iterable<readonly LimitRecord[]>;
 }
@@ -35,7 +35,7 @@ export interface TakingWindow extends PermitQueries {
   /** Approximate number of tasks in it. */
   readonly size: number;
   /** The number of its tasks that are not idle (`when: "idle"`). These come first. */
-  readonly ordinary: number;
+  readonly ordinaryCount: number;
   /** Its first task. */
   readonly head: ReadyEntry | undefined;
   /** The order of {@link head}. */
@@ -50,7 +50,7 @@ export interface TakingWindow extends PermitQueries {
   /** Puts back a task that could not be taken from the store. */
   putBack(entry: ReadyEntry): void;
   /** Drops a task that {@link takeHead} has returned but that is obsolete, as an expired one is. */
-  pass(entry: ReadyEntry): void;
+  drop(entry: ReadyEntry): void;
   /**
    * Only in the window of subqueues. It decides when keyed tasks, whose limits are per key, go
    * before the queue's other tasks. By their order alone they would come last in their priority.
@@ -69,7 +69,7 @@ export interface TakingWindow extends PermitQueries {
 /** The part of a window that is needed to take its head. */
 export type NextTask = Pick<
   TakingWindow,
-  "head" | "headOrder" | "takeHead" | "putBack" | "pass" | "isHeadOfOthers" | "claimAbove"
+  "head" | "headOrder" | "takeHead" | "putBack" | "drop" | "isHeadOfOthers" | "claimAbove"
 >;
 
 /** Alternates between a queue's keyed tasks and all its others; see `limits/alternation.ts`. */

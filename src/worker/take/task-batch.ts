@@ -36,7 +36,7 @@
 import { outside } from "../../base/events/outside.ts";
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
 import { AttemptAbort } from "../../task/attempts/attempt-abort.ts";
-import type { BatchedCall, BatchMeeting, CallTogether } from "../../task/define/batch.ts";
+import type { BatchCollector, BatchedCall, CallTogether } from "../../task/define/batch.ts";
 import type { BatchLimits } from "../../task/define/batch-limits.ts";
 import type { AbortReason } from "../../task/failure.ts";
 
@@ -76,7 +76,7 @@ interface ActiveCall {
 }
 
 /** A batch of tasks, from its first task to its last outcome. */
-export class TaskBatch implements BatchMeeting {
+export class TaskBatch implements BatchCollector {
   #limits: BatchLimits;
   readonly #clock: Clock;
   readonly #events: BatchEvents;
@@ -119,7 +119,7 @@ export class TaskBatch implements BatchMeeting {
   }
 
   /** Whether its attempts have not begun, because it waits for more tasks. */
-  get gathers(): boolean {
+  get isGathering(): boolean {
     return this.#stage === "gathering";
   }
 

@@ -8,7 +8,7 @@
  * whole.
  */
 import type { Clock } from "../../base/time/clock.ts";
-import { hasDatedStart, isPreemptible, type ReadyEntry } from "../../broker/moves/take.ts";
+import { isPreemptible, mustBeginInTime, type ReadyEntry } from "../../broker/moves/take.ts";
 import type { Registry } from "../../task/define/registry.ts";
 import { MARGIN_MS_MAX } from "./limits/start-margins.ts";
 import { type BatchKind, type BatchSpace, SlotTally } from "./slot-tally.ts";
@@ -16,7 +16,7 @@ import type { Slots } from "./slots.ts";
 import { TaskBatch } from "./task-batch.ts";
 
 /**
- * The longest gathering for tasks with a rate limit or a budget (`hasDatedStart`). Their handler
+ * The longest gathering for tasks with a rate limit or a budget (`mustBeginInTime`). Their handler
  * must begin within {@link MARGIN_MS_MAX} of the take, so after a longer wait they would be late
  * and requeued every time.
  */
@@ -69,7 +69,7 @@ export class TaskBatches {
     const open = this.#open.get(kind.name)?.batch;
     const batch = open && open.remaining > 0 ? open : this.#create(kind, entry.position.queue);
     batch.reservePlace();
-    if (hasDatedStart(entry)) batch.waitAtMost(RATE_LIMITED_WAIT_MS_MAX);
+    if (mustBeginInTime(entry)) batch.waitAtMost(RATE_LIMITED_WAIT_MS_MAX);
     for (const permit of entry.permits?.wanted ?? []) {
       // The permit of a rate limit or a budget ("starts") does not return when its task ends.
       if (permit.kind !== "starts") this.#gathering.get(batch)?.add(permit.semaphore);

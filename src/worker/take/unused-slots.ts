@@ -11,7 +11,7 @@
  * follow the shards of others. So that obstacle is reported even if no waiting task is known.
  */
 import type { CancelTimer } from "../../base/time/clock.ts";
-import { OBSTACLE_CODES, type ObstacleRecord } from "../../task/records/member-records.ts";
+import { OBSTACLE_CODES, type ObstacleRecord } from "../../task/records/process-records.ts";
 import { NO_PERMIT, obstacleTo, queueObstacle, type StartObstacle } from "./may-start.ts";
 import type { PickerDeps } from "./picker.ts";
 

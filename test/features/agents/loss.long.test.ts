@@ -4,7 +4,7 @@ import { put } from "../../../src/store/part.ts";
 import { keyRange } from "../../../src/store/range.ts";
 import type { Store } from "../../../src/store/store.ts";
 import { agentKey } from "../../../src/task/keys/keyspace.ts";
-import { decodeAgent } from "../../../src/task/records/decode-members.ts";
+import { decodeAgent } from "../../../src/task/records/process-records.ts";
 import { encodeRecord } from "../../../src/task/records/records.ts";
 import { extent } from "../../support/extent.ts";
 import { HANG_MS } from "../../support/hang.ts";

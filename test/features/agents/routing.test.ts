@@ -5,7 +5,7 @@ import { type AgentChoice, listAgents, rpcTask } from "../../../src/kinds/rpc/in
 import { put } from "../../../src/store/part.ts";
 import type { Store } from "../../../src/store/store.ts";
 import { agentKey } from "../../../src/task/keys/keyspace.ts";
-import type { AgentRecord } from "../../../src/task/records/member-records.ts";
+import type { AgentRecord } from "../../../src/task/records/process-records.ts";
 import { encodeRecord } from "../../../src/task/records/records.ts";
 import { HANG_MS } from "../../support/hang.ts";
 import { openFleet } from "./support/fleet.ts";

@@ -4,7 +4,7 @@ import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { browserTool, runAgent, taskTool } from "../../../src/ai/index.ts";
 import { browserCallsIn, browserPause, outputChunk } from "../../../src/client/chat-stream.ts";
-import { type TurnReading, TurnView } from "../../../src/client/chat-turn.ts";
+import { TurnReader, type TurnReaderOptions } from "../../../src/client/chat-turn.ts";
 import { answerCall } from "../../../src/dashboard/chat/outputs.ts";
 import { writtenChunks } from "../../../src/dashboard/feed/approval.ts";
 import { defineTask } from "../../../src/index.ts";
@@ -96,10 +96,12 @@ describe("browserTool", () => {
       for (const value of written) yield { type: "chunk", part: "p", value };
     }
     const ignore = () => {};
-    const view = new TurnView({
-      events: Object.assign(read(), { ended: "succeeded" }) as unknown as TurnReading["events"],
-      answered: [],
-      own: [],
+    const view = new TurnReader({
+      events: Object.assign(read(), {
+        ended: "succeeded",
+      }) as unknown as TurnReaderOptions["events"],
+      serverAnswers: [],
+      justSent: [],
       isFollowed: () => true,
       lastChunks: () => [],
       onClosed: ignore,

@@ -2,7 +2,7 @@
 import type * as ai from "ai";
 import { expect, test } from "vitest";
 import { uiMessageOf } from "../../../src/ai/message.ts";
-import { validHistory } from "../../../src/ai/valid-parts.ts";
+import { repairHistory } from "../../../src/ai/repair-message.ts";
 
 function response(n: number): ai.UIMessageChunk[] {
   const item = (id: string) => ({ id, providerMetadata: { openai: { itemId: `${id}_${n}` } } });
@@ -30,7 +30,7 @@ test("a history loses a reference to reasoning whose text was stopped", async ()
   const whole = await uiMessageOf("a", response(1));
   const half = { type: "text", text: "H", state: "done" } as const;
   const spoiled = { ...whole, parts: [...whole.parts.slice(0, -1), half] };
-  const history = validHistory([whole, spoiled, { id: "q", role: "user", parts: [half] }]);
+  const history = repairHistory([whole, spoiled, { id: "q", role: "user", parts: [half] }]);
   expect(history[0]).toEqual(whole);
   expect(history[1]?.parts).toEqual([{ type: "step-start" }, half]);
 });

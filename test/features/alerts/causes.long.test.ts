@@ -6,7 +6,7 @@ import type { App } from "../../../src/app/app.ts";
 import { byCause } from "../../../src/base/collections/by-cause.ts";
 import type { Overview } from "../../../src/client/index.ts";
 import { encrypt } from "../../../src/codec/index.ts";
-import { Viewer } from "../../../src/dashboard/viewer.ts";
+import { ViewCache } from "../../../src/dashboard/view-cache.ts";
 import { VIEWS } from "../../../src/dashboard/views/views.ts";
 import { causesFirst, examineWork } from "../../../src/diagnosis/examine.ts";
 import type { Finding } from "../../../src/diagnosis/finding.ts";
@@ -182,7 +182,7 @@ async function overview({ clock }: World, app: App, rights: ("read" | "payloads"
   const visitor = { rights: new Set(rights), user: undefined };
   const view = VIEWS.overview as NonNullable<typeof VIEWS.overview>;
   const request = { name: "overview", view, query: new URLSearchParams(), visitor };
-  return (JSON.parse((await new Viewer(app, clock).look(request)).text) as Overview).concerns;
+  return (JSON.parse((await new ViewCache(app, clock).read(request)).text) as Overview).concerns;
 }
 
 function groupsOf(all: readonly Pick<Overview["concerns"][0], "key" | "code" | "causedBy">[]) {

@@ -8,7 +8,7 @@ import { resolveAgentOptions } from "../../../src/kinds/rpc/agent-options.ts";
 import type { LeaseId } from "../../../src/store/store.ts";
 import { nodeKey } from "../../../src/task/keys/node-keys.ts";
 import { agentKey, restartWrite } from "../../../src/task/read/live-agents.ts";
-import { decodeNode } from "../../../src/task/records/decode-members.ts";
+import { decodeNode } from "../../../src/task/records/process-records.ts";
 import { diagnose } from "../../support/diagnose.ts";
 import { TroubledStore } from "../../support/troubled-store.ts";
 import { createWorld, type World } from "../../support/world.ts";

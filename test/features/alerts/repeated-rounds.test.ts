@@ -83,7 +83,7 @@ test("the log, the alerts and the metrics share their reads, but not what they m
   const alerts = await diagnosis().problems(forAlerts);
   expect(alerts).toMatchObject([{ code: "failed" }]);
   expect(JSON.stringify(alerts)).not.toContain("secret");
-  expect(await diagnosis().ownFindings()).toMatchObject([{ code: "failed" }]);
+  expect(await diagnosis().problemsToReportHere()).toMatchObject([{ code: "failed" }]);
   // The metrics also read who leads.
   expect(traffic.read().calls).toBeLessThanOrEqual(alone + 1);
 });

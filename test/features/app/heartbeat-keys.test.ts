@@ -23,7 +23,7 @@ test("doctor takes no heartbeat for a damaged record", async () => {
   const checks: string[] = [];
   for await (const { check } of examineWork(app, "memory:", world.clock)) checks.push(check);
   expect(checks).toContain("records");
-  expect([...records.met.keys()]).toEqual([]);
+  expect([...records.reasons.keys()]).toEqual([]);
 });
 
 test("a heartbeat is no node", async () => {

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { publish } from "../../../src/base/events/events.ts";
-import { isStoryFollowed } from "../../../src/base/events/story.ts";
+import { isTimelineFollowed } from "../../../src/base/events/timeline.ts";
 import { Output } from "../../../src/cli/output.ts";
 import { startLog } from "../../../src/cli/start-log.ts";
 import { defineSignal } from "../../../src/task/define/signal.ts";
@@ -108,5 +108,5 @@ test("story: a flood is counted, hides no failure, and cannot control the termin
 test.each([{ watch: false }, { json: true }])("story: none is told with %o", async (options) => {
   await using world = createWorld();
   using _log = await terminal(world, options);
-  expect(isStoryFollowed()).toBe(false);
+  expect(isTimelineFollowed()).toBe(false);
 });

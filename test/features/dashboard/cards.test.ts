@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import type { App } from "../../../src/app/app.ts";
 import { CHANGES } from "../../../src/broker/why/changes.ts";
 import type { LogAnswer, Overview } from "../../../src/client/index.ts";
-import { Viewer } from "../../../src/dashboard/viewer.ts";
+import { ViewCache } from "../../../src/dashboard/view-cache.ts";
 import type { View } from "../../../src/dashboard/views/view.ts";
 import { VIEWS } from "../../../src/dashboard/views/views.ts";
 import { advise } from "../../../src/diagnosis/finding.ts";
@@ -14,7 +14,7 @@ import { createWorld, type World } from "../../support/world.ts";
 async function read<Answer>({ clock }: World, app: App, name: string, query = "") {
   const visitor = { rights: new Set(["read", "payloads"] as const), user: undefined };
   const request = { name, view: VIEWS[name] as View, query: new URLSearchParams(query), visitor };
-  const { text, after } = await new Viewer(app, clock).look(request);
+  const { text, after } = await new ViewCache(app, clock).read(request);
   return { ...(JSON.parse(text) as Answer), after };
 }
 

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { nextTurn, systemClock } from "../../../src/base/time/clock.ts";
-import { Viewer } from "../../../src/dashboard/viewer.ts";
+import { ViewCache } from "../../../src/dashboard/view-cache.ts";
 import { TASKS } from "../../../src/dashboard/views/tasks.ts";
 import type { View } from "../../../src/dashboard/views/view.ts";
 import { VIEWS } from "../../../src/dashboard/views/views.ts";
@@ -27,7 +27,7 @@ async function entriesRead(tasks: number): Promise<Readonly<Record<string, numbe
       if (n % 10 === 0) await world.clock.advance(1_000);
     }
   }
-  const viewer = new Viewer(app, world.clock, (task) => task);
+  const viewer = new ViewCache(app, world.clock, (task) => task);
   const read: Record<string, number> = {};
   for (const look of [
     ...["overview", "queues", "workers", "schedules", "kinds", "stats"],
@@ -41,7 +41,7 @@ async function entriesRead(tasks: number): Promise<Readonly<Record<string, numbe
     const view = VIEWS[name];
     if (!view) throw new Error(`There is no ${name}.`);
     await world.drive(
-      viewer.look({ name, view, query: new URLSearchParams(query), visitor: VISITOR }),
+      viewer.read({ name, view, query: new URLSearchParams(query), visitor: VISITOR }),
     );
     read[look] = held.store.entriesRead - before;
   }
@@ -65,7 +65,7 @@ test("dashboard: a page reads as much of a small store as of a large one", async
 test("dashboard: once nobody waits for an answer, nothing more is read for it", async () => {
   await using world = createWorld();
   const app = await world.app([], { beat: false });
-  const viewer = new Viewer(app, world.clock);
+  const viewer = new ViewCache(app, world.clock);
   let reads = 0;
   const endless: View = {
     right: "read",
@@ -79,7 +79,7 @@ test("dashboard: once nobody waits for an answer, nothing more is read for it", 
   };
   const look = { name: "endless", view: endless, query: new URLSearchParams(), visitor: VISITOR };
   const [one, other] = [new AbortController(), new AbortController()];
-  const looked = expect(viewer.look(look, one.signal)).rejects.toThrow("aborted");
+  const looked = expect(viewer.read(look, one.signal)).rejects.toThrow("aborted");
   const glanced = expect(viewer.follow(look, other.signal)).rejects.toThrow("aborted");
   one.abort();
   const soFar = reads;
@@ -90,7 +90,7 @@ test("dashboard: once nobody waits for an answer, nothing more is read for it", 
 
 test("dashboard: a followed list is read again after a second, whatever else is open", async () => {
   await using world = createWorld();
-  const viewer = new Viewer(await world.app([]), world.clock);
+  const viewer = new ViewCache(await world.app([]), world.clock);
   let reads = 0;
   const read = () => world.clock.sleep(20).then(() => ({ reads: ++reads }));
   const follow = (name: string, view: View) =>

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import type { App } from "../../../src/app/app.ts";
 import type { ErrorList, KindList, Overview } from "../../../src/client/index.ts";
-import { Viewer } from "../../../src/dashboard/viewer.ts";
+import { ViewCache } from "../../../src/dashboard/view-cache.ts";
 import { VIEWS } from "../../../src/dashboard/views/views.ts";
 import { examineWork } from "../../../src/diagnosis/examine.ts";
 import type { Finding } from "../../../src/diagnosis/finding.ts";
@@ -26,7 +26,7 @@ async function look<Each>(world: World, app: App, name: string, payloads = true)
     query: new URLSearchParams(),
     visitor: { rights, user: undefined },
   };
-  return JSON.parse((await new Viewer(app, world.clock).look(request)).text) as Each;
+  return JSON.parse((await new ViewCache(app, world.clock).read(request)).text) as Each;
 }
 
 async function doctor({ clock }: World, app: App): Promise<Finding[]> {

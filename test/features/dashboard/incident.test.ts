@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import type { App } from "../../../src/app/app.ts";
 import type { Overview, QueueList } from "../../../src/client/index.ts";
-import { Viewer } from "../../../src/dashboard/viewer.ts";
+import { ViewCache } from "../../../src/dashboard/view-cache.ts";
 import { VIEWS } from "../../../src/dashboard/views/views.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { defineHeldTask } from "../../support/tasks.ts";
@@ -14,9 +14,9 @@ const VISITOR = { rights: new Set(["read"] as const), user: undefined };
 async function look<Each>(world: World, app: App, name: string): Promise<Each> {
   const view = VIEWS[name];
   if (!view) throw new Error(`There is no ${name}.`);
-  const viewer = new Viewer(app, world.clock);
+  const viewer = new ViewCache(app, world.clock);
   const query = new URLSearchParams();
-  const { text } = await world.drive(viewer.look({ name, view, query, visitor: VISITOR }));
+  const { text } = await world.drive(viewer.read({ name, view, query, visitor: VISITOR }));
   return JSON.parse(text) as Each;
 }
 

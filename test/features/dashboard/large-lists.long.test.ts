@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import type { App } from "../../../src/app/app.ts";
 import type { TaskList } from "../../../src/client/contract.ts";
-import { Viewer } from "../../../src/dashboard/viewer.ts";
+import { ViewCache } from "../../../src/dashboard/view-cache.ts";
 import { TASKS } from "../../../src/dashboard/views/tasks.ts";
 import { countIn, prefixRange } from "../../../src/store/range.ts";
 import { defineSignal } from "../../../src/task/define/signal.ts";
@@ -18,11 +18,11 @@ const idsOf = (tasks: readonly { id: string }[]) => tasks.map(({ id }) => id).so
 
 /** Follows the cursors of a list to its end. */
 async function listAll(world: World, app: App, asked: string) {
-  const viewer = new Viewer(app, world.clock);
+  const viewer = new ViewCache(app, world.clock);
   const query = new URLSearchParams(asked);
   const pages: TaskList[] = [];
   do {
-    const { text } = await world.drive(viewer.look({ name: "tasks", view: TASKS, query, visitor }));
+    const { text } = await world.drive(viewer.read({ name: "tasks", view: TASKS, query, visitor }));
     pages.push(JSON.parse(text));
     query.set("cursor", pages.at(-1)?.cursor ?? "");
   } while (query.get("cursor"));

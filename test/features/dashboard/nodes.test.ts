@@ -5,7 +5,7 @@ import { systemClock } from "../../../src/base/time/clock.ts";
 import { stateText } from "../../../src/cli/node-text.ts";
 import type { NodeList, Right } from "../../../src/client/index.ts";
 import type { Redact } from "../../../src/dashboard/redaction.ts";
-import { Viewer } from "../../../src/dashboard/viewer.ts";
+import { ViewCache } from "../../../src/dashboard/view-cache.ts";
 import type { View } from "../../../src/dashboard/views/view.ts";
 import { VIEWS } from "../../../src/dashboard/views/views.ts";
 import { checkNodes } from "../../../src/diagnosis/nodes.ts";
@@ -31,7 +31,7 @@ async function read<Answer = NodeList>(
   const [name = "", query] = look.split("?");
   const visitor = { rights: new Set(rights), user: undefined };
   const request = { name, view: VIEWS[name] as View, query: new URLSearchParams(query), visitor };
-  return JSON.parse((await new Viewer(app, systemClock, redact).look(request)).text);
+  return JSON.parse((await new ViewCache(app, systemClock, redact).read(request)).text);
 }
 
 const rowsOf = ({ groups }: NodeList) => groups.flatMap(({ rows }) => rows);

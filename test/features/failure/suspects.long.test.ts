@@ -1,6 +1,6 @@
 /** Who is blamed for a worker that is gone: only a task that may have ended it. */
 import { expect, test } from "vitest";
-import { strayPart } from "../../../src/broker/moves/rescue.ts";
+import { unhandledErrorPart } from "../../../src/broker/moves/rescue.ts";
 import { keyPresent } from "../../../src/store/part.ts";
 import { inFlightRange, taskKey, workerKey } from "../../../src/task/keys/keyspace.ts";
 import { decodeState } from "../../../src/task/records/decode.ts";
@@ -126,7 +126,9 @@ test("neighbours: none counts a loss when their worker names the task that ends 
     const state = { state: "running", attempt: 1, at: 0, worker: worker.id ?? "" } as const;
     const position = { queue: "default", priority: 5, sequence: "" };
     const alive = keyPresent(workerKey(state.worker));
-    await world.store.commit([strayPart(state.worker, { id: "t1", position, state }, alive)]);
+    await world.store.commit([
+      unhandledErrorPart(state.worker, { id: "t1", position, state }, alive),
+    ]);
     await kill();
   }
   await startWorker(world, [task]);

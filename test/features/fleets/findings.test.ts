@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { RULES } from "../../../src/broker/why/rules.ts";
 import type { NodeList } from "../../../src/client/index.ts";
 import { redactionFor } from "../../../src/dashboard/redaction.ts";
-import { Viewer } from "../../../src/dashboard/viewer.ts";
+import { ViewCache } from "../../../src/dashboard/view-cache.ts";
 import { countNodes, NODES } from "../../../src/dashboard/views/nodes.ts";
 import { forAlerts } from "../../../src/diagnosis/gist.ts";
 import { defineTask, snooze } from "../../../src/index.ts";
@@ -228,8 +228,8 @@ test("findings: the list of nodes marks the one on which attempts fail", async (
 
   const visitor = { rights: new Set(["read" as const]), user: undefined };
   const request = { name: "nodes", view: NODES, query: new URLSearchParams(), visitor };
-  const viewer = new Viewer(scene.app, scene.world.clock, undefined);
-  const list: NodeList = JSON.parse((await scene.world.drive(viewer.look(request))).text);
+  const viewer = new ViewCache(scene.app, scene.world.clock, undefined);
+  const list: NodeList = JSON.parse((await scene.world.drive(viewer.read(request))).text);
   expect(list.groups[0]?.rows).toMatchObject([
     { name: "bad", status: "failing", failing: { name: "work", failed: 8, attempts: 8 } },
     { name: "good", status: "idle" },

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { parentPort, threadId } from "node:worker_threads";
 import { z } from "zod";
 import { CommandFailedError } from "../../../src/kinds/command/command-errors.ts";
-import type { MayBeKeyed, TaskContext } from "../../../src/task/define/context.ts";
+import type { HttpContextFields, TaskContext } from "../../../src/task/define/context.ts";
 import type { IsolateKind } from "../../../src/task/define/isolate.ts";
 import { retryAt, snooze } from "../../../src/task/define/outcome.ts";
 import { BaseTask, defineTask } from "../../../src/task/define/task.ts";
@@ -59,7 +59,7 @@ const acts = {
     Object.assign(act, { text: "changed" });
     return ctx.idempotencyKey;
   },
-  keyed: (_act: Act, ctx: TaskContext & MayBeKeyed) => ctx.isKeyedStep,
+  keyed: (_act: Act, ctx: TaskContext & HttpContextFields) => ctx.isKeyedStep,
   store: (_act: Act, ctx: TaskContext) => ctx.store,
   sleep: (_act: Act, ctx: TaskContext) => ctx.sleep("a while", "1s"),
   report: async (_act: Act, ctx: TaskContext) => {

@@ -3,7 +3,7 @@ import { put } from "../../../src/store/part.ts";
 import type { Entry, Store } from "../../../src/store/store.ts";
 import type { LimitsOption } from "../../../src/task/define/limit-options.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
-import { decodePermit } from "../../../src/task/records/decode-limit.ts";
+import { decodePermit } from "../../../src/task/records/limit-record.ts";
 import { noteEvents } from "../../support/events.ts";
 import { defineHeldTask } from "../../support/tasks.ts";
 import { createWorld, type World } from "../../support/world.ts";

@@ -4,7 +4,7 @@ import { type Part, put } from "../../../src/store/part.ts";
 import type { Store } from "../../../src/store/store.ts";
 import { StoreUnavailableError } from "../../../src/store/store-errors.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
-import { NO_TASKS } from "../../../src/task/processes/stopping-key.ts";
+import { EMPTY_IN_FLIGHT_LIST } from "../../../src/task/processes/stopping-key.ts";
 import { encodeRecord } from "../../../src/task/records/records.ts";
 import { createWorld } from "../../support/world.ts";
 import { permitsIn } from "./support.ts";
@@ -69,7 +69,9 @@ test("limits: a take that was sent once voids nothing, and learns why it was ref
       const guard = parts.find(wantsPermit)?.guards.find(({ key }) => key.endsWith("/refused"));
       // As if the worker had voided its takes, and an error had kept it from noting that.
       if (guard && !sent.some(wantsPermit)) {
-        await commit([{ guards: [], writes: [put(guard.key, encodeRecord(NO_TASKS))] }]);
+        await commit([
+          { guards: [], writes: [put(guard.key, encodeRecord(EMPTY_IN_FLIGHT_LIST))] },
+        ]);
       }
       sent.push(...parts);
       return commit(parts);

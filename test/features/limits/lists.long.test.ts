@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { Viewer } from "../../../src/dashboard/viewer.ts";
+import { ViewCache } from "../../../src/dashboard/view-cache.ts";
 import { VIEWS } from "../../../src/dashboard/views/views.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { diagnose } from "../../support/diagnose.ts";
@@ -16,14 +16,14 @@ async function listed(
   app: Awaited<ReturnType<World["app"]>>,
   limit: number,
 ): Promise<string[]> {
-  const viewer = new Viewer(app, world.clock, (task) => task);
+  const viewer = new ViewCache(app, world.clock, (task) => task);
   const view = VIEWS.tasks;
   if (!view) throw new Error("There is no such view.");
   const ids: string[] = [];
   for (let cursor: string | undefined = ""; cursor !== undefined; ) {
     const query = new URLSearchParams({ tab: "waiting", queue: "default", limit: String(limit) });
     if (cursor) query.set("cursor", cursor);
-    const look = viewer.look({ name: "tasks", view, query, visitor: VISITOR });
+    const look = viewer.read({ name: "tasks", view, query, visitor: VISITOR });
     const page = JSON.parse((await world.drive(look)).text);
     ids.push(...page.rows.map(({ id }: { readonly id: string }) => id));
     cursor = page.cursor;

@@ -4,7 +4,7 @@ import { put } from "../../../src/store/part.ts";
 import { PassingStore } from "../../../src/store/passing-store.ts";
 import type { KeyRange, RangeOptions, Store, WatchOptions } from "../../../src/store/store.ts";
 import { HistoryLostError, StoreUnavailableError } from "../../../src/store/store-errors.ts";
-import { subqueuesRange } from "../../../src/task/keys/limit-keys.ts";
+import { allSubqueuesRange } from "../../../src/task/keys/limit-keys.ts";
 import { holdStore } from "../../support/held-store.ts";
 import { LossyStore } from "../../support/lossy-store.ts";
 import { createWorld, type World } from "../../support/world.ts";
@@ -12,7 +12,7 @@ import { byTenant, countingTask } from "./support.ts";
 
 const MINUTE = 60_000;
 const EMPTY = new Uint8Array();
-const SUBQUEUES = subqueuesRange("default").start;
+const SUBQUEUES = allSubqueuesRange("default").start;
 const WORKER = { concurrency: 1, idle: false, leaseTtl: "5m" } as const;
 
 /** Counts the reads of lines, and disturbs their watch. */

@@ -73,7 +73,7 @@ test("limits: a removal of settings that a refused take found waits for earlier 
   permits.late = "permit/";
   await write(world, "permit/api/#5");
   const { revision } = await changeLimit(world.store, "api", () => undefined);
-  view.note(new Map([["limit/api", undefined]]), revision);
+  view.applyReads(new Map([["limit/api", undefined]]), revision);
   expect(view.obstacle([LIMIT], ENTRY)).toBeDefined();
   limits.late = undefined;
   permits.late = undefined;

@@ -3,7 +3,7 @@ import { freePermits } from "../../../src/broker/moves/permits.ts";
 import { PassingStore } from "../../../src/store/passing-store.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { readOr } from "../../../src/task/read/task-reader.ts";
-import { decodePermit } from "../../../src/task/records/decode-limit.ts";
+import { decodePermit } from "../../../src/task/records/limit-record.ts";
 import { startMortalWorker } from "../../support/mortal-worker.ts";
 import { dropSessions } from "../../support/sessions.ts";
 import { createWorld, type World } from "../../support/world.ts";

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { PassingStore } from "../../../src/store/passing-store.ts";
 import type { Store } from "../../../src/store/store.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
-import { subqueuesRange } from "../../../src/task/keys/limit-keys.ts";
+import { allSubqueuesRange } from "../../../src/task/keys/limit-keys.ts";
 import { createWorld, type World } from "../../support/world.ts";
 
 /** Handlers end at once and the store takes time, so the worker takes tasks ahead. */
@@ -10,7 +10,7 @@ async function createQueue(world: World, beforeRefill?: () => Promise<void>) {
   const wait = (ms: number) => new Promise<void>((resolve) => world.clock.after(ms, resolve));
   class SlowStore extends PassingStore {
     override async range(...args: Parameters<Store["range"]>) {
-      if (args[0].start.startsWith(`${subqueuesRange("default").start}u/`)) {
+      if (args[0].start.startsWith(`${allSubqueuesRange("default").start}u/`)) {
         await (beforeRefill?.() ?? wait(1));
       }
       return super.range(...args);

@@ -3,12 +3,12 @@ import { expect, test } from "vitest";
 import { PassingStore } from "../../../src/store/passing-store.ts";
 import type { KeyRange, RangeOptions } from "../../../src/store/store.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
-import { subqueueRange, subqueuesRange } from "../../../src/task/keys/limit-keys.ts";
+import { allSubqueuesRange, rangeOfOwnSubqueue } from "../../../src/task/keys/limit-keys.ts";
 import { holdStore } from "../../support/held-store.ts";
 import { createWorld, type World } from "../../support/world.ts";
 
 const HOURS = 3 * 3_600_000;
-const SUBQUEUES = subqueuesRange("default").start;
+const SUBQUEUES = allSubqueuesRange("default").start;
 /** The prefix of a line, at the start of a key. */
 const SUBQUEUE = /^ready\/default\/9\/[^/]+\/\d\d\/[^/]*\//;
 
@@ -20,7 +20,7 @@ class CountingStore extends PassingStore {
   override async range(range: KeyRange, options?: RangeOptions) {
     if (!range.start.startsWith(SUBQUEUES)) return super.range(range, options);
     const [subqueue] = SUBQUEUE.exec(range.start) ?? [];
-    if (subqueue !== undefined && range.end <= subqueueRange(subqueue).end) {
+    if (subqueue !== undefined && range.end <= rangeOfOwnSubqueue(subqueue).end) {
       this.reads.set(subqueue, (this.reads.get(subqueue) ?? 0) + 1);
     }
     const page = await super.range(range, { ...options, count: true });

@@ -4,7 +4,7 @@ import { PassingStore } from "../../../src/store/passing-store.ts";
 import type { KeyRange } from "../../../src/store/range.ts";
 import type { RangeOptions, RangePage, Store } from "../../../src/store/store.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
-import { subqueuesRange } from "../../../src/task/keys/limit-keys.ts";
+import { allSubqueuesRange } from "../../../src/task/keys/limit-keys.ts";
 import { createWorld } from "../../support/world.ts";
 
 /** More than a worker reads in one page. */
@@ -12,7 +12,7 @@ const KEYS = 300;
 
 /** Answers reads of the lines of a single bucket only when it is told to. */
 class SlowStore extends PassingStore {
-  readonly #bucket = `${subqueuesRange("default").start}bill/`;
+  readonly #bucket = `${allSubqueuesRange("default").start}bill/`;
   readonly #told: Promise<void>;
 
   constructor(below: Store, told: Promise<void>) {

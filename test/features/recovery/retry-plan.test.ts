@@ -5,7 +5,7 @@ import { del } from "../../../src/store/part.ts";
 import { declareTask } from "../../../src/task/define/declaration.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { stepKey } from "../../../src/task/keys/step-keys.ts";
-import { PASSED_STEPS } from "../../../src/task/steps/step-record.ts";
+import { HISTORY_NOTES_KEY } from "../../../src/task/steps/step-record.ts";
 import { noteEvents } from "../../support/events.ts";
 import { createWorld, type World } from "../../support/world.ts";
 
@@ -262,7 +262,7 @@ test("retry plan: finds the fatal failure in a history of 0.3.0", async () => {
     await step(ctx, "report");
     if (a.status === "rejected") throw new Error("Wrapped.", { cause: a.reason });
   });
-  await world.store.commit([{ guards: [], writes: [del(stepKey("w", PASSED_STEPS))] }]);
+  await world.store.commit([{ guards: [], writes: [del(stepKey("w", HISTORY_NOTES_KEY))] }]);
   expect(await plan()).toMatchObject({ reruns: ["a"], warnings: [] });
 });
 

@@ -1,6 +1,6 @@
 /** The work of a live reader grows no faster than the number of shown children. */
 import { expect, onTestFinished, test, vi } from "vitest";
-import { ShownLog } from "../../../src/backend/shown-log.ts";
+import { MergedLog } from "../../../src/backend/merged-log.ts";
 import { defineTask, FinalError, type TaskContext } from "../../../src/index.ts";
 import { troubledApp } from "../../support/troubled-store.ts";
 import { createWorld } from "../../support/world.ts";
@@ -32,8 +32,8 @@ async function workOf(count: number, kind: string, isParallel: boolean) {
   const writer = await troubledApp(world, [parent, child as never]);
   const { app, store } = await troubledApp(world, [], { beat: false });
   const spies = [
-    vi.spyOn(ShownLog.prototype, "next", "get"),
-    vi.spyOn(ShownLog.prototype, "update"),
+    vi.spyOn(MergedLog.prototype, "next", "get"),
+    vi.spyOn(MergedLog.prototype, "update"),
   ];
   onTestFinished(() => void vi.restoreAllMocks());
   for (const spy of spies) spy.mockClear();

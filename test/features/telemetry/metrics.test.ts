@@ -3,7 +3,7 @@ import { hostname } from "node:os";
 import { expect, test } from "vitest";
 import { createMetrics, METRICS } from "../../../src/metrics/index.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
-import { OBSTACLE_CODES } from "../../../src/task/records/member-records.ts";
+import { OBSTACLE_CODES } from "../../../src/task/records/process-records.ts";
 import { HangingStore } from "../../support/hanging-store.ts";
 import { holdStore } from "../../support/held-store.ts";
 import { defineHeldTask } from "../../support/tasks.ts";

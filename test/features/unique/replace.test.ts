@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import { logEvents } from "../../../src/base/events/event-log.ts";
 import { listen } from "../../../src/base/events/events.ts";
-import { operate } from "../../../src/dashboard/operate.ts";
+import { runOperation } from "../../../src/dashboard/operate.ts";
 import type { Part } from "../../../src/store/part.ts";
 import { prefixRange } from "../../../src/store/range.ts";
 import type { Store } from "../../../src/store/store.ts";
@@ -395,7 +395,7 @@ test("replace: is refused with again and in schedules, and over HTTP without can
   await expect(t.app.schedules.create("s", schedule)).rejects.toThrow("cannot use unique.replace");
   const post = (rights: string[], name: string, given: object) => {
     const requester = { app: t.app, visitor: { rights: new Set(rights) } };
-    return t.world.drive(operate(requester as never, name, given));
+    return t.world.drive(runOperation(requester as never, name, given));
   };
   const own = { name: "child", unique: { key: "k", replace: true } };
   const defined = { name: "publish", input: { text: "A" } };

@@ -1,6 +1,6 @@
 /** What `why`, `doctor` and the lists say of a killed worker whose lease has not expired yet. */
 import { expect, test } from "vitest";
-import { Viewer } from "../../../src/dashboard/viewer.ts";
+import { ViewCache } from "../../../src/dashboard/view-cache.ts";
 import { WORKERS } from "../../../src/dashboard/views/workers.ts";
 import { examineWork } from "../../../src/diagnosis/examine.ts";
 import type { Finding } from "../../../src/diagnosis/finding.ts";
@@ -63,7 +63,7 @@ test("silent worker: once its lease has expired, why still advises no cancel", a
 test("silent worker: the list of workers and the dashboard say so", async () => {
   await using world = createWorld();
   const { app, cutOff } = await setup(world, 120_000);
-  const viewer = new Viewer(app, world.clock);
+  const viewer = new ViewCache(app, world.clock);
   const visitor = { rights: new Set(["read"] as const), user: undefined };
   const request = { name: "workers", view: WORKERS, visitor, query: new URLSearchParams() };
   const page = async () => JSON.stringify(await world.drive(viewer.follow(request)));

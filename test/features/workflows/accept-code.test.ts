@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { defineTask, FinalError } from "../../../src/index.ts";
 import { del } from "../../../src/store/part.ts";
 import { stepKey } from "../../../src/task/keys/step-keys.ts";
-import { PASSED_STEPS } from "../../../src/task/steps/step-record.ts";
+import { HISTORY_NOTES_KEY } from "../../../src/task/steps/step-record.ts";
 import { createWorld } from "../../support/world.ts";
 import { type Code, deployed, inOrder } from "./deployed.ts";
 
@@ -175,7 +175,7 @@ test.each<[string, Code, string]>([
 test("accept code: it refuses a pause of 0.7.0", async () => {
   await using order = await paused(RENAMED);
   const { store } = order.world;
-  await store.commit([{ guards: [], writes: [del(stepKey(order.handle.id, PASSED_STEPS))] }]);
+  await store.commit([{ guards: [], writes: [del(stepKey(order.handle.id, HISTORY_NOTES_KEY))] }]);
   await expect(order.accept()).rejects.toThrow("needs another replay");
 });
 

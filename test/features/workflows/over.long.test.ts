@@ -6,12 +6,12 @@ import { snooze } from "../../../src/task/define/outcome.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { deadlineWrite } from "../../../src/task/indexes/deadline-entries.ts";
 import { parseTaskKey, taskKey } from "../../../src/task/keys/keyspace.ts";
-import { OVER_RANGE, overKey } from "../../../src/task/keys/step-keys.ts";
+import { OVER_RANGE, treeStopKey } from "../../../src/task/keys/step-keys.ts";
 import { decodeState } from "../../../src/task/records/decode.ts";
 import { isFinal } from "../../../src/task/records/state.ts";
 import type { StateRecord } from "../../../src/task/records/state-record.ts";
 import { WITH_STEPS } from "../../../src/task/records/task-format.ts";
-import { overWrite } from "../../../src/task/steps/over.ts";
+import { treeStopWrite } from "../../../src/task/steps/over.ts";
 import { createWorld, type World } from "../../support/world.ts";
 
 /** Every state that a task was in, in order. */
@@ -231,14 +231,14 @@ test("over: it holds for a task that an older version has ended, and not for one
   await handle.cancel();
   // It writes the entry among the deadlines alone.
   const entry = deadlineWrite(world.clock.now(), "x", WITH_STEPS);
-  await app.store.commit([{ guards: [], writes: [entry, del(overKey("x"))] }]);
+  await app.store.commit([{ guards: [], writes: [entry, del(treeStopKey("x"))] }]);
   const beat = app.createBeat();
   beat.start();
   await world.until(async () => (await open(app, "x/")) === 0);
   await world.drive(beat.stop());
   await handle.retry();
   // It leaves the key where it is.
-  await app.store.commit([{ guards: [], writes: [overWrite("x", 1)] }]);
+  await app.store.commit([{ guards: [], writes: [treeStopWrite("x", 1)] }]);
   await app.createWorker({ concurrency: 5 }).start();
   expect(await world.drive(handle.result())).toBe(COUNT);
 });

@@ -1,6 +1,6 @@
 /** What the view, `why` and the task feed say that a workflow waits for. */
 import { expect, test } from "vitest";
-import { answerUnder } from "../../../src/backend/answer.ts";
+import { readSignalAnswer } from "../../../src/backend/answer.ts";
 import { followedTask } from "../../../src/dashboard/feed/customer-view.ts";
 import { defineSignal, defineTask, type TaskContext } from "../../../src/index.ts";
 import { countIn, prefixRange } from "../../../src/store/range.ts";
@@ -142,6 +142,6 @@ test("retention 0: the answer to the last signal reaches a caller that reads lat
   const asked = await app.services.editor.sendAsking("f", go, undefined);
   await world.clock.advance(100);
   expect(await app.tasks.get("f")).toBeUndefined();
-  const answer = answerUnder(app.services, asked);
+  const answer = readSignalAnswer(app.services, asked);
   expect(await world.drive(answer)).toEqual({ value: "bye" });
 });

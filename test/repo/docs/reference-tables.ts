@@ -4,20 +4,20 @@ import type { Command, Option } from "commander";
 import type { App } from "../../../src/app/app.ts";
 import { createProgram } from "../../../src/cli/program.ts";
 import {
-  cellOf,
   DELAY_OPTIONS,
   OPTION_TABLE,
+  optionEffectIn,
   optionsWhere,
   TASK_OPTIONS,
 } from "../../../src/task/define/enqueue-options.ts";
 import {
-  CELL_REASONS,
+  EFFECT_REASONS,
   type OptionCall,
   type OptionRow,
   SETTING_TABLE,
-  type StepWay,
-  type TopLevelWay,
-} from "../../../src/task/define/option-cells.ts";
+  type StepUse,
+  type TopLevelUse,
+} from "../../../src/task/define/option-table.ts";
 import { filesIn, textOf } from "../tidy/files.ts";
 
 const MARKED = /(<!-- generated: (.+?) -->\n)[\s\S]*?(<!-- end -->)/g;
@@ -103,7 +103,7 @@ export function optionsText(interfaces: string): string {
   return lines.join("\n");
 }
 
-const WAYS: Readonly<Record<TopLevelWay | StepWay, string>> = {
+const WAYS: Readonly<Record<TopLevelUse | StepUse, string>> = {
   start: "`signalOrStart`",
   schedule: "Schedule",
   byName: "By name",
@@ -125,14 +125,14 @@ const CALLS: Readonly<Record<Exclude<OptionCall, "delay" | "change">, string>> =
 /** The cells of the table of options. Options whose cells are the same share a line. */
 export function waysText(): string {
   const ways = Object.keys(WAYS) as (keyof typeof WAYS)[];
-  const notes = Object.keys(CELL_REASONS);
+  const notes = Object.keys(EFFECT_REASONS);
   const listed = (options: readonly string[]) => options.map((each) => `\`${each}\``).join(", ");
   const line = (cells: readonly string[]) => `| ${cells.join(" | ")} |`;
   const lines = new Map<string, string[]>();
   const rows = Object.entries<OptionRow>({ ...OPTION_TABLE, ...SETTING_TABLE });
   for (const [option, row] of rows.filter(([, { defined }]) => defined !== "refuses")) {
     const cells = ways.map((way) => {
-      const cell = cellOf(row, way) as string;
+      const cell = optionEffectIn(row, way) as string;
       return notes.includes(cell) ? `${cell.split(":")[0]} (${notes.indexOf(cell) + 1})` : cell;
     });
     lines.set(cells.join(" | "), [...(lines.get(cells.join(" | ")) ?? []), option]);
@@ -148,7 +148,7 @@ export function waysText(): string {
     `|${"---|".repeat(ways.length + 1)}`,
     ...[...lines].map(([cells, options]) => line([listed(options), cells])),
     "",
-    ...Object.values(CELL_REASONS).map(
+    ...Object.values(EFFECT_REASONS).map(
       (reason, index) => `${index + 1}. ${reason[0]?.toUpperCase()}${reason.slice(1)}.`,
     ),
     "",

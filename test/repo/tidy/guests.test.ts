@@ -147,7 +147,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "steps/engine/scope",
     "steps/engine/step",
     "steps/engine/step-state",
-    "steps/rehearsal",
+    "steps/test-hooks",
     "streams/standalone-streams",
   ],
   beat: ["beat-view", "orphaned-tasks", "stranded-tasks"],

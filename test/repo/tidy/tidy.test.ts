@@ -66,7 +66,7 @@ const TIME_AND_CHANCE = {
 
 const TERMINAL = {
   // The second ends a process as the signal would that it was sent.
-  homes: ["src/cli/", "src/base/process/leave-at-signals.ts", "src/base/events/event-log.ts"],
+  homes: ["src/cli/", "src/base/process/stop-at-signals.ts", "src/base/events/event-log.ts"],
   uses: ["process.exit", "process.exitCode", "process.stdout", "process.stderr", "console"],
 };
 
@@ -169,7 +169,7 @@ test("tidy: only src/task/ knows what older versions must not touch", () => {
     .filter(({ path }) => !path.startsWith("src/task/"))
     .flatMap((source) =>
       importsOf(source)
-        .filter(({ target }) => target === "src/task/apart.ts")
+        .filter(({ target }) => target === "src/task/compat-levels.ts")
         .map(
           ({ line, target }) =>
             `${source.path}:${line} imports ${target}: see task-format.ts there`,

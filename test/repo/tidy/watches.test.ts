@@ -10,7 +10,7 @@ const HOMES = [
   "src/coordination/",
   "src/backend/watch-task.ts",
   "src/beat/cleaner.ts",
-  "src/worker/take/apart-gate.ts",
+  "src/worker/take/rare-ranges.ts",
   "src/worker/take/find-queues.ts",
   "src/worker/take/limits/subqueue-follower.ts",
   "src/worker/take/shard-follower.ts",

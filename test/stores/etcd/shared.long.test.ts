@@ -5,7 +5,7 @@ import { systemClock } from "../../../src/base/time/clock.ts";
 import { systemRandom } from "../../../src/base/values/random.ts";
 import { resolveBeatOptions } from "../../../src/beat/beat-options.ts";
 import { historyMsMax, runCompactor } from "../../../src/beat/compactor.ts";
-import { noteChoice } from "../../../src/beat/shared-history.ts";
+import { storeCompactionChoice } from "../../../src/beat/shared-history.ts";
 import { checkServers } from "../../../src/diagnosis/servers.ts";
 import { checkSharing } from "../../../src/diagnosis/sharing.ts";
 import { checkSpace } from "../../../src/diagnosis/space.ts";
@@ -73,7 +73,7 @@ test("shared etcd: an older namespace compacts as before, and doctor warns", asy
   await server.ctl("put", "other", "1");
   await compactUntil(store, "etask:beat:compacted");
   expect(await checkSharing(store)).toMatchObject([{ level: "warning", code: "history-shared" }]);
-  await noteChoice(store, true);
+  await storeCompactionChoice(store, true);
   expect(await checkSharing(store)).toEqual([]);
 });
 

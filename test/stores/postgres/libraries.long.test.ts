@@ -3,7 +3,7 @@ import { beforeAll, describe, expect, test } from "vitest";
 import { type BaseTask, createApp, defineTask } from "../../../src/index.ts";
 import { hasSqlState } from "../../../src/store/postgres/failure.ts";
 import { transactionOf } from "../../../src/store/postgres/transaction.ts";
-import { openerOf } from "../../../src/worker/steps/transaction/runner.ts";
+import { runnerOf } from "../../../src/worker/steps/transaction/runner.ts";
 import { extent } from "../../support/extent.ts";
 import { HANG_MS } from "../../support/hang.ts";
 import { newStoreIn } from "../../support/postgres-harness.ts";
@@ -317,7 +317,7 @@ function testLibrary(
   test("an open transaction is no database", async () => {
     await using shop = await open("shop", [], "memory:");
     await shop.transaction(async (tx) => {
-      expect(() => openerOf(tx)).toThrow("db must be a pool of pg");
+      expect(() => runnerOf(tx)).toThrow("db must be a pool of pg");
     });
   });
 
@@ -371,7 +371,7 @@ test("libraries for other databases are refused, as db and as tx", async () => {
     new Sequelize({ dialect: "sqlite", dialectModule: {} }),
     knex({ client: "mysql2" }),
   ]) {
-    expect(() => openerOf(other)).toThrow(/^db must be of PostgreSQL; got one of (mysql|sqlite)/i);
+    expect(() => runnerOf(other)).toThrow(/^db must be of PostgreSQL; got one of (mysql|sqlite)/i);
     expect(() => transactionOf(other)).toThrow("tx must be of PostgreSQL");
   }
 });
@@ -391,7 +391,7 @@ describe.each(SETUPS)("$name", (setup) => {
   test("a BEGIN of Drizzle that fails leaves no connection checked out", async () => {
     const { drizzle } = await importLibrary("drizzle-orm/node-postgres");
     const pool = await poolAt(database.url);
-    const open = openerOf(drizzle(pool));
+    const open = runnerOf(drizzle(pool));
     pool.once("acquire", (client: { end(): void }) => client.end());
     await expect(open(async () => {})).rejects.toThrow("begin");
     await expect(open(() => Promise.reject(new Error("own")))).rejects.toThrow("own");

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { createApp, defineTask, openStore } from "../../../src/index.ts";
 import { del, keyAbsent, keyPresent, type Part, put } from "../../../src/store/part.ts";
-import { PINS } from "../../../src/store/postgres/sql/common.ts";
+import { QUERY_SETTINGS } from "../../../src/store/postgres/sql/common.ts";
 import { LARGE_BYTES } from "../../../src/store/postgres/sql/large-values.ts";
 import { newStoreIn, postgresForFile } from "../../support/postgres-harness.ts";
 import { editRoutine, PADDING } from "./commit-paths.ts";
@@ -80,16 +80,16 @@ test.each([
   ["lock_timeout", "0"],
 ])("in a session with %s = %s, the block pins it, and only for itself", async (name, value) => {
   const { url, s } = await install();
-  const pairs = Object.keys(PINS).map((pin) => `'${pin}', current_setting('${pin}')`);
+  const pairs = Object.keys(QUERY_SETTINGS).map((pin) => `'${pin}', current_setting('${pin}')`);
   const settings = `json_build_object(${pairs})`;
   await server().sql(`alter table ${s}.log add settings json default ${settings}`);
   await editRoutine(server(), `${s}.apply`, "\nbegin\n", "\nbegin raise 'left the block';\n");
   await using session = await connect(url);
-  const own = { ...PINS, [name]: value };
+  const own = { ...QUERY_SETTINGS, [name]: value };
   await session.query("select set_config(key, value, false) from json_each_text($1)", [own]);
   await session.query(`call ${s}.commit('{}', '{}', '{}', '{}', '{-2}', array[${s}.server()::bytea],
     '{0}', '{a}', '{1}', '{null}', null, null, null, null)`);
   const { rows } = await session.query(`select settings as during, ${settings} as after
     from ${s}.log order by revision desc limit 1`);
-  expect(rows).toEqual([{ during: PINS, after: own }]);
+  expect(rows).toEqual([{ during: QUERY_SETTINGS, after: own }]);
 });

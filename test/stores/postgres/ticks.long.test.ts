@@ -23,7 +23,7 @@ async function openCluster(url = newStoreIn(server().url)) {
   const s = new URL(url).searchParams.get("schema");
   const writer = await current.openStore(url, { tend: false });
   onTestFinished(() => writer.close());
-  const ticks = vi.spyOn(Database.prototype, "tend");
+  const ticks = vi.spyOn(Database.prototype, "maintain");
   onTestFinished(() => ticks.mockRestore());
 
   const add = async () => {
@@ -58,7 +58,7 @@ test("one process ticks for all, which stay connected and take over within 2 s",
   const { add } = await openCluster();
   const [first, second] = [await add(), await add()];
   const { connections } = second.calls;
-  using heard = vi.spyOn(TickingInbox.prototype, "heardTick");
+  using heard = vi.spyOn(TickingInbox.prototype, "onTickStamp");
   for (let round = 1; round <= 5; round += 1) {
     await first.pass(1_900);
     await vi.waitUntil(() => heard.mock.calls.length === 2 * round, HANG_MS);

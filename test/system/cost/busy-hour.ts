@@ -3,7 +3,7 @@
  * arrive all the time, no Beat leads for long, one worker is replaced, and one is killed.
  * To see what the calls are, run with Node 26: node test/system/cost/busy-hour.ts 1000
  */
-import { Viewer } from "../../../src/dashboard/viewer.ts";
+import { ViewCache } from "../../../src/dashboard/view-cache.ts";
 import { VIEWS } from "../../../src/dashboard/views/views.ts";
 import { createMetrics } from "../../../src/metrics/index.ts";
 import type { Store } from "../../../src/store/store.ts";
@@ -62,7 +62,7 @@ async function openObserver(world: World) {
   const traffic = new Traffic();
   const app = await world.app([], { decorate: (store) => connect(world, store, traffic) });
   const metrics = createMetrics(app, { clock: world.clock });
-  const viewer = new Viewer(app, world.clock);
+  const viewer = new ViewCache(app, world.clock);
   const visitor = { rights: new Set(["read"] as const), user: undefined };
   const look = async () => {
     for (const [name, view] of Object.entries(VIEWS)) {

@@ -3,12 +3,12 @@
  * the definition and from the call, and compares what happens with what the table says.
  */
 import { expect, test, vi } from "vitest";
-import type { Scene } from "../../../src/diagnosis/finding.ts";
+import type { CheckContext } from "../../../src/diagnosis/finding.ts";
 import { checkSqlCalls } from "../../../src/diagnosis/sql-calls.ts";
 import { type BaseTask, declareTask, defineTask, type TaskHandle } from "../../../src/index.ts";
 import { rpcTask } from "../../../src/kinds/rpc/index.ts";
-import { cellOf, OPTION_TABLE } from "../../../src/task/define/enqueue-options.ts";
-import { type OptionRow, SETTING_TABLE } from "../../../src/task/define/option-cells.ts";
+import { OPTION_TABLE, optionEffectIn } from "../../../src/task/define/enqueue-options.ts";
+import { type OptionRow, SETTING_TABLE } from "../../../src/task/define/option-table.ts";
 import { REFUSED_CALL } from "../../../src/task/indexes/refused.ts";
 import { readTask } from "../../../src/task/read/task-reader.ts";
 import { isFinal } from "../../../src/task/records/state.ts";
@@ -150,11 +150,12 @@ function promised(way: Way, trial: Trial): string {
   if (trial.from === "call") {
     const isTaken =
       way.given === "canvas" || (row.given[way.given] && (!way.isSql || row.given.remote));
-    const needsOwnTask = way.defined === "chunk" && cellOf(row, "chunk") === "refuses:shared";
+    const needsOwnTask =
+      way.defined === "chunk" && optionEffectIn(row, "chunk") === "refuses:shared";
     return isTaken && !needsOwnTask ? "yes" : "refuses";
   }
   if (way.needsQueue && trial.option === "queue") return "refuses";
-  const cell = way.defined === "delay" ? "yes" : (cellOf(row, way.defined) as string);
+  const cell = way.defined === "delay" ? "yes" : (optionEffectIn(row, way.defined) as string);
   // A process that happens to have the definition may apply it sooner than the table promises.
   return cell === "late" && trial.wasEarly ? "yes" : (cell.split(":")[0] as string);
 }
@@ -177,7 +178,10 @@ test.concurrent.for(WAYS)(
     for (const trial of trials) trial.wasEarly = !trial.refusal && applies(trial);
     await shop.work();
     await until(shop, trials, hasSettled);
-    const findings = await checkSqlCalls({ store: shop.app.store, now: Date.now() } as Scene);
+    const findings = await checkSqlCalls({
+      store: shop.app.store,
+      now: Date.now(),
+    } as CheckContext);
     const said = [...shop.said, ...findings.map(({ message }) => message)];
     const wrong = trials.flatMap((trial) => {
       const [got, expected] = [observed(trial, said), promised(way, trial)];

@@ -2,7 +2,7 @@
 import { aborted } from "../../../src/base/async/aborted.ts";
 import type { TaskContext, TaskView } from "../../../src/index.ts";
 import type { OPTION_TABLE } from "../../../src/task/define/enqueue-options.ts";
-import type { SETTING_TABLE } from "../../../src/task/define/option-cells.ts";
+import type { SETTING_TABLE } from "../../../src/task/define/option-table.ts";
 import type { SpecRecord } from "../../../src/task/records/records.ts";
 import { compiledProgram } from "../../support/compiled-program.ts";
 

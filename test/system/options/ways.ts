@@ -1,7 +1,7 @@
 /** Every way to enqueue, with the columns of the table of options that describe it. */
 import { group } from "../../../src/canvas/index.ts";
 import { type BaseTask, type DelayOptions, defineSignal } from "../../../src/index.ts";
-import type { OptionCall, StepWay, TopLevelWay } from "../../../src/task/define/option-cells.ts";
+import type { OptionCall, StepUse, TopLevelUse } from "../../../src/task/define/option-table.ts";
 import { withinAt } from "../../features/cli/within.ts";
 import { FLOWS, type Shop } from "./shop.ts";
 
@@ -20,7 +20,7 @@ export interface Way {
   /** Its column for the options of a call; a canvas has `reaches.parts` instead. */
   readonly given: OptionCall | "canvas";
   /** Its column for the options of a definition; `delay` applies all of them. */
-  readonly defined: TopLevelWay | StepWay | "delay";
+  readonly defined: TopLevelUse | StepUse | "delay";
   /** It takes its input as JSON text. */
   readonly isText?: true;
   /** It calls a function in SQL. */

@@ -55,7 +55,7 @@ test("simulation: no task needs the search for forgotten workflows or unknown ta
     edits: [
       NO_AUDIT,
       {
-        file: "src/broker/moves/forgotten.ts",
+        file: "src/broker/moves/lost-wake-ups.ts",
         find: "if (await shouldWake(store, id, state.asleep))",
         replace: 'if (id === "" && (await shouldWake(store, id, state.asleep)))',
       },
@@ -73,7 +73,7 @@ test("simulation: one line is enough for a feature that older versions must not 
     parent !== undefined && !ended },`;
   const run = await simulationWith({
     name: "one level more",
-    edits: [{ file: "src/task/apart.ts", find: last, replace: `${last}\n${next}` }],
+    edits: [{ file: "src/task/compat-levels.ts", find: last, replace: `${last}\n${next}` }],
   });
   for (let seed = 401; seed < 401 + SEEDS_PER_TEST / 2; seed += 1) {
     expect(wrongWith(await run(planOf(seed)))).toEqual([]);

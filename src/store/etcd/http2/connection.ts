@@ -11,13 +11,13 @@ import { inMicrotask } from "../../../base/async/microtasks.ts";
 import { outside } from "../../../base/events/outside.ts";
 import type { CancelTimer, Clock } from "../../../base/time/clock.ts";
 import {
+  encodeUint32s,
   FLAG,
   FRAME,
   FRAME_BYTES_MAX,
   type Frame,
   FrameReader,
   frameHead,
-  numbers,
   withoutPadding,
 } from "./frames.ts";
 import { Holders } from "./holders.ts";
@@ -125,10 +125,10 @@ export class Http2Connection implements StreamOwner, MonitoredConnection {
       [SETTING.tableSize, 0],
       [SETTING.push, 0],
       [SETTING.window, WINDOW_BYTES],
-    ].flatMap(([name = 0, value = 0]) => [Buffer.of(0, name), numbers(value)]);
+    ].flatMap(([name = 0, value = 0]) => [Buffer.of(0, name), encodeUint32s(value)]);
     this.#socket.write(PREFACE);
     this.#write(FRAME.settings, 0, 0, Buffer.concat(settings));
-    this.#write(FRAME.window, 0, 0, numbers(WINDOW_BYTES - FIRST_WINDOW_BYTES));
+    this.#write(FRAME.window, 0, 0, encodeUint32s(WINDOW_BYTES - FIRST_WINDOW_BYTES));
   }
 
   /** Whether it accepts requests. */
@@ -193,7 +193,7 @@ export class Http2Connection implements StreamOwner, MonitoredConnection {
   /** Abandons a request, and tells the server if the request has been started. */
   drop(stream: Stream): void {
     if (this.#streams.get(stream.id) === stream) {
-      this.#write(FRAME.reset, 0, stream.id, numbers(CANCEL));
+      this.#write(FRAME.reset, 0, stream.id, encodeUint32s(CANCEL));
     }
     this.#removeStream(stream);
   }
@@ -282,7 +282,7 @@ export class Http2Connection implements StreamOwner, MonitoredConnection {
     const { length } = frame.payload;
     this.#bytesSinceUpdate += length;
     if (this.#bytesSinceUpdate >= WINDOW_BYTES / 2) {
-      this.#write(FRAME.window, 0, 0, numbers(this.#bytesSinceUpdate));
+      this.#write(FRAME.window, 0, 0, encodeUint32s(this.#bytesSinceUpdate));
       this.#bytesSinceUpdate = 0;
     }
     stream?.exchange.onData(withoutPadding(frame));
@@ -296,7 +296,7 @@ export class Http2Connection implements StreamOwner, MonitoredConnection {
     }
     stream.bytesSinceUpdate += length;
     if (stream.bytesSinceUpdate < WINDOW_BYTES / 2) return;
-    this.#write(FRAME.window, 0, stream.id, numbers(stream.bytesSinceUpdate));
+    this.#write(FRAME.window, 0, stream.id, encodeUint32s(stream.bytesSinceUpdate));
     stream.bytesSinceUpdate = 0;
   }
 

@@ -45,7 +45,7 @@ export function frameHead(
 }
 
 /** Encodes consecutive 32-bit numbers. */
-export function numbers(...values: readonly number[]): Buffer {
+export function encodeUint32s(...values: readonly number[]): Buffer {
   const bytes = Buffer.allocUnsafe(values.length * 4);
   for (const [index, value] of values.entries()) bytes.writeUInt32BE(value, index * 4);
   return bytes;

@@ -20,7 +20,7 @@ export const RAISED = {
  * always out of date for tables that grow and shrink within seconds. A wait for a locked table
  * times out. Each value is spelled as `current_setting` returns it.
  */
-export const PINS = {
+export const QUERY_SETTINGS = {
   enable_seqscan: "off",
   enable_bitmapscan: "off",
   jit: "off",
@@ -29,13 +29,13 @@ export const PINS = {
 } as const;
 
 function joined(sql: (name: string, value: string) => string, separator: string): string {
-  return Object.entries(PINS)
+  return Object.entries(QUERY_SETTINGS)
     .map(([name, value]) => sql(name, value))
     .join(separator);
 }
 
 /**
- * The SET clauses that give a function the {@link PINS}. Every function that a client or a
+ * The SET clauses that give a function the {@link QUERY_SETTINGS}. Every function that a client or a
  * procedure calls needs them; the functions that it calls in turn inherit them.
  */
 export const FUNCTION_SETTINGS: string = joined((name, value) => `set ${name} = '${value}'`, " ");

@@ -32,7 +32,7 @@ export function mayLeaveOut(engine: Engine, key: string, next?: string): boolean
 /** Marks the skipped steps that the accepted code does request, so that later code must too. */
 export function noteResumedSteps(engine: Engine): void {
   const { journal, steps } = engine;
-  for (const [key, { left }] of Object.entries(journal.passed.steps)) {
+  for (const [key, { left }] of Object.entries(journal.notes.steps)) {
     const isResumed = left === "skipped" && steps.has(key) && isAcceptedCode(engine);
     if (isResumed) journal.updateNotesOnStep(key, { left: "resumed" });
   }
@@ -41,7 +41,7 @@ export function noteResumedSteps(engine: Engine): void {
 /** Whether the handler has requested `replacement`, and that can stand in for the step `key`. */
 function isReplacedBy(engine: Engine, key: string, replacement: string): boolean {
   const step = engine.steps.get(replacement);
-  if (!step || !isWait(step.facts)) return engine.isRequested(replacement);
+  if (!step || !isWait(step.fields)) return engine.isRequested(replacement);
   // A sleep or wait replaces only another one. It does no work, so the step after it might still
   // repeat the recorded work.
   const stored = engine.journal.get(key);
@@ -50,7 +50,7 @@ function isReplacedBy(engine: Engine, key: string, replacement: string): boolean
 
 /** The keys of all steps that were accepted for this workflow. */
 export function acceptedKeys({ journal }: Engine): string[] {
-  return Object.values(journal.passed.steps).flatMap(({ accepted = [] }) => accepted);
+  return Object.values(journal.notes.steps).flatMap(({ accepted = [] }) => accepted);
 }
 
 /** Whether this call of the handler has requested an accepted step. */

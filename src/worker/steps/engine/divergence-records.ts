@@ -9,10 +9,10 @@
  * - steps on a path that a manual retry may have changed (`retry-changes.ts`).
  */
 
-import { isRaceKey, mailRange } from "../../../task/keys/step-keys.ts";
+import { isNonStepKey, mailRange } from "../../../task/keys/step-keys.ts";
 import { readOr } from "../../../task/read/task-reader.ts";
 import { generationOf } from "../../../task/records/current.ts";
-import { decodeMail } from "../../../task/records/mail.ts";
+import { decodeUnreadSignal } from "../../../task/records/signal-records.ts";
 import { CALLBACK_SEED } from "../../../task/steps/callback-token.ts";
 import { isUndoKey, ownKey, stepOfRecord } from "../../../task/steps/forgotten-steps.ts";
 import { compare, eventPosition } from "../../../task/steps/history-position.ts";
@@ -51,7 +51,7 @@ export function isWork({ kind, of }: Pick<StepRecord, "kind" | "of">): boolean {
 }
 
 /** Whether the handler may have requested a step after I/O of its own; see `request-fields.ts`. */
-export function wasLate({ late, after, ownRead, askedAfter }: StepRecord): boolean {
+export function mayFollowIo({ late, after, ownRead, askedAfter }: StepRecord): boolean {
   // compat(data): older versions stored neither of these fields.
   const isUnknown = late === undefined || askedAfter === undefined;
   return isUnknown || (after !== undefined && !ownRead);
@@ -59,7 +59,7 @@ export function wasLate({ late, after, ownRead, askedAfter }: StepRecord): boole
 
 /** Whether a history has a step that a replay may leave out unnoticed, because it follows I/O. */
 export function hasLateSteps(records: History["records"]): boolean {
-  return expectedIn({ records }).some(([, { record }]) => wasLate(record));
+  return expectedIn({ records }).some(([, { record }]) => mayFollowIo(record));
 }
 
 /** The position of the event of a step that has ended. */
@@ -128,7 +128,7 @@ export class MissingRecords {
    * The succeeded work that {@link all} omits because it directly followed a step that a retry runs
    * again. The new result may lead the same code elsewhere, so skipping this work causes no pause.
    */
-  keptAfterRepeated(): RecordedStep[] {
+  workAfterRerunStep(): RecordedStep[] {
     const engine = this.#engine;
     if (!engine.host.spec.forgot) return [];
     const listed = new Set(this.work());
@@ -157,12 +157,15 @@ export class MissingRecords {
     const [first] = await journal.withRetry(async () => {
       // The oldest unread signal of that name.
       const page = await host.store.range(mailRange(host.attempt.id, signal), { limit: 1 });
-      journal.sawSignals(page.revision);
+      journal.onSignalsRead(page.revision);
       return page.entries;
     });
     // If this attempt has lost its task, a later one may have consumed the signal. Check that.
     if (journal.mayMissSignals) await journal.confirmSignals();
-    this.#hasSignal.set(key, first !== undefined && (readOr(first, decodeMail)?.at ?? 0) <= until);
+    this.#hasSignal.set(
+      key,
+      first !== undefined && (readOr(first, decodeUnreadSignal)?.at ?? 0) <= until,
+    );
   }
 
   /** Whether the time of a sleep or wait has passed without a signal. */
@@ -190,15 +193,15 @@ export class MissingRecords {
   }
 
   #toRecordedSteps(missing: readonly RecordEntry[]): RecordedStep[] {
-    const late = missing.filter(([, { record }]) => wasLate(record));
+    const late = missing.filter(([, { record }]) => mayFollowIo(record));
     const [firstLate] = late.map(([, stored]) => askedAfterOf(stored)).sort(compare);
     return missing
-      .filter(([key, { record }]) => !isRaceKey(key) && (isWork(record) || isWait(record)))
+      .filter(([key, { record }]) => !isNonStepKey(key) && (isWork(record) || isWait(record)))
       .map(([key, stored]) => {
         const name = stored.record.name ?? key;
         const askedAfter = askedAfterOf(stored);
         const mayFollowLate = firstLate !== undefined && compare(askedAfter, firstLate) > 0;
-        const mayBeLate = wasLate(stored.record) || mayFollowLate;
+        const mayBeLate = mayFollowIo(stored.record) || mayFollowLate;
         const receivedAt = this.#receivedAt(key, stored);
         return { ...stored, key, name, askedAfter, receivedAt, mayBeLate };
       });
@@ -222,7 +225,7 @@ function expectedIn(history: Pick<History, "records">): RecordEntry[] {
     if (source || lost.has(stepOfRecord(key))) return false;
     // An interrupted `ctx.step` has no record. Only that of its undo shows that it has begun.
     if (isUndoKey(key)) return !done && !history.records.has(stepOfRecord(key));
-    return !isRaceKey(key) || done === 1;
+    return !isNonStepKey(key) || done === 1;
   };
   return [...history.records]
     .filter(([key, { record }]) => isExpected(key, record))

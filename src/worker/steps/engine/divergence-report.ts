@@ -10,7 +10,7 @@
 
 import { publish } from "../../../base/events/events.ts";
 import type { ReplayedWorkflow } from "./divergence.ts";
-import { ReplayPath } from "./divergence-approach.ts";
+import { ReplayPath } from "./divergence-path.ts";
 import { isSamePosition, isWork, type RecordedStep } from "./divergence-records.ts";
 import { isRerunStep } from "./retry-changes.ts";
 import type { Step } from "./step.ts";
@@ -28,11 +28,11 @@ export function reportSkippedWork(workflow: ReplayedWorkflow, end: "returned" | 
   if (history.records.size === 0 || host.spec.chunk || host.cancel) return;
   // A failure may have cut off a branch that was doing I/O before its next step (`mayBeLate`). So
   // such a step counts as skipped only if the handler has returned.
-  const unrequested = [...missing.work(), ...missing.keptAfterRepeated()];
+  const unrequested = [...missing.work(), ...missing.workAfterRerunStep()];
   const candidates = unrequested.filter(({ mayBeLate }) => end === "returned" || !mayBeLate);
   if (candidates.length === 0) return;
   const requested = [...workflow.steps.values()]
-    .filter(({ key, facts }) => isWork(facts) && !isRerunStep(workflow, key))
+    .filter(({ key, fields }) => isWork(fields) && !isRerunStep(workflow, key))
     .map((step) => ({ step, path: new ReplayPath(workflow, step.requestedAt) }));
   const pathToReturn = end === "returned" ? new ReplayPath(workflow, history.last) : undefined;
   const usedReplacements = new Set<Step>();

@@ -19,7 +19,11 @@
 import { shown } from "../../../base/values/options.ts";
 import { ReplayDivergedError } from "../../../task/define/replay.ts";
 import { CALLBACK_SEED } from "../../../task/steps/callback-token.ts";
-import { departureText, exitsText, rollbackText } from "../../../task/steps/divergence-text.ts";
+import {
+  departureText,
+  divergenceAdvice,
+  rollbackText,
+} from "../../../task/steps/divergence-text.ts";
 import { attachedKey } from "../../../task/steps/forgotten-steps.ts";
 import { compare, START } from "../../../task/steps/history-position.ts";
 import {
@@ -35,7 +39,7 @@ import { timeoutForIo } from "../heuristics/late-branches.ts";
 import type { SinceMarkers } from "../kinds/since.ts";
 import { endsWithoutPause } from "../kinds/turn-undos.ts";
 import { mayLeaveOut } from "./divergence-accepted.ts";
-import { ReplayPath } from "./divergence-approach.ts";
+import { ReplayPath } from "./divergence-path.ts";
 import { isWork, type MissingRecords, type RecordedStep } from "./divergence-records.ts";
 import { STEP_KIND_TEXTS, type StepType } from "./misuse.ts";
 import { isRerunStep } from "./retry-changes.ts";
@@ -68,8 +72,8 @@ export interface ReplayedWorkflow extends Engine {
   readonly missing: MissingRecords;
   /** Finds the `ctx.since` calls that were recorded as true, and that this code has not made. */
   readonly markers: Pick<SinceMarkers, "hasUnasked" | "unaskedAt">;
-  /** `awaits(key)` is true if that step needs an undo that the handler has yet to register. */
-  readonly undos: Engine["undos"] & { awaits(key: string): boolean };
+  /** `isMissing(key)` is true if that step needs an undo that the handler has yet to register. */
+  readonly undos: Engine["undos"] & { isMissing(key: string): boolean };
   /** The position at which the handler has returned. Set only while that return is checked. */
   returnedAt: Position | undefined;
   /** In a strict replay: the error for the first step whose record is of another type. */
@@ -122,7 +126,7 @@ function findSkippedStep(workflow: ReplayedWorkflow): Divergence | undefined {
  */
 function findUnreachableUndo(workflow: ReplayedWorkflow): Divergence | undefined {
   const { host, undos, open, returnedAt } = workflow;
-  const needingUndo = workflow.missing.required().filter(({ key }) => undos.awaits(key));
+  const needingUndo = workflow.missing.required().filter(({ key }) => undos.isMissing(key));
   if (needingUndo.length === 0) return undefined;
   const newStep = [...open].find((step) => !step.isLost && isNew(step));
   const work = newStep && needingUndo.find(({ key }) => !mayLeaveOut(workflow, key, newStep.key));
@@ -142,16 +146,17 @@ function findSkip(engine: Engine, steps: readonly RecordedStep[], action: NewAct
 function* newActionsOf(workflow: ReplayedWorkflow): Generator<NewAction, void> {
   const { host, open, missing, returnedAt } = workflow;
   for (const step of open) {
-    const { state, facts, key, work } = step;
+    const { state, fields, key, work } = step;
     if (step.isLost) continue;
     // Recording a race's winner cannot be taken back, because it cancels and undoes the losers.
     if (state.is === "decided" && work.decidedAt) yield { position: work.decidedAt, key };
     const isUnstarted = state.is === "new" || state.is === "ready" || state.is === "blocked";
     // A callback is two steps: one creates its token, and one waits. A dry run starts nothing, so
     // it never gets to the wait of a new callback. The first step stands in for that wait.
-    const isCallback = host.isDry && facts.of === CALLBACK_SEED;
-    const isCountedWait = missing.countsWaits && (isWait(facts) || isCallback) && !work.isDueAtOnce;
-    if ((isCountedWait || (isUnstarted && isWork(facts))) && isNew(step)) yield startOf(step);
+    const isCallback = host.isDry && fields.of === CALLBACK_SEED;
+    const isCountedWait =
+      missing.countsWaits && (isWait(fields) || isCallback) && !work.isDueAtOnce;
+    if ((isCountedWait || (isUnstarted && isWork(fields))) && isNew(step)) yield startOf(step);
   }
   if (returnedAt) yield { position: returnedAt, key: HANDLER_END };
 }
@@ -190,7 +195,7 @@ export function changedTypeError(step: Step, { record }: StoredStep): ReplayDive
  * cannot have undos, so such a record shows that the type has changed.
  */
 export function begunAsOtherType(step: Step): ReplayDivergedError | undefined {
-  if (step.facts.kind === "function" || step.facts.kind === "task") return undefined;
+  if (step.fields.kind === "function" || step.fields.kind === "task") return undefined;
   const undo = step.engine.history.records.get(attachedKey(step.key, "undo"));
   return undo && !undo.record.done ? typeError(step, "has begun with an undo") : undefined;
 }
@@ -201,12 +206,12 @@ export function begunAsOtherType(step: Step): ReplayDivergedError | undefined {
  */
 function undoOfChangedType({ host, undos, steps }: ReplayedWorkflow) {
   if (!host.isStrict || undos.phase !== "replay") return undefined;
-  const step = [...steps.values()].find((each) => undos.awaits(each.key) && each.hasChangedType);
+  const step = [...steps.values()].find((each) => undos.isMissing(each.key) && each.hasChangedType);
   return step?.stored && changedTypeError(step, step.stored);
 }
 
-function typeError({ name, key, facts }: Step, past: string): ReplayDivergedError {
-  const message = `The step ${shown(name)} ${past} but is now ${typeText(facts, key)}.`;
+function typeError({ name, key, fields }: Step, past: string): ReplayDivergedError {
+  const message = `The step ${shown(name)} ${past} but is now ${typeText(fields, key)}.`;
   return new ReplayDivergedError(`${message} ${KEEP_TYPE}`, name, name);
 }
 
@@ -221,7 +226,7 @@ function describeSkip(workflow: ReplayedWorkflow, skip: Skip): Divergence {
   const { work, stepName } = skip;
   const sinceName = missingSince(workflow, skip);
   const details = detailsOf(workflow, skip);
-  const remedies = exitsText(attempt.id, details, { isWork: isWork(work.record), isStrict });
+  const remedies = divergenceAdvice(attempt.id, details, { isWork: isWork(work.record), isStrict });
   const advice =
     sinceName === undefined
       ? `${remedies}. ${SAME_CODE}`
@@ -242,7 +247,7 @@ function describeSkip(workflow: ReplayedWorkflow, skip: Skip): Divergence {
 function detailsOf(workflow: ReplayedWorkflow, { work, ...action }: Skip): PathDivergence {
   const { journal, history, missing, undos } = workflow;
   const path = new ReplayPath(workflow, action.position);
-  const skipped = missing.all().filter((each) => path.skips(each) || undos.awaits(each.key));
+  const skipped = missing.all().filter((each) => path.skips(each) || undos.isMissing(each.key));
   const atRisk = [...undosIn(history.records)]
     .filter(([key]) => !workflow.isRequested(key))
     .filter(([key, { record }]) => isUndoOwed(record, journal.get(key)?.record));

@@ -35,7 +35,7 @@ export class History {
   delivered = 0;
   isReacting = false;
   /** Set by the workflow if the last event is a race that was won by I/O, not by a step. */
-  followsNoStep = false;
+  followsIoRace = false;
   /** The keys of the steps whose failures the handler is receiving in this reaction. */
   failuresInReaction: readonly string[] = [];
   readonly #clock: Clock;

@@ -13,7 +13,7 @@ import type { BytesMax } from "../../../base/values/payload.ts";
 import type { TryCosts } from "../../../broker/limits/try-costs.ts";
 import type { StepStart } from "../../../broker/moves/asleep.ts";
 import type { Outcome } from "../../../broker/moves/attempt-outcome.ts";
-import type { StateSeen } from "../../../broker/moves/next-steps.ts";
+import type { StateEntry } from "../../../broker/moves/next-steps.ts";
 import type { Part } from "../../../store/part.ts";
 import type { Revision } from "../../../store/store.ts";
 import type { EncodedStore, PlainStore } from "../../../store/views.ts";
@@ -48,12 +48,12 @@ export interface Started {
 }
 
 /** One wait of a handler that stays in memory. */
-export interface Pause {
+export interface SlotWait {
   readonly waits: Waits;
   /** The longest duration of the wait; may be `Infinity`. */
   readonly ms: number;
   /** The handler waits for nothing but steps, and so needs no slot. */
-  readonly rests: boolean;
+  readonly freesSlot: boolean;
   /** Ends the wait early. */
   readonly wakeup: Wakeup;
 }
@@ -65,7 +65,7 @@ export interface HostCommits {
   /** Commits a part under the attempt's fence. Rejects if the attempt has lost its task. */
   commit(part: Part): Promise<Revision>;
   /** The next commit notes in the task's state that there is something to undo. */
-  declaresUndo(): void;
+  declareUndo(): void;
   /**
    * Makes later commits depend on the row that a `ctx.transaction` wrote in the user's database.
    * Call the returned function if a failover may have lost that row: the attempt then ends.
@@ -77,7 +77,7 @@ export interface HostCommits {
    * Whether a write that was sent under `attempt` was refused because the task is lost. If not, the
    * attempt has moved its own fence meanwhile, and the write can be repeated.
    */
-  lostBy(attempt: Attempt): Promise<boolean>;
+  hasLostTask(attempt: Attempt): Promise<boolean>;
   /**
    * Creates child tasks under the attempt's fence; rejects like {@link commit}. `noneRuns` says
    * that the workflow has no other child task under way.
@@ -88,11 +88,11 @@ export interface HostCommits {
 /** The handler's slot in its worker, which it gives up while it waits for steps. */
 export interface HostSlot {
   /** How much longer the handler may stay in memory, after being idle for `idleMs`. */
-  restMs(idleMs: number): number;
+  msUntilSleep(idleMs: number): number;
   /** The handler gives up its slot, because it waits for nothing but steps. */
-  rest(): void;
+  free(): void;
   /** Waits until something may have changed. Resolves to whether to read the open steps again. */
-  wait(options: Pause): Promise<boolean>;
+  wait(options: SlotWait): Promise<boolean>;
   /** Takes a slot again, and resolves to whether that worked. `undefined` if none was given up. */
   resume(): Promise<boolean> | undefined;
   /** Called before the task sleeps. `share` is the percentage of progress per remaining child. */
@@ -120,9 +120,9 @@ export interface HostPolicy {
    */
   claimTry(isSameAttempt: boolean): boolean;
   /** A `ctx.step` has exceeded the task's time limit. */
-  timedOut(): void;
+  onStepTimeout(): void;
   /** Restarts the task's timeout when the handler runs its own code, or stops it while it waits. */
-  runs(isHandlerRunning: boolean): void;
+  setHandlerRunning(isHandlerRunning: boolean): void;
 }
 
 /** Charges the tries of steps to the task's budgets, which are rate limits with costs. */
@@ -153,15 +153,15 @@ export interface HostStreams {
    */
   requireHandled(call?: RunningTry): Promise<void> | undefined;
   /** Called when the handler requests a step or race. Throws if it has misused a stream. */
-  requests(): void;
+  onStepRequest(): void;
   /** Called before the handler receives the end of this step or race. */
-  delivers(key: string): void;
+  onDeliver(key: string): void;
   /** Called when the child task of this step is about to start, or has started, and is shown. */
-  shows(key: string, name: string): void;
+  showChild(key: string, name: string): void;
   /** Called if this step's child is not shown, although an earlier call may have shown it. */
-  hides(key: string): void;
+  hideChild(key: string): void;
   /** Called when the function of this step is about to run, or will be tried again later. */
-  repeats(key: string): void;
+  onStepTry(key: string): void;
   /** Resolves when all chunks so far are stored. Rejects if the attempt has lost its task. */
   flush(): Promise<void>;
   /** Like {@link flush}, but after the call of the handler has ended. */
@@ -186,7 +186,7 @@ export interface StepsHost extends StepsDeps {
   /** Returns the position in its queue for the next child task. */
   readonly nextSequence: IdSource;
   /** Returns the last successful state that this worker stored under `key`, which saves a read. */
-  ownSuccess?(key: string): StateSeen | undefined;
+  ownSuccess?(key: string): StateEntry | undefined;
 
   // How the history is replayed.
   /** `replay: "strict"`: the workflow is paused whenever its code skips a recorded step. */
@@ -224,18 +224,18 @@ export interface StepsHost extends StepsDeps {
 
   // What the engine tells its host.
   /** Called before the handler receives the end of a step or race. */
-  delivers(): void;
+  onDeliver(): void;
   /**
    * Called before the handler receives the end of a step. Returns true to prevent that: `testApp`
    * replays the handler instead, and a dry run ends.
    */
-  replays?(revision: Revision, isSafe: () => boolean): boolean;
-  /** Like {@link HostStreams.shows}, but creates the streams, for the steps with this `prefix`. */
-  shows?(key: string, name: string, prefix: string): void;
+  interceptDelivery?(revision: Revision, isSafe: () => boolean): boolean;
+  /** Like {@link HostStreams.showChild}, but creates the streams, for the steps with this `prefix`. */
+  showChild?(key: string, name: string, prefix: string): void;
   /** Awaited before the children of steps that a retry or `again()` has discarded are removed. */
-  forgets?(steps: ReadonlyMap<string, unknown>): Promise<void>;
+  onForget?(steps: ReadonlyMap<string, unknown>): Promise<void>;
   /** Called when an error pauses the workflow until its code is fixed. */
-  pauses?(error: unknown): void;
+  onPause?(error: unknown): void;
   /** Ends the attempt, and abandons the handler where it waits. */
   leave(outcome: Outcome): void;
   /** Ends the attempt as if the handler had thrown this. */

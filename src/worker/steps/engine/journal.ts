@@ -1,9 +1,9 @@
 /**
  * The stored history of a workflow, as one attempt sees it: one record per step or race, the states
- * of the child tasks, and notes from earlier replays (`passed`).
+ * of the child tasks, and notes from earlier replays (`notes`).
  *
  * An attempt calls `load` once, and then reads all of this from memory. It adds a record with
- * `write`, which resolves when the record is stored, or with `note`, which only queues it for the
+ * `write`, which resolves when the record is stored, or with `writeLater`, which only queues it for the
  * next write.
  */
 
@@ -25,20 +25,20 @@ import type { StateRecord } from "../../../task/records/state-record.ts";
 import { WITH_STEPS } from "../../../task/records/task-format.ts";
 import { deleteDiscarded } from "../../../task/steps/discarded-signals.ts";
 import { atFirstEnd } from "../../../task/steps/first-end.ts";
-import { isForgotten, takeForgotten } from "../../../task/steps/forgotten-steps.ts";
+import { extractForgotten, isForgotten } from "../../../task/steps/forgotten-steps.ts";
 import { START } from "../../../task/steps/history-position.ts";
-import { keptIn, ManualRetry } from "../../../task/steps/manual-retry.ts";
+import { keptFailuresOf, ManualRetry } from "../../../task/steps/manual-retry.ts";
 import { openAsksIn } from "../../../task/steps/open-asks.ts";
 import {
   type AllSteps,
   type DivergenceFacts,
-  PASSED_STEPS,
-  type PassedStep,
-  type PassedSteps,
+  HISTORY_NOTES_KEY,
+  type HistoryNotes,
   type RaceRecord,
   raceIn,
   racesIn,
   readAllSteps,
+  type SkippedStepNote,
   type StepRecord,
   type StoredStep,
 } from "../../../task/steps/step-record.ts";
@@ -49,7 +49,7 @@ import { removeForgotten } from "./remove-forgotten.ts";
 export type { Draft };
 
 /** A step's record without the fields that the journal adds. */
-export type StepFacts = Omit<StepRecord, "at" | "fence">;
+export type StepFields = Omit<StepRecord, "at" | "fence">;
 
 /** The child task of a step, as it was last read. */
 export interface TaskRead {
@@ -78,7 +78,7 @@ export function mayHaveHistory({ state }: Attempt): boolean {
  * records need a `kind`, and these use "function". They take the position from `request`, but not
  * its delay (`late`), because a replay would then wait for them to be requested like a step.
  */
-export function attachedFacts(request: Omit<StepFacts, "kind">): StepFacts {
+export function attachedFields(request: Omit<StepFields, "kind">): StepFields {
   const { askedAfter = START, after, ownRead, source } = request;
   const precedingIo = after !== undefined && { after, ...(ownRead && { ownRead }) };
   return { kind: "function", late: 0, askedAfter, ...precedingIo, ...(source && { source }) };
@@ -91,7 +91,7 @@ export class Journal {
   /** The child tasks, by step key. */
   readonly tasks: Map<string, TaskRead> = new Map();
   /** The revision of the latest record that this attempt has stored, or else its fence. */
-  wroteAt: Revision;
+  lastRevision: Revision;
   /** Decides which failed steps run again. Set by {@link load} if the task was retried manually. */
   retry: ManualRetry | undefined;
   /** The history has been read, or the task has none. */
@@ -100,8 +100,8 @@ export class Journal {
   readonly #records = new Map<string, StoredStep>();
   /** If a map's task runs several inputs, each has a prefix for its keys. Otherwise it is `""`. */
   readonly #recordsByPrefix = new Map<string, Map<string, StoredStep>>();
-  #notes: PassedSteps = { steps: {} };
-  #notesAsLoaded: PassedSteps = this.#notes;
+  #notes: HistoryNotes = { steps: {} };
+  #notesAsLoaded: HistoryNotes = this.#notes;
   #haveNotesChanged = false;
   /** Child tasks of forgotten steps may still exist. */
   #hasForgottenTasks = false;
@@ -112,7 +112,7 @@ export class Journal {
     this.#host = host;
     this.queue = new RecordQueue(host, this);
     this.generation = generationOf(host.attempt.state);
-    this.wroteAt = host.attempt.fence;
+    this.lastRevision = host.attempt.fence;
     this.isLoaded = !mayHaveHistory(host.attempt);
   }
 
@@ -129,10 +129,10 @@ export class Journal {
     const { store, attempt, spec } = this.#host;
     if (this.isLoaded) return;
     const read = () => readAllSteps(store, attempt.id);
-    const { records, passed } = (await earlyRead) ?? (await this.withRetry(read));
+    const { records, notes: passed } = (await earlyRead) ?? (await this.withRetry(read));
     const { diverged: _ofLastPause, ...notes } = passed;
     this.#notes = notes;
-    await this.#removeForgotten(new Map(takeForgotten(spec, records)));
+    await this.#removeForgotten(new Map(extractForgotten(spec, records)));
     this.#notesAsLoaded = this.#notes;
     if (!this.#host.isDry) await this.withRetry(() => deleteDiscarded(store, spec));
     for (const [key, stored] of records) this.#cache(key, stored);
@@ -141,7 +141,7 @@ export class Journal {
     this.isLoaded = true;
     const generation = this.replayedGeneration;
     if (generation === 1) return;
-    const kept = keptIn(spec, generation);
+    const kept = keptFailuresOf(spec, generation);
     this.retry = new ManualRetry(generation, this.#records, this.tasks, passed.fatal, kept, (key) =>
       isForgotten(spec, key),
     );
@@ -149,7 +149,7 @@ export class Journal {
     for (const key of this.retry.reopened) {
       const stored = records.get(key) as StoredStep;
       if (generation === this.generation) this.#keepDeadlines(raceIn(stored)?.steps ?? []);
-      const record = this.note(key, { kind: "function", late: 0, askedAfter: START });
+      const record = this.writeLater(key, { kind: "function", late: 0, askedAfter: START });
       this.#cache(key, { ...stored, record });
     }
   }
@@ -163,7 +163,7 @@ export class Journal {
       const { record, revision } = this.get(key) ?? {};
       if (record?.kind !== "signal" || record.done || record.until === undefined) continue;
       const { at, fence: _fence, generation: _old, ...fields } = record;
-      this.note(key, { since: at, storedAt: revision as Revision, ...fields });
+      this.writeLater(key, { since: at, storedAt: revision as Revision, ...fields });
     }
   }
 
@@ -195,7 +195,7 @@ export class Journal {
   }
 
   /** The revision of a step's record; `Infinity` if the latest version is not stored yet. */
-  storedAt(key: string): Revision {
+  revisionOf(key: string): Revision {
     const revision = this.queue.unsavedKeys.has(key) ? undefined : this.get(key)?.revision;
     return revision ?? Number.POSITIVE_INFINITY;
   }
@@ -233,7 +233,7 @@ export class Journal {
     const { attempt } = this.#host;
     const entry = this.#host.ownSuccess?.(taskKey(`${attempt.id}/${key}`, "state"));
     const retriedBy = this.generation > 1 ? attempt.fence : 0;
-    if (!entry || entry.modRevision <= Math.max(this.storedAt(key), retriedBy)) return undefined;
+    if (!entry || entry.modRevision <= Math.max(this.revisionOf(key), retriedBy)) return undefined;
     return { revision: entry.modRevision, state: readOr(entry, decodeState) };
   }
 
@@ -248,7 +248,7 @@ export class Journal {
   }
 
   /** Notes that a wait has read its unread signals as of a revision. */
-  sawSignals(revision: Revision): void {
+  onSignalsRead(revision: Revision): void {
     this.#signalsReadAt = Math.max(this.#signalsReadAt, revision);
   }
 
@@ -257,7 +257,7 @@ export class Journal {
    * and a later attempt may have consumed signals that this one therefore did not see.
    */
   get mayMissSignals(): boolean {
-    return this.#signalsReadAt > this.wroteAt && !this.#host.isDry;
+    return this.#signalsReadAt > this.lastRevision && !this.#host.isDry;
   }
 
   /** Clears {@link mayMissSignals} by checking that the attempt holds its task. Rejects if not. */
@@ -270,7 +270,7 @@ export class Journal {
    * Whether a step may have child tasks that have not ended. That includes children that failed
    * before a manual retry, since they may run again.
    */
-  mayRun(key: string): boolean {
+  mayHaveOpenTasks(key: string): boolean {
     const task = this.tasks.get(key);
     // An attempt that only undoes runs no failed task again.
     if (task?.failed && isUndoing(this.#host.attempt.state)) return false;
@@ -279,14 +279,16 @@ export class Journal {
     const record = this.get(key)?.record;
     // What is left is a map (kind "tasks"), which counts its `failed` inputs.
     const { kind, done, error, failed } = record ?? {};
-    const mayRerun = Boolean(failed && this.retry?.redoes(key, generationOf(record)));
+    const mayRerun = Boolean(failed && this.retry?.rerunsUnlessKept(key, generationOf(record)));
     return kind === "tasks" && (!done || error !== undefined || mayRerun);
   }
 
   /** Whether all tasks that are steps are known to have ended. */
   get areTasksOver(): boolean {
     const keys = [...this.tasks.keys(), ...this.#records.keys()];
-    return this.isLoaded && !this.#hasForgottenTasks && !keys.some((key) => this.mayRun(key));
+    return (
+      this.isLoaded && !this.#hasForgottenTasks && !keys.some((key) => this.mayHaveOpenTasks(key))
+    );
   }
 
   /** Whether this run has recorded no step. */
@@ -315,8 +317,8 @@ export class Journal {
     return racesIn(this.#records).some(matches);
   }
 
-  /** Prepares a record that the caller commits itself, and then reports with {@link stored}. */
-  draft(key: string, { kind, ...fields }: StepFacts): Draft {
+  /** Prepares a record that the caller commits itself, and then reports with {@link markStored}. */
+  draft(key: string, { kind, ...fields }: StepFields): Draft {
     const { attempt, runtime } = this.#host;
     const ifRetried = this.generation > 1 && { generation: this.generation };
     const record = { kind, at: runtime.clock.now(), fence: attempt.fence, ...ifRetried, ...fields };
@@ -324,15 +326,15 @@ export class Journal {
   }
 
   /** Notes that a record was stored at a revision. */
-  stored({ key, record }: Draft, revision: Revision): StoredStep {
+  markStored({ key, record }: Draft, revision: Revision): StoredStep {
     const stored = { record, revision, created: this.get(key)?.created ?? revision };
-    this.wroteAt = Math.max(this.wroteAt, revision);
+    this.lastRevision = Math.max(this.lastRevision, revision);
     this.#cache(key, stored);
     return stored;
   }
 
   /** Stores a record, together with other writes. Rejects if the attempt has lost its task. */
-  write(key: string, fields: StepFacts, also: readonly Write[] = []): Promise<StoredStep> {
+  write(key: string, fields: StepFields, also: readonly Write[] = []): Promise<StoredStep> {
     const done = createDeferred<StoredStep>();
     this.queue.add({ draft: this.draft(key, fields), also, done });
     this.flush().catch(() => {});
@@ -340,7 +342,7 @@ export class Journal {
   }
 
   /** Queues a record for the next write. */
-  note(key: string, fields: StepFacts): StepRecord {
+  writeLater(key: string, fields: StepFields): StepRecord {
     const draft = this.draft(key, fields);
     this.queue.add({ draft, also: [] });
     return draft.record;
@@ -351,8 +353,8 @@ export class Journal {
     return this.queue.flush();
   }
 
-  /** Removes the records that {@link note} has queued, and returns their writes. */
-  takeNotes(): Write[] {
+  /** Removes the records that {@link writeLater} has queued, and returns their writes. */
+  takeLaterWrites(): Write[] {
     return this.queue.takeUnawaited();
   }
 
@@ -360,19 +362,19 @@ export class Journal {
    * What replays have learned about the history, such as which recorded steps the handler no longer
    * requests, and which failures ended the workflow. Changes are stored with the attempt's outcome.
    */
-  get passed(): PassedSteps {
+  get notes(): HistoryNotes {
     return this.#notes;
   }
 
-  updateNotes(changes: Partial<PassedSteps>): void {
+  updateNotes(changes: Partial<HistoryNotes>): void {
     this.#setNotes({ ...this.#notes, ...changes });
   }
 
-  notesOnStep(key: string): PassedStep {
+  notesOnStep(key: string): SkippedStepNote {
     return (Object.hasOwn(this.#notes.steps, key) && this.#notes.steps[key]) || {};
   }
 
-  updateNotesOnStep(key: string, changes: PassedStep): void {
+  updateNotesOnStep(key: string, changes: SkippedStepNote): void {
     const stepNotes = { ...this.notesOnStep(key), ...changes };
     this.updateNotes({ steps: { ...this.#notes.steps, [key]: stepNotes } });
   }
@@ -380,7 +382,9 @@ export class Journal {
   /** The write that stores the notes, if they have changed. */
   get lastWrites(): readonly Write[] {
     if (!this.#haveNotesChanged) return [];
-    return [this.draft(PASSED_STEPS, { kind: "function", done: 1, result: this.#notes }).write];
+    return [
+      this.draft(HISTORY_NOTES_KEY, { kind: "function", done: 1, result: this.#notes }).write,
+    ];
   }
 
   /**
@@ -388,14 +392,14 @@ export class Journal {
    * the history. A `divergence` is stored instead, for the operator.
    */
   discard(divergence?: DivergenceFacts): void {
-    this.takeNotes();
+    this.takeLaterWrites();
     this.#haveNotesChanged = false;
     if (!divergence) return;
     const { takenAt } = this.#host.attempt.state;
     this.#setNotes({ ...this.#notesAsLoaded, diverged: { ...divergence, takenAt } });
   }
 
-  #setNotes(notes: PassedSteps): void {
+  #setNotes(notes: HistoryNotes): void {
     this.#notes = notes;
     this.#haveNotesChanged = true;
   }

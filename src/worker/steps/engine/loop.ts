@@ -22,9 +22,9 @@ import type { SinceMarkers } from "../kinds/since.ts";
 import { startTasks, type TaskWork } from "../kinds/task.ts";
 import type { Undos } from "../kinds/undo.ts";
 import { findDivergence } from "./divergence.ts";
-import type { Pause } from "./host.ts";
+import type { SlotWait } from "./host.ts";
 import { type Action, nextAction, type RunStatus, waitsForSteps } from "./next-action.ts";
-import { type PausableWorkflow, pauseFor, pauseWorkflow } from "./pause.ts";
+import { type PausableWorkflow, pauseIfBadDeploy, pauseWorkflow } from "./pause.ts";
 import { withoutContext } from "./scope.ts";
 import { markStepsUnread, planSleep } from "./sleep.ts";
 import type { Reading, Step, StepLoop } from "./step.ts";
@@ -62,7 +62,7 @@ export class Loop implements StepLoop {
   readonly #wakeup = new Wakeup();
   readonly #abandoned = createDeferred<void>();
   /** Resolves when the workflow is closed and its handler waits for a step that will never end. */
-  readonly left: Promise<void> = this.#abandoned.promise;
+  readonly untilAbandoned: Promise<void> = this.#abandoned.promise;
   /** A `ctx.step` was interrupted by a shutdown or preemption, so a replay would run it again. */
   hasCutOffFunction = false;
   /** The calls of `ctx.step` functions that continue after their time was up. */
@@ -83,7 +83,7 @@ export class Loop implements StepLoop {
   }
 
   /** Whether the handler waits for a step, and nothing runs in the background. */
-  get rests(): boolean {
+  get isIdle(): boolean {
     return !this.isWorking && this.#isHandlerWaiting;
   }
 
@@ -109,7 +109,7 @@ export class Loop implements StepLoop {
   wake(): void {
     const { isClosed } = this.#workflow;
     this.#wakeup.wake();
-    if (isClosed && (this.rests || this.#waitsForRace)) this.#abandoned.resolve();
+    if (isClosed && (this.isIdle || this.#waitsForRace)) this.#abandoned.resolve();
     if (!isClosed && !this.#isLooping) void withoutContext(() => this.#run());
   }
 
@@ -125,7 +125,7 @@ export class Loop implements StepLoop {
   }
 
   /** Runs work in the background. The handler stays in memory until it has ended. */
-  during(work: () => Promise<void>): void {
+  runInBackground(work: () => Promise<void>): void {
     this.#backgroundJobs += 1;
     work()
       .catch((error) => this.#failAttempt(error))
@@ -158,7 +158,7 @@ export class Loop implements StepLoop {
         if (this.#finishIfDone() === "stop") break;
         if (host.giveUp.aborted) return this.#endAttempt({ kind: "released" });
         // The task's timeout does not run while the handler waits for steps.
-        if (this.#isHandlerWaiting) host.policy.runs(false);
+        if (this.#isHandlerWaiting) host.policy.setHandlerRunning(false);
         // Nothing happens while the handler reads a map's results; see `own-reads.ts`.
         if (workflow.reads.arePending && !host.cancel) await this.#wakeup.wait();
         else await this.#perform(nextAction([...workflow.open], this.#status(), clock.now()));
@@ -234,7 +234,7 @@ export class Loop implements StepLoop {
       isStopping: host.isStopping,
       hasLostLease: host.hasLostLease === true,
       wokeAt: this.#wokeAt,
-      msUntilSleep: () => host.slot.restMs(idleMs),
+      msUntilSleep: () => host.slot.msUntilSleep(idleMs),
       holdMs: (at) => (undos.phase === "undo" ? 0 : lateBranches.holdMsOrGiveUp(at, idleMs)),
       isDry: host.isDry === true,
       divergence: () => {
@@ -251,7 +251,7 @@ export class Loop implements StepLoop {
     // User code needs a slot. If the handler has to get one back first, the loop decides anew.
     const gotSlot = runsUserCode(action) ? host.slot.resume() : undefined;
     if (gotSlot) return (await gotSlot) || this.#endAttempt({ kind: "released" });
-    if ("freesSlot" in action && action.freesSlot) host.slot.rest();
+    if ("freesSlot" in action && action.freesSlot) host.slot.free();
     switch (action.do) {
       case "check":
         return mapConcurrent(action.steps, async (step) => step.work.check?.());
@@ -268,7 +268,7 @@ export class Loop implements StepLoop {
       case "record":
         return this.#record(action.step, action.cause);
       case "store timer again":
-        action.step.work.postpone?.();
+        action.step.work.storeTimerAgain?.();
         return journal.flush();
       case "deliver":
         return this.#deliver(action.step, action.step.state as StepEvent);
@@ -294,7 +294,7 @@ export class Loop implements StepLoop {
       case "cancel":
         return this.#endAttempt(CANCELLED);
       case "begin undos":
-        return workflow.undos.endReplay();
+        return workflow.undos.abandonHandler();
     }
   }
 
@@ -314,13 +314,14 @@ export class Loop implements StepLoop {
   /** Records a step's end as the next event of the history. */
   async #record(step: Step, cause: "timer" | "arrival"): Promise<void> {
     const { history } = this.#workflow;
-    const { winning } = step.work;
+    const { winningResult } = step.work;
     // If a bad deploy has made a branch throw, pause instead of recording it as the race's winner.
     // Rolling the code back could not reopen that race.
-    if (winning && "error" in winning && this.#pauseIfFromDeploy(winning.error)) return;
+    if (winningResult && "error" in winningResult && this.#pauseIfFromDeploy(winningResult.error))
+      return;
     // The end must follow the step's request, which is later than the last event if a deploy has
     // removed earlier steps. But a request after the handler's own I/O has no reliable position.
-    const followsUserIo = step.facts.late !== 0 && !step.facts.ownRead;
+    const followsUserIo = step.fields.late !== 0 && !step.fields.ownRead;
     const position = following(latest(history.last, followsUserIo ? START : step.requestedAt));
     await step.work.record?.(cause, position);
     history.orderFixedUpTo = latest(history.orderFixedUpTo, position);
@@ -329,7 +330,7 @@ export class Loop implements StepLoop {
   /** Before a divergence pauses the workflow, gives the handler's own I/O a last chance to end. */
   async #waitForSkippedStep(ms: number): Promise<void> {
     const { slot, runtime, giveUp } = this.#workflow.host;
-    slot.rest();
+    slot.free();
     this.#isWaitingForSkippedStep = true;
     await this.#wakeup.waitFor(ms, runtime.clock, giveUp);
     this.#isWaitingForSkippedStep = false;
@@ -343,8 +344,8 @@ export class Loop implements StepLoop {
     // In tests, the host may replay the handler here, provided that nothing is under way.
     const isSafe = () =>
       journal.queue.state === "saved" && ![...open].some(({ state }) => state.is === "working");
-    if (step.kind !== "race" && host.replays?.(event.revision, isSafe)) return;
-    host.policy.runs(true);
+    if (step.kind !== "race" && host.interceptDelivery?.(event.revision, isSafe)) return;
+    host.policy.setHandlerRunning(true);
     if (host.cancel !== undefined) this.#noteCancel();
     await this.#workflow.deliver(step, event);
   }
@@ -356,7 +357,7 @@ export class Loop implements StepLoop {
   #noteCancel(): void {
     const { journal, history, undos } = this.#workflow;
     const { generation } = journal;
-    if (undos.phase || journal.passed.cancelled?.generation === generation) return;
+    if (undos.phase || journal.notes.cancelled?.generation === generation) return;
     journal.updateNotes({ cancelled: { generation, after: history.last } });
   }
 
@@ -366,12 +367,17 @@ export class Loop implements StepLoop {
     // tasks now, so that they need not wait for that.
     if (host.cancel === "own" && !this.#hasCancelledTasks) {
       this.#hasCancelledTasks = true;
-      this.during(() => cancelTasks(this.#workflow, [...steps.keys()]));
+      this.runInBackground(() => cancelTasks(this.#workflow, [...steps.keys()]));
     }
     const isFirst = this.#wokeAt <= NEVER_WOKE;
     const waits = new Waits(open, { isSleep: false, isFirst, random: host.runtime.random });
     // Round up: a remainder that is only a rounding error would never pass on a virtual clock.
-    const options: Pause = { waits, ms: Math.ceil(ms), rests: freesSlot, wakeup: this.#wakeup };
+    const options: SlotWait = {
+      waits,
+      ms: Math.ceil(ms),
+      freesSlot: freesSlot,
+      wakeup: this.#wakeup,
+    };
     const mayHaveChanged = await host.slot.wait(options);
     this.#wokeAt = host.runtime.clock.now();
     if (mayHaveChanged) markStepsUnread(this.#workflow);
@@ -384,13 +390,13 @@ export class Loop implements StepLoop {
     const sleep = await planSleep(workflow);
     const isOutdated = this.#hasHandlerActivity || workflow.isClosed || workflow.host.isStopping;
     if (sleep === "decide again" || isOutdated) return;
-    this.#endAttempt({ ...sleep, writes: workflow.journal.takeNotes() });
+    this.#endAttempt({ ...sleep, writes: workflow.journal.takeLaterWrites() });
     this.#isAsleep = true;
   }
 
   /** Ends the attempt if this error pauses the workflow. Returns true if it did. */
   #pauseIfFromDeploy(error: unknown): boolean {
-    const outcome = pauseFor(this.#workflow, error);
+    const outcome = pauseIfBadDeploy(this.#workflow, error);
     if (outcome) this.#workflow.host.leave(outcome);
     return outcome !== undefined;
   }

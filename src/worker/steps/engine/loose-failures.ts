@@ -6,7 +6,7 @@
  * end the process with all its tasks. Such a failure is called "loose" here.
  *
  * So every error that a handler gets from a step is remembered. When a rejection is unhandled,
- * etask looks up its error with `givenTo`, also through `cause`, and passes it to `forgotten`
+ * etask looks up its error with `ownerOfError`, also through `cause`, and passes it to `onUnhandled`
  * instead of ending the process. The handler may still await the branch, and gets the failure then.
  * If it returns without doing so, `requireNone` fails its task with that error.
  */
@@ -36,7 +36,7 @@ export class LooseFailures {
   }
 
   /** Notes an error that the handler receives. */
-  gives(error: unknown): void {
+  noteError(error: unknown): void {
     this.hasReceivedError = true;
     if (typeof error === "object" && error !== null) ownersByError.set(error, this);
   }
@@ -49,7 +49,7 @@ export class LooseFailures {
         try {
           return method(...args);
         } catch (error) {
-          this.gives(error);
+          this.noteError(error);
           throw error;
         }
       },
@@ -80,7 +80,7 @@ export class LooseFailures {
    * Called for an unhandled rejection with one of this handler's errors. Returns true if it can be
    * ignored for now, because the handler or its replay may still await the promise.
    */
-  forgotten(promise: Promise<unknown>, reason: unknown): boolean {
+  onUnhandled(promise: Promise<unknown>, reason: unknown): boolean {
     // The error of a branch that has lost its race counts as handled.
     if ([...causesOf(reason)].some((cause) => cause instanceof ScopeClosedError)) return true;
     if (this.#willReplay !== undefined) return this.#willReplay;
@@ -99,7 +99,7 @@ export class LooseFailures {
 }
 
 /** The handler that received this error, its cause, or one of the errors that it combines. */
-export function givenTo(error: unknown): LooseFailures | undefined {
+export function ownerOfError(error: unknown): LooseFailures | undefined {
   for (const cause of causesOf(error))
     if (ownersByError.has(cause)) return ownersByError.get(cause);
   return undefined;

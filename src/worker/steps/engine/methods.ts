@@ -55,7 +55,7 @@ import { type StepSource, TaskWork } from "../kinds/task.ts";
 import type { Undo } from "../kinds/undo.ts";
 import { WaitWork } from "../kinds/wait.ts";
 import { MapWork } from "../map/map.ts";
-import { openerOf } from "../transaction/runner.ts";
+import { runnerOf } from "../transaction/runner.ts";
 import { StepRow } from "../transaction/step-row.ts";
 import { requireFormerNames } from "./former-names.ts";
 import { callbackLost, notInChunk, type StepType } from "./misuse.ts";
@@ -112,7 +112,7 @@ class Requester {
       const work = this.#substitute?.(step, input, createDefault) ?? createDefault();
       this.#stepByPromise.set(step.promise, step);
       // A race has no name, so the step before it helps to identify it.
-      this.races.saw(step);
+      this.races.onStepRequested(step);
       this.workflow.onRequest?.(step, input);
       if (undo) this.workflow.undos.add(step, undo);
       return work;
@@ -232,7 +232,7 @@ function requestTransaction(
     throw misused(`ctx.transaction takes a name, a database and a function, ${usage}`, types);
   }
   requireKnownKeys("ctx.transaction", options, ["retry", "timeout", "undo", "undoRetry"]);
-  const open = withStepNameInErrors(name, () => openerOf(db));
+  const open = withStepNameInErrors(name, () => runnerOf(db));
   const call = (context: StepContext, tx: unknown) => work(tx as never, context);
   const create = (step: Step) => new FunctionWork(step, call, options, new StepRow(step, open));
   // If the step has no recorded result, it may still have committed. So its undo is always
@@ -307,13 +307,13 @@ function openCallback(requester: Requester, name: string, options: CallbackOptio
     const result = () => {
       if (step.work instanceof CallbackWork && step.work.isStopped) {
         const error = callbackLost(name);
-        workflow.looseFailures.gives(error);
+        workflow.looseFailures.noteError(error);
         return Promise.reject(error);
       }
       // The wait belongs to the race branch that first calls `result()`, and stops if that loses.
       // Code inside a step, or in a branch that has lost already, does not take it over.
-      const mayTakeOver = !wasResultCalled && !workflow.call && !workflow.scope.closed;
-      if (mayTakeOver) step.joins(workflow.scope);
+      const mayTakeOver = !wasResultCalled && !workflow.currentTry && !workflow.scope.closed;
+      if (mayTakeOver) step.joinScope(workflow.scope);
       wasResultCalled = true;
       return wait;
     };
@@ -321,7 +321,7 @@ function openCallback(requester: Requester, name: string, options: CallbackOptio
   };
   // As with errors that the methods throw, an unawaited rejection must not end the process.
   return open().catch((error) => {
-    workflow.looseFailures.gives(error);
+    workflow.looseFailures.noteError(error);
     throw error;
   });
 }

@@ -41,7 +41,7 @@ export interface RunStatus {
   readonly isWorking: boolean;
   readonly isCancelled: boolean;
   /** Set while the handler is replayed for the undos of its steps. */
-  readonly undoReplay: Pick<UndoReplay, "needsHandler" | "delivers" | "isLate"> | undefined;
+  readonly undoReplay: Pick<UndoReplay, "needsHandler" | "shouldDeliver" | "isLate"> | undefined;
   /** The worker is stopping, or has to give the task back. */
   readonly isStopping: boolean;
   /** The worker has lost its lease, so not even child tasks may be created. */
@@ -310,7 +310,7 @@ function beforeUndo(all: readonly Step[], run: RunStatus): Action {
   const replayAction = replay(inTime, [], run);
   if (replayAction) return replayAction;
   const isDeliverable = ({ key, state, isLost }: InState<"ended">) =>
-    !isLost && run.undoReplay?.delivers(key, state);
+    !isLost && run.undoReplay?.shouldDeliver(key, state);
   const step = firstEnded(inTime.filter(isDeliverable)) ?? firstEnded(ended.filter(isDeliverable));
   if (step) return deliverOrWait(step, run);
   const holdMs = run.holdMs(END);

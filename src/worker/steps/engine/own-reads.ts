@@ -17,7 +17,7 @@ import type { RunningTry } from "./scope.ts";
 interface ReadingWorkflow {
   readonly history: History;
   /** Set if the running code is inside a `ctx.step`. */
-  readonly call: RunningTry | undefined;
+  readonly currentTry: RunningTry | undefined;
   readonly isClosed: boolean;
   readonly loop: { onHandlerActivity(): void };
 }
@@ -54,9 +54,9 @@ export class OwnReads {
   }
 
   async #next<Item>(source: AsyncIterator<Item, void>): Promise<IteratorResult<Item, void>> {
-    const { history, call, isClosed, loop } = this.#workflow;
+    const { history, currentTry, isClosed, loop } = this.#workflow;
     // Code inside a step is never replayed, and runs beside the handler. So nothing waits for it.
-    if (call || isClosed) return source.next();
+    if (currentTry || isClosed) return source.next();
     const isReacting = history.isReacting || this.continuesReaction;
     this.#pending += 1;
     try {

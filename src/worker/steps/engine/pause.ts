@@ -10,7 +10,7 @@
 import { nextTurn } from "../../../base/time/clock.ts";
 import type { Outcome } from "../../../broker/moves/attempt-outcome.ts";
 import { FinalError, failureOf, hintsOf } from "../../../task/failure.ts";
-import { isRaceKey } from "../../../task/keys/step-keys.ts";
+import { isNonStepKey } from "../../../task/keys/step-keys.ts";
 import { generationOf } from "../../../task/records/current.ts";
 import { stepOfRecord } from "../../../task/steps/forgotten-steps.ts";
 import { compare, reachedBy } from "../../../task/steps/history-position.ts";
@@ -22,7 +22,7 @@ import {
 } from "../../../task/steps/step-record.ts";
 import type { ReplayedWorkflow } from "./divergence.ts";
 import { mayLeaveOut } from "./divergence-accepted.ts";
-import { hiddenSteps } from "./divergence-approach.ts";
+import { bypassedSteps } from "./divergence-path.ts";
 import type { Engine } from "./step.ts";
 
 /** The members of a workflow that are needed to pause it. */
@@ -38,7 +38,7 @@ export interface PausableWorkflow extends ReplayedWorkflow {
  * Pauses the workflow if a deploy caused the error, and returns the attempt's outcome. Otherwise
  * returns `undefined`. Call it only when no branch of the handler is about to continue.
  */
-export function pauseFor(workflow: PausableWorkflow, error: unknown): Outcome | undefined {
+export function pauseIfBadDeploy(workflow: PausableWorkflow, error: unknown): Outcome | undefined {
   return comesFromDeploy(workflow, error) ? pauseWorkflow(workflow, error) : undefined;
 }
 
@@ -53,12 +53,12 @@ export function pauseWorkflow(
   // Drop unsaved records, so that the sleeps and timeouts of the broken code are not stored.
   workflow.journal.discard(divergence);
   workflow.close(true);
-  workflow.host.pauses?.(error);
+  workflow.host.onPause?.(error);
   return { kind: "snoozed", delayMs, pause: "code", pausedBy: failureOf(error) };
 }
 
-/** Like {@link pauseFor}, for an error that the handler has just thrown. */
-export async function pauseAfter(
+/** Like {@link pauseIfBadDeploy}, for an error that the handler has just thrown. */
+export async function pauseAfterThrow(
   workflow: PausableWorkflow,
   thrown: unknown,
 ): Promise<Outcome | undefined> {
@@ -70,7 +70,7 @@ export async function pauseAfter(
   workflow.hasReturned = true;
   await nextTurn(workflow.host.runtime.clock);
   workflow.hasReturned = hasReturned;
-  return pauseFor(workflow, error);
+  return pauseIfBadDeploy(workflow, error);
 }
 
 function comesFromDeploy(workflow: PausableWorkflow, error: unknown): boolean {
@@ -80,22 +80,24 @@ function comesFromDeploy(workflow: PausableWorkflow, error: unknown): boolean {
     // Misuse normally fails the workflow, and a retry resumes it after the fix. That is not safe if
     // failing would run undos.
     const hasUndos = Boolean(attempt.state.undo);
-    return (hasUndos || isStrict) && hadPassed(workflow);
+    return (hasUndos || isStrict) && earlierCallGotFurther(workflow);
   }
   const failedSteps = workflow.failuresIn(error);
-  if (failedSteps.length === 0) return !hintsOf(error).final && hadPassed(workflow);
+  if (failedSteps.length === 0) return !hintsOf(error).final && earlierCallGotFurther(workflow);
   // A step's own failure causes no pause. The exception is a step whose input was refused, which
   // leaves no record. If an earlier call got past it, the refusal is new.
   const isRecorded = failedSteps.some((key) => workflow.journal.get(key));
-  return isStrict && !isRecorded && !(error instanceof FinalError) && hadPassed(workflow);
+  return (
+    isStrict && !isRecorded && !(error instanceof FinalError) && earlierCallGotFurther(workflow)
+  );
 }
 
 /** Whether the records prove that an earlier call of the handler got further than this one. */
-export function hadPassed(workflow: PausableWorkflow): boolean {
+export function earlierCallGotFurther(workflow: PausableWorkflow): boolean {
   // Steps that an operator has allowed the code to skip prove nothing.
   const isRequired = (key: string) => !mayLeaveOut(workflow, stepOfRecord(key), HANDLER_END);
   // An added wait or an accepted step may have moved the position past unrequested steps.
-  const unrequestedBehind = workflow.host.isStrict ? hiddenSteps(workflow) : [];
+  const unrequestedBehind = workflow.host.isStrict ? bypassedSteps(workflow) : [];
   if (unrequestedBehind.some(({ key }) => isRequired(key))) return true;
   return comparableRecords(workflow).some(
     ([key, stored]) => isRequired(key) && liesAhead(workflow, key, stored),
@@ -107,7 +109,7 @@ function liesAhead(engine: Engine, recordKey: string, stored: StoredStep): boole
   const key = stepOfRecord(recordKey);
   const step = engine.steps.get(key);
   // With `formerly`, a step may have a record under another name, which the handler never gets.
-  const isUnusedName = !step && !isRaceKey(key) && engine.isRequested(key);
+  const isUnusedName = !step && !isNonStepKey(key) && engine.isRequested(key);
   if (isUnusedName) return false;
   const order = compare(reachedBy(stored), engine.history.last);
   if (order < 0) return false;
@@ -115,7 +117,7 @@ function liesAhead(engine: Engine, recordKey: string, stored: StoredStep): boole
   const isExact = Boolean(stored.record.position ?? stored.record.askedAfter);
   if (order > 0 && isExact) return true;
   // The record may be from this very position. It counts if this call has not matched its step.
-  if (isRaceKey(key)) return false;
+  if (isNonStepKey(key)) return false;
   return !step || (recordKey === key && step.hasChangedType);
 }
 

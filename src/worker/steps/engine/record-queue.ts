@@ -40,7 +40,7 @@ interface QueuedRecord {
 /** The journal's copy of the stored records. */
 interface RecordCache {
   get(key: string): StoredStep | undefined;
-  stored(draft: Draft, revision: Revision): StoredStep;
+  markStored(draft: Draft, revision: Revision): StoredStep;
 }
 
 /** The records that an attempt has yet to store. */
@@ -104,7 +104,7 @@ export class RecordQueue {
         const witness = writes[0]?.key ?? "";
         const revision = await this.#host.commits.commit({ guards, writes, witness });
         for (const { draft, done } of batch) {
-          const stored = this.#cache.stored(draft, revision);
+          const stored = this.#cache.markStored(draft, revision);
           const isQueuedAgain = this.#queue.some((later) => later.draft.key === draft.key);
           if (!isQueuedAgain) this.unsavedKeys.delete(draft.key);
           done?.resolve(stored);

@@ -18,11 +18,11 @@ import type { KeyRange, Store } from "../../../store/store.ts";
 import { attemptHolds } from "../../../task/attempts/attempt.ts";
 import { taskAsRead } from "../../../task/changes/change.ts";
 import {
-  inputsRange,
   mailRange,
+  mapInputsRange,
   receiptsRange,
   recordKey,
-  sentRange,
+  signalIdsRange,
 } from "../../../task/keys/step-keys.ts";
 import { outlineOf } from "../../../task/read/outline.ts";
 import { tasksBelow } from "../../../task/read/steps-of.ts";
@@ -60,21 +60,21 @@ export async function removeForgotten(
   const kinds = [...forgotten.values()].map(({ record }) => record.kind);
   const hasChildren = kinds.includes("task") || kinds.includes("tasks");
   // The streams that children have shown to the workflow's readers are retracted first.
-  if (kinds.includes("task")) await host.forgets?.(forgotten);
+  if (kinds.includes("task")) await host.onForget?.(forgotten);
   const keptSteps = hasChildren ? await removeChildren(host, forgotten) : new Set<string>();
   // Senders who wait for the answer to a forgotten signal (`task.ask`) get an error.
   await refuseAsks(host, attempt, openAsksIn(forgotten));
   const keys = [];
   for (const [key, { record }] of forgotten) {
     // A map has stored inputs, and a callback may have unread values.
-    if (record.kind === "tasks") await deleteRange(store, inputsRange(attempt.id, key), guards);
+    if (record.kind === "tasks") await deleteRange(store, mapInputsRange(attempt.id, key), guards);
     if (isCallbackWait(key, record))
       await deleteRange(store, mailRange(attempt.id, record.of), guards);
     if (!keptSteps.has(key)) keys.push(recordKey(attempt.id, key));
   }
   const signalCount = kinds.filter((kind) => kind === "signal").length;
   if (roundOf(spec) % PRUNE_EVERY_ROUNDS === 0 || signalCount >= MANY_SIGNALS) {
-    for (const range of [sentRange(attempt.id), receiptsRange(attempt.id)]) {
+    for (const range of [signalIdsRange(attempt.id), receiptsRange(attempt.id)]) {
       for (const key of await oldKeysIn(store, range)) keys.push(key);
     }
   }
@@ -129,7 +129,8 @@ async function removeChildren(host: StepsHost, forgotten: ReadonlyMap<string, St
   const removals: { readonly key: string; readonly part: Part }[] = [];
   for (const { key, task } of children) {
     const root = { id: task.id, guards: [attemptHolds(attempt), ...taskAsRead(task)] };
-    const emptyTree = async () => !hasSteps(task.state) || (await removeTree(store, root)).isEmpty;
+    const emptyTree = async () =>
+      !hasSteps(task.state) || (await removeTree(store, root)).areBelongingsGone;
     const isRemovable = !busyChildIds.has(task.id) && (await emptyTree());
     if (isRemovable) removals.push({ key, part: removePart(task) });
     else keptSteps.add(key);

@@ -11,13 +11,13 @@
 
 import { generationOf } from "../../../task/records/current.ts";
 import { latest, START } from "../../../task/steps/history-position.ts";
-import type { StepFacts } from "./journal.ts";
+import type { StepFields } from "./journal.ts";
 import type { Engine } from "./step.ts";
 
-type RequestFields = Omit<StepFacts, "kind">;
+type RequestFields = Omit<StepFields, "kind">;
 
 /** The fields for a request that the running code makes now. `earlier` is the step's record. */
-export function requestFields(engine: Engine, earlier: StepFacts | undefined): RequestFields {
+export function requestFields(engine: Engine, earlier: StepFields | undefined): RequestFields {
   const { history, journal } = engine;
   const delay = delayFields(engine, earlier);
   // A late step keeps its position, whatever events this replay has delivered during the I/O.
@@ -28,13 +28,13 @@ export function requestFields(engine: Engine, earlier: StepFacts | undefined): R
   return {
     ...delay,
     askedAfter: keptPosition ?? latest(history.last, earliest),
-    ...(engine.call?.isSource && { source: 1 }),
+    ...(engine.currentTry?.isSource && { source: 1 }),
     began: history.began,
     ...(history.failuresInReaction.length > 0 && { handles: history.failuresInReaction }),
   };
 }
 
-function delayFields({ history, host, reads }: Engine, earlier?: StepFacts): RequestFields {
+function delayFields({ history, host, reads }: Engine, earlier?: StepFields): RequestFields {
   const { late: recordedMs, after, ownRead } = earlier ?? {};
   // A recorded delay is kept, because a replay may be quicker.
   if (recordedMs !== undefined) {

@@ -7,7 +7,7 @@
  */
 
 import type { Revision } from "../../../store/store.ts";
-import { isRaceKey } from "../../../task/keys/step-keys.ts";
+import { isNonStepKey } from "../../../task/keys/step-keys.ts";
 import { generationOf } from "../../../task/records/current.ts";
 import { ownKey, stepOfRecord } from "../../../task/steps/forgotten-steps.ts";
 import { hasSucceeded } from "../../../task/steps/manual-retry.ts";
@@ -24,7 +24,7 @@ export function firstChangeByRetry(engine: Engine): Revision {
   const { host, journal, history, steps } = engine;
   // A forgotten race or step has no record any more, so its position in the history is unknown.
   const forgotten = Object.keys(host.spec.forgot ?? {});
-  if (forgotten.some((key) => isRaceKey(stepOfRecord(key)))) return 0;
+  if (forgotten.some((key) => isNonStepKey(stepOfRecord(key)))) return 0;
   if ([...steps.keys()].some((key) => isRerunStep(engine, key))) return 0;
   let first = Number.POSITIVE_INFINITY;
   // The steps that were requested in response to a forgotten one, like `buy`.

@@ -69,7 +69,7 @@ export class Scope<Step = unknown> {
     this.#parent?.add(step);
   }
 
-  lose(): void {
+  onTaskLost(): void {
     this.#state = "lost";
   }
 

@@ -8,8 +8,8 @@
 import type { Sleep } from "../../../broker/moves/asleep.ts";
 import { partBytes, TOGETHER_BYTES_MAX } from "../../../store/limits.ts";
 import { keyUnchanged } from "../../../store/part.ts";
-import { bellKey } from "../../../task/keys/step-keys.ts";
-import { hasYielded } from "../../../task/records/current.ts";
+import { notificationKey } from "../../../task/keys/step-keys.ts";
+import { hasSnoozedOrSlept } from "../../../task/records/current.ts";
 import { startTasks, TaskWork } from "../kinds/task.ts";
 import type { Engine } from "./step.ts";
 import { UNREAD } from "./step-state.ts";
@@ -34,9 +34,9 @@ export async function planSleep(engine: Engine): Promise<Sleep | "decide again">
   }
   await Promise.all(uncreated.map((task) => task.prepare()));
   if (uncreated.some(({ step }) => step.hasEnded)) return "decide again";
-  const isFirst = !hasYielded(attempt.state);
+  const isFirst = !hasSnoozedOrSlept(attempt.state);
   const waits = new Waits(open, { isSleep: true, isFirst, random: runtime.random });
-  const bytes = [...waits.starts].reduce((sum, { part }) => sum + partBytes(part), 0);
+  const bytes = [...waits.newChildren].reduce((sum, { part }) => sum + partBytes(part), 0);
   if (bytes > TOGETHER_BYTES_MAX) {
     await startTasks(engine, startable);
     return "decide again";
@@ -46,8 +46,8 @@ export async function planSleep(engine: Engine): Promise<Sleep | "decide again">
   const guards = [...sleep.guards];
   // Signals and failed children write the task's notification key. If that is newer than our reads,
   // read again. Otherwise guard on it, to miss nothing.
-  if (waits.needsBell) {
-    const key = bellKey(attempt.id);
+  if (waits.needsNotifications) {
+    const key = notificationKey(attempt.id);
     const notifiedAt = (await journal.withRetry(() => store.get(key)))?.modRevision ?? 0;
     if (notifiedAt > waits.seenAt) {
       markStepsUnread(engine);

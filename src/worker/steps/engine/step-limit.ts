@@ -6,7 +6,7 @@
 import { publish } from "../../../base/events/events.ts";
 import { CANVAS } from "../../../base/values/canvas-names.ts";
 import type { StepMisusedError } from "../../../task/define/steps.ts";
-import { isRaceKey } from "../../../task/keys/step-keys.ts";
+import { isNonStepKey } from "../../../task/keys/step-keys.ts";
 import { turnStartOf } from "../../../task/steps/step-names.ts";
 import { STEPS_MAX } from "../../../task/steps/step-record.ts";
 import { type StepName, tooMany } from "./misuse.ts";
@@ -23,7 +23,7 @@ export function checkStepLimit(engine: Engine, step: StepName): StepMisusedError
   if (!mayBeNear || history.records.has(step.key)) return undefined;
   // Unrequested records count, or a handler with ever-changing step names could go on forever.
   const unrequested = [...history.records]
-    .filter(([key]) => !steps.has(key) && !isRaceKey(key))
+    .filter(([key]) => !steps.has(key) && !isNonStepKey(key))
     .map(([key, { record }]) => record.name ?? key);
   if (steps.size + unrequested.length + 1 < WARNING_STEP) return undefined;
   const requested = Array.from(steps.values(), ({ name }) => name);

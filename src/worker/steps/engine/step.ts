@@ -4,13 +4,13 @@
  * A `Step` is created when a handler requests it by calling `ctx.step`, `ctx.run`, `ctx.sleep` and
  * so on. It holds what all kinds of steps share; what differs by kind is in its `work`.
  *
- * A step finishes in two stages. First `end` or `refuse` fixes its result, as an event at a
+ * A step finishes in two stages. First `end` or `failUnrecorded` fixes its result, as an event at a
  * position in the workflow's history (state `ended`). When it is that event's turn, the engine
  * delivers it: `settle` resolves or rejects the promise that the handler has (state `closed`).
  */
 
 import { createDeferred } from "../../../base/async/deferred.ts";
-import { isStoryFollowed, tell } from "../../../base/events/story.ts";
+import { addToTimeline, isTimelineFollowed } from "../../../base/events/timeline.ts";
 import { copyJson } from "../../../base/values/json.ts";
 import type { Write } from "../../../store/part.ts";
 import { StepFailedError } from "../../../task/define/steps.ts";
@@ -20,7 +20,7 @@ import type { Position, StepKind, StoredStep } from "../../../task/steps/step-re
 import { Listeners, observed } from "../heuristics/awaited.ts";
 import type { History } from "./history.ts";
 import type { StepsHost } from "./host.ts";
-import type { Journal, StepFacts } from "./journal.ts";
+import type { Journal, StepFields } from "./journal.ts";
 import { type StepName, typeMismatch } from "./misuse.ts";
 import type { OwnReads } from "./own-reads.ts";
 import type { RunningTry, Scope } from "./scope.ts";
@@ -36,7 +36,7 @@ export interface StepLoop {
   /** Makes the loop decide again what to do. */
   wake(): void;
   /** Runs `work` in the background. The task does not sleep until it has ended. */
-  during(work: () => Promise<void>): void;
+  runInBackground(work: () => Promise<void>): void;
   /** Notes a `ctx.step` that is still running although the workflow no longer waits for it. */
   trackTimedOut(call: Promise<unknown>): void;
 }
@@ -48,9 +48,9 @@ export interface StepUndos {
   /** The workflow has failed or was cancelled. */
   readonly isEnding: boolean;
   /** Records the step's undo before the step starts. Returns that write, if one is needed. */
-  begins(step: Step): Promise<unknown> | undefined;
+  recordBeforeStart(step: Step): Promise<unknown> | undefined;
   /** Undoes the steps that have lost a race. `recorded` has the losers' keys from its record. */
-  ofLosers(steps: readonly Step[], recorded: readonly string[]): Promise<void> | undefined;
+  undoLosers(steps: readonly Step[], recorded: readonly string[]): Promise<void> | undefined;
 }
 
 /** What a step may use of its workflow. */
@@ -72,13 +72,13 @@ export interface Engine {
   /** The steps and races whose promises have not settled, in the order of request. */
   readonly open: ReadonlySet<Step>;
   /** Set if the running code is inside a `ctx.step`, or inside the iterable of a map. */
-  readonly call: RunningTry | undefined;
+  readonly currentTry: RunningTry | undefined;
   /** The handler has ended or was abandoned. */
   readonly isClosed: boolean;
   /** Whether the handler has requested this step by any name, or got to the end of this race. */
   isRequested(key: string): boolean;
   /** The record fields that say where in the history the handler is; see `request-fields.ts`. */
-  whereNow(): Omit<StepFacts, "kind">;
+  whereNow(): Omit<StepFields, "kind">;
   /** The keys of the failed steps whose errors are `error` or among its causes. */
   failuresIn(error: unknown): string[];
   /** Rejects an open step, because its scope is closed. */
@@ -96,13 +96,13 @@ export interface Renaming {
 }
 
 /** What every step is created with. */
-export interface StepSeed extends StepName {
+export interface StepInit extends StepName {
   readonly engine: Engine;
   readonly scope: Scope<Step>;
   /** Its record from before this call of the handler. */
   readonly stored: StoredStep | undefined;
   /** The fields that all of its records have. */
-  readonly facts: StepFacts;
+  readonly fields: StepFields;
   readonly renaming?: Renaming | undefined;
 }
 
@@ -129,7 +129,7 @@ export interface StepWork extends WaitingWork {
   /** Records the step's end at `position`: its timer is due, or what it waits for has arrived. */
   record?(cause: "timer" | "arrival", position: Position): Promise<void>;
   /** Called when the step's end is delivered. The step's promise waits for the returned one. */
-  delivering?(): Promise<void> | undefined;
+  onDeliver?(): Promise<void> | undefined;
   /** Aborts the signal of a `ctx.step` that is running. */
   abort?(reason: AbortReason): void;
   /** Called when the step has lost a race, so that nothing more of it starts. */
@@ -140,10 +140,10 @@ export interface StepWork extends WaitingWork {
   /** The timer was due already when the step was requested. */
   readonly isDueAtOnce?: boolean;
   /** Rewrites the timer's record. A timer never overtakes what was stored before that record. */
-  postpone?(): void;
+  storeTimerAgain?(): void;
 
   // A race whose first branch has settled: its result, and where the handler was then.
-  readonly winning?: Result | undefined;
+  readonly winningResult?: Result | undefined;
   readonly decidedAt?: Position | undefined;
 
   /** For a map: the number of its tasks, and of those that count as progress. */
@@ -154,13 +154,13 @@ export interface StepWork extends WaitingWork {
 export type CreateWork = (step: Step) => StepWork;
 
 /** What all kinds of steps share: a state, a record, and the promise that the handler has. */
-export class Step implements StepSeed {
+export class Step implements StepInit {
   readonly engine: Engine;
   scope: Scope<Step>;
   readonly name: string;
   readonly key: string;
   readonly stored: StoredStep | undefined;
-  readonly facts: StepFacts;
+  readonly fields: StepFields;
   readonly renaming: Renaming | undefined;
   /** Tracks whether code is waiting for `promise`. */
   readonly listeners: Listeners;
@@ -177,13 +177,13 @@ export class Step implements StepSeed {
   readonly #result = createDeferred<unknown>();
   #state: StepState = { is: "blocked" };
 
-  constructor(seed: StepSeed, create: CreateWork) {
+  constructor(seed: StepInit, create: CreateWork) {
     this.engine = seed.engine;
     this.scope = seed.scope;
     this.name = seed.name;
     this.key = seed.key;
     this.stored = seed.stored;
-    this.facts = seed.facts;
+    this.fields = seed.fields;
     this.renaming = seed.renaming;
     this.listeners = new Listeners(() => this.engine.loop.onHandlerActivity());
     this.promise = observed(this.#result.promise, this.listeners);
@@ -215,7 +215,7 @@ export class Step implements StepSeed {
 
   /** The position of the last event before the handler requested it. */
   get requestedAt(): Position {
-    return this.facts.askedAfter ?? START;
+    return this.fields.askedAfter ?? START;
   }
 
   /** Whether its branch has lost a race. A replay knows that before it gets to the race's end. */
@@ -225,7 +225,7 @@ export class Step implements StepSeed {
 
   /** Whether its record has another kind, task or signal than the handler has now requested. */
   get hasChangedType(): boolean {
-    const { kind, of = this.key } = this.facts;
+    const { kind, of = this.key } = this.fields;
     return this.stored !== undefined && typeMismatch(this, this.stored, { kind, of }) !== undefined;
   }
 
@@ -234,7 +234,7 @@ export class Step implements StepSeed {
   }
 
   /** Moves the step into the scope of a race's branch, unless the step is closed already. */
-  joins(scope: Scope<Step>): void {
+  joinScope(scope: Scope<Step>): void {
     if (scope === this.scope || scope === scope.root || this.#state.is === "closed") return;
     this.scope = scope;
     scope.add(this);
@@ -249,13 +249,13 @@ export class Step implements StepSeed {
   }
 
   /** Fails without a record, for errors that every replay finds again at the same point. */
-  refuse(error: unknown): void {
+  failUnrecorded(error: unknown): void {
     this.state = { is: "ended", position: START, revision: 0, time: 0, result: { error } };
   }
 
   /** Stores a record of this step. */
-  save(fields: Partial<StepFacts>, also?: readonly Write[]): Promise<StoredStep> {
-    return this.engine.journal.write(this.key, { ...this.facts, ...fields }, also);
+  save(fields: Partial<StepFields>, also?: readonly Write[]): Promise<StoredStep> {
+    return this.engine.journal.write(this.key, { ...this.fields, ...fields }, also);
   }
 
   /** Ends the step with its record's failure, or else with `result` or the recorded value. */
@@ -266,9 +266,13 @@ export class Step implements StepSeed {
     };
     // For `etask worker --watch`. Waits and child tasks report their own ends.
     const isReplayed = revision <= (this.stored?.revision ?? 0);
-    if (isStoryFollowed() && !isReplayed && (this.kind === "function" || this.kind === "tasks")) {
+    if (
+      isTimelineFollowed() &&
+      !isReplayed &&
+      (this.kind === "function" || this.kind === "tasks")
+    ) {
       const step = record.failedInput ?? this.name;
-      tell(this.engine.host.attempt, { is: "step", step, failure: record.error });
+      addToTimeline(this.engine.host.attempt, { is: "step", step, failure: record.error });
     }
     this.state = {
       is: "ended",

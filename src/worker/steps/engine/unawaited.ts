@@ -41,7 +41,7 @@ export async function requireSucceeded({ journal }: Engine, steps: readonly Step
  */
 export function reportDropped({ host }: Engine, steps: Iterable<Step>): void {
   const dropped = [...steps].find(
-    (step) => step.kind !== "race" && isWork(step.facts) && !step.isLost && !step.hasEnded,
+    (step) => step.kind !== "race" && isWork(step.fields) && !step.isLost && !step.hasEnded,
   );
   if (!dropped || host.cancel) return;
   const task = { id: host.attempt.id, name: host.spec.name };

@@ -2,7 +2,7 @@
  * Works out what must wake a workflow's handler that waits for steps: the ends of which child
  * tasks, which signals, and what time.
  *
- * The engine builds a new `Waits` for each wait. The constructor calls `waitsOn` of every open
+ * The engine builds a new `Waits` for each wait. The constructor calls `addTo` of every open
  * step, which fills in the public fields. If the handler stays in memory, the worker then watches
  * the collected keys. Otherwise `sleep` turns the same data into the attempt's outcome.
  *
@@ -17,7 +17,7 @@ import type { Sleep, StepStart } from "../../../broker/moves/asleep.ts";
 import { keyUnchanged } from "../../../store/part.ts";
 import type { Revision } from "../../../store/store.ts";
 import { taskKey } from "../../../task/keys/keyspace.ts";
-import type { AwakeRecord } from "../../../task/records/entry-records.ts";
+import type { AwakeWaitRecord } from "../../../task/records/entry-records.ts";
 import type { FailingStep, NextStep } from "../../../task/records/records.ts";
 import type { Interest, StepState } from "./step-state.ts";
 
@@ -35,9 +35,9 @@ const PREDECESSORS_MAX = 8;
 /** How a step of some kind takes part in a wait. */
 export interface WaitingWork {
   /** No code awaits the step now, so its signal does not wake the handler. */
-  readonly isDeaf?: boolean;
+  readonly ignoresSignal?: boolean;
   /** Adds what the step waits for to `waits`. With `wakes`, its end must wake the handler. */
-  waitsOn?(waits: Waits, wakes: boolean): void;
+  addTo?(waits: Waits, wakes: boolean): void;
 }
 
 /** The fields of a step that {@link Waits} reads. */
@@ -59,7 +59,7 @@ interface WaitsOptions {
 }
 
 /** A wait as readers see it while the handler stays in memory. */
-export type AwakeWait = Omit<AwakeRecord, "takenAt">;
+export type AwakeWait = Omit<AwakeWaitRecord, "takenAt">;
 
 /** Collects what the steps of a handler wait for. */
 export class Waits {
@@ -72,11 +72,11 @@ export class Waits {
   /** What the handler waits for, as shown to users. */
   readonly names: Set<string> = new Set();
   /** Those of `names` that are maps which start no more tasks, because one has failed. */
-  readonly stopped: Set<string> = new Set();
+  readonly stoppedMaps: Set<string> = new Set();
   /** The children that are created in the commit of the sleep. */
-  readonly starts: Set<StepStart> = new Set();
+  readonly newChildren: Set<StepStart> = new Set();
   /** Any child that ends without success wakes the handler, too. */
-  failures = false;
+  wakesOnFailure = false;
   /** The lowest revision as of which the steps were read. */
   seenAt: Revision = Number.POSITIVE_INFINITY;
   readonly isSleep: boolean;
@@ -99,7 +99,7 @@ export class Waits {
     this.#options = options;
     for (const step of steps) {
       if (step.isLost) continue;
-      if (step.interest === "awaited") this.needs(step.listeners.soleCtxAll ?? step, step);
+      if (step.interest === "awaited") this.addToGroup(step.listeners.soleCtxAll ?? step, step);
       else this.#add(step, false);
     }
     // One step of each group wakes the handler. If a child still waits for its input, adding it
@@ -107,12 +107,12 @@ export class Waits {
     for (const group of this.#groups.values()) {
       const wakingStep = this.pick([...group]);
       for (const step of group) this.#add(step, step === wakingStep);
-      if (group.size > 1) this.failures = true;
+      if (group.size > 1) this.wakesOnFailure = true;
     }
   }
 
   /** Adds `step` to the steps that `by` needs. It can go on when all have ended or one fails. */
-  needs(by: object, step: WaitingStep): void {
+  addToGroup(by: object, step: WaitingStep): void {
     this.#groups.set(by, (this.#groups.get(by) ?? new Set()).add(step));
   }
 
@@ -127,7 +127,7 @@ export class Waits {
   }
 
   /** Wakes the handler at `until` at the latest, for the step `name`. */
-  time(name: string, until: number): void {
+  wakeAt(name: string, until: number): void {
     this.names.add(name);
     this.#until = Math.min(this.#until, until);
   }
@@ -146,13 +146,13 @@ export class Waits {
       return false;
     this.#chained.set(step.spec.id, step);
     for (const [id, revision] of running) this.#predecessors.set(id, revision);
-    this.failures = true;
+    this.wakesOnFailure = true;
     return true;
   }
 
   /** Whether to watch the task's notification key, which signals and failed children write. */
-  get needsBell(): boolean {
-    return (this.failures || this.signals.size > 0) && Number.isFinite(this.seenAt);
+  get needsNotifications(): boolean {
+    return (this.wakesOnFailure || this.signals.size > 0) && Number.isFinite(this.seenAt);
   }
 
   /** Notes when a wait becomes a finding; the earliest counts. */
@@ -163,7 +163,7 @@ export class Waits {
 
   /** The handler waits only for the last tasks of maps that a failure has stopped. */
   get #areAllStopped(): boolean {
-    return this.stopped.size > 0 && this.stopped.size === this.names.size;
+    return this.stoppedMaps.size > 0 && this.stoppedMaps.size === this.names.size;
   }
 
   /** The wait as users see it. A workflow that waits for a child looks like any running one. */
@@ -193,7 +193,7 @@ export class Waits {
       kind: "asleep",
       waitsFor: firstFew([...this.names], 5),
       on: on.map(([id]) => id),
-      ...(this.failures && { failures: 1 }),
+      ...(this.wakesOnFailure && { failures: 1 }),
       ...(this.#areAllStopped && { stopping: 1 }),
       ...(this.signals.size > 0 && { signals: [...this.signals] }),
       ...(Number.isFinite(until) && { until }),
@@ -205,20 +205,21 @@ export class Waits {
       guards: [...new Map([...on, ...this.#predecessors])].flatMap(([id, revision]) =>
         revision === undefined ? [] : [keyUnchanged(taskKey(id, "state"), revision)],
       ),
-      starts: [...this.starts],
+      starts: [...this.newChildren],
       writes: [],
     };
   }
 
   #add({ name, state, work }: WaitingStep, wakes: boolean): void {
-    if (state.is === "open" && !work.isDeaf) this.seenAt = Math.min(this.seenAt, state.seenAt);
-    if (state.is === "paused") this.time(state.reason ?? name, state.until);
+    if (state.is === "open" && !work.ignoresSignal)
+      this.seenAt = Math.min(this.seenAt, state.seenAt);
+    if (state.is === "paused") this.wakeAt(state.reason ?? name, state.until);
     if (state.is === "paused" && state.failing) {
       // An error with `noAlert` must not hide that of another step.
       const isMoreSerious = state.failing.blocked || this.#failing?.error.noAlert;
       if (!this.#failing || isMoreSerious) this.#failing = state.failing;
       if (!state.isResumed) this.#retryAt = Math.max(this.#retryAt ?? 0, state.until);
     }
-    work.waitsOn?.(this, wakes);
+    work.addTo?.(this, wakes);
   }
 }

@@ -5,7 +5,7 @@
  * 1. It runs. The methods of `ctx` register steps with `request`. The `loop` runs them, and passes
  *    each step's end to `deliver`, which settles the step's promise.
  * 2. The handler has ended (`hasReturned`), so the loop stops. For a result, the worker calls
- *    `judgeReturn` and `returned`. For an error, it calls `fails` and `failedBy`.
+ *    `checkEarlyReturn` and `onReturn`. For an error, it calls `prepareToFail` and `noteFailure`.
  * 3. It is closed (`isClosed`). If the task goes to sleep or is requeued, that follows phase 1
  *    directly. The handler is then abandoned: its promises never settle, so no `catch` sees that.
  *
@@ -35,7 +35,7 @@ import { reportSkippedWork } from "./divergence-report.ts";
 import { FormerNames } from "./former-names.ts";
 import { History } from "./history.ts";
 import type { StepsHost } from "./host.ts";
-import type { Journal, StepFacts } from "./journal.ts";
+import type { Journal, StepFields } from "./journal.ts";
 import { Loop } from "./loop.ts";
 import { LooseFailures } from "./loose-failures.ts";
 import {
@@ -51,7 +51,7 @@ import {
 import { OwnReads } from "./own-reads.ts";
 import { requestFields } from "./request-fields.ts";
 import { currentContext, type RunningTry, Scope, useContexts } from "./scope.ts";
-import { type CreateWork, type Engine, Step, type StepSeed } from "./step.ts";
+import { type CreateWork, type Engine, Step, type StepInit } from "./step.ts";
 import { checkStepLimit } from "./step-limit.ts";
 import type { StepEvent } from "./step-state.ts";
 import { neverAwaited, reportDropped, requireSucceeded } from "./unawaited.ts";
@@ -132,7 +132,7 @@ export class Workflow implements Engine {
     return scope?.root === this.#root ? (scope as Scope<Step>) : this.#root;
   }
 
-  get call(): RunningTry | undefined {
+  get currentTry(): RunningTry | undefined {
     const { scope, call } = currentContext() ?? {};
     return scope?.root === this.#root && !call?.isOver ? call : undefined;
   }
@@ -161,9 +161,9 @@ export class Workflow implements Engine {
     if (formerly) this.#formerNames ??= new FormerNames(this);
     const choice = formerly && this.#formerNames?.choose(names, type);
     const { name, key } = choice?.chosen ?? present;
-    const { call } = this;
-    if (call?.isUndo) throw withinUndo(call.step, name);
-    const refusal = this.refusal(`The step ${name}`);
+    const { currentTry } = this;
+    if (currentTry?.isUndo) throw withinUndo(currentTry.step, name);
+    const refusal = this.refuseIfClosed(`The step ${name}`);
     if (refusal) return refusal;
     const misuse =
       this.#formerNames?.collision(names) ??
@@ -175,10 +175,10 @@ export class Workflow implements Engine {
       throw misuse;
     }
     if (formerly) this.#formerNames?.claim(names);
-    if (!this.isClosed) this.host.streams?.requests();
+    if (!this.isClosed) this.host.streams?.onStepRequest();
     const stored = this.history.records.get(key);
     const retried = retriesBefore(stored?.record, this.journal.generation);
-    const facts: StepFacts = {
+    const fields: StepFields = {
       kind,
       ...requestFields(this, stored?.record),
       // The name of the task or signal, and that of the step, usually equal the key.
@@ -187,13 +187,13 @@ export class Workflow implements Engine {
       ...(retried > 0 && { retried }),
     };
     const renaming = choice?.renaming;
-    const seed = { engine: this, scope: this.scope, name, key, stored, facts, renaming };
+    const seed = { engine: this, scope: this.scope, name, key, stored, fields, renaming };
     // A step whose record is of another type does nothing. A strict replay pauses for it; otherwise
     // the step fails.
     const mismatch = stored && typeMismatch(seed, stored, type);
     const step = new Step(seed, mismatch ? () => ({ kind }) : create);
     if (mismatch && this.#isStrict) this.changedTypeError ??= changedTypeError(step, stored);
-    else if (mismatch) step.refuse(mismatch);
+    else if (mismatch) step.failUnrecorded(mismatch);
     else if (!stored && this.#isStrict) this.changedTypeError ??= begunAsOtherType(step);
     this.steps.set(key, step);
     if (this.#hasFinalResult) reportDropped(this, [step]);
@@ -201,9 +201,9 @@ export class Workflow implements Engine {
   }
 
   #nestedOrRepeated({ name, key }: StepName): StepMisusedError | undefined {
-    const { call } = this;
+    const { currentTry } = this;
     // Unlike the function of a step, the iterable of a map may request steps.
-    if (call && !call.isSource) return withinAnother(call.step, name);
+    if (currentTry && !currentTry.isSource) return withinAnother(currentTry.step, name);
     return this.steps.has(key) ? sameName(name) : undefined;
   }
 
@@ -222,16 +222,16 @@ export class Workflow implements Engine {
     const key = keyOf(chosen);
     this.#raceCounts.set(chosen, countOf(chosen) + 1);
     const stored = this.history.records.get(key);
-    const facts: StepFacts = { kind: "function" };
-    const seed = { engine: this, scope: this.scope, name: "", key, stored, facts };
+    const fields: StepFields = { kind: "function" };
+    const seed = { engine: this, scope: this.scope, name: "", key, stored, fields };
     const race = new Step(seed, create);
     this.#races.set(key, race);
-    if (!this.isClosed) this.host.streams?.requests();
+    if (!this.isClosed) this.host.streams?.onStepRequest();
     return this.#add(race);
   }
 
   /** Registers a step that the engine requests itself, such as an undo. It belongs to no branch. */
-  requestInternal(seed: Omit<StepSeed, "engine" | "scope">, create: CreateWork): Step {
+  requestInternal(seed: Omit<StepInit, "engine" | "scope">, create: CreateWork): Step {
     const step = new Step({ ...seed, engine: this, scope: this.#root }, create);
     this.#add(step);
     return step;
@@ -239,8 +239,8 @@ export class Workflow implements Engine {
 
   /** `ctx.since`: whether the code that a deploy has added here applies to the workflow. */
   since(name: string): boolean {
-    const { call } = this;
-    if (call && !call.isSource) throw sinceWithin(call.step, name);
+    const { currentTry } = this;
+    if (currentTry && !currentTry.isSource) throw sinceWithin(currentTry.step, name);
     return this.markers.ask(name);
   }
 
@@ -248,7 +248,7 @@ export class Workflow implements Engine {
    * Returns the promise for a request that must not go ahead. It is rejected in a branch that has
    * lost its race, and never settles once the undos run.
    */
-  refusal(what: string): Promise<never> | undefined {
+  refuseIfClosed(what: string): Promise<never> | undefined {
     if (this.undos.phase === "undo") return new Promise(() => {});
     const { closed } = this.scope;
     if (!closed) return undefined;
@@ -267,7 +267,7 @@ export class Workflow implements Engine {
     step.work.stop?.();
   }
 
-  whereNow(): Omit<StepFacts, "kind"> {
+  whereNow(): Omit<StepFields, "kind"> {
     return requestFields(this, undefined);
   }
 
@@ -284,7 +284,7 @@ export class Workflow implements Engine {
    * Checks whether the handler's return has skipped recorded steps. If so, returns a promise that
    * resolves if another branch still requests them. Otherwise the loop ends the attempt.
    */
-  judgeReturn(): Promise<void> | undefined {
+  checkEarlyReturn(): Promise<void> | undefined {
     if (this.isClosed || this.host.cancel) return undefined;
     this.returnedAt = this.history.last;
     if (findDivergence(this)) return this.loop.untilReturnFits();
@@ -299,7 +299,7 @@ export class Workflow implements Engine {
    * @throws StepMisusedError (`STEP_MISUSED`) if the handler has misused a step or did not await
    *   one, and the failure of a branch that it did not await.
    */
-  async returned(willRunAgain = false): Promise<void> {
+  async onReturn(willRunAgain = false): Promise<void> {
     const { losersUndone } = this.undos;
     if (losersUndone) {
       this.loop.wake();
@@ -322,7 +322,7 @@ export class Workflow implements Engine {
   }
 
   /** Called before the workflow fails. Resolves when the results that need an undo are recorded. */
-  fails(): Promise<unknown> {
+  prepareToFail(): Promise<unknown> {
     this.hasReturned = true;
     if (!this.loop.isWorking) return this.undos.stop();
     // Stopping the functions may take the whole grace period, so cancel the other steps now.
@@ -331,10 +331,10 @@ export class Workflow implements Engine {
   }
 
   /** Notes which failed steps have ended the workflow, so that a manual retry runs them again. */
-  failedBy(error: unknown): void {
+  noteFailure(error: unknown): void {
     const { journal } = this;
     for (const key of this.failuresIn(error)) {
-      journal.updateNotes({ fatal: { ...journal.passed.fatal, [key]: journal.generation } });
+      journal.updateNotes({ fatal: { ...journal.notes.fatal, [key]: journal.generation } });
     }
     noteResumedSteps(this);
     reportSkippedWork(this, "failed");
@@ -365,19 +365,19 @@ export class Workflow implements Engine {
     const race = step.kind === "race" ? this.journal.get(step.key)?.record : undefined;
     // A race that was won through a step's end only continues that event. So it leaves this flag
     // as it is, and the handler is still responding to the failures that the race `handles`.
-    if (!race) this.history.followsNoStep = false;
-    else if (race.late) this.history.followsNoStep = true;
+    if (!race) this.history.followsIoRace = false;
+    else if (race.late) this.history.followsIoRace = true;
     const failures = [...new Set([...(race?.handles ?? []), ...this.failuresIn(error)])];
     return this.history.deliver(event, failures, () => {
       if (this.isClosed) return;
       if (error instanceof StepMisusedError) this.misuse ??= error;
-      if ("error" in result) this.looseFailures.gives(error);
+      if ("error" in result) this.looseFailures.noteError(error);
       this.open.delete(step);
-      this.host.delivers();
+      this.host.onDeliver();
       this.lastDelivered = step.key;
-      this.host.streams?.delivers(step.key);
+      this.host.streams?.onDeliver(step.key);
       // A race settles only after its losers are undone. All other steps settle at once.
-      const losersUndone = step.work.delivering?.();
+      const losersUndone = step.work.onDeliver?.();
       if (!losersUndone) return step.settle(result);
       step.state = { is: "closed" };
       this.#undoingRaces.add(step);
@@ -416,7 +416,7 @@ export class Workflow implements Engine {
 
   #closedError(what: string, scope: Scope): Error {
     const error = scopeClosed(what, scope.name);
-    this.looseFailures.gives(error);
+    this.looseFailures.noteError(error);
     return error;
   }
 }

@@ -22,7 +22,7 @@ type Handler<T> = ((value: T) => unknown) | null | undefined;
 
 /** One piece of code that waits for a promise, or has waited for it. */
 interface Listener {
-  readonly isGone: boolean;
+  readonly hasStopped: boolean;
 }
 
 /** The resolve functions of `Promise.race` and the like that have been called. */
@@ -46,24 +46,24 @@ export class Listeners implements Listener {
   }
 
   /** Whether code has waited for the promise and none does any more. */
-  get isGone(): boolean {
-    return this.#listeners.length > 0 && this.#listeners.every(({ isGone }) => isGone);
+  get hasStopped(): boolean {
+    return this.#listeners.length > 0 && this.#listeners.every(({ hasStopped }) => hasStopped);
   }
 
   get interest(): Interest {
     if (this.#listeners.length === 0) return "not yet";
-    return this.isGone ? "no longer" : "awaited";
+    return this.hasStopped ? "no longer" : "awaited";
   }
 
   /** The listeners of a `ctx.all`, if nothing else waits for the promise. */
   get soleCtxAll(): Listeners | undefined {
-    const [only, other] = this.#listeners.filter(({ isGone }) => !isGone);
+    const [only, other] = this.#listeners.filter(({ hasStopped }) => !hasStopped);
     return only instanceof Listeners && !other ? only : undefined;
   }
 
   /** Adds a listener, in place of `replaced` if given. Drops those that have stopped waiting. */
   add(listener: Listener, replaced?: Listener): void {
-    const stays = (each: Listener) => !each.isGone && each !== listener && each !== replaced;
+    const stays = (each: Listener) => !each.hasStopped && each !== listener && each !== replaced;
     this.#listeners = [...this.#listeners.filter(stays), listener];
     this.#onAdd();
   }
@@ -107,7 +107,7 @@ class CodeListener implements Listener {
     this.#isDoneWaiting = isDoneWaiting;
   }
 
-  get isGone(): boolean {
+  get hasStopped(): boolean {
     return this.#isDoneWaiting?.() === true || this.#scope?.isLost === true;
   }
 }
@@ -153,7 +153,7 @@ function noteThen<T>(this: Promise<T>, onFulfilled: Handler<T>, onRejected: Hand
   const isRaceOver = () =>
     [onFulfilled, onRejected].some((handler) => handler && calledResolvers.has(handler));
   const listeners = listenersOf.get(this);
-  const listener = new CodeListener(() => isRaceOver() || derivedListeners.isGone);
+  const listener = new CodeListener(() => isRaceOver() || derivedListeners.hasStopped);
   listeners?.add(listener, isBuiltInResolver(onFulfilled) ? listeners.provisional : undefined);
   return withObserver(derived, derivedListeners);
 }

@@ -8,7 +8,7 @@
  * in a row fail the workflow. The journal stores the count with each attempt's outcome.
  */
 import type { StepMisusedError } from "../../../task/define/steps.ts";
-import { isRaceKey } from "../../../task/keys/step-keys.ts";
+import { isNonStepKey } from "../../../task/keys/step-keys.ts";
 import { otherEachTime } from "../engine/misuse.ts";
 import type { Engine } from "../engine/step.ts";
 import { losersIn } from "./late-branches.ts";
@@ -34,11 +34,11 @@ export function countLap(workflow: CountedWorkflow): StepMisusedError | undefine
   // A record's `fence` identifies the attempt that wrote it, and grows with each attempt.
   const lastFence = Math.max(0, ...[...history.records.values()].map(({ record }) => record.fence));
   const skipped = [...history.records]
-    .filter(([key]) => !steps.has(key) && !lost.has(key) && !isRaceKey(key))
+    .filter(([key]) => !steps.has(key) && !lost.has(key) && !isNonStepKey(key))
     .filter(([, { record }]) => record.fence === lastFence)
     .sort(([, one], [, other]) => one.created - other.created)
     .map(([key]) => key);
-  const { laps: before = 0 } = journal.passed;
+  const { laps: before = 0 } = journal.notes;
   // The count wraps to 0 at the limit, so that a manual retry starts afresh.
   const laps = skipped.length === 0 ? 0 : (before + 1) % LAPS_MAX;
   if (laps !== before) journal.updateNotes({ laps });

@@ -80,7 +80,7 @@ export class LateBranches {
       const givenUpFrom = journal.notesOnStep(key).since ?? Infinity;
       if (this.#isRequested(key) || revision >= givenUpFrom) continue;
       if (idleMs < timeoutMs) holdMs = Math.max(holdMs, timeoutMs - idleMs);
-      else journal.updateNotesOnStep(key, { since: Math.min(revision, journal.wroteAt) });
+      else journal.updateNotesOnStep(key, { since: Math.min(revision, journal.lastRevision) });
     }
     return holdMs;
   }

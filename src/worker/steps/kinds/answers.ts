@@ -9,10 +9,10 @@
 import { put, type Write } from "../../../store/part.ts";
 import { StepMisusedError } from "../../../task/define/steps.ts";
 import { failureOf } from "../../../task/failure.ts";
-import { sentKey } from "../../../task/keys/step-keys.ts";
+import { signalIdKey } from "../../../task/keys/step-keys.ts";
 import { answerOf } from "../../../task/read/task-payloads.ts";
 import { generationOf } from "../../../task/records/current.ts";
-import type { SentRecord } from "../../../task/records/mail.ts";
+import type { SentRecord } from "../../../task/records/signal-records.ts";
 import { WITH_STEPS } from "../../../task/records/task-format.ts";
 import { attachedKey } from "../../../task/steps/forgotten-steps.ts";
 import { compare, START } from "../../../task/steps/history-position.ts";
@@ -25,7 +25,7 @@ export type SignalAnswer = NonNullable<SentRecord["answer"]>;
 /** The write that answers the sender who waits under the id `ask`. */
 export function answerWrite(host: StepsHost, ask: string, answer: SignalAnswer): Write {
   const sent: SentRecord = { at: host.runtime.clock.now(), answer };
-  return put(sentKey(host.attempt.id, ask), WITH_STEPS.encode(sent));
+  return put(signalIdKey(host.attempt.id, ask), WITH_STEPS.encode(sent));
 }
 
 /** The signals that one call of a handler has received. */

@@ -74,7 +74,7 @@ export class EffectRunner {
     return this.effect.run({
       signal: call.signal,
       callFunction: (tx) => {
-        host.streams?.repeats(call.key);
+        host.streams?.onStepTry(call.key);
         return callFunction(tx);
       },
       requireHeld: () => {
@@ -140,7 +140,7 @@ export class EffectRunner {
     const { pastFields, failedCount } = this.#tries;
     const now = engine.host.runtime.clock.now();
     // Under `testApp`, this fails the test, which would otherwise hang.
-    engine.host.pauses?.(error);
+    engine.host.onPause?.(error);
     if (now - (pastFields.firstAt ?? now) < REPORT_REFUSAL_AFTER_MS || engine.isClosed) return;
     this.refusal = reportRefusal(this.#step, error, failedCount);
   }

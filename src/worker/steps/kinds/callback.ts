@@ -16,7 +16,7 @@ import type { CallbackOptions } from "../../../task/define/callback.ts";
 import { parseWith } from "../../../task/define/input.ts";
 import { givenResultOf } from "../../../task/read/task-payloads.ts";
 import { readOr } from "../../../task/read/task-reader.ts";
-import { decodeMail, inOrder } from "../../../task/records/mail.ts";
+import { decodeUnreadSignal, inOrder } from "../../../task/records/signal-records.ts";
 import { WITH_STEPS } from "../../../task/records/task-format.ts";
 import { callbackSignal } from "../../../task/steps/callback-token.ts";
 import type { Position } from "../../../task/steps/step-record.ts";
@@ -53,7 +53,7 @@ export class CallbackWork implements StepWork {
    * A value is ignored only once the step has lost a race. Before that, it wakes the workflow even
    * if no code awaits the callback yet, because its sender may be waiting for an answer.
    */
-  get isDeaf(): boolean {
+  get ignoresSignal(): boolean {
     return this.step.interest === "no longer";
   }
 
@@ -78,12 +78,12 @@ export class CallbackWork implements StepWork {
     return this.#wait.record(cause, position);
   }
 
-  postpone(): void {
-    this.#wait.postpone();
+  storeTimerAgain(): void {
+    this.#wait.storeTimerAgain();
   }
 
-  waitsOn(waits: Waits): void {
-    this.#wait.waitsOn(waits);
+  addTo(waits: Waits): void {
+    this.#wait.addTo(waits);
   }
 }
 
@@ -94,7 +94,7 @@ export class CallbackWork implements StepWork {
 async function readFirstValid(host: StepsHost, name: string, schema: Schema): Promise<RangePage> {
   const page = await readUnreadSignals(host, name);
   for (const entry of inOrder(page.entries)) {
-    const signal = readOr(entry, decodeMail);
+    const signal = readOr(entry, decodeUnreadSignal);
     const { value, error } = await validate(host, schema, signal?.value);
     if (!error) {
       return { ...page, entries: [{ ...entry, value: WITH_STEPS.encode({ ...signal, value }) }] };
@@ -106,7 +106,7 @@ async function readFirstValid(host: StepsHost, name: string, schema: Schema): Pr
 
 /** The writes that delete a signal and, if its sender waits (`ask`), answer it. `{}` accepts it. */
 function deleteAndAnswer(host: StepsHost, signal: Entry, answer: SignalAnswer): Write[] {
-  const { ask } = readOr(signal, decodeMail) ?? {};
+  const { ask } = readOr(signal, decodeUnreadSignal) ?? {};
   return ask === undefined ? [del(signal.key)] : [del(signal.key), answerWrite(host, ask, answer)];
 }
 

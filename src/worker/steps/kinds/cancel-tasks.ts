@@ -11,7 +11,7 @@ import { cancelledPart, cancelTask } from "../../../broker/moves/cancel.ts";
 import { readRetention } from "../../../broker/queues/queue-settings.ts";
 import { commitUntilKnown } from "../../../coordination/commit-until-known.ts";
 import type { StoredTask } from "../../../task/read/task-reader.ts";
-import { currentState, isUnstarted } from "../../../task/records/current.ts";
+import { currentState, waitsForFirstStart } from "../../../task/records/current.ts";
 import { isFinal } from "../../../task/records/state.ts";
 import type { Engine } from "../engine/step.ts";
 import { readMapChildren } from "../map/map-results.ts";
@@ -27,7 +27,7 @@ export async function cancelTasks(engine: Engine, keys: readonly string[]): Prom
   const cancel = (id: string) =>
     journal.withRetry(() => cancelTask(store, runtime, id, { reason }));
   await mapConcurrent(keys, async (key) => {
-    if (!journal.mayRun(key)) return; // All its children are known to have ended.
+    if (!journal.mayHaveOpenTasks(key)) return; // All its children are known to have ended.
     // `journal.tasks` has the steps of `ctx.run`. Any other step with children is a map.
     if (journal.tasks.has(key)) await cancel(`${attempt.id}/${key}`);
     else await mapConcurrent(await cancelUnstarted(engine, key, reason), cancel);
@@ -47,7 +47,7 @@ export async function cancelUnstarted(
   for await (const task of readMapChildren(host, key)) {
     // `stops` marks a child that keeps its permits after a failure, until the map has stopped.
     mayKeepPermits ||= task.spec.parent?.stops === 1;
-    if (isUnstarted(task.state)) batch.push(task);
+    if (waitsForFirstStart(task.state)) batch.push(task);
     else if (!isFinal(currentState(task.spec, task.state).state)) stillOpen.push(task.id);
     const isFull = batch.length === BATCH_MAX;
     if (isFull) stillOpen.push(...(await cancelBatch(engine, batch.splice(0), reason)));
@@ -67,8 +67,8 @@ async function cancelBatch({ host, journal }: Engine, tasks: StoredTask[], reaso
   const { failedMs } = await journal.withRetry(read);
   // A child's end is guarded by its parent's revision. It would also notify the parent, which is
   // this very attempt, so leave out the parent's state.
-  const { id, fence, heldAt = fence } = host.attempt;
-  const parent = { id, state: undefined, revision: heldAt };
+  const { id, fence, rewriteRevision = fence } = host.attempt;
+  const parent = { id, state: undefined, revision: rewriteRevision };
   const cancel = { reason, at: runtime.clock.now() };
   const parts = tasks.map((task) =>
     cancelledPart(task, currentState(task.spec, task.state), cancel, { failedMs, parent }),

@@ -23,7 +23,7 @@ import { resultOf } from "../../../task/read/task-payloads.ts";
 import { generationOf } from "../../../task/records/current.ts";
 import { isUndoKey } from "../../../task/steps/forgotten-steps.ts";
 import { idempotencyKeyOf } from "../../../task/steps/idempotency-key.ts";
-import type { StepFacts } from "../engine/journal.ts";
+import type { StepFields } from "../engine/journal.ts";
 import { againWithin } from "../engine/misuse.ts";
 import type { RunningTry } from "../engine/scope.ts";
 import type { Step, StepWork } from "../engine/step.ts";
@@ -70,7 +70,8 @@ export class FunctionWork implements StepWork {
     this.#tries = new StepTries(step);
     this.effectRunner = effect && new EffectRunner(step, effect, this.#tries);
     // A finished step is replayed from its record, unless a manual retry discards its failure.
-    const runsAgain = record?.error && engine.journal.retry?.forgets(key, generationOf(record));
+    const runsAgain =
+      record?.error && engine.journal.retry?.rerunsFailure(key, generationOf(record));
     if (stored?.record.done && !runsAgain) {
       step.end(stored);
       return;
@@ -92,7 +93,8 @@ export class FunctionWork implements StepWork {
       });
       return this.running;
     };
-    if (mayTry) this.#asyncContext?.runInAsyncScope(() => this.step.engine.loop.during(run));
+    if (mayTry)
+      this.#asyncContext?.runInAsyncScope(() => this.step.engine.loop.runInBackground(run));
   }
 
   abort(reason: AbortReason): void {
@@ -136,7 +138,7 @@ export class FunctionWork implements StepWork {
     this.step.end(await this.step.save(this.#endFields(end, since)));
   }
 
-  #endFields(end: TryEnd, since: number): Partial<StepFacts> {
+  #endFields(end: TryEnd, since: number): Partial<StepFields> {
     const { host, journal, undos } = this.step.engine;
     // After a cancel, the handler still receives results, but no failures (rule 8). An undo whose
     // end the handler does not receive is marked `afterEnd`, so that no replay delivers it either.
@@ -152,7 +154,7 @@ export class FunctionWork implements StepWork {
   /** Records the step's undo, if needed. Resolves to false if a cancel or stop came meanwhile. */
   #recordUndo(): Promise<boolean> | undefined {
     const { host, undos } = this.step.engine;
-    return undos.begins(this.step)?.then(() => !host.cancel && !host.isStopping);
+    return undos.recordBeforeStart(this.step)?.then(() => !host.cancel && !host.isStopping);
   }
 
   /**
@@ -223,13 +225,13 @@ export class FunctionWork implements StepWork {
 
   /** Pauses the step because its function has returned a snooze. That does not use up a try. */
   #snooze({ delayMs, reason }: Snooze, since: number): void {
-    const { engine, key, name, facts } = this.step;
+    const { engine, key, name, fields } = this.step;
     const until = engine.host.runtime.clock.now() + delayMs;
     const refusal = this.effectRunner?.refusal;
-    engine.host.streams?.repeats(key);
+    engine.host.streams?.onStepTry(key);
     this.#tries.pastFields = { firstAt: since, ...this.#tries.pastFields };
-    engine.journal.note(key, {
-      ...facts,
+    engine.journal.writeLater(key, {
+      ...fields,
       ...this.#tries.pastFields,
       tries: this.#tries.failedCount,
       until,

@@ -13,7 +13,7 @@
 import { publish } from "../../../base/events/events.ts";
 import type { Position, RaceRecord, StoredStep } from "../../../task/steps/step-record.ts";
 import { raceIn } from "../../../task/steps/step-record.ts";
-import type { StepFacts } from "../engine/journal.ts";
+import type { StepFields } from "../engine/journal.ts";
 import { type Scope, useContexts } from "../engine/scope.ts";
 import type { Step, StepWork } from "../engine/step.ts";
 import type { Result } from "../engine/step-state.ts";
@@ -39,7 +39,7 @@ export interface Branch {
 /** The branch that is about to win, and where in the history the handler was when it settled. */
 interface Leader {
   readonly branch: Branch;
-  readonly where: Omit<StepFacts, "kind">;
+  readonly where: Omit<StepFields, "kind">;
 }
 
 /** The end of a race, as an event of the history. */
@@ -64,7 +64,7 @@ export class RaceWork implements StepWork {
     }
   }
 
-  get winning(): Result | undefined {
+  get winningResult(): Result | undefined {
     return this.#leader?.branch.result;
   }
 
@@ -100,7 +100,7 @@ export class RaceWork implements StepWork {
   }
 
   /** Closes the losers' scopes and undoes their steps, before the code after the race runs. */
-  delivering(): Promise<void> | undefined {
+  onDeliver(): Promise<void> | undefined {
     const { engine } = this.step;
     const stored = this.#stored as StoredStep;
     const race = raceIn(stored) as RaceRecord;
@@ -111,7 +111,7 @@ export class RaceWork implements StepWork {
     this.#cancelLosingTasks(stored, race);
     this.#keepContextsForLosers();
     const steps = this.#losers.flatMap(({ scope }) => scope?.steps ?? []);
-    return engine.undos.ofLosers(steps, race.lost);
+    return engine.undos.undoLosers(steps, race.lost);
   }
 
   get #losers(): readonly Branch[] {
@@ -129,7 +129,7 @@ export class RaceWork implements StepWork {
       // Suppose that branch A returns after a `fetch` outside of any step. Before that is recorded,
       // branch B settles because its sleep has ended. That end is in the history already, while A's
       // is not, so B overtakes A. In all other cases, the first branch stays first.
-      const isSettledByStep = !where.late && !engine.history.followsNoStep;
+      const isSettledByStep = !where.late && !engine.history.followsIoRace;
       const overtakes = isSettledByStep && this.#leader?.where.late;
       if (this.#leader && !overtakes) return;
       this.#leader = { branch, where };
@@ -143,7 +143,7 @@ export class RaceWork implements StepWork {
     const { lost } = raceIn(stored) as RaceRecord;
     this.#stored = stored;
     for (const { scope, step } of this.#losers) {
-      scope?.lose();
+      scope?.onTaskLost();
       if (step && lost.includes(step.key)) step.work.stop?.();
     }
     this.#endIfReady();
@@ -159,13 +159,15 @@ export class RaceWork implements StepWork {
   /** Every replay does this again, until the race's record says `cancelled`. */
   #cancelLosingTasks(stored: StoredStep, race: RaceRecord): void {
     const { engine, key } = this.step;
-    const keys = race.cancelled ? [] : race.lost.filter((each) => engine.journal.mayRun(each));
+    const keys = race.cancelled
+      ? []
+      : race.lost.filter((each) => engine.journal.mayHaveOpenTasks(each));
     if (keys.length === 0 || engine.host.isDry) return;
-    engine.loop.during(async () => {
+    engine.loop.runInBackground(async () => {
       await cancelTasks(engine, keys);
       if (engine.isClosed) return;
       const { at: _at, fence: _fence, ...fields } = stored.record;
-      engine.journal.note(key, { ...fields, result: { ...race, cancelled: 1 } });
+      engine.journal.writeLater(key, { ...fields, result: { ...race, cancelled: 1 } });
     });
   }
 

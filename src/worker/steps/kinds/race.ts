@@ -35,7 +35,7 @@ export class Races {
   }
 
   /** Called for every step that the handler requests. */
-  saw(step: Step): void {
+  onStepRequested(step: Step): void {
     const clear = () => {
       this.#lastRequested = undefined;
     };
@@ -49,9 +49,9 @@ export class Races {
     const named = Array.isArray(parts) ? undefined : requireBranches(parts);
     if (!named) requireList(list);
     // A step's function is never replayed, so a race in it needs no record.
-    const isInStepFunction = flow.call && !flow.call.isSource;
+    const isInStepFunction = flow.currentTry && !flow.currentTry.isSource;
     if (isInStepFunction) return Promise.race(named?.map(runBranch) ?? list);
-    const refused = flow.refusal("This race");
+    const refused = flow.refuseIfClosed("This race");
     if (refused) return refused;
     const branches = named
       ? named.map(([name, run]) => this.#startBranch(name, run))

@@ -15,7 +15,7 @@ import { generationOf } from "../../../task/records/current.ts";
 import { stepOfRecord } from "../../../task/steps/forgotten-steps.ts";
 import type { StoredStep } from "../../../task/steps/step-record.ts";
 import { mayLeaveOut } from "../engine/divergence-accepted.ts";
-import { hiddenSteps } from "../engine/divergence-approach.ts";
+import { bypassedSteps } from "../engine/divergence-path.ts";
 import { isSamePosition, isWork, type MissingRecords } from "../engine/divergence-records.ts";
 import type { Engine } from "../engine/step.ts";
 import type { SignalAnswers } from "./answers.ts";
@@ -51,7 +51,7 @@ export function isReachedFirstTime(flow: SinceWorkflow, markerKey: string): bool
 
 /** A manual retry has run "load" again, but kept the result of `charge`: stay on the old path. */
 function hasKeptWorkHere({ missing, history }: SinceWorkflow): boolean {
-  const keptWork = missing.keptAfterRepeated();
+  const keptWork = missing.workAfterRerunStep();
   return keptWork.some(({ askedAfter }) => isSamePosition(askedAfter, history.last));
 }
 
@@ -60,7 +60,7 @@ function hasKeptWorkHere({ missing, history }: SinceWorkflow): boolean {
  * That ends later than all old events, so the record of `charge` seems to be behind the handler.
  */
 function hasOvertakenRecordedStep(flow: SinceWorkflow): boolean {
-  return hiddenSteps(flow).some(({ key, record }) => isWork(record) || !mayLeaveOut(flow, key));
+  return bypassedSteps(flow).some(({ key, record }) => isWork(record) || !mayLeaveOut(flow, key));
 }
 
 /**

@@ -20,8 +20,8 @@ import { attachedKey, currentKey, ownKey } from "../../../task/steps/forgotten-s
 import { compare, START } from "../../../task/steps/history-position.ts";
 import { keyOfStep, turnStartOf } from "../../../task/steps/step-names.ts";
 import type { Position, StepRecord } from "../../../task/steps/step-record.ts";
-import { follows, isWork, wasLate } from "../engine/divergence-records.ts";
-import { attachedFacts } from "../engine/journal.ts";
+import { follows, isWork, mayFollowIo } from "../engine/divergence-records.ts";
+import { attachedFields } from "../engine/journal.ts";
 import type { Step } from "../engine/step.ts";
 import { isReachedFirstTime, type SinceWorkflow } from "./since-answer.ts";
 
@@ -61,7 +61,7 @@ export class SinceMarkers {
     const needsRecord = recorded === undefined || this.#withdrawn.delete(key);
     if (needsRecord && !flow.isClosed) {
       const fullName = baseKey !== MARKER_PREFIX + name && { name };
-      flow.journal.note(key, { ...attachedFacts(flow.whereNow()), ...fullName, result });
+      flow.journal.writeLater(key, { ...attachedFields(flow.whereNow()), ...fullName, result });
     }
     return result;
   }
@@ -84,7 +84,7 @@ export class SinceMarkers {
   withdrawUnused(): void {
     for (const { key, record } of this.#findUnused()) {
       this.#withdrawn.add(key);
-      this.#flow.journal.note(key, { ...attachedFacts(record), result: false });
+      this.#flow.journal.writeLater(key, { ...attachedFields(record), result: false });
     }
   }
 
@@ -114,10 +114,10 @@ function isUnused(flow: SinceWorkflow, { record }: Marker): boolean {
   const { journal, history, steps, missing, undos } = flow;
   const isFromBeforeRetry = generationOf(record) < journal.generation;
   // A late marker followed the handler's own I/O, so this call may still ask for it.
-  if (undos.phase !== undefined || wasLate(record) || isFromBeforeRetry) return false;
+  if (undos.phase !== undefined || mayFollowIo(record) || isFromBeforeRetry) return false;
   const point = record.askedAfter ?? START;
   const fromHereOn = [...steps.values()].filter((step) => compare(step.requestedAt, point) >= 0);
-  const here = fromHereOn.filter(({ facts }) => isAskedAt(facts, point));
+  const here = fromHereOn.filter(({ fields }) => isAskedAt(fields, point));
   const isRecorded = ({ key }: Step) =>
     history.records.has(key) || history.records.has(attachedKey(key, "undo"));
   const takesNewPath = here.some((step) => !isRecorded(step));
@@ -125,7 +125,7 @@ function isUnused(flow: SinceWorkflow, { record }: Marker): boolean {
   // Recorded work that this call has not requested may be what the `if` contains.
   if (missing.work().some((work) => follows(work, point))) return false;
   // So may recorded work that it has requested, if a later deploy has removed only the `if`.
-  const isRecordedWork = (step: Step) => isWork(step.facts) && isRecorded(step);
+  const isRecordedWork = (step: Step) => isWork(step.fields) && isRecorded(step);
   const mayFollowNewCode = here.some(isRecorded) && fromHereOn.some(isRecordedWork);
   return !mayFollowNewCode;
 }

@@ -42,8 +42,8 @@ import { unobserved } from "../heuristics/awaited.ts";
 import { applyEnqueueMiddleware, childId, childRequest, childTemplate } from "./child.ts";
 import { childSpec, newTask } from "./child-creation.ts";
 import { failureOfChild, idConflict, lostItsRace, pauseForSpace } from "./child-failures.ts";
-import { ChildLimitCheck } from "./held-above.ts";
-import { rerunChild } from "./redrive-child.ts";
+import { ChildLimitCheck } from "./child-limits.ts";
+import { rerunChild } from "./rerun-child.ts";
 
 /** The most steps in the source of a chained step. With more, the handler starts the child. */
 const JOIN_MAX = 4;
@@ -99,7 +99,7 @@ export class TaskWork implements StepWork {
     this.#hasShownStreams = streams;
     this.#inputBytesMax = largeResult ? enlarged(host.resultBytesMax) : host.resultBytesMax;
     // An earlier call of the handler may have passed `streams: true`.
-    if (!streams) host.streams?.hides(key);
+    if (!streams) host.streams?.hideChild(key);
     this.#source = source;
     for (const before of source?.steps ?? []) before.step.isInput = true;
     // A step with a record needs its request again only after a manual retry.
@@ -110,7 +110,7 @@ export class TaskWork implements StepWork {
     }
     // The record itself has an error only if the child could not be created.
     const { error } = stored?.record ?? {};
-    const runsAgain = error && journal.retry?.forgets(key, generationOf(stored?.record));
+    const runsAgain = error && journal.retry?.rerunsFailure(key, generationOf(stored?.record));
     if (!stored || runsAgain) this.#awaitInput();
     else if (error) step.end(stored);
     else this.#applyRead(journal.tasks.get(key) as TaskRead);
@@ -129,7 +129,7 @@ export class TaskWork implements StepWork {
       this.#validInput = typeof copy === "function" ? await copy() : copy;
       if (this.step.state.is === "new") this.step.state = { is: "ready" };
     } catch (error) {
-      this.step.refuse(error);
+      this.step.failUnrecorded(error);
     }
   }
 
@@ -145,7 +145,7 @@ export class TaskWork implements StepWork {
   /** Called when the step has lost a race. A child that exists is cancelled by the race. */
   stop(): void {
     if (!this.hasStarted)
-      this.step.refuse(new StepFailedError(this.step.name, lostItsRace(this.#id)));
+      this.step.failUnrecorded(new StepFailedError(this.step.name, lostItsRace(this.#id)));
   }
 
   /** Returns the part that creates the child; `undefined` if there is none to commit now. */
@@ -165,7 +165,7 @@ export class TaskWork implements StepWork {
       if (this.step.state.is === "blocked") return undefined;
       // A deadlock over permits is recorded, since the next attempt might not find it again.
       if (error instanceof StepMisusedError) await this.#fail(failureOf(error));
-      else this.step.refuse(error);
+      else this.step.failUnrecorded(error);
     }
     return this.step.state.is === "ready" ? this.#creation : undefined;
   }
@@ -173,7 +173,7 @@ export class TaskWork implements StepWork {
   async onStartResult({ is, revision }: Started): Promise<void> {
     const { journal, host } = this.step.engine;
     if (is === "created" || is === "existed") {
-      journal.stored(this.#creation?.record as Draft, revision);
+      journal.markStored(this.#creation?.record as Draft, revision);
       return this.#applyRead({ ...NOT_READ, seenAt: is === "created" ? revision : 0 });
     }
     journal.tasks.delete(this.step.key);
@@ -181,13 +181,13 @@ export class TaskWork implements StepWork {
     this.step.state = pauseForSpace(host);
   }
 
-  waitsOn(waits: Waits, wakes: boolean): void {
+  addTo(waits: Waits, wakes: boolean): void {
     const { state } = this.step;
-    if (state.is === "ready" && this.#creation) waits.starts.add(this.#creation);
+    if (state.is === "ready" && this.#creation) waits.newChildren.add(this.#creation);
     if (state.is === "blocked" && !this.#isChained(waits)) {
       // The handler must start it, so it wakes when these steps have ended.
       const open = this.#source?.steps.filter(({ step }) => step.state.is !== "closed") ?? [];
-      for (const { step } of open) waits.needs(this.#source as StepSource, step);
+      for (const { step } of open) waits.addToGroup(this.#source as StepSource, step);
     } else if (wakes && state.is !== "paused") {
       waits.names.add(this.step.name);
       waits.tasks.set(this.#id, this.hasStarted ? this.#revision : undefined);
@@ -203,7 +203,7 @@ export class TaskWork implements StepWork {
     const { seenAt, seenTime, failed, first: firstEnd } = read;
     engine.journal.tasks.set(key, read);
     const isDiscardedByRetry = ({ spec }: StoredTask) =>
-      engine.journal.retry?.forgets(key, spec.parent?.generation ?? 0);
+      engine.journal.retry?.rerunsFailure(key, spec.parent?.generation ?? 0);
     this.#childToRerun = failed && isDiscardedByRetry(failed) ? failed : undefined;
     this.hasStarted = !this.#childToRerun;
     if (this.#childToRerun) {
@@ -232,7 +232,8 @@ export class TaskWork implements StepWork {
 
   #showStreams(): void {
     const { engine, key, name } = this.step;
-    if (this.#hasShownStreams && !engine.isClosed) engine.host.shows?.(key, name, engine.prefix);
+    if (this.#hasShownStreams && !engine.isClosed)
+      engine.host.showChild?.(key, name, engine.prefix);
   }
 
   /** Makes the step wait for the results of its source, if it has one, and then for `check`. */
@@ -247,7 +248,7 @@ export class TaskWork implements StepWork {
       this.step.engine.loop.wake();
     };
     const onFailure = (error: unknown) => {
-      this.step.refuse(error);
+      this.step.failUnrecorded(error);
       this.step.engine.loop.wake();
     };
     // A plain `then` would tell the engine that the handler awaits these steps.
@@ -256,19 +257,19 @@ export class TaskWork implements StepWork {
   }
 
   async #buildCreation(input: TakenInput): Promise<void> {
-    const { key, facts } = this.step;
+    const { key, fields } = this.step;
     const { host, journal, undos } = this.step.engine;
-    const undoRecorded = undos.begins(this.step);
+    const undoRecorded = undos.recordBeforeStart(this.step);
     if (undoRecorded) await undoRecorded;
     const template = this.#getTemplate?.() as EnqueueRequest;
     await new ChildLimitCheck(host).requireStartable(childRequest(template, this.#id, input));
     this.#enrichedTemplate ??= await applyEnqueueMiddleware(host, template, 1);
-    const record = journal.draft(key, { ...facts, ...(!this.#source && { direct: 1 }) });
+    const record = journal.draft(key, { ...fields, ...(!this.#source && { direct: 1 }) });
     const request = childRequest(this.#enrichedTemplate, this.#id, input);
     const task = newTask(host, request, [record.write]);
     // This record is written instead if an unrelated task has the child's id.
     const conflict = { done: 1, error: idConflict(this.#id), generation: journal.generation };
-    const { write: taken } = journal.draft(key, { ...facts, ...conflict });
+    const { write: taken } = journal.draft(key, { ...fields, ...conflict });
     this.#creation = { ...task, record, taken };
     this.#showStreams();
   }
@@ -286,15 +287,15 @@ export class TaskWork implements StepWork {
 
   /** Runs the failed child again, unless its new input is not known yet. */
   async #rerun(child: StoredTask, input: TakenInput | undefined): Promise<void> {
-    const { engine, key, facts } = this.step;
-    const undoRecorded = input && engine.undos.begins(this.step);
+    const { engine, key, fields } = this.step;
+    const undoRecorded = input && engine.undos.recordBeforeStart(this.step);
     if (undoRecorded) await undoRecorded;
     // An earlier run may have passed the child's streams on to readers. Store that this has stopped
     // before the child writes again.
     if (!this.#hasShownStreams) await engine.host.streams?.flush();
     const template = this.#getTemplate?.() as EnqueueRequest;
     if (!input) return;
-    await rerunChild(engine.host, key, child, input, template, facts.askedAfter);
+    await rerunChild(engine.host, key, child, input, template, fields.askedAfter);
     this.#applyRead(NOT_READ);
   }
 
@@ -327,7 +328,7 @@ export class TaskWork implements StepWork {
     // It may also be too old to read a workflow that has used `again()` or undos. Besides,
     // the handler must record an undo before its step starts.
     if (host.spec.round || host.attempt.state.undo || this.step.hasUndo) return false;
-    const { kind: _kind, of: _of, ...asked } = this.step.facts;
+    const { kind: _kind, of: _of, ...asked } = this.step.fields;
     const running = steps.filter(({ step }) => step.state.is === "open");
     const next = { after: steps.map((step) => step.#id), asked, ...joined, spec };
     return waits.chain(next, new Map(running.map((step) => [step.#id, step.#revision])));

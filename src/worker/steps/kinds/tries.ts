@@ -20,7 +20,7 @@ import type { RetryRecord, TimeoutRecord } from "../../../task/records/records.t
 import { isUndoKey } from "../../../task/steps/forgotten-steps.ts";
 import type { FailedTry, StepRecord } from "../../../task/steps/step-record.ts";
 import { failedTriesIn, withFailedTry } from "../../../task/steps/step-tries.ts";
-import type { StepFacts } from "../engine/journal.ts";
+import type { StepFields } from "../engine/journal.ts";
 import { type RunningTry, runIn, type Scope, useContexts } from "../engine/scope.ts";
 import type { Step } from "../engine/step.ts";
 import type { StepState } from "../engine/step-state.ts";
@@ -46,11 +46,11 @@ class Try implements RunningTry {
   readonly abortState = new AttemptAbort();
   #context: AsyncResource | undefined;
 
-  constructor({ name, key, kind, facts }: Step, attempt: number) {
+  constructor({ name, key, kind, fields }: Step, attempt: number) {
     this.step = name;
     this.key = key;
     this.attempt = attempt;
-    this.retries = (facts.retried ?? 0) + attempt - 1;
+    this.retries = (fields.retried ?? 0) + attempt - 1;
     this.isSource = kind === "tasks";
     this.isUndo = isUndoKey(key);
   }
@@ -145,14 +145,14 @@ export class StepTries {
    */
   async runNext<Out>(
     work: (call: RunningTry) => Promise<Out>,
-    pauseFields?: () => Partial<StepFacts>,
+    pauseFields?: () => Partial<StepFields>,
   ): Promise<{ readonly value: Out } | { readonly error: TaskFailure } | undefined> {
     const { engine, name } = this.#step;
     const { host } = engine;
     const call = new Try(this.#step, this.failedCount + 1);
     this.lastFailedIn = undefined;
     // Retracts what an earlier try has written to the task's streams.
-    host.streams?.repeats(call.key);
+    host.streams?.onStepTry(call.key);
     const since = host.runtime.clock.now();
     let thrown: unknown;
     try {
@@ -176,7 +176,7 @@ export class StepTries {
     }
     if (outcome.kind !== "retry" || engine.isClosed) return this.#defer();
     // Retract this try's output now, rather than after the pause.
-    host.streams?.repeats(call.key);
+    host.streams?.onStepTry(call.key);
     const { delayMs, error } = outcome;
     const failure = failureSummary(error);
     const until = at + delayMs;
@@ -205,7 +205,7 @@ export class StepTries {
     const { softMs, hardMs } = this.timeout ?? host.policy.timeout ?? {};
     const onSoftLimit = () => {
       call.abort("timeout");
-      if (!this.timeout) host.policy.timedOut();
+      if (!this.timeout) host.policy.onStepTimeout();
     };
     const onHardLimit = () => {
       onSoftLimit();

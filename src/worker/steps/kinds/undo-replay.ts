@@ -10,7 +10,7 @@
  * - not C, because a `catch` would run that never ran (rule 8).
  */
 
-import { isRaceKey } from "../../../task/keys/step-keys.ts";
+import { isNonStepKey } from "../../../task/keys/step-keys.ts";
 import { isUndoKey, stepOfRecord } from "../../../task/steps/forgotten-steps.ts";
 import { compare, latest, reachedBy, START } from "../../../task/steps/history-position.ts";
 import type { Position } from "../../../task/steps/step-record.ts";
@@ -34,7 +34,7 @@ export class UndoReplay {
     this.#engine = engine;
     this.#missingUndos = missingUndos;
     this.#receivedUntil = [...engine.journal.recordsOf("")]
-      .filter(([key]) => !isRaceKey(stepOfRecord(key)))
+      .filter(([key]) => !isNonStepKey(stepOfRecord(key)))
       .map(([, stored]) => reachedBy(stored))
       .reduce(latest, START);
   }
@@ -45,7 +45,7 @@ export class UndoReplay {
   }
 
   /** Whether to deliver an event, such as B or C, that the handler may not have received before. */
-  delivers(key: string, event: StepEvent): boolean {
+  shouldDeliver(key: string, event: StepEvent): boolean {
     const { host, journal } = this.#engine;
     // With `atMostOnce`, the code after the last step may have begun, and must not run twice.
     if (host.spec.atMostOnce) return false;
@@ -67,11 +67,11 @@ export class UndoReplay {
    */
   #wasSkippedAfterCancel(key: string, { position, result }: StepEvent): boolean {
     const { host, journal } = this.#engine;
-    const { cancelled } = journal.passed;
+    const { cancelled } = journal.notes;
     if (!cancelled || cancelled.generation !== host.spec.ending?.generation) return false;
     const isStepResult = journal.get(key)?.record.kind === "function" && "value" in result;
     const isAfterCancel = compare(position, cancelled.after) > 0;
-    return isAfterCancel && !isStepResult && !isRaceKey(key);
+    return isAfterCancel && !isStepResult && !isNonStepKey(key);
   }
 
   /** A workflow may be stopped while it sleeps. No attempt then notes which children had ended. */

@@ -27,13 +27,13 @@ import { decodeSpec } from "../../../task/records/decode.ts";
 import { attachedKey } from "../../../task/steps/forgotten-steps.ts";
 import { idempotencyKeyOf } from "../../../task/steps/idempotency-key.ts";
 import { runAsUndo } from "../../../task/steps/in-undo.ts";
-import { hasSucceeded, keptIn } from "../../../task/steps/manual-retry.ts";
+import { hasSucceeded, keptFailuresOf } from "../../../task/steps/manual-retry.ts";
 import type { StoredStep } from "../../../task/steps/step-record.ts";
 import { hasUndoBegun } from "../../../task/steps/undo.ts";
-import { attachedFacts } from "../engine/journal.ts";
+import { attachedFields } from "../engine/journal.ts";
 import { undoMissing } from "../engine/misuse.ts";
-import type { Engine, Step, StepSeed, StepUndos, StepWork } from "../engine/step.ts";
-import { possibleMarkers } from "../no-undo-check.ts";
+import type { Engine, Step, StepInit, StepUndos, StepWork } from "../engine/step.ts";
+import { ancestorIdsOf } from "../no-undo-check.ts";
 import { childId } from "./child.ts";
 import { FunctionWork } from "./function.ts";
 import { checkAgainMs } from "./tries.ts";
@@ -50,7 +50,7 @@ export interface Undo extends Pick<StepOptions, "retry" | "timeout"> {
 /** The members of a workflow that its undos use. */
 interface UndoWorkflow extends Engine {
   readonly open: Set<Step>;
-  requestInternal(seed: Omit<StepSeed, "engine" | "scope">, create: (step: Step) => StepWork): Step;
+  requestInternal(seed: Omit<StepInit, "engine" | "scope">, create: (step: Step) => StepWork): Step;
 }
 
 /** The undos of one call of a handler. */
@@ -88,21 +88,21 @@ export class Undos implements StepUndos {
       const hasResult = stored && hasSucceeded(stored, journal.tasks.get(key));
       if (hasResult || record.unsure) this.#missing.add(key);
     }
-    if (!this.areGiven) this.replay = new UndoReplay(flow, this.#missing);
+    if (!this.areAllRegistered) this.replay = new UndoReplay(flow, this.#missing);
   }
 
   /** Whether the handler has registered all undos that are needed. */
-  get areGiven(): boolean {
+  get areAllRegistered(): boolean {
     return this.#missing.size === 0;
   }
 
   /** Whether this step needs an undo that the handler has yet to register. */
-  awaits(key: string): boolean {
+  isMissing(key: string): boolean {
     return this.#missing.has(key);
   }
 
   /** Settles with the replayed handler, or when the replay has delivered all that it can. */
-  replayed(handler: Promise<unknown>): Promise<unknown> {
+  followReplay(handler: Promise<unknown>): Promise<unknown> {
     const settled = handler.finally(() => {
       if (this.replay) this.replay.hasSettled = true;
     });
@@ -118,7 +118,7 @@ export class Undos implements StepUndos {
   }
 
   /** Called before a step starts. Returns the write of its undo's record, if one is needed. */
-  begins({ key, name, facts, hasUndo }: Step): Promise<unknown> | undefined {
+  recordBeforeStart({ key, name, fields, hasUndo }: Step): Promise<unknown> | undefined {
     if (!hasUndo) return undefined;
     const { host, journal } = this.#flow;
     const existing = this.#undoRecordOf(key)?.record;
@@ -126,18 +126,18 @@ export class Undos implements StepUndos {
     // A record that is `done` is written anew: that undo had nothing to do, and its step now runs
     // again after a manual retry.
     if (existing && !existing.done && existing.unsure === unsure) return undefined;
-    host.commits.declaresUndo();
+    host.commits.declareUndo();
     // A replay must wait for a step that follows the handler's own I/O (`late`). An interrupted
     // step has no record to say so. Only an `unsure` undo runs for such a step, so it gets a copy.
-    const late = unsure && facts.late ? { stepLate: facts.late } : undefined;
-    const record = { ...attachedFacts(facts), name, ...(unsure && { unsure }), ...late };
+    const late = unsure && fields.late ? { stepLate: fields.late } : undefined;
+    const record = { ...attachedFields(fields), name, ...(unsure && { unsure }), ...late };
     return journal.write(attachedKey(key, "undo"), record);
   }
 
   /**
    * Undoes the `steps` that have lost a race. `recordedKeys` are the losers in the race's record.
    */
-  ofLosers(steps: readonly Step[], recordedKeys: readonly string[]): Promise<void> | undefined {
+  undoLosers(steps: readonly Step[], recordedKeys: readonly string[]): Promise<void> | undefined {
     const lost = new Set(steps.flatMap(({ keys }) => keys));
     const hasBegun = (key: string) => lost.has(key) && this.#undoRecordOf(key);
     // Suppose that a loser had run A and B, and only B's undo has failed. A manual retry discards
@@ -170,7 +170,7 @@ export class Undos implements StepUndos {
   }
 
   /** Abandons the handler. From now on, only undos run. */
-  endReplay(): void {
+  abandonHandler(): void {
     if (this.phase === "undo") return;
     this.phase = "undo";
     this.replay = undefined;
@@ -182,15 +182,15 @@ export class Undos implements StepUndos {
   }
 
   /** Resolves when the other branches of a handler that has settled have got all their events. */
-  finishReplay(): Promise<void> {
+  untilReplayEnds(): Promise<void> {
     this.#flow.loop.wake();
     return this.#replayEnd.promise;
   }
 
   /** Undoes all steps. @throws UndoFailedError (`UNDO_FAILED`) after the last one. */
-  async all(): Promise<void> {
-    if (this.replay) await this.finishReplay();
-    this.endReplay();
+  async undoAll(): Promise<void> {
+    if (this.replay) await this.untilReplayEnds();
+    this.abandonHandler();
     const unfinished = unfinishedUndos(this.#flow.journal).map(([key]) => key);
     // Registered undos are in the order of their steps' requests. Any others follow them.
     const registered = [...this.#registered.keys()].filter((key) => unfinished.includes(key));
@@ -204,14 +204,16 @@ export class Undos implements StepUndos {
   /** Whether the last retry has kept the failure of a step's undo. */
   #keepsFailure(key: string): boolean {
     const { host, journal } = this.#flow;
-    return keptIn(host.spec, journal.generation)?.includes(attachedKey(key, "undo")) === true;
+    return (
+      keptFailuresOf(host.spec, journal.generation)?.includes(attachedKey(key, "undo")) === true
+    );
   }
 
   /** Runs the undos of these steps, the last first. A failed undo does not stop the others. */
   async #undoInReverse(keys: readonly string[]): Promise<void> {
     const { phase } = this;
     for (const key of keys.toReversed()) {
-      // If the replay has ended meanwhile, this call is for a replayed race. `all` takes over.
+      // If the replay has ended meanwhile, this call is for a replayed race. `undoAll` takes over.
       if (phase !== this.phase) return new Promise(() => {});
       const step = this.#undoSteps.get(key) ?? this.#createUndoStep(key);
       const isNew = !step.hasEnded;
@@ -235,7 +237,7 @@ export class Undos implements StepUndos {
       name: `undo of ${name}`,
       key: attachedKey(key, "undo"),
       stored: runsAgain ? undefined : last,
-      facts: { ...attachedFacts(last.record), name, ...(unsure && { unsure }) },
+      fields: { ...attachedFields(last.record), name, ...(unsure && { unsure }) },
     };
     const since = host.runtime.clock.now();
     const run = async (context: StepContext) => {
@@ -248,7 +250,7 @@ export class Undos implements StepUndos {
     const step = this.#flow.requestInternal(seed, (own) => new FunctionWork(own, run, policy));
     // Mark the step as awaited for good. A plain `await` would not count if this code has inherited
     // the async context of a branch that has lost its race.
-    step.listeners.add({ isGone: false });
+    step.listeners.add({ hasStopped: false });
     this.#undoSteps.set(key, step);
     return step;
   }
@@ -270,7 +272,7 @@ export class Undos implements StepUndos {
       const name = this.#undoRecordOf(key)?.record.name ?? key;
       throw undoMissing(name, hasResult, registered ? undefined : this.#blockedAt);
     }
-    const isTask = registered.step.facts.kind === "task";
+    const isTask = registered.step.fields.kind === "task";
     const stepId = isTask
       ? childId(spec.id, key)
       : idempotencyKeyOf(spec, { is: "function", step: key });
@@ -292,7 +294,7 @@ export class Undos implements StepUndos {
     const isFirst = !hasUndoBegun(record);
     if (isFirst) await journal.write(attachedKey(key, "undo"), { ...fields, begun: 1 });
     // That write has proved that the attempt holds its task. Without ancestors, that is enough.
-    const hasAncestors = possibleMarkers(host.spec).length > 0;
+    const hasAncestors = ancestorIdsOf(host.spec).length > 0;
     if (isFirst && !hasAncestors) return true;
     return !(await host.isTerminated?.());
   }

@@ -11,7 +11,7 @@
  * | after a manual retry, as a wait          | computed and stored    |
  * | the same, in a reopened or a lost race   | taken and stored again |
  */
-import { isStoryFollowed, tell } from "../../../base/events/story.ts";
+import { addToTimeline, isTimelineFollowed } from "../../../base/events/timeline.ts";
 import { PART_OPS_MAX } from "../../../store/limits.ts";
 import { del, keyUnchanged, type Write } from "../../../store/part.ts";
 import type { Entry, RangePage, Revision } from "../../../store/store.ts";
@@ -19,7 +19,7 @@ import { taskKey } from "../../../task/keys/keyspace.ts";
 import { mailRange } from "../../../task/keys/step-keys.ts";
 import { readOr } from "../../../task/read/task-reader.ts";
 import { generationOf } from "../../../task/records/current.ts";
-import { decodeMail, inOrder } from "../../../task/records/mail.ts";
+import { decodeUnreadSignal, inOrder } from "../../../task/records/signal-records.ts";
 import type { Position } from "../../../task/steps/step-record.ts";
 import type { StepsHost } from "../engine/host.ts";
 import type { Reading, Step, StepWork } from "../engine/step.ts";
@@ -88,7 +88,7 @@ export class WaitWork implements StepWork {
       this.#keptRevision = record.storedAt ?? (isAfterRetry ? stored?.revision : undefined);
     if (!record || (isAfterRetry && !isSleep)) this.#storeDeadline();
     if (!isSleep) step.state = UNREAD;
-    if (isStoryFollowed() && !keepsDeadline && this.#mayStart) this.#publishStart();
+    if (isTimelineFollowed() && !keepsDeadline && this.#mayStart) this.#publishStart();
   }
 
   /** Adds to the timeline that `etask worker --watch` prints. */
@@ -96,7 +96,10 @@ export class WaitWork implements StepWork {
     const signal = this.#signal;
     const ms = this.#deadline === undefined ? undefined : this.#deadline - this.#requestedAt;
     const { attempt } = this.step.engine.host;
-    tell(attempt, signal === undefined ? { is: "sleep", ms: ms ?? 0 } : { is: "wait", signal, ms });
+    addToTimeline(
+      attempt,
+      signal === undefined ? { is: "sleep", ms: ms ?? 0 } : { is: "wait", signal, ms },
+    );
   }
 
   /** No timer is stored once the workflow is ending, or a manual retry would find it expired. */
@@ -107,7 +110,7 @@ export class WaitWork implements StepWork {
 
   get timer(): Timer | undefined {
     if (this.#deadline === undefined || this.step.state.is === "ended") return undefined;
-    const storedAt = this.#keptRevision ?? this.step.engine.journal.storedAt(this.step.key);
+    const storedAt = this.#keptRevision ?? this.step.engine.journal.revisionOf(this.step.key);
     return { due: this.#deadline, storedAt };
   }
 
@@ -116,11 +119,11 @@ export class WaitWork implements StepWork {
   }
 
   /** A signal does not wake the workflow while no code awaits this wait. */
-  get isDeaf(): boolean {
+  get ignoresSignal(): boolean {
     return this.step.interest !== "awaited";
   }
 
-  postpone(): void {
+  storeTimerAgain(): void {
     this.#keptRevision = undefined;
     this.#storeDeadline();
   }
@@ -130,7 +133,12 @@ export class WaitWork implements StepWork {
     const { journal } = this.step.engine;
     const until = this.#deadline !== undefined && { until: this.#deadline };
     const kept = this.#keptRevision !== undefined && { storedAt: this.#keptRevision };
-    journal.note(this.step.key, { ...this.step.facts, since: this.#beganAt, ...until, ...kept });
+    journal.writeLater(this.step.key, {
+      ...this.step.fields,
+      since: this.#beganAt,
+      ...until,
+      ...kept,
+    });
   }
 
   async read(reading: Reading): Promise<void> {
@@ -139,9 +147,9 @@ export class WaitWork implements StepWork {
     const read = () => journal.withRetry(() => this.#source.read(host, name));
     // Waits for the same signal share one read.
     const { entries, revision } = await reading.once(name, read);
-    journal.sawSignals(revision);
+    journal.onSignalsRead(revision);
     const [oldest] = inOrder(entries);
-    const time = (oldest && readOr(oldest, decodeMail)?.at) ?? reading.time;
+    const time = (oldest && readOr(oldest, decodeUnreadSignal)?.at) ?? reading.time;
     this.#oldestSignal = oldest;
     this.step.state = oldest
       ? { is: "arrived", revision: oldest.createRevision, time }
@@ -154,14 +162,22 @@ export class WaitWork implements StepWork {
     const signal = cause === "arrival" ? this.#oldestSignal : undefined;
     const deadline = this.#deadline as number;
     // A signal without a value becomes `true`, because `undefined` means a timeout.
-    const { value = true, at = this.#beganAt, ask } = (signal && readOr(signal, decodeMail)) ?? {};
+    const {
+      value = true,
+      at = this.#beganAt,
+      ask,
+    } = (signal && readOr(signal, decodeUnreadSignal)) ?? {};
     const end = signal
       ? { result: value, time: at, ...(ask !== undefined && { ask }) }
       : { until: deadline, time: Math.max(deadline, this.#beganAt) };
     const fields = { since: this.#beganAt, done: 1, ...end, position };
     this.step.end(await this.step.save(fields, signal ? this.#source.consume(signal) : []));
-    if (isStoryFollowed() && this.#signal !== undefined)
-      tell(engine.host.attempt, { is: "wait-ended", signal: this.#signal, timedOut: !signal });
+    if (isTimelineFollowed() && this.#signal !== undefined)
+      addToTimeline(engine.host.attempt, {
+        is: "wait-ended",
+        signal: this.#signal,
+        timedOut: !signal,
+      });
     if (!signal) return;
     // Other waits that have found the same signal must read again.
     for (const other of engine.open) {
@@ -171,15 +187,15 @@ export class WaitWork implements StepWork {
   }
 
   /** Called before the handler gets the result. Lets `ctx.answer` find the signal. */
-  delivering(): undefined {
+  onDeliver(): undefined {
     const { engine, key } = this.step;
     const hasSignal = engine.journal.get(key)?.record.result !== undefined;
     if (hasSignal) engine.answers.received(this.step, this.#signal as string);
   }
 
-  waitsOn(waits: Waits): void {
-    if (this.step.work.isDeaf) return;
-    waits.time(this.step.name, this.#deadline ?? Number.POSITIVE_INFINITY);
+  addTo(waits: Waits): void {
+    if (this.step.work.ignoresSignal) return;
+    waits.wakeAt(this.step.name, this.#deadline ?? Number.POSITIVE_INFINITY);
     if (this.#signal !== undefined) waits.signals.add(this.#signal);
     if (this.#warnMs !== undefined) waits.warnAfter(this.#beganAt, this.#warnMs);
   }

@@ -15,7 +15,7 @@ import type { Write } from "../../../store/part.ts";
 import { AttemptStaleError } from "../../../task/failure.ts";
 import { chunkKey, STORED } from "../../../task/steps/step-record.ts";
 import type { AttemptSteps } from "../attempt-steps.ts";
-import type { StepFacts } from "../engine/journal.ts";
+import type { StepFields } from "../engine/journal.ts";
 import { type ChunkItem, failureIn, itemWrite } from "./chunk-items.ts";
 
 const PERIOD_MS = 250;
@@ -171,7 +171,7 @@ export class ChunkProgress {
     return [this.#host.journal.draft(chunkKey(this.#host.spec), this.#recordFields()).write];
   }
 
-  #recordFields(): StepFacts {
+  #recordFields(): StepFields {
     const tries = this.triesOf(this.items.indexOf(null));
     const later = this.#postponed.size > 0 && { later: Object.fromEntries(this.#postponed) };
     const result: ChunkRecord = { items: [...this.items], tries, ...later };

@@ -22,7 +22,7 @@ import { isExhausted } from "../interrupted.ts";
 import { cancelTasks } from "../kinds/cancel-tasks.ts";
 import { STORED_SEPARATELY } from "./chunk-items.ts";
 import { ChunkProgress, type InputEnd, type Postponement } from "./chunk-progress.ts";
-import { readOut } from "./map-results.ts";
+import { expandMapResults } from "./map-results.ts";
 
 /** How an input's call has ended. `error` may also be a directive, such as a snooze. */
 type CallEnd = Extract<InputEnd, { is: "finished" }> | { is: "no result"; error: unknown };
@@ -47,11 +47,14 @@ export async function runChunk(
   let postponement: Postponement | undefined;
   const writes = () => progress.writes();
   const endAttempt = (outcome: Outcome) => {
-    host.chunk = { writes, cut: (unchanged) => unchanged };
+    host.chunk = { writes, outcomeIfCutShort: (unchanged) => unchanged };
     host.leave(outcome);
     return new Promise<never>(() => {});
   };
-  host.chunk = { writes, cut: (outcome) => outcomeIfCutShort(host, progress, outcome) };
+  host.chunk = {
+    writes,
+    outcomeIfCutShort: (outcome) => outcomeIfCutShort(host, progress, outcome),
+  };
   for (const [index, input] of inputs.entries()) {
     if (signal.aborted) break;
     if (!progress.isDue(index)) continue;
@@ -68,11 +71,11 @@ export async function runChunk(
     // An aborted input that was not the first runs again as if it had not started.
     if (!hasResult && signal.aborted && started.length > 1) break;
     if (end.is === "postponed") postponement = moreInformative(postponement, end.outcome);
-    else if (!hasResult) workflow?.failedBy(call.error);
+    else if (!hasResult) workflow?.noteFailure(call.error);
     progress.note(index, end);
     // A finished input's steps stop (rule 6). Record its item first, so that it never runs again.
     const inputSteps = end.is === "finished" && workflow ? [...workflow.steps.keys()] : [];
-    const stepsToCancel = inputSteps.filter((key) => host.journal.mayRun(key));
+    const stepsToCancel = inputSteps.filter((key) => host.journal.mayHaveOpenTasks(key));
     const { isFull } = progress;
     if (isFull) await progress.storeItemsSeparately();
     if (isFull || stepsToCancel.length > 0 || progress.isSaveDue) await progress.save();
@@ -96,9 +99,9 @@ async function runInput(host: AttemptSteps, callHandler: () => unknown): Promise
   try {
     const returned = await callHandler();
     if (host.streams) await host.streams.requireHandled();
-    if (host.workflow) await host.workflow.returned(isDirective(returned));
+    if (host.workflow) await host.workflow.onReturn(isDirective(returned));
     host.workflow?.close(false);
-    const value = await readOut(returned);
+    const value = await expandMapResults(returned);
     if (isAgain(value)) return { is: "no result", error: notInChunk("again()") };
     if (isDirective(value)) return { is: "no result", error: value };
     const result = resultOf(host.spec.name, value, host.resultBytesMax, "chunk", "chunks");

@@ -19,10 +19,10 @@ import { del, put } from "../../../store/part.ts";
 import { attemptHolds } from "../../../task/attempts/attempt.ts";
 import { StepMisusedError } from "../../../task/define/steps.ts";
 import type { TakenInput } from "../../../task/define/taken-input.ts";
-import { indexInKey, inputsKey, inputsRange } from "../../../task/keys/step-keys.ts";
+import { indexInKey, inputsKey, mapInputsRange } from "../../../task/keys/step-keys.ts";
 import { readOr } from "../../../task/read/task-reader.ts";
 import { WITH_STEPS } from "../../../task/records/task-format.ts";
-import type { StepFacts } from "../engine/journal.ts";
+import type { StepFields } from "../engine/journal.ts";
 import type { Step } from "../engine/step.ts";
 
 /** The text of an empty page without its closing `]}`, so that inputs can be appended as text. */
@@ -69,7 +69,7 @@ export class MapInputs {
   async store(
     inputs: Iterable<TakenInput> | AsyncIterable<TakenInput>,
     first: number,
-    recordFields: (total?: number) => Partial<StepFacts>,
+    recordFields: (total?: number) => Partial<StepFields>,
   ): Promise<number> {
     const step = this.#step;
     if (step.engine.journal.get(step.key)) await this.#clear();
@@ -113,7 +113,7 @@ export class MapInputs {
   async #clear(): Promise<void> {
     const { host, journal } = this.#step.engine;
     const source = new PageReader(host.store);
-    const range = inputsRange(host.attempt.id, this.#step.key);
+    const range = mapInputsRange(host.attempt.id, this.#step.key);
     const deletePages = () => deleteRange(host.store, range, [attemptHolds(host.attempt)], source);
     await journal.withRetry(deletePages);
   }
@@ -144,7 +144,7 @@ export class MapInputs {
   }
 
   /** Records that this many tasks have started, and deletes the pages that are used up. */
-  async recordStarted(startedCount: number, fields: Partial<StepFacts>): Promise<void> {
+  async recordStarted(startedCount: number, fields: Partial<StepFields>): Promise<void> {
     const usedUp = this.#pages.filter((page) => endOf(page) <= startedCount);
     const deletes = usedUp.map(({ first }) => del(this.#keyOfPage(first)));
     await this.#step.save(fields, deletes);
@@ -157,7 +157,7 @@ export class MapInputs {
 
   async #read(): Promise<void> {
     const { host, journal } = this.#step.engine;
-    const range = inputsRange(host.attempt.id, this.#step.key);
+    const range = mapInputsRange(host.attempt.id, this.#step.key);
     const readPages = () => host.store.range(range, { limit: PAGES_MAX });
     const { entries } = await journal.withRetry(readPages);
     this.#pages = entries.map((entry) => ({

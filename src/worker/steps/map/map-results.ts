@@ -79,7 +79,7 @@ export function itemsOf(
 }
 
 /** Converts a handler's return value to an array if it is the result of `ctx.map`. */
-export async function readOut(returned: unknown): Promise<unknown> {
+export async function expandMapResults(returned: unknown): Promise<unknown> {
   return returned instanceof MapResults ? await returned.toArray() : returned;
 }
 

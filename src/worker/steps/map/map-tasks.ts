@@ -13,7 +13,7 @@ import type { Revision } from "../../../store/store.ts";
 import type { TakenInput } from "../../../task/define/taken-input.ts";
 import type { TaskFailure } from "../../../task/failure.ts";
 import type { StoredTask } from "../../../task/read/task-reader.ts";
-import { currentState, isUnstarted } from "../../../task/records/current.ts";
+import { currentState, waitsForFirstStart } from "../../../task/records/current.ts";
 import { isFinal } from "../../../task/records/state.ts";
 import { atFirstEnd } from "../../../task/steps/first-end.ts";
 import type { MapTally } from "../../../task/steps/step-record.ts";
@@ -115,7 +115,7 @@ export class MapTasks {
         }
         open.push({ id: task.id, revision: task.stateRevision });
         seenAt = Math.min(seenAt, task.readRevision);
-        hasUnstarted ||= isUnstarted(task.state);
+        hasUnstarted ||= waitsForFirstStart(task.state);
       }
     }
     return { open, seenAt, hasUnstarted };
@@ -130,7 +130,9 @@ export class MapTasks {
 
   /** Whether a manual retry of the workflow runs the task again if it has failed. */
   #runsAgain({ spec }: StoredTask): boolean {
-    return this.#engine.journal.retry?.redoes(this.#key, spec.parent?.generation ?? 0) === true;
+    return (
+      this.#engine.journal.retry?.rerunsUnlessKept(this.#key, spec.parent?.generation ?? 0) === true
+    );
   }
 
   /** Counts an ended task. Returns false if it has to run again instead. */

@@ -35,7 +35,7 @@ import { generationOf } from "../../../task/records/current.ts";
 import { hasHolders } from "../../../task/records/limit-record.ts";
 import type { Position, StepRecord, StoredStep } from "../../../task/steps/step-record.ts";
 import type { StepsHost } from "../engine/host.ts";
-import type { StepFacts } from "../engine/journal.ts";
+import type { StepFields } from "../engine/journal.ts";
 import type { Reading, Step, StepWork } from "../engine/step.ts";
 import { UNREAD } from "../engine/step-state.ts";
 import { TASKS_MAX, type Waits } from "../engine/waits.ts";
@@ -43,8 +43,8 @@ import { cancelTasks, cancelUnstarted } from "../kinds/cancel-tasks.ts";
 import { applyEnqueueMiddleware, childId, childRequest, childTemplate } from "../kinds/child.ts";
 import { newTask } from "../kinds/child-creation.ts";
 import { idConflict, lostItsRace, pauseForSpace } from "../kinds/child-failures.ts";
-import { ChildLimitCheck } from "../kinds/held-above.ts";
-import { rerunChild } from "../kinds/redrive-child.ts";
+import { ChildLimitCheck } from "../kinds/child-limits.ts";
+import { rerunChild } from "../kinds/rerun-child.ts";
 import { StepTries } from "../kinds/tries.ts";
 import { requireNoPublishedHook } from "./chunk-hook.ts";
 import { countOf, type GivenInputs, takeInputs } from "./given-inputs.ts";
@@ -116,9 +116,11 @@ export class MapWork implements StepWork {
     this.#total = record?.total ?? (record?.all === 1 ? this.#createdCount : undefined);
     const hasStoredInputs = this.#total !== undefined;
     this.#chunk = hasStoredInputs ? record?.chunk : chunk;
-    const isRetried = journal.retry?.redoes(key, generation);
+    const isRetried = journal.retry?.rerunsUnlessKept(key, generation);
     // If the map has thrown, it also matters whether the handler has dealt with that error.
-    const repeatsFailures = record?.error ? journal.retry?.forgets(key, generation) : isRetried;
+    const repeatsFailures = record?.error
+      ? journal.retry?.rerunsFailure(key, generation)
+      : isRetried;
     if (stored?.record.done && !(record?.failed && repeatsFailures)) {
       this.#end(stored);
       return;
@@ -166,7 +168,7 @@ export class MapWork implements StepWork {
       if (this.step.state.is === "new")
         this.step.state = this.#total === undefined ? { is: "ready" } : UNREAD;
     } catch (error) {
-      this.step.refuse(error);
+      this.step.failUnrecorded(error);
     }
   }
 
@@ -175,7 +177,9 @@ export class MapWork implements StepWork {
     const mayStart = this.#tries.lastFailedIn !== "this call" && this.#tries.claimNext();
     this.step.state = { is: mayStart ? "working" : "deferred" };
     if (mayStart)
-      this.#asyncContext.runInAsyncScope(() => this.step.engine.loop.during(() => this.#runJob()));
+      this.#asyncContext.runInAsyncScope(() =>
+        this.step.engine.loop.runInBackground(() => this.#runJob()),
+      );
   }
 
   abort(reason: AbortReason): void {
@@ -186,7 +190,7 @@ export class MapWork implements StepWork {
     this.#tries.stop();
     this.#hasLostRace = true;
     if (this.#total === undefined && this.step.state.is !== "ended")
-      this.step.refuse(this.#lostError);
+      this.step.failUnrecorded(this.#lostError);
   }
 
   async read({ time }: Reading): Promise<void> {
@@ -216,17 +220,17 @@ export class MapWork implements StepWork {
     await this.#finish(error ? { ...end, failed: Math.max(1, failed), error, ...input } : end);
   }
 
-  waitsOn(waits: Waits, wakes: boolean): void {
+  addTo(waits: Waits, wakes: boolean): void {
     if (this.step.state.is !== "open") return;
     const wouldStopAtFailure = !this.#collectsFailures && !this.#isStoppedByFailure;
     // Children that report every end do so in the same way as they report a failure.
-    if (wouldStopAtFailure || this.#needsEveryEnd) waits.failures = true;
+    if (wouldStopAtFailure || this.#needsEveryEnd) waits.wakesOnFailure = true;
     const awaited = this.#childrenToAwait(waits, wakes);
     if (awaited.length === 0) return;
     for (const { id, revision } of awaited) waits.tasks.set(id, revision);
     const name = `${this.step.name} (${counted(this.#createdCount, "task")})`;
     waits.names.add(name);
-    if (this.#isStoppedByFailure) waits.stopped.add(name);
+    if (this.#isStoppedByFailure) waits.stoppedMaps.add(name);
   }
 
   /** While children remain to be created, any end lets one start. Then only the last matters. */
@@ -284,7 +288,7 @@ export class MapWork implements StepWork {
       if (error instanceof RecordMalformedError) await this.step.save(this.#fields());
       // Misuse such as a deadlock over permits is recorded, since a replay might not find it again.
       if (error instanceof StepMisusedError) await this.#fail(failureOf(error));
-      else this.step.refuse(error);
+      else this.step.failUnrecorded(error);
     }
   }
 
@@ -332,7 +336,7 @@ export class MapWork implements StepWork {
     const read = this.#getInputs?.() as GivenInputs;
     const end = await this.#tries.runNext(({ signal }) => store(read(first, signal)), this.#fields);
     if (end && "error" in end) await this.#fail(end.error);
-    if (this.#hasLostRace && !end) this.step.refuse(this.#lostError);
+    if (this.#hasLostRace && !end) this.step.failUnrecorded(this.#lostError);
     return end && "value" in end ? end.value : undefined;
   }
 
@@ -366,7 +370,7 @@ export class MapWork implements StepWork {
   }
 
   /** The fields of the map's record while it runs. */
-  readonly #fields = (total = this.#total): Partial<StepFacts> => {
+  readonly #fields = (total = this.#total): Partial<StepFields> => {
     const { tally } = this.#children;
     const tries = this.#tries.failedCount;
     const chunk = this.#chunk !== undefined && { chunk: this.#chunk };
@@ -384,7 +388,7 @@ export class MapWork implements StepWork {
     return this.#finish({ inputs: this.#createdCount, failed: 1, error });
   }
 
-  async #finish(end: Partial<StepFacts>): Promise<void> {
+  async #finish(end: Partial<StepFields>): Promise<void> {
     const { tally: _obsolete, ...fields } = this.#fields();
     const generation = end.failed ? { generation: this.step.engine.journal.generation } : undefined;
     this.#end(await this.step.save({ ...fields, done: 1, ...end, ...generation }));

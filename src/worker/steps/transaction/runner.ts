@@ -2,7 +2,7 @@
  * Opens the database transaction of `ctx.transaction(name, db, fn)`.
  *
  * The user's `db` may be a pool of `pg`, the object of a library such as Knex, Drizzle or Prisma,
- * or a function. `openerOf` recognizes it by its methods, and returns a runner: a function that
+ * or a function. `runnerOf` recognizes it by its methods, and returns a runner: a function that
  * calls its argument in a new transaction and commits. `transact` uses a runner without trusting
  * it, since user code may swallow errors, retry, or return too early.
  */
@@ -13,7 +13,9 @@ import { type OwnSql, withOwnRole } from "./role.ts";
 import { applyWorkarounds, ignorePgErrorEvents, releaseOnFailure } from "./sessions.ts";
 
 /** Calls `work` in a new transaction. */
-export type OpenTransaction = (work: (tx: unknown) => Promise<unknown>) => PromiseLike<unknown>;
+export type AnyTransactionRunner = (
+  work: (tx: unknown) => Promise<unknown>,
+) => PromiseLike<unknown>;
 
 interface PooledClient extends Pick<NodeJS.EventEmitter, "on" | "off"> {
   query(sql: string): Promise<{ readonly command: string }>;
@@ -30,7 +32,7 @@ const isPgPool = (db: { readonly totalCount?: unknown }) => typeof db.totalCount
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) unless it can open a transaction.
  */
-export function openerOf(source: unknown): OpenTransaction {
+export function runnerOf(source: unknown): AnyTransactionRunner {
   const db = Object(source);
   const has = (...names: string[]) => names.every((name) => typeof db[name] === "function");
   requirePostgres("db", db);
@@ -103,7 +105,7 @@ export function runnerMisused(what: string, cause?: unknown): InvalidOptionsErro
  * not, it may have swallowed an error of the commit, so the caller must check the database.
  */
 export async function transact<Out>(
-  runner: OpenTransaction,
+  runner: AnyTransactionRunner,
   act: (sql: OwnSql, tx: unknown) => Promise<Out>,
 ): Promise<{ readonly value: Out; readonly isConfirmed: boolean }> {
   // How `act` has ended, if it has. A runner may retry, and its last call counts.

@@ -23,7 +23,7 @@ import type { AtomicEffect, EffectTry, SettledEffect } from "../kinds/atomic-eff
 import { ResultErased, reasonIn } from "../kinds/refusal.ts";
 import { isProven, prove } from "./locations.ts";
 import type { OwnSql } from "./role.ts";
-import { isSqlConflict, type OpenTransaction, runnerMisused, transact } from "./runner.ts";
+import { type AnyTransactionRunner, isSqlConflict, runnerMisused, transact } from "./runner.ts";
 import { createStepRowsSql } from "./schema.ts";
 import { hasLostSession, IN_FAILED_TRANSACTION, isSessionLost } from "./sessions.ts";
 import { storeNameOf } from "./store-name.ts";
@@ -79,7 +79,7 @@ class Rollback extends Error {
 /** The row of one step, for one attempt. */
 export class StepRow implements AtomicEffect {
   readonly #step: Step;
-  readonly #runner: OpenTransaction;
+  readonly #runner: AnyTransactionRunner;
   #storeName = "";
   /** Where the last transaction ran; see `locations.ts`. */
   #location = "";
@@ -93,7 +93,7 @@ export class StepRow implements AtomicEffect {
   /** The last error of one of etask's own statements, as opposed to one of the function's. */
   #lastOwnError: unknown;
 
-  constructor(step: Step, runner: OpenTransaction) {
+  constructor(step: Step, runner: AnyTransactionRunner) {
     this.#step = step;
     this.#runner = runner;
     this.#heldAt = step.engine.host.attempt.fence;

@@ -23,7 +23,7 @@ import type { SpecRecord } from "../../../task/records/records.ts";
 import { isForgotten, stepOfTask } from "../../../task/steps/forgotten-steps.ts";
 import { rowIdsOf } from "../../../task/steps/idempotency-key.ts";
 import type { StepsHost } from "../engine/host.ts";
-import { isSqlConflict, type OpenTransaction, transact } from "./runner.ts";
+import { type AnyTransactionRunner, isSqlConflict, transact } from "./runner.ts";
 
 const ROWS_MAX = 1_000;
 /** How long a sweep may delay the step that runs it. */
@@ -76,7 +76,7 @@ const sweeping = new Set<string>();
 /** Checks one batch of rows, unless another step is doing so. Never rejects. */
 export async function sweepStepRows(
   host: StepsHost,
-  runner: OpenTransaction,
+  runner: AnyTransactionRunner,
   storeName: string,
 ): Promise<void> {
   if (sweeping.has(storeName)) return;
@@ -89,7 +89,11 @@ export async function sweepStepRows(
 }
 
 /** Reads the store between two transactions, not within one: both may need the same connection. */
-async function sweep(host: StepsHost, runner: OpenTransaction, storeName: string): Promise<void> {
+async function sweep(
+  host: StepsHost,
+  runner: AnyTransactionRunner,
+  storeName: string,
+): Promise<void> {
   const listed = await transact(runner, (sql) => sql.run(LIST_DUE_ROWS, [storeName]));
   const due: { task: string; steps: DueRow[] }[] = JSON.parse(listed.value);
   if (due.length === 0) return;

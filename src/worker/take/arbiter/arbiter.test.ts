@@ -14,7 +14,7 @@ test("arbiter: after a slow read, a retry is still taken while it is left to oth
     hasFreeSlot: () => true,
     wake() {},
   });
-  arbiter.storeTimes.read(1_000);
+  arbiter.storeTimes.noteRead(1_000);
   const waitMs = (attempt: number) => {
     const task = { position: { queue: "q" }, record: { attempt }, modRevision: 5 };
     return (

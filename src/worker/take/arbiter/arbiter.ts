@@ -214,7 +214,7 @@ export class Arbiter {
   }
 
   /** Notes that a worker has left a retry to the others, and that more may follow. */
-  retryLeftBy(worker: string): void {
+  noteHandoff(worker: string): void {
     const end = () => {
       this.#leavingRetries.delete(worker);
       this.#noteChange();

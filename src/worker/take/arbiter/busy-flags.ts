@@ -10,10 +10,10 @@ import type { Runtime } from "../../../base/async/loop.ts";
 import { Wakeup } from "../../../base/async/wakeup.ts";
 import { type FollowerSink, follow } from "../../../coordination/follower.ts";
 import type { Entry, KeyRange, Revision, Store, WatchBatch } from "../../../store/store.ts";
-import { workerOfFullKey } from "../../../task/keys/full-keys.ts";
+import { workerOfBusyFlag } from "../../../task/keys/full-keys.ts";
 import { readOr } from "../../../task/read/task-reader.ts";
-import { decodeFull } from "../../../task/records/decode-members.ts";
-import type { FullRecord } from "../../../task/records/member-records.ts";
+import type { FullRecord } from "../../../task/records/process-records.ts";
+import { decodeFull } from "../../../task/records/process-records.ts";
 
 /**
  * Changes of flags are applied with this delay. A worker writes its flag in the same commit that
@@ -92,13 +92,13 @@ export class BusyFlags implements FollowerSink {
   #applyNow(events: WatchBatch["events"]): void {
     for (const event of events) {
       if (event.type === "put") this.#add(event.entry);
-      else this.#flags.delete(workerOfFullKey(event.key));
+      else this.#flags.delete(workerOfBusyFlag(event.key));
     }
     this.#onChange();
   }
 
   #add(entry: Entry): void {
     const record = readOr(entry, decodeFull);
-    if (record) this.note(workerOfFullKey(entry.key), { ...record, revision: entry.modRevision });
+    if (record) this.note(workerOfBusyFlag(entry.key), { ...record, revision: entry.modRevision });
   }
 }

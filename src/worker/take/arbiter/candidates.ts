@@ -15,10 +15,10 @@
 import { remember } from "../../../base/collections/remember.ts";
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import type { KeyRange } from "../../../store/range.ts";
-import { fullRange } from "../../../task/keys/full-keys.ts";
+import { busyFlagRange } from "../../../task/keys/full-keys.ts";
 import { ALL_QUEUES, takesFrom } from "../../../task/keys/names.ts";
 import { firstShardLike } from "../../../task/keys/ready-keys.ts";
-import type { WorkerRecord } from "../../../task/records/member-records.ts";
+import type { WorkerRecord } from "../../../task/records/process-records.ts";
 import { ownersOf, type Share, shareIndexOf, weigh } from "./shares.ts";
 
 /** Bounds the caches, because a worker with `queues: "*"` may see any number of queues. */
@@ -28,7 +28,7 @@ const CACHED_MAX = 10_000;
 export interface Peer {
   readonly record: WorkerRecord;
   /** The names of its task types as one string, which identifies its team. */
-  readonly kindsText: string;
+  readonly teamId: string;
 }
 
 /** Ids of workers, the owner first. */
@@ -55,7 +55,7 @@ export class Candidates {
   constructor(self: string, workers: ReadonlyMap<string, Peer>) {
     this.#self = self;
     this.#workers = workers;
-    this.#team = workers.get(self)?.kindsText;
+    this.#team = workers.get(self)?.teamId;
   }
 
   /**
@@ -64,14 +64,14 @@ export class Candidates {
    * of queues, so the range is one group if all those workers have the same queues as this one.
    */
   busyFlagsRange(queues: readonly string[]): KeyRange | undefined {
-    const ownRange = fullRange(queues);
+    const ownRange = busyFlagRange(queues);
     const isShared = (queue: string) => queue === ALL_QUEUES || takesFrom(queues, queue);
     const ranges = [...this.#workers]
       .filter(([worker]) => worker !== this.#self)
       .filter(([, { record }]) => record.queues.some(isShared))
-      .map(([, { record }]) => fullRange(record.queues));
+      .map(([, { record }]) => busyFlagRange(record.queues));
     if (ranges.length === 0) return undefined;
-    return ranges.every(({ start }) => start === ownRange.start) ? ownRange : fullRange();
+    return ranges.every(({ start }) => start === ownRange.start) ? ownRange : busyFlagRange();
   }
 
   /** Whether this worker has all queues and task types that any other one has. */
@@ -107,7 +107,7 @@ export class Candidates {
    */
   isTeamBefore(worker: string, task: ReadyEntry): boolean {
     const weightOf = (team = "") => weigh(team, task.record.id);
-    const team = this.#workers.get(worker)?.kindsText;
+    const team = this.#workers.get(worker)?.teamId;
     return this.canRun(worker, task) && weightOf(team) > weightOf(this.#team);
   }
 
@@ -128,7 +128,7 @@ export class Candidates {
   shareOf(queue: string, shard: number): Share | undefined {
     const lists = this.ofShard(queue, shard);
     const part = lists.findIndex(([owner]) => owner === this.#self);
-    return part < 0 ? undefined : { part, count: lists.length };
+    return part < 0 ? undefined : { index: part, count: lists.length };
   }
 
   /** One list for each share of the queue's tasks with limits. */
@@ -154,7 +154,7 @@ export class Candidates {
   }
 
   #isInTeam(worker: string): boolean {
-    return this.#team === undefined || this.#workers.get(worker)?.kindsText === this.#team;
+    return this.#team === undefined || this.#workers.get(worker)?.teamId === this.#team;
   }
 
   /** The sorted ids of this worker's team in a queue, including its own. */

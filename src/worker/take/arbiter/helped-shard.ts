@@ -11,7 +11,7 @@
 import type { Runtime } from "../../../base/async/loop.ts";
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import type { Revision } from "../../../store/store.ts";
-import { levelOf, readyLevel, readyOrder } from "../../../task/keys/ready-keys.ts";
+import { priorityTextIn, priorityTextOf, readyOrder } from "../../../task/keys/ready-keys.ts";
 import type { ShardFollower } from "../shard-follower.ts";
 import type { TakingSource, TakingWindow } from "../taking-source.ts";
 import type { Arbiter, Eligibility } from "./arbiter.ts";
@@ -78,8 +78,8 @@ export class HelpedShard implements TakingSource, TakingWindow {
   }
 
   /** Like {@link size}, without idle tasks. */
-  get ordinary(): number {
-    return this.head ? this.follower.window.ordinary : 0;
+  get ordinaryCount(): number {
+    return this.head ? this.follower.window.ordinaryCount : 0;
   }
 
   get head(): ReadyEntry | undefined {
@@ -94,7 +94,7 @@ export class HelpedShard implements TakingSource, TakingWindow {
   get knownBefore(): string | undefined {
     const firstUnread = this.follower.window.knownBefore;
     // "3~" sorts after every task of level "3". If nothing was read, the level is the first, "0".
-    return firstUnread === undefined ? undefined : `${readyLevel(firstUnread) || "0"}~`;
+    return firstUnread === undefined ? undefined : `${priorityTextIn(firstUnread) || "0"}~`;
   }
 
   refillSoon(): void {
@@ -121,8 +121,8 @@ export class HelpedShard implements TakingSource, TakingWindow {
   }
 
   /** Drops a task that is obsolete, as an expired one is. */
-  pass(entry: ReadyEntry): void {
-    this.follower.window.pass(entry);
+  drop(entry: ReadyEntry): void {
+    this.follower.window.drop(entry);
     this.follower.skipped += 1;
   }
 
@@ -133,9 +133,9 @@ export class HelpedShard implements TakingSource, TakingWindow {
    */
   claimAbove(level: string | undefined): boolean {
     const { head, entries } = this.follower.window;
-    if (level === undefined || !head || levelOf(head.position) >= level) return false;
+    if (level === undefined || !head || priorityTextOf(head.position) >= level) return false;
     const entry = entries.find((each) => this.#deps.arbiter.isOverdue(each, this.#watchedFrom));
-    if (!entry || levelOf(entry.position) >= level) return false;
+    if (!entry || priorityTextOf(entry.position) >= level) return false;
     this.#next = { entry, order: readyOrder(entry.key) };
     return true;
   }

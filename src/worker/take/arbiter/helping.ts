@@ -24,9 +24,9 @@ import { mapConcurrent } from "../../../base/async/map-concurrent.ts";
 import { publish } from "../../../base/events/events.ts";
 import { isTooLate, type ReadyEntry } from "../../../broker/moves/take.ts";
 import type { Revision, Store } from "../../../store/store.ts";
-import { isIdleOrder, readyLevel, readyOrder } from "../../../task/keys/ready-keys.ts";
+import { isIdleOrder, priorityTextIn, readyOrder } from "../../../task/keys/ready-keys.ts";
 import type { Followers } from "../following.ts";
-import { freeSlotsIn, type Here } from "../may-start.ts";
+import { freeSlotsIn, type StartDeps } from "../may-start.ts";
 import { readReady } from "../read-ready.ts";
 import type { TaskBatches } from "../task-batches.ts";
 import { type Arbiter, STAGGER_MS } from "./arbiter.ts";
@@ -55,7 +55,7 @@ const LONG_LINGER_MS = 30_000;
 const NO_TASK = "~";
 
 /** What {@link Helping} needs of its worker. */
-export interface HelpingDeps extends Here {
+export interface HelpingDeps extends StartDeps {
   readonly store: Store;
   readonly arbiter: Arbiter;
   readonly batches: Pick<TaskBatches, "remaining">;
@@ -84,7 +84,7 @@ const LONG_AGO = Number.NEGATIVE_INFINITY;
 
 /** The searches of one worker. */
 export class Helping {
-  /** Whether the last call of {@link mayFindBefore} has made a task wait for the current search. */
+  /** Whether the last call of {@link delayForSearch} has made a task wait for the current search. */
   delaysTake = false;
   readonly #deps: HelpingDeps;
   readonly #wake: () => void;
@@ -119,7 +119,7 @@ export class Helping {
    * search, which may find a more urgent task. That is so if a search is overdue, or if a hint goes
    * before the task. Starts the search in that case.
    */
-  mayFindBefore(queue: string, order: string): boolean {
+  delayForSearch(queue: string, order: string): boolean {
     const { following, arbiter } = this.#deps;
     this.delaysTake = false;
     if (following.others.length === 0) return false;
@@ -154,7 +154,8 @@ export class Helping {
     const ownOrders = this.#hints.length > 0 ? this.#firstOwnOrders() : undefined;
     // Search earlier if a hint has a higher priority than all of the worker's own tasks.
     for (const hint of this.#hints) {
-      const isAbove = readyLevel(hint.order) < readyLevel(ownOrders?.get(hint.queue) ?? NO_TASK);
+      const isAbove =
+        priorityTextIn(hint.order) < priorityTextIn(ownOrders?.get(hint.queue) ?? NO_TASK);
       if (isAbove && this.#mayStartAt(hint)) dueAt = Math.min(dueAt, hint.validFrom);
     }
     if (dueAt <= this.#now) this.#beginSearch();
@@ -183,7 +184,7 @@ export class Helping {
    */
   #mustGoBefore(hint: Hint, order: string): boolean {
     if (hint.order >= order) return false;
-    if (readyLevel(hint.order) < readyLevel(order)) return true;
+    if (priorityTextIn(hint.order) < priorityTextIn(order)) return true;
     if (hint.isHorizon && this.#hasUnreadTasks(hint.queue)) return false;
     return youngerByHeadStart(hint.order) < olderByHeadStart(order);
   }
@@ -279,7 +280,7 @@ export class Helping {
     } else {
       const revisions = found.map(({ revision }) => revision);
       this.#waitedUpTo = revisions.reduce((one, other) => Math.max(one, other));
-      arbiter.storeTimes.read(this.#search.readMs);
+      arbiter.storeTimes.noteRead(this.#search.readMs);
       following.searchedAt(revisions.reduce((one, other) => Math.min(one, other)));
     }
     // A store that answers slowly gets a pause between two searches.
@@ -335,12 +336,12 @@ export class Helping {
    */
   #hintsIn({ shard, entries, horizon }: SearchedShard): Hint[] {
     const { runtime, knows } = this.#deps;
-    const { queue, except } = shard;
+    const { queue, ownShare } = shard;
     const hints: Hint[] = [];
     for (const entry of entries) {
       const task = readReady(entry);
       if (!task || !knows(task) || isTooLate(task, runtime.clock.now())) continue;
-      if (except && isInShare(except, task.record.id)) continue;
+      if (ownShare && isInShare(ownShare, task.record.id)) continue;
       const order = readyOrder(task.key);
       if (task.modRevision <= this.#waitedUpTo)
         return [...hints, { queue, order, validFrom: LONG_AGO }];

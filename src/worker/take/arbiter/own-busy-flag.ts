@@ -15,8 +15,8 @@ import type { CancelTimer, Clock } from "../../../base/time/clock.ts";
 import type { Session } from "../../../coordination/session.ts";
 import { put } from "../../../store/part.ts";
 import type { Store } from "../../../store/store.ts";
-import { fullKey } from "../../../task/keys/full-keys.ts";
-import type { FullRecord } from "../../../task/records/member-records.ts";
+import { busyFlagKey } from "../../../task/keys/full-keys.ts";
+import type { FullRecord } from "../../../task/records/process-records.ts";
 import { encodeRecord } from "../../../task/records/records.ts";
 import type { BusyFlags } from "./busy-flags.ts";
 
@@ -50,7 +50,7 @@ export class OwnBusyFlag {
 
   constructor(deps: OwnBusyFlagDeps) {
     this.#deps = deps;
-    this.#key = fullKey(deps.worker, deps.queues);
+    this.#key = busyFlagKey(deps.worker, deps.queues);
   }
 
   /** Whether any other worker reads the busy flag. */

@@ -7,7 +7,7 @@
  * *sequence*, a ULID that begins with the time of enqueueing. A smaller order goes first.
  */
 import {
-  readyLevel,
+  priorityTextIn,
   SEQUENCE_LENGTH,
   sequenceFloor,
   sequenceTime,
@@ -26,7 +26,7 @@ export function olderByHeadStart(order: string): string {
 }
 
 function shifted(order: string, ms: number): string {
-  const level = readyLevel(order);
+  const level = priorityTextIn(order);
   const sequence = order.slice(level.length).padEnd(SEQUENCE_LENGTH, "0");
   try {
     const at = sequenceTime(sequence.slice(0, SEQUENCE_LENGTH));

@@ -3,7 +3,7 @@
  *
  * The worker itself may be the cause of the failure. It would normally get every attempt, because a
  * task is always offered first to the same worker, its owner. So this class remembers the failures,
- * and when the retry appears in the queue, {@link RetryHandoff.waitMs} tells the worker to hold
+ * and when the retry appears in the queue, {@link RetryHandoff.holdBack} tells the worker to hold
  * back for a bounded time. If no other worker can run the task, there is no wait. The wait depends
  * on where the retry is queued:
  *
@@ -87,7 +87,7 @@ export class RetryHandoff {
   }
 
   /** Notes how an attempt ends. Call it before the commit, which may make the retry ready. */
-  ending({ id, state: { attempt } }: Attempt, outcome: Outcome): void {
+  noteOutcome({ id, state: { attempt } }: Attempt, outcome: Outcome): void {
     const isPause = outcome.kind === "snoozed" && outcome.pausedBy !== undefined;
     const noteFailure = (count: number, dueAt = 0) =>
       remember(this.#failures, id, { attempt: count, dueAt, isPause }, FAILURES_MAX);
@@ -104,7 +104,7 @@ export class RetryHandoff {
    * For how long to leave the task to the others before calling this again; 0 if the worker may
    * take it now. The first call for a retry begins its wait, and the last one ends it.
    */
-  waitMs(entry: ReadyEntry, where: "shard" | "head"): number {
+  holdBack(entry: ReadyEntry, where: "shard" | "head"): number {
     const failure = this.#failureToHandOff(entry);
     if (!failure) return 0;
     const { clock, arbiter } = this.#deps;

@@ -28,7 +28,7 @@ export interface ShardToRead extends KeyRange {
   readonly queue: string;
   readonly shard: number;
   /** The share of the shard's tasks that this worker owns itself, if any. */
-  readonly except?: Share | undefined;
+  readonly ownShare?: Share | undefined;
 }
 
 /** A shard, and what a search has read of it. */

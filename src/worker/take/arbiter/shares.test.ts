@@ -22,9 +22,9 @@ function owners(workers: readonly string[]): (string | undefined)[] {
 
 function sharesOf(worker: string, workers: readonly string[], queue: string) {
   const shares = ownersOf(workers, queue).map((owners, shard) => {
-    return [shard, { part: owners.indexOf(worker), count: owners.length }] as const;
+    return [shard, { index: owners.indexOf(worker), count: owners.length }] as const;
   });
-  return new Map(shares.filter(([, { part }]) => part >= 0));
+  return new Map(shares.filter(([, { index }]) => index >= 0));
 }
 
 test("shares: each task has one worker, in whatever order the workers are listed", () => {
@@ -56,7 +56,7 @@ test("shares: the parts of a shard are about equal", () => {
   const ids = Array.from({ length: 8_000 }, () => random.hex(12)).filter((id) => shardOf(id) === 3);
   for (const count of [2, 3, 5]) {
     for (let part = 0; part < count; part += 1) {
-      const size = ids.filter((id) => isInShare({ part, count }, id)).length;
+      const size = ids.filter((id) => isInShare({ index: part, count }, id)).length;
       expect(Math.abs((size * count) / ids.length - 1)).toBeLessThan(0.2);
     }
   }

@@ -16,16 +16,16 @@ import { QUEUE_SHARDS } from "../../../task/keys/ready-keys.ts";
 /** One of `count` subsets of a shard's tasks, which have about the same size. */
 export interface Share {
   /** Zero-based. */
-  readonly part: number;
+  readonly index: number;
   readonly count: number;
 }
 
 /** All of a shard's tasks. */
-export const WHOLE: Share = { part: 0, count: 1 };
+export const WHOLE: Share = { index: 0, count: 1 };
 
 /** Whether a task of the shard belongs to the share. */
-export function isInShare({ part, count }: Share, id: string): boolean {
-  return shareIndexOf(id, count) === part;
+export function isInShare({ index, count }: Share, id: string): boolean {
+  return shareIndexOf(id, count) === index;
 }
 
 /** The index of a task's share, if its shard has `count` shares. */

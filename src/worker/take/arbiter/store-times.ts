@@ -35,7 +35,7 @@ export class StoreTimes {
   }
 
   /** Notes the duration of a take. The time of takes rises quickly, and falls by at most half. */
-  took(ms: number): void {
+  noteTake(ms: number): void {
     if (ms > CALL_MS_MAX) return;
     const mostMs = Math.max(TRUSTED_MS, RISE_MAX * this.takeMs);
     this.#takeMs = Math.max(Math.min(ms, mostMs), this.#takeMs / 2);
@@ -48,7 +48,7 @@ export class StoreTimes {
    * Notes the duration of a read. If reads have become faster by some time, takes are assumed to
    * have become faster by as much.
    */
-  read(ms: number): void {
+  noteRead(ms: number): void {
     if (ms <= CALL_MS_MAX) {
       if (ms < this.#readMs) this.#takeMs = Math.max(0, this.#takeMs - (this.#readMs - ms));
       this.#readMs = ms;

@@ -16,10 +16,10 @@
  * A `level` is a priority as text, smallest first. A `semaphore` names one limit and key.
  */
 import type { Runtime } from "../../../base/async/loop.ts";
-import { givesBack, type ReadyEntry } from "../../../broker/moves/take.ts";
+import { isPreemptibleIdle, type ReadyEntry } from "../../../broker/moves/take.ts";
 import type { Revision } from "../../../store/store.ts";
 import { semaphoreOf, subqueueOf, subqueuePrefix } from "../../../task/keys/limit-keys.ts";
-import { levelOf, readyOrder } from "../../../task/keys/ready-keys.ts";
+import { priorityTextOf, readyOrder } from "../../../task/keys/ready-keys.ts";
 import type { LimitRecord } from "../../../task/records/limit-record.ts";
 import type { PermitView } from "../limits/permit-view.ts";
 import { type CachedSubqueue, limitsNeeded } from "../limits/subqueue.ts";
@@ -39,7 +39,7 @@ export interface SubqueueChoiceDeps {
   readonly runtime: Runtime;
   readonly arbiter: Arbiter;
   /** Tells for how long to leave the retry of a task that has failed here to other workers. */
-  readonly retries: Pick<RetryHandoff, "waitMs">;
+  readonly retries: Pick<RetryHandoff, "holdBack">;
   readonly permits: Pick<PermitView, "available" | "hasSpare" | "obstacle" | "revision">;
   /** Whether the queue has strict order. Then every worker tries for its first task. */
   isStrict(): boolean;
@@ -94,7 +94,7 @@ export class SubqueueChoice {
       ? this.#bestTask(subqueue, head, now)
       : { entry: head, eligible: AT_ONCE };
     const since = subqueue.startableSince;
-    if (givesBack(head) && since && chosen.eligible.at < since.at + YIELD_MS) {
+    if (isPreemptibleIdle(head) && since && chosen.eligible.at < since.at + YIELD_MS) {
       // The head is an idle task that could be preempted. An ordinary task of another queue may
       // wait for the same freed permit, and would stop the idle one for it. So that task gets a
       // moment to go first.
@@ -103,7 +103,7 @@ export class SubqueueChoice {
     }
     const takeAt = this.#timeToTake(subqueue, head, chosen, now);
     if (takeAt <= now) return chosen;
-    const level = levelOf(chosen.entry.position);
+    const level = priorityTextOf(chosen.entry.position);
     if (this.#left.size === 0) this.#leftVersion = arbiter.version;
     if (this.#leftLevel === undefined || level < this.#leftLevel) this.#leftLevel = level;
     this.#left.set(subqueue, chosen);
@@ -201,8 +201,8 @@ export class SubqueueChoice {
       if (level === undefined) return eligible.at <= now;
       // An old task may wait behind a new one of a higher priority.
       const isOverdue = (each: ReadyEntry) =>
-        levelOf(each.position) < level && arbiter.isOverdue(each, this.watchedFrom);
-      if (levelOf(entry.position) >= level) return false;
+        priorityTextOf(each.position) < level && arbiter.isOverdue(each, this.watchedFrom);
+      if (priorityTextOf(entry.position) >= level) return false;
       return eligible.at <= now || feed.window.entries.some(isOverdue);
     };
     const subqueues = [...this.#left].filter(
@@ -288,7 +288,7 @@ export class SubqueueChoice {
   }
 
   #isRetryForOthers(entry: ReadyEntry): boolean {
-    return this.#deps.retries.waitMs(entry, "head") > 0;
+    return this.#deps.retries.holdBack(entry, "head") > 0;
   }
 
   #areOthersTaking(now: number): boolean {

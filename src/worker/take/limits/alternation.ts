@@ -11,7 +11,7 @@
  * task starts, which makes it 1. Then a plain one starts, which makes it 0 again.
  */
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
-import { levelOf } from "../../../task/keys/ready-keys.ts";
+import { priorityTextOf } from "../../../task/keys/ready-keys.ts";
 import type { KindAlternation, NextTask } from "../taking-source.ts";
 import { areKeyed } from "./round-robin.ts";
 import { limitsNeeded } from "./subqueue.ts";
@@ -58,7 +58,7 @@ export class Alternation implements KindAlternation {
     this.#didBothCompete = false;
     const keyed = this.#deps.keyed();
     if (!keyed?.head) return first;
-    const level = levelOf(keyed.head.position);
+    const level = priorityTextOf(keyed.head.position);
     const isFirstKeyed = order === behindPlain(level);
     if (isFirstKeyed) return first;
     this.#didBothCompete = (this.#deps.oldestIn(level) ?? order) < order;
@@ -68,7 +68,7 @@ export class Alternation implements KindAlternation {
 
   /** Notes that the chosen task gets a slot. Returns a function that undoes this. */
   count(entry: ReadyEntry): () => void {
-    const level = levelOf(entry.position);
+    const level = priorityTextOf(entry.position);
     const step = this.#surplusChange(level, areKeyed(limitsNeeded(entry)));
     this.#surpluses.set(level, this.#surplusIn(level) + step);
     return () => {

@@ -8,7 +8,7 @@
  * 2. The budget's record in the store reserves capacity for the task with the best rank, so that
  *    other subqueues, queues and workers leave its cost unused (`broker/limits/budget.ts`).
  * 3. So a task waits either for capacity, or behind the task that has the reservation. A
- *    `PermitLack` describes this: the name under which its subqueue is blocked, and until when.
+ *    `PermitShortage` describes this: the name under which its subqueue is blocked, and until when.
  * 4. A task with several budgets asks for a reservation only in the first one that it does not fit.
  *    Reservations that it has in the others are extended.
  */
@@ -16,8 +16,8 @@ import type { Clock } from "../../../base/time/clock.ts";
 import type { Budget, Waiter } from "../../../broker/limits/budget.ts";
 import type { BudgetLimit } from "../../../broker/limits/budget-cache.ts";
 import type { BudgetChange, BudgetWriter } from "../../../broker/limits/budget-writer.ts";
-import type { PermitLack } from "../../../broker/limits/permit-cache.ts";
-import { type ReadyEntry, waiterOf } from "../../../broker/moves/take.ts";
+import type { PermitShortage } from "../../../broker/limits/permit-cache.ts";
+import { budgetWaiterOf, type ReadyEntry } from "../../../broker/moves/take.ts";
 import { semaphoreOf } from "../../../task/keys/limit-keys.ts";
 
 /** Most ranks that are remembered; the oldest is dropped first. */
@@ -64,12 +64,12 @@ export class BudgetRanks {
    * its priority.
    */
   waiterOf(entry: ReadyEntry): Waiter {
-    const waiter = waiterOf(entry, this.#clock.now(), this.#rankCount);
+    const waiter = budgetWaiterOf(entry, this.#clock.now(), this.#rankCount);
     return { ...waiter, rank: this.rankOf(entry) ?? waiter.rank };
   }
 
   /** What a task waits for in the first budget that it does not fit; `undefined`: it fits all. */
-  lackOf(limits: readonly BudgetLimit[], entry: ReadyEntry): PermitLack | undefined {
+  lackOf(limits: readonly BudgetLimit[], entry: ReadyEntry): PermitShortage | undefined {
     for (const limit of limits) {
       const lack = this.#lackIn(limit, this.waiterOf(entry));
       if (lack) return lack;
@@ -78,8 +78,8 @@ export class BudgetRanks {
   }
 
   /** Ranks a task that must wait, and reserves capacity for it in the budget that `lack` names. */
-  wait(limits: readonly BudgetLimit[], entry: ReadyEntry, lack: PermitLack): void {
-    // A task that has a rank keeps it, because `waiterOf` returns that.
+  wait(limits: readonly BudgetLimit[], entry: ReadyEntry, lack: PermitShortage): void {
+    // A task that has a rank keeps it, because `budgetWaiterOf` returns that.
     const waiter = this.waiterOf(entry);
     this.#rankCount += 1;
     this.#ranks.set(entry.key, waiter.rank);
@@ -107,7 +107,7 @@ export class BudgetRanks {
     for (const limit of limits) this.#change(limit, (budget) => budget.forget(record.id));
   }
 
-  #lackIn(limit: BudgetLimit, waiter: Waiter): PermitLack | undefined {
+  #lackIn(limit: BudgetLimit, waiter: Waiter): PermitShortage | undefined {
     const budget = this.#writer.cache.expected(limit, this.#clock.now());
     const fitsAt = budget.fitsAt(limit.cost, waiter);
     if (fitsAt <= budget.now) return undefined;

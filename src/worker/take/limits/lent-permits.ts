@@ -15,7 +15,7 @@
  * `hand/{worker}/permits` tells it that there may be some.
  */
 import type { CancelTimer, Clock } from "../../../base/time/clock.ts";
-import { freePart } from "../../../broker/moves/permits.ts";
+import { freePermitPart } from "../../../broker/moves/permits.ts";
 import { commitBulk } from "../../../coordination/commit-bulk.ts";
 import type { Store } from "../../../store/store.ts";
 import type { LentPermit } from "../../../task/attempts/attempt.ts";
@@ -150,7 +150,7 @@ export class LentPermits {
 
   /** Permits that could not be deleted are tried again at the next check. */
   async #deleteFromStore(permits: readonly LentPermit[]): Promise<void> {
-    const parts = permits.map(({ key, revision }) => freePart(key, revision));
+    const parts = permits.map(({ key, revision }) => freePermitPart(key, revision));
     const { outcomes } = await commitBulk(this.#store, parts);
     for (const [index, permit] of permits.entries()) {
       // A deletion whose condition failed is "done" too: the permit is gone already, by an earlier

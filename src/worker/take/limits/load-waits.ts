@@ -10,7 +10,7 @@
  * fail. `end` resets it.
  */
 import type { Clock } from "../../../base/time/clock.ts";
-import { readyLevel } from "../../../task/keys/ready-keys.ts";
+import { priorityTextIn } from "../../../task/keys/ready-keys.ts";
 import type { Arbiter } from "../arbiter/arbiter.ts";
 import type { CachedSubqueue } from "./subqueue.ts";
 
@@ -86,7 +86,7 @@ export class LoadWaits {
       }
       // Subqueues with a limit key go round-robin, and this one has just been served. So it delays
       // only lower priorities: `~` sorts after every age in its own.
-      const position = subqueue.isKeyed ? `${readyLevel(firstUnread)}~` : firstUnread;
+      const position = subqueue.isKeyed ? `${priorityTextIn(firstUnread)}~` : firstUnread;
       if (first === undefined || position < first) first = position;
     }
     return first;

@@ -15,7 +15,7 @@
  * The take applies only if everything that this view relied on is unchanged. So an outdated view
  * costs a refused take, and never runs one task too many.
  *
- * `lent-permits.ts` reuses permits for successive tasks, and `permit-asks.ts` gets them from idle
+ * `lent-permits.ts` reuses permits for successive tasks, and `permit-requester.ts` gets them from idle
  * tasks.
  */
 
@@ -25,14 +25,14 @@ import type { BudgetLimit } from "../../../broker/limits/budget-cache.ts";
 import { BudgetWriter, type BudgetWriterDeps } from "../../../broker/limits/budget-writer.ts";
 import {
   PermitCache,
-  type PermitLack,
+  type PermitShortage,
   type Permits,
   type Supply,
 } from "../../../broker/limits/permit-cache.ts";
 import { withCosts } from "../../../broker/limits/permits-of.ts";
 import { chargeTry, reserveTry, type TryCosts } from "../../../broker/limits/try-costs.ts";
 import { freeUnusedStart } from "../../../broker/moves/permits.ts";
-import { givesBack, type ReadyEntry } from "../../../broker/moves/take.ts";
+import { isPreemptibleIdle, type ReadyEntry } from "../../../broker/moves/take.ts";
 import { follow } from "../../../coordination/follower.ts";
 import { heartbeatOf } from "../../../coordination/heartbeats.ts";
 import type { Entry, Revision, Store, WatchBatch } from "../../../store/store.ts";
@@ -48,8 +48,8 @@ import {
 import type { LimitNumber, LimitRecord } from "../../../task/records/limit-record.ts";
 import { BudgetRanks, waitForCapacity, waitForRank } from "./budget-ranks.ts";
 import { LentPermits } from "./lent-permits.ts";
-import { PermitWants } from "./permit-wants.ts";
 import { StartMargins } from "./start-margins.ts";
+import { StoredRequests } from "./stored-requests.ts";
 import { limitsNeeded } from "./subqueue.ts";
 
 /** Called when a semaphore may have a permit again; `undefined`: any semaphore. */
@@ -58,7 +58,7 @@ export type PermitListener = (semaphore: string | undefined) => void;
 /** Knows the free permits, and reserves them for takes. */
 export class PermitView {
   /** The requests for permits that idle tasks hold. */
-  readonly wants: PermitWants = new PermitWants();
+  readonly requests: StoredRequests = new StoredRequests();
   /** How long a rate-limited task may take from being chosen to reaching its handler. */
   readonly margins: StartMargins;
   readonly #deps: BudgetWriterDeps;
@@ -125,8 +125,8 @@ export class PermitView {
         this.#limitsRevision = revision;
         for (const event of events) {
           const name = nameOfKey(event.key);
-          if (event.type === "put") this.#cache.set(name, event.entry);
-          else this.#cache.set(name, undefined, event.modRevision);
+          if (event.type === "put") this.#cache.noteSettings(name, event.entry);
+          else this.#cache.noteSettings(name, undefined, event.modRevision);
         }
         if (events.length > 0) this.#notify(undefined);
       },
@@ -139,9 +139,9 @@ export class PermitView {
     const sink = {
       reset: (entries: readonly Entry[], revision: Revision) => {
         this.#cache.resetPermits(entries);
-        this.wants.reset(entries);
+        this.requests.reset(entries);
         this.#permitsRevision = revision;
-        this.#cache.seen(revision);
+        this.#cache.advanceTo(revision);
         this.#notify(undefined);
       },
       apply: ({ events, revision }: WatchBatch) => {
@@ -149,7 +149,7 @@ export class PermitView {
         for (const event of events) {
           // The range has three kinds of keys: budgets, requests for permits, and permits.
           const entry = event.type === "put" ? event.entry : undefined;
-          const requested = this.wants.apply(event.key, entry);
+          const requested = this.requests.apply(event.key, entry);
           const budget = budgetSemaphore(event.key);
           if (budget !== undefined) {
             this.#cache.budgets.note(budget, entry, event.modRevision);
@@ -159,7 +159,7 @@ export class PermitView {
           else this.#applyFreedPermit(event.key, event.modRevision);
         }
         // Changed settings take effect only once the permits are known up to their revision.
-        if (this.#cache.seen(revision)) this.#notify(undefined);
+        if (this.#cache.advanceTo(revision)) this.#notify(undefined);
       },
     };
     return follow(store, PERMITS_RANGE, sink, signal);
@@ -175,8 +175,8 @@ export class PermitView {
    * `undefined` if it may start. An idle task gets no permit of a semaphore from which other tasks
    * want one.
    */
-  obstacle(limits: readonly LimitRecord[], entry: ReadyEntry): PermitLack | undefined {
-    const semaphore = entry.position.idle && this.wants.among(limits);
+  obstacle(limits: readonly LimitRecord[], entry: ReadyEntry): PermitShortage | undefined {
+    const semaphore = entry.position.idle && this.requests.among(limits);
     if (semaphore) return { semaphore, until: Number.POSITIVE_INFINITY };
     const lack = this.#cache.obstacle(limits, this.#clock.now(), this.#lenderTo(entry));
     // Budgets are checked again with the task's rank, because one may reserve capacity for it.
@@ -189,7 +189,7 @@ export class PermitView {
   }
 
   /** Notes that a task waits for a budget, so that the budget reserves capacity for it in turn. */
-  noteBudgetWait(limits: readonly LimitRecord[], entry: ReadyEntry, lack: PermitLack): void {
+  noteBudgetWait(limits: readonly LimitRecord[], entry: ReadyEntry, lack: PermitShortage): void {
     this.#ranks.wait(this.#cache.budgetsOf(limits), entry, lack);
   }
 
@@ -216,7 +216,7 @@ export class PermitView {
     const { costs } = entry.permits ?? {};
     if (!costs) return true;
     const fits = await costs.charge(this.#ranks.waiterOf(entry), this.margins.of(entry.record));
-    this.#notifyBudgets(costs.semaphores);
+    this.#notifyBudgets(costs.budgetNames);
     return fits;
   }
 
@@ -278,7 +278,7 @@ export class PermitView {
    * task that calls an agent, because the call may go on after this worker has ended.
    */
   #lenderTo(entry: ReadyEntry): LentPermits | undefined {
-    return givesBack(entry) || this.#callsAgent(entry.record.name) ? undefined : this.#lent;
+    return isPreemptibleIdle(entry) || this.#callsAgent(entry.record.name) ? undefined : this.#lent;
   }
 
   /**
@@ -286,17 +286,17 @@ export class PermitView {
    * `revision` to the next one (`successor.ts`).
    */
   permitForSuccessor(limit: LimitRecord, key: string, revision: Revision): Permits | undefined {
-    return this.#cache.passed(limit, key, revision, this.#clock.now());
+    return this.#cache.permitsToPassOn(limit, key, revision, this.#clock.now());
   }
 
   /** Releases reserved permits that no task got. */
   release(permits: Permits | undefined): void {
     if (!permits) return;
-    this.#cache.settle(permits);
-    this.back(permits.lent);
+    this.#cache.endReservation(permits);
+    this.returnLent(permits.lent);
     this.#notifySemaphoresOf(permits);
     const { costs } = permits;
-    if (costs) this.#trackRefund(costs.close().then(() => this.#notifyBudgets(costs.semaphores)));
+    if (costs) this.#trackRefund(costs.close().then(() => this.#notifyBudgets(costs.budgetNames)));
   }
 
   /** Refunds the start that rate limits have counted for an attempt whose handler never began. */
@@ -310,22 +310,22 @@ export class PermitView {
   }
 
   /** Resolves when the starts and costs that were freed so far are stored, or given up. */
-  async refunded(): Promise<void> {
+  async awaitRefunds(): Promise<void> {
     await Promise.all(this.#refunds);
   }
 
   /** Notes that a task got its permits at `revision`. */
-  taken(permits: Permits, revision: Revision): void {
+  confirmTake(permits: Permits, revision: Revision): void {
     // If the watch is past this revision, it has reported these permits, and perhaps their deletion
     // too. They must not be added again.
     const isNew = revision > (this.#permitsRevision ?? 0);
-    if (this.#cache.settle(permits, isNew ? revision : undefined))
+    if (this.#cache.endReservation(permits, isNew ? revision : undefined))
       this.#notifySemaphoresOf(permits);
     for (const { lentFor } of permits.wanted) if (lentFor) this.#lent.countStored();
   }
 
   /** Takes back lent permits: their task has ended, and so has its handler. */
-  back(lent: readonly LentPermit[]): void {
+  returnLent(lent: readonly LentPermit[]): void {
     this.#lent.returnToPool(lent);
     for (const { limit } of lent) this.#notify(semaphoreOf(limit));
   }
@@ -336,24 +336,24 @@ export class PermitView {
   }
 
   /** Applies the permits and settings that a refused take has read, unless the view is newer. */
-  note(found: ReadonlyMap<string, Entry | undefined>, revision: Revision): void {
+  applyReads(found: ReadonlyMap<string, Entry | undefined>, revision: Revision): void {
     for (const [key, entry] of found) {
       if (parsePermitKey(key)) {
         if (revision <= (this.#permitsRevision ?? revision)) continue;
-        if (entry) this.#cache.taken(entry);
+        if (entry) this.#cache.noteEntry(entry);
         else this.#applyFreedPermit(key, revision);
       } else if (revision > (this.#limitsRevision ?? revision)) {
-        if (entry) this.#cache.set(nameOfKey(key), entry);
-        else this.#cache.missing(nameOfKey(key), revision);
+        if (entry) this.#cache.noteSettings(nameOfKey(key), entry);
+        else this.#cache.noteNoSettings(nameOfKey(key), revision);
       }
     }
   }
 
   #applyWrittenPermit(permit: Entry): void {
-    const semaphore = this.#cache.taken(permit) ?? "";
+    const semaphore = this.#cache.noteEntry(permit) ?? "";
     this.#lent.shrinkIfCrowded(semaphore);
     // A task that waits for the semaphore may request this permit, or no longer count on it.
-    if (this.preemptible.has(semaphore) || this.wants.any(semaphore)) this.#notify(semaphore);
+    if (this.preemptible.has(semaphore) || this.requests.any(semaphore)) this.#notify(semaphore);
   }
 
   #notifySemaphoresOf({ wanted }: Permits): void {
@@ -368,7 +368,7 @@ export class PermitView {
   }
 
   #applyFreedPermit(key: string, revision: Revision): void {
-    const semaphore = this.#cache.freed(key, revision);
+    const semaphore = this.#cache.noteDeletion(key, revision);
     if (semaphore !== undefined) this.#notify(semaphore);
   }
 

@@ -16,7 +16,7 @@
  */
 import type { Runtime } from "../../../base/async/loop.ts";
 import { semaphoreOf } from "../../../task/keys/limit-keys.ts";
-import { readyLevel, sequenceFloor } from "../../../task/keys/ready-keys.ts";
+import { priorityTextIn, sequenceFloor } from "../../../task/keys/ready-keys.ts";
 import type { LimitNumber, LimitRecord } from "../../../task/records/limit-record.ts";
 
 /**
@@ -196,7 +196,7 @@ export class RoundRobin {
  */
 export function sortKeyOf(order: string, { tieBreak, rotation }: RoundRobinMember): string {
   const { servedPosition, randomPosition } = rotation;
-  const level = readyLevel(order);
+  const level = priorityTextIn(order);
   const isShuffled = randomPosition !== undefined && servedPosition === "";
   if (isShuffled) return `${level}${randomPosition}${order}${tieBreak}`;
   const age = order.slice(level.length);

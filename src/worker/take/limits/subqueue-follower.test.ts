@@ -61,7 +61,7 @@ test("subqueue follower: other work runs after a few subqueues of a page", async
         hasFreeSlot: () => true,
         wake: () => {},
       }),
-      retries: { waitMs: () => 0 },
+      retries: { holdBack: () => 0 },
     },
     "default",
   );

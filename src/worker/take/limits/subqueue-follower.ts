@@ -14,7 +14,7 @@ import { within } from "../../../base/async/within.ts";
 import { RangeFollower } from "../../../coordination/follower.ts";
 import type { KeyRange } from "../../../store/range.ts";
 import type { RangePage, Revision } from "../../../store/store.ts";
-import { subqueuesRange } from "../../../task/keys/limit-keys.ts";
+import { allSubqueuesRange } from "../../../task/keys/limit-keys.ts";
 import { retrySoon } from "../retry-soon.ts";
 import type { TakingSource } from "../taking-source.ts";
 import { readSubqueueHeads, SUBQUEUES_PAGE } from "./subqueue-heads.ts";
@@ -45,7 +45,7 @@ export class SubqueueFollower implements TakingSource {
   constructor(deps: SubqueuesDeps, queue: string) {
     this.queue = queue;
     this.#deps = deps;
-    this.#range = subqueuesRange(queue);
+    this.#range = allSubqueuesRange(queue);
     this.window = new Subqueues(deps);
     this.#retrySoon = retrySoon(deps.runtime.clock, deps.changed);
   }

@@ -20,12 +20,12 @@ import type { RangeSource } from "../../../store/page-reader.ts";
 import { afterKey, type KeyRange } from "../../../store/range.ts";
 import type { Entry, RangeOptions, RangePage } from "../../../store/store.ts";
 import {
+  allSubqueuesRange,
   isInKeylessSubqueue,
   limitNamesIn,
+  rangeOfOwnSubqueue,
   SUBQUEUE_BUCKETS,
-  subqueueRange,
-  subqueuesOf,
-  subqueuesRange,
+  subqueuesWithLimits,
 } from "../../../task/keys/limit-keys.ts";
 import { type EntryTemplate, keysOnlyEntries, templateOf } from "./keys-only.ts";
 
@@ -94,8 +94,11 @@ export async function* readSubqueueHeads(
       yield early.addTo(heads.filter((head) => !isOfLarge(head)));
     }
     if (!last) break;
-    const start = names === undefined ? afterKey(last.key) : subqueuesOf(queue, names).end;
-    page = await source.range({ start, end: subqueuesRange(queue).end }, { limit: SUBQUEUES_PAGE });
+    const start = names === undefined ? afterKey(last.key) : subqueuesWithLimits(queue, names).end;
+    page = await source.range(
+      { start, end: allSubqueuesRange(queue).end },
+      { limit: SUBQUEUES_PAGE },
+    );
   }
   if (large.length === 0) return;
   // Second phase: the buckets of the large ranges.
@@ -104,7 +107,10 @@ export async function* readSubqueueHeads(
   const buckets = Array.from({ length: SUBQUEUE_BUCKETS }, (_, index) => bucketAt(index));
   // Interleaves the buckets of all limits, so that none waits for all subqueues of another one.
   const reads = buckets.flatMap((bucket) =>
-    large.map(({ names, ...read }) => ({ ...read, range: subqueuesOf(queue, names, bucket) })),
+    large.map(({ names, ...read }) => ({
+      ...read,
+      range: subqueuesWithLimits(queue, names, bucket),
+    })),
   );
   for await (const heads of readBuckets(source, runtime.clock, reads)) yield early.addTo(heads);
 }
@@ -133,7 +139,7 @@ class EarlyHeads {
 }
 
 function prefixOf(head: SubqueueHead): string {
-  return subqueueRange(firstKeyOf(head)).start;
+  return rangeOfOwnSubqueue(firstKeyOf(head)).start;
 }
 
 function firstKeyOf({ entries }: SubqueueHead): string {
@@ -179,7 +185,7 @@ async function readPage(
   const page = await source.range(range, { ...options, limit: options.limit + OVERLAP });
   const last = page.entries.at(-1);
   if (!page.more || !last) return page;
-  const subqueue = subqueueRange(last.key);
+  const subqueue = rangeOfOwnSubqueue(last.key);
   const at = page.entries.findIndex(({ key }) => key >= subqueue.start);
   if (at < options.limit) return { ...page, next: subqueue.end };
   return { ...page, entries: page.entries.slice(0, at), more: false, next: subqueue.start };
@@ -187,7 +193,7 @@ async function readPage(
 
 /** Groups the entries of a page by subqueue, and keeps the first few of each. */
 function headsIn({ entries, more }: RangePage): SubqueueHead[] {
-  const subqueues = groupBy(entries, ({ key }) => subqueueRange(key).start);
+  const subqueues = groupBy(entries, ({ key }) => rangeOfOwnSubqueue(key).start);
   return Array.from(subqueues.values(), (subqueue, at) => {
     const mayGoOn = more && at === subqueues.size - 1;
     const head = subqueue.slice(0, HEAD_SIZE);

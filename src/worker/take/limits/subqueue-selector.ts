@@ -14,7 +14,7 @@
  */
 import { isTooLate, type ReadyEntry } from "../../../broker/moves/take.ts";
 import { semaphoreOf } from "../../../task/keys/limit-keys.ts";
-import { readyLevel } from "../../../task/keys/ready-keys.ts";
+import { priorityTextIn } from "../../../task/keys/ready-keys.ts";
 import type { LimitRecord } from "../../../task/records/limit-record.ts";
 import { YIELD_MS } from "../arbiter/arbiter.ts";
 import { mayHavePermits } from "./keys-only.ts";
@@ -49,7 +49,7 @@ export class SubqueueSelector {
     // If the keyed search has no result yet, its first unchecked subqueue counts. That one may have
     // a higher priority and need the same permit, so the plain task waits for it.
     const position = keyed?.position ?? this.#table.keyed.first?.state.position;
-    return position !== undefined && position < readyLevel(plain.position) ? keyed : plain;
+    return position !== undefined && position < priorityTextIn(plain.position) ? keyed : plain;
   }
 
   /** The next task of one index. The result is cached until the index changes. */

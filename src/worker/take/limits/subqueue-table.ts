@@ -11,11 +11,11 @@
  * with its age. A subqueue's `position` is the order of its first task, moved back by the
  * round-robin, and made unique by a `tieBreak`.
  */
-import type { PermitLack } from "../../../broker/limits/permit-cache.ts";
+import type { PermitShortage } from "../../../broker/limits/permit-cache.ts";
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import { OrderedMap } from "../../../store/memory/ordered-map.ts";
 import { prefixRange } from "../../../store/range.ts";
-import { subqueueRange } from "../../../task/keys/limit-keys.ts";
+import { rangeOfOwnSubqueue } from "../../../task/keys/limit-keys.ts";
 import { readyOrder } from "../../../task/keys/ready-keys.ts";
 import { SubqueueChoice, type SubqueueChoiceDeps } from "../arbiter/subqueue-choice.ts";
 import { PickedEntries } from "../picked-entries.ts";
@@ -118,7 +118,8 @@ export class SubqueueTable {
 
   /** Adds the subqueue of a task, still without the task; `undefined` if the task is damaged. */
   add(task: ReadyEntry | undefined): CachedSubqueue | undefined {
-    const member = task && this.roundRobin.add(subqueueRange(task.key).start, limitsNeeded(task));
+    const member =
+      task && this.roundRobin.add(rangeOfOwnSubqueue(task.key).start, limitsNeeded(task));
     if (!member) return undefined;
     const subqueue = this.#addCached({ ...member, state: LOADING, age: undefined });
     // Outside of a listing, an unknown subqueue was empty, so its cache is complete without a read.
@@ -162,7 +163,7 @@ export class SubqueueTable {
    * Blocks a subqueue until its semaphore may have a permit again, or at the latest until the time
    * `until`. Evicts a keyed one if the cache is full.
    */
-  block(subqueue: CachedSubqueue, { semaphore, until }: PermitLack): void {
+  block(subqueue: CachedSubqueue, { semaphore, until }: PermitShortage): void {
     subqueue.wasBlocked = true;
     subqueue.lastBlockedOn = semaphore;
     const position = this.positionOf(subqueue);
@@ -178,7 +179,7 @@ export class SubqueueTable {
    * and the task goes before the subqueue's position, the subqueue moves forward.
    */
   repositionIfEvicted(key: string): boolean {
-    const subqueue = this.evicted.get(subqueueRange(key).start);
+    const subqueue = this.evicted.get(rangeOfOwnSubqueue(key).start);
     if (!subqueue) return false;
     const order = readyOrder(key);
     if (subqueue.age === undefined || order < subqueue.age) this.#setAge(subqueue, order);

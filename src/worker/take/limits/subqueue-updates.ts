@@ -13,7 +13,7 @@
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import { afterKey } from "../../../store/range.ts";
 import type { Revision, WatchEvent } from "../../../store/store.ts";
-import { subqueueRange } from "../../../task/keys/limit-keys.ts";
+import { rangeOfOwnSubqueue } from "../../../task/keys/limit-keys.ts";
 import { readReady } from "../read-ready.ts";
 import { type CachedSubqueue, limitsNeeded } from "./subqueue.ts";
 import type { SubqueueHead } from "./subqueue-heads.ts";
@@ -56,7 +56,7 @@ export class SubqueueUpdates {
     const table = this.#table;
     const [first] = page.entries;
     if (!first || table.repositionIfEvicted(first.key)) return;
-    const cached = table.cached.get(subqueueRange(first.key).start);
+    const cached = table.cached.get(rangeOfOwnSubqueue(first.key).start);
     // Only a subqueue from an earlier listing records events.
     if (cached?.eventsToReplay) {
       this.#replace(cached, page);
@@ -80,7 +80,7 @@ export class SubqueueUpdates {
   /** Applies an event of the watch. */
   apply(event: WatchEvent): void {
     const table = this.#table;
-    const { start } = subqueueRange(event.key);
+    const { start } = rangeOfOwnSubqueue(event.key);
     const cached = table.cached.get(start);
     cached?.eventsToReplay?.push(event);
     if (event.type === "delete") {

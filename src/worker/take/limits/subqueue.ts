@@ -8,7 +8,7 @@
  */
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import type { WatchEvent } from "../../../store/store.ts";
-import { openLimits } from "../../../task/records/index-entries.ts";
+import { limitsToPass } from "../../../task/records/index-entries.ts";
 import type { LimitRecord } from "../../../task/records/limit-record.ts";
 import type { StartableSince } from "../arbiter/arbiter.ts";
 import type { ReadyFeed } from "../ready-feed.ts";
@@ -66,5 +66,5 @@ export interface CachedSubqueue extends Subqueue {
 
 /** The limits that a task must pass to start now, without those that it holds already. */
 export function limitsNeeded({ record }: ReadyEntry): readonly LimitRecord[] {
-  return openLimits(record, record);
+  return limitsToPass(record, record);
 }

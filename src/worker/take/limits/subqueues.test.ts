@@ -77,7 +77,7 @@ function createSubqueues() {
       hasFreeSlot: () => true,
       wake: () => {},
     }),
-    retries: { waitMs: () => 0 },
+    retries: { holdBack: () => 0 },
   });
   return { subqueues, store, taken, clock };
 }

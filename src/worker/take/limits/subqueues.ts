@@ -13,8 +13,8 @@
  * `semaphore` names the permits of one limit and key.
  */
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
-import { subqueueRange } from "../../../task/keys/limit-keys.ts";
-import { readyLevel } from "../../../task/keys/ready-keys.ts";
+import { rangeOfOwnSubqueue } from "../../../task/keys/limit-keys.ts";
+import { priorityTextIn } from "../../../task/keys/ready-keys.ts";
 import type { LimitRecord } from "../../../task/records/limit-record.ts";
 import type { NextTask, TakingWindow } from "../taking-source.ts";
 import { Alternation, behindPlain } from "./alternation.ts";
@@ -56,7 +56,7 @@ export class Subqueues implements TakingWindow {
   }
 
   /** A rough count of the tasks that are not idle and could start; 0 if there is none. */
-  get ordinary(): number {
+  get ordinaryCount(): number {
     const { head } = this;
     const { plain, keyed } = this.#table;
     return head && !head.position.idle ? Math.max(1, plain.ready.size + keyed.ready.size) : 0;
@@ -72,7 +72,7 @@ export class Subqueues implements TakingWindow {
    */
   get headOrder(): string | undefined {
     const next = this.selector.next();
-    return next?.subqueue.isKeyed ? behindPlain(readyLevel(next.position)) : next?.position;
+    return next?.subqueue.isKeyed ? behindPlain(priorityTextIn(next.position)) : next?.position;
   }
 
   /** Whether another worker is first in line for {@link head}. */
@@ -107,7 +107,7 @@ export class Subqueues implements TakingWindow {
     if (!subqueue || position === undefined || !waits.renewWait(subqueue)) return ofEmptied;
     // This subqueue is keyed. Only plain tasks that are older than all keyed ones of its priority
     // are sure to go before it.
-    const ofKeysOnly = this.#table.oldestIn(readyLevel(position)) ?? position;
+    const ofKeysOnly = this.#table.oldestIn(priorityTextIn(position)) ?? position;
     return ofEmptied !== undefined && ofEmptied < ofKeysOnly ? ofEmptied : ofKeysOnly;
   }
 
@@ -144,7 +144,7 @@ export class Subqueues implements TakingWindow {
       isHeadOfOthers: !next.eligible.isFirst,
       takeHead: () => this.#take(next),
       putBack: (entry) => this.putBack(entry),
-      pass: (entry) => this.pass(entry),
+      drop: (entry) => this.drop(entry),
       claimAbove: (level) => this.claimAbove(level),
     };
   }
@@ -157,14 +157,14 @@ export class Subqueues implements TakingWindow {
     if (permits) this.#undo.get(permits)?.();
     if (table.repositionIfEvicted(entry.key)) return;
     // The subqueue was removed if this was its last task.
-    const subqueue = table.cached.get(subqueueRange(entry.key).start) ?? table.add(entry);
+    const subqueue = table.cached.get(rangeOfOwnSubqueue(entry.key).start) ?? table.add(entry);
     if (!subqueue) return;
     subqueue.feed.window.restore(entry);
     table.update(subqueue);
   }
 
   /** Drops a task that was chosen but is obsolete, and releases its permits. */
-  pass({ permits }: ReadyEntry): void {
+  drop({ permits }: ReadyEntry): void {
     this.#deps.permits.release(permits);
   }
 
@@ -190,7 +190,7 @@ export class Subqueues implements TakingWindow {
   hasRivalOf({ key }: ReadyEntry, semaphore: string): boolean {
     // The search blocks new subqueues that have no permit, so that `waitsFor` sees them.
     this.selector.next();
-    const subqueue = this.#table.cached.get(subqueueRange(key).start);
+    const subqueue = this.#table.cached.get(rangeOfOwnSubqueue(key).start);
     if ((subqueue?.feed.window.head?.key ?? key) < key) return true;
     return this.waitsFor(semaphore) && !(subqueue && this.#onlySubqueueFor(semaphore) === subqueue);
   }
@@ -216,7 +216,7 @@ export class Subqueues implements TakingWindow {
    * For each task that waits for this semaphore and is not idle, its limits; plain tasks first. The
    * caller stops idle tasks to free permits for them.
    */
-  *neededOf(semaphore: string): Iterable<readonly LimitRecord[]> {
+  *limitsOfTasksAwaiting(semaphore: string): Iterable<readonly LimitRecord[]> {
     for (const { blocked } of [this.#table.plain, this.#table.keyed]) {
       for (const subqueue of blocked.notIdleFor(semaphore)) {
         if (subqueue.keysOnly) {
@@ -225,8 +225,8 @@ export class Subqueues implements TakingWindow {
           if (this.#table.loader.want(subqueue)) this.#deps.changed();
           return;
         }
-        const { entries, ordinary } = subqueue.feed.window;
-        for (let at = 0; at < ordinary; at += 1) yield limitsNeeded(entries[at] as ReadyEntry);
+        const { entries, ordinaryCount } = subqueue.feed.window;
+        for (let at = 0; at < ordinaryCount; at += 1) yield limitsNeeded(entries[at] as ReadyEntry);
       }
     }
   }

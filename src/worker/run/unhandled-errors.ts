@@ -1,0 +1,206 @@
+/**
+ * Finds out which task caused an unhandled rejection or uncaught exception while workers run in
+ * this process. The task is named in the log. If the process ends, the task is also recorded in the
+ * store, so that the crash does not count against the other running tasks. A task that calls
+ * `process.exit` is recorded in the same way. All workers of a process die together, so each writes
+ * the record, through the thread that renews its lease: the main thread runs no more callbacks.
+ *
+ * Nothing here keeps a process alive. The program decides what an unhandled error does: by its own
+ * listeners, by `--unhandled-rejections`, or by Node's default, which ends the process. Our
+ * listener would turn that default off, so it raises the rejection again with the listener removed.
+ * The one exception is an error that etask has given to a handler: that of a step, or of a refused
+ * write to a stream. It belongs to its task, and ends no process (`loose-failures.ts`).
+ */
+
+import { LinkedList } from "../../base/collections/linked-list.ts";
+import { publish } from "../../base/events/events.ts";
+import { beforeProcessEnds, type ExitWait } from "../../base/process/exit-hooks.ts";
+import { listenFirst } from "../../base/process/listen-first.ts";
+import { systemClock } from "../../base/time/clock.ts";
+import type { Attempt } from "../../task/attempts/attempt.ts";
+import { handlers } from "../../task/attempts/attempt-here.ts";
+import { lossesOf } from "../../task/records/current.ts";
+import { ownerOfError } from "../steps/engine/loose-failures.ts";
+
+/** An exit within this time is blamed on an unhandled error. The program may clean up first. */
+const ENDS_WITHIN_MS = 10_000;
+
+/**
+ * Records in the store, for one worker of this process, that `source` has ended the process.
+ * Returns the waits for that write, which the exit hook performs.
+ */
+type CrashRecorder = (source: Attempt) => readonly ExitWait[];
+
+/**
+ * Marks the listener of each copy of etask in this process, so that the copies can tell each other
+ * from the program's listeners. The property is a function that recognizes that copy's step errors.
+ */
+const IS_OWN_ERROR = Symbol.for("etask.strayListener");
+/** In these modes Node acts on a rejection whoever listens, so it need not be raised again. */
+const MODES_IGNORING_LISTENERS = /--unhandled[-_]rejections[= ](strict|warn|none)(?!\S)/;
+const IS_STORAGE_CHEAP = Number.parseInt(process.versions.node, 10) >= 24;
+
+const ENDED_MAX = 10;
+
+const running = new LinkedList<Attempt>();
+/** The last attempts that have ended. They too may be the source of an error. */
+const recentlyEnded: Attempt[] = [];
+let attemptsNeedingStorage = 0;
+const crashRecorders = new Set<CrashRecorder>();
+/** The attempt whose error may end the process, and when that came. */
+let lastBlamed: { readonly source: Attempt; readonly at: number } | undefined;
+/** Whether an error is being raised again that was reported already. */
+let isRaisingAgain = false;
+let removeRejectionListener = () => {};
+let removeExitHook = () => {};
+
+/**
+ * Tracks a running handler, so that its unhandled errors are attributed to its attempt, unless the
+ * handler serves several tasks at once. An error in a shared promise, timer or connection belongs
+ * to the task that created that.
+ *
+ * This uses the `AsyncLocalStorage` named `handlers`. Before Node 24 that makes every promise of
+ * the process slower, and a short task allocates a third more. There it is enabled only while a
+ * task needs it: a hook, a task with tags or a `unique` key, or one that has lost a worker before.
+ * Other tasks use it meanwhile, but do not keep it enabled. Without it, a crash counts against all
+ * running tasks. They have then lost a worker, so the storage is in use the next time.
+ */
+export class HandlerScope {
+  readonly #attempt: Attempt;
+  #needsStorage = false;
+  /** False if the handler serves several tasks, or has ended. */
+  #mayIdentify: boolean;
+  readonly #remove: () => void;
+
+  constructor(attempt: Attempt, isShared: boolean) {
+    this.#attempt = attempt;
+    this.#mayIdentify = !isShared;
+    this.#remove = running.add(attempt);
+    if (IS_STORAGE_CHEAP || lossesOf(attempt.state) > 0) this.#needStorage();
+  }
+
+  /** Calls the handler, in the async context of its attempt if the storage is enabled. */
+  run<Out>(handler: () => Out): Out {
+    if (attemptsNeedingStorage === 0) return handler();
+    return handlers.run(this.#mayIdentify ? this.#attempt : undefined, handler);
+  }
+
+  /** Calls the handler so that `callingTask` works inside it, even before Node 24. */
+  runAsCallingTask<Out>(handler: () => Out): Out {
+    this.#needStorage();
+    return this.run(handler);
+  }
+
+  /** Called once, when the handler has ended. */
+  end(): void {
+    this.#mayIdentify = false;
+    if (this.#needsStorage) {
+      attemptsNeedingStorage -= 1;
+      if (attemptsNeedingStorage === 0 && !IS_STORAGE_CHEAP) handlers.disable();
+    }
+    this.#remove();
+    recentlyEnded.push(this.#attempt);
+    if (recentlyEnded.length > ENDED_MAX) recentlyEnded.shift();
+  }
+
+  #needStorage(): void {
+    if (!this.#mayIdentify || this.#needsStorage) return;
+    this.#needsStorage = true;
+    attemptsNeedingStorage += 1;
+  }
+}
+
+/**
+ * Listens for unhandled errors, and calls `recordCrash` if a task ends the process. The returned
+ * function unregisters it. The listeners are installed for the first caller, and removed with the
+ * last.
+ */
+export function watchUnhandledErrors(recordCrash: CrashRecorder): () => void {
+  if (crashRecorders.size === 0) {
+    Object.defineProperty(onRejection, IS_OWN_ERROR, { value: isStepError });
+    removeRejectionListener = listenFirst("unhandledRejection", onRejection);
+    process.on("uncaughtExceptionMonitor", onException);
+    removeExitHook = beforeProcessEnds(onExit);
+  }
+  crashRecorders.add(recordCrash);
+  return () => {
+    if (!crashRecorders.delete(recordCrash) || crashRecorders.size > 0) return;
+    removeRejectionListener();
+    process.off("uncaughtExceptionMonitor", onException);
+    removeExitHook();
+  };
+}
+
+/** Whether this copy of etask has given the error to a handler, such as a step's failure. */
+const isStepError = (error: unknown): boolean => ownerOfError(error) !== undefined;
+
+function onRejection(error: unknown, promise: Promise<unknown>): void {
+  const owner = ownerOfError(error);
+  const recognizers = process.listeners("unhandledRejection").map(recognizerOf);
+  const programListens = recognizers.includes(undefined);
+  if (owner) {
+    // A step's error. Its handler may still await the promise, and gets the error then.
+    const mayBeAwaited = owner.onUnhandled(promise, error);
+    // The program's own listener may end the process because of it.
+    if (programListens) blame(error, owner.attempt);
+    else if (!mayBeAwaited) report(error, owner.attempt);
+    return;
+  }
+  // The error belongs to a step in another copy of etask, which deals with it.
+  if (recognizers.some((recognizes) => recognizes !== isStepError && recognizes?.(error))) return;
+  blame(error);
+  const flags = `${process.env.NODE_OPTIONS ?? ""} ${process.execArgv.join(" ")}`;
+  const isFirstCopy = recognizers.find((recognizes) => recognizes !== undefined) === isStepError;
+  if (isFirstCopy && !programListens && !MODES_IGNORING_LISTENERS.test(flags)) raiseAgain(error);
+}
+
+/** How an etask listener knows its step errors; `undefined` for a listener of the program. */
+function recognizerOf(listener: object): ((error: unknown) => boolean) | undefined {
+  return (listener as { readonly [IS_OWN_ERROR]?: (error: unknown) => boolean })[IS_OWN_ERROR];
+}
+
+/**
+ * Raises an error again without our listeners, so that Node acts as if nobody listened. Nothing
+ * else runs between the two turns of the event loop.
+ */
+function raiseAgain(error: unknown): void {
+  let removed: NodeJS.UnhandledRejectionListener[] = [];
+  systemClock.nextTurn(() => {
+    isRaisingAgain = true;
+    removed = process.listeners("unhandledRejection").filter(recognizerOf);
+    for (const listener of removed) process.off("unhandledRejection", listener);
+    Promise.reject(error);
+  });
+  systemClock.nextTurn(() => {
+    isRaisingAgain = false;
+    for (const listener of removed) process.prependListener("unhandledRejection", listener);
+  });
+}
+
+/** Called for every uncaught exception, even if the program survives it. */
+function onException(error: unknown): void {
+  if (!isRaisingAgain) blame(error);
+}
+
+/** Reports the error, and remembers its task as the cause in case the process exits soon. */
+function blame(error: unknown, source = handlers.getStore()): void {
+  report(error, source);
+  lastBlamed = source && { source, at: systemClock.monotonic() };
+}
+
+/** Publishes the error with its task or, if unknown, with all possible ones, newest first. */
+function report(error: unknown, source: Attempt | undefined): void {
+  const attempts = source ? [source] : [...recentlyEnded, ...running.items].reverse();
+  const tasks = attempts.map(({ id, ready }) => ({ id, name: ready.name }));
+  if (tasks.length > 0) publish("etask:task:stray", { tasks, error });
+}
+
+/** The exit hook. Has each worker record the task that caused the exit, if that is known. */
+function onExit(code: number | undefined): readonly ExitWait[] {
+  if (code === undefined) return [];
+  const isBlameRecent =
+    code !== 0 && lastBlamed && systemClock.monotonic() <= lastBlamed.at + ENDS_WITHIN_MS;
+  // `process.exit` calls its listeners in the context of its caller.
+  const source = (isBlameRecent && lastBlamed?.source) || handlers.getStore();
+  return source ? [...crashRecorders].flatMap((recordCrash) => recordCrash(source)) : [];
+}
