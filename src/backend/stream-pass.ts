@@ -62,7 +62,7 @@ export async function retryRead<T>(
   deps: StreamReaderDeps,
   signal: AbortSignal,
   read: () => Promise<T>,
-) {
+): Promise<T> {
   const answer = untilAnswered(read, deps.streams.runtime, signal);
   const value = await within(answer, { signals: [signal] });
   signal.throwIfAborted();

@@ -12,7 +12,10 @@ import { Forbidden } from "./refusal.ts";
 export const PAGE_COOKIE = "etask-page=own";
 
 /** Accepts only a JSON POST from the dashboard's page or from a program. @throws Forbidden */
-export function requireSameOrigin(request: Request, { needsEtaskHeader = false } = {}): void {
+export function requireSameOrigin(
+  request: Request,
+  { needsEtaskHeader = false }: { needsEtaskHeader?: boolean } = {},
+): void {
   const { method, headers } = request;
   if (method !== "POST") throw new Forbidden("Use POST for this route.");
   const isJson = headers.get("content-type")?.startsWith("application/json");

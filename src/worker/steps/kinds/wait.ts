@@ -64,7 +64,7 @@ export class WaitWork implements StepWork {
     signal: string | undefined,
     getDeadline: () => number | undefined,
     warnMs?: number,
-    source = ALL_SIGNALS,
+    source: SignalSource = ALL_SIGNALS,
   ) {
     const { stored, engine, key } = step;
     const { journal, host } = engine;

@@ -35,7 +35,7 @@ const READER_TOO_OLD = {
  * The result of a chunk whose items are stored separately. compat(data): older versions read it as
  * a failure, so they never take it for the items.
  */
-export const STORED_SEPARATELY = [{ stored: 1, error: READER_TOO_OLD }] as const;
+export const STORED_SEPARATELY: readonly [object] = [{ stored: 1, error: READER_TOO_OLD }];
 
 /** The write that stores the item of one input separately. */
 export function itemWrite(id: string, index: number, item: ChunkItem): Write {

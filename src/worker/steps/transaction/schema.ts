@@ -86,7 +86,7 @@ begin
 end $$;`;
 
 /** The statements that create the schema, as the manual shows them. */
-export const STEP_ROWS_SCHEMA = TABLES + REQUIRE_RESULT + PUT;
+export const STEP_ROWS_SCHEMA: string = TABLES + REQUIRE_RESULT + PUT;
 
 const quoted = (text: string) => `'${text.replaceAll("'", "''")}'`;
 
