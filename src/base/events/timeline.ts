@@ -1,7 +1,7 @@
 /**
  * A live feed of what each task in this process does, its timeline: it started, ran a step, logged
- * a line, failed. The worker adds entries with `addToTimeline`, and `etask worker --watch` prints them with
- * `followTimeline`.
+ * a line, failed. The worker adds entries with `addToTimeline`, and `etask worker --watch` prints
+ * them with `followTimeline`.
  *
  * The entries are not public events, because they hold the text of `ctx.log`. They still use a
  * diagnostics channel, since the app may use another copy of the package than the command does.

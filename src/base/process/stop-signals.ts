@@ -2,8 +2,8 @@
  * The signals by which the operating system, or whoever started this process, asks it to end.
  *
  * The first one asks the program to stop, a later one ends the process at once. Signals within
- * {@link SAME_SIGNAL_MS} count as one: a terminal sends SIGINT to the whole process group, and `npm`,
- * `npx` and `timeout` forward what we have received already.
+ * {@link SAME_SIGNAL_MS} count as one: a terminal sends SIGINT to the whole process group, and
+ * `npm`, `npx` and `timeout` forward what we have received already.
  *
  * This file registers etask's listeners for them, and tells those from the program's own listeners,
  * so that etask does not interfere with a program that handles a signal itself.

@@ -103,7 +103,7 @@ export class HistoryWitness {
     }
   }
 
-  /** Checks that the server still has the noted changes. Throws what `noteRead` throws. */
+  /** Checks that the server still has the noted changes. Throws what `read` throws. */
   async prove(read: ReadKey): Promise<{ verdict: ProofVerdict; revision: Revision }> {
     // Copied, because answers that arrive during the reads change the fields.
     const [put, deletions, highestSeen] = [this.#put, this.#deletions, this.#revision];

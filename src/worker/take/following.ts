@@ -147,7 +147,7 @@ export class Followers {
 
   /** Follows the tasks of other workers in a shard, from the head that a search has read. */
   help(head: SearchedShard): void {
-    // `except` is the share of this shard that the worker owns, and so follows already.
+    // `ownShare` is the share of this shard that the worker owns, and so follows already.
     const { queue, shard, ownShare, start } = head.shard;
     const includes = ({ record }: ReadyEntry) => !ownShare || !isInShare(ownShare, record.id);
     const changed = () => {

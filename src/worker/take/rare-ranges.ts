@@ -2,9 +2,9 @@
  * Saves a worker from watching key ranges that most queues never use.
  *
  * A queue's ordinary tasks use eight shards. Two more ranges hold tasks that are kept apart: the
- * rare shards, for tasks with features such as steps (`task/compat-levels.ts`), and the subqueues. Both
- * ranges begin as closed: the worker does not follow them, and one watch per queue waits for their
- * first task. When one appears, its range becomes open, and the worker begins to follow it.
+ * rare shards, for tasks with features such as steps (`task/compat-levels.ts`), and the subqueues.
+ * Both ranges begin as closed: the worker does not follow them, and one watch per queue waits for
+ * their first task. When one appears, its range becomes open, and the worker begins to follow it.
  *
  * The first read covers the whole queue. If that is empty, the worker need not read each shard.
  */
@@ -19,7 +19,7 @@ import { isRareShard, readyRange, shardsOf, upperShardsRange } from "../../task/
 
 const FIRST_KEY = { limit: 1, keysOnly: true };
 
-interface ApartGateDeps {
+interface RareRangesDeps {
   readonly store: Store;
   readonly runtime: Runtime;
   /** Called when a range has become open. */
@@ -28,12 +28,12 @@ interface ApartGateDeps {
 
 /** Knows the queues with tasks in rare shards, and those with subqueues. */
 export class RareRanges {
-  readonly #deps: ApartGateDeps;
+  readonly #deps: RareRangesDeps;
   /** The start keys of the open ranges. */
   readonly #open = new Set<string>();
   readonly #firstReads = new Map<string, Deferred<Revision | undefined>>();
 
-  constructor(deps: ApartGateDeps) {
+  constructor(deps: RareRangesDeps) {
     this.#deps = deps;
   }
 

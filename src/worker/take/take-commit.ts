@@ -160,8 +160,8 @@ export class TakeCommit {
     guards.noteVoidedAt(settled.refusedAt);
     permits.applyReads(settled.found, settled.foundAt);
     const taken = new Set(settled.attempts.map(({ id }) => id));
-    // `hasSessionEnded`: the session was lost before anything was found out. The tasks then stay in the
-    // in-flight list, so that another worker can rescue them.
+    // `hasSessionEnded`: the session was lost before anything was found out. The tasks then stay
+    // in the in-flight list, so that another worker can rescue them.
     const notTaken = settled.hasSessionEnded
       ? []
       : inDoubt.filter((each) => !taken.has(idOf(each)));
