@@ -3,9 +3,9 @@
  * `ctx.callback`.
  *
  * The token names the workflow and its waiting step. The value is stored like a signal, together
- * with a record for the answer (at `signalIdKey`). A worker validates the value, and writes into that
- * record whether it accepts it. `complete` watches the record until then. If the callback closes
- * first, the value is withdrawn.
+ * with a record for the answer (at `signalIdKey`). A worker validates the value, and writes into
+ * that record whether it accepts it. `complete` watches the record until then. If the callback
+ * closes first, the value is withdrawn.
  */
 
 import type { Runtime } from "../base/async/loop.ts";

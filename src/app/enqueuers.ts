@@ -88,7 +88,9 @@ export class AppHost implements Host {
     return this.app.services.handle({ id, revision: 0, created: false }, this.#handleDeps);
   }
 
-  /** `openHostFor` replaces a closed app, and the getter `app.host` replaces an app during a test. */
+  /**
+   * `openHostFor` replaces a closed app, and the getter `app.host` replaces an app during a test.
+   */
   get #activeHost(): Host {
     return openHostFor(this).app.host;
   }

@@ -213,7 +213,8 @@ export class Consumer {
     if (attempt) return this.#handOutOrRelease(attempt, context);
     if (entry.permits?.costs) await entry.permits.costs.close();
     // If this delete fails, the list names a task that is not held, which is harmless. If the
-    // session has ended (`hasSessionEnded`), the take may have been applied, so the rescuer needs the list.
+    // session has ended (`hasSessionEnded`), the take may have been applied, so the rescuer needs
+    // the list.
     const deleteList = { guards: [], writes: [del(inFlightKey(worker, batch))] };
     if (!settled.hasSessionEnded) this.#store.commit([deleteList]).catch(() => {});
     const { isStillPending, stopKey: ancestorMarker } = refusals[0] ?? {};

@@ -3,9 +3,9 @@
  * server's `createChatHandler`. It does not import the SDK.
  *
  * When the user sends a message, the transport posts it, and the server starts a *turn*: the
- * workflow that replies to the message. A reader (`TurnReader`) then passes the turn's chunks to the
- * SDK. If the turn pauses for an approval or a browser tool, the reader closes the SDK's stream.
- * The SDK later sends these *answers*, and a new reader continues.
+ * workflow that replies to the message. A reader (`TurnReader`) then passes the turn's chunks to
+ * the SDK. If the turn pauses for an approval or a browser tool, the reader closes the SDK's
+ * stream. The SDK later sends these *answers*, and a new reader continues.
  *
  * `follow` adds a `ChatFollower`, which reloads the chat when it changes on the server. A component
  * may create a new transport in each render, so all that is known of a chat is in its

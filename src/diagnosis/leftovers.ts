@@ -1,8 +1,8 @@
 /**
- * Used before an alert is resolved. When a problem is no longer among the findings, `findStillAffected`
- * verifies that it has really ended. `listLeftovers` then lists the tasks that it left failed, expired,
- * paused or waiting, for the alert's last message. `affectedBy` notes beforehand which tasks to
- * look at.
+ * Used before an alert is resolved. When a problem is no longer among the findings,
+ * `findStillAffected` verifies that it has really ended. `listLeftovers` then lists the tasks that
+ * it left failed, expired, paused or waiting, for the alert's last message. `affectedBy` notes
+ * beforehand which tasks to look at.
  */
 import { firstFew } from "../base/text/first-few.ts";
 import { shellOption } from "../base/text/shell-word.ts";

@@ -471,7 +471,8 @@ export class Life {
     const stopWatchingCrashes = watchUnhandledErrors((cause) =>
       this.#session.writeNow(unhandledErrorPart(this.worker, cause, this.#session.alive())),
     );
-    // Exit hooks run in order. That of `watchUnhandledErrors` needs the session, which this one ends.
+    // Exit hooks run in order. That of `watchUnhandledErrors` needs the session, which this one
+    // ends.
     this.departure.leaveAtExit();
     this.wake();
     const following = this.#following.run();

@@ -101,8 +101,8 @@ export async function publishDefinitions(
 }
 
 /**
- * Describes one type to the periodic check. `setRanFlag` records that a worker has run with the stored
- * definition, which matters only if there is a superseded one to restore.
+ * Describes one type to the periodic check. `setRanFlag` records that a worker has run with the
+ * stored definition, which matters only if there is a superseded one to restore.
  */
 function comparisonOf(store: Store, clock: Clock, type: TaskType, entry?: Entry): Comparison {
   const { key, hash } = type;

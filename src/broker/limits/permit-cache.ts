@@ -158,7 +158,8 @@ export class PermitCache {
 
   /**
    * Records that a read at `readAt` or later found no settings. It does not tell when they were
-   * removed, so if the cache had some, it issues no permit until `noteSettings` or `resetLimits` tells that.
+   * removed, so if the cache had some, it issues no permit until `noteSettings` or `resetLimits`
+   * tells that.
    */
   noteNoSettings(name: string, readAt: Revision): void {
     this.#settings.noteAbsent(name, readAt);

@@ -250,7 +250,10 @@ export async function readReplacedWork(
   return { awaited: zombie && { is: "zombie", ...zombie }, doubt };
 }
 
-/** Whether a task must fail with {@link replacedTooLateFailure}. With `replace: "always"`, none does. */
+/**
+ * Whether a task must fail with {@link replacedTooLateFailure}. With `replace: "always"`, none
+ * does.
+ */
 export function mustFailByDoubt(doubt: Doubt | undefined, { replace }: SpecRecord): doubt is Doubt {
   return doubt !== undefined && !replace?.always;
 }
@@ -264,7 +267,9 @@ export function replacedTooLateFailure(
   return { error, reason: "no-retry" };
 }
 
-/** Whether a task has failed with {@link replacedTooLateFailure}, and its due time has not come yet. */
+/**
+ * Whether a task has failed with {@link replacedTooLateFailure}, and its due time has not come yet.
+ */
 export function hasFailedBeforeDue(task: StoredTask, now: number): boolean {
   return hasFailedByDoubt(task) && (task.spec.dueAt ?? now) > now;
 }

@@ -5,9 +5,9 @@
  * it. After a loss of data, such as a restore from a backup, the event may be stored while the
  * workflow still sleeps, and it would sleep for ever.
  *
- * So the Beat checks a sleeping workflow after its first minute ({@link keepSleepingPart}), and later in
- * the scans of `beat/damage-scan.ts` ({@link repairLostWakeUp}). Both skip a workflow that has a
- * wake-up time of its own (`asleep.until`).
+ * So the Beat checks a sleeping workflow after its first minute ({@link keepSleepingPart}), and
+ * later in the scans of `beat/damage-scan.ts` ({@link repairLostWakeUp}). Both skip a workflow that
+ * has a wake-up time of its own (`asleep.until`).
  */
 import { publish } from "../../base/events/events.ts";
 import { keyUnchanged, type Part } from "../../store/part.ts";

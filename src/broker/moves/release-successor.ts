@@ -6,8 +6,8 @@
  *
  * - a *zombie marker* for each handler that still runs after its attempt has ended
  *   (`zombie-markers.ts`);
- * - the old task's permit of the implicit limit `{name}.again` (`successorLimitOf`, `successorLimitName`),
- *   which lets one task per key run at a time.
+ * - the old task's permit of the implicit limit `{name}.again` (`successorLimitOf`,
+ *   `successorLimitName`), which lets one task per key run at a time.
  *
  * If a handler hangs, a cancel of the old task with `undo: false` calls this file, which deletes
  * both. The task's other permits stay taken.

@@ -11,8 +11,8 @@
  * These tasks stay:
  *
  * - tasks that a worker takes meanwhile, and tasks that are enqueued later;
- * - workflows that have begun steps, and these steps (`isWorkflowOrStep`), which must be cancelled as a
- *   whole;
+ * - workflows that have begun steps, and these steps (`isWorkflowOrStep`), which must be cancelled
+ *   as a whole;
  * - tasks that run the `onFailed` hook of another task (`hookOf`).
  */
 

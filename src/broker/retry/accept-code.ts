@@ -1,8 +1,8 @@
 /**
  * Implements `retry({ acceptCode: true })`, which resumes a workflow that was paused by a
  * divergence: in a replay, the handler `requested` a new step, or returned, where the history has a
- * `recorded` step. The worker describes the divergence in a special step record (`HISTORY_NOTES_KEY`),
- * in which replays keep their notes about steps.
+ * `recorded` step. The worker describes the divergence in a special step record
+ * (`HISTORY_NOTES_KEY`), in which replays keep their notes about steps.
  *
  * This file checks that the divergence can be accepted, and builds the write that marks the skipped
  * steps in that record. Later replays read the marks and go on

@@ -184,7 +184,10 @@ export function startedAfter(run: EndedRun, key: string, end: StepEnd): boolean 
   return compare(requestedAfter(run, key), end.position) >= 0;
 }
 
-/** Whether a step's failure in the generation `failedGenerationOf` ended the workflow, even as a cause. */
+/**
+ * Whether a step's failure in the generation `failedGenerationOf` ended the workflow, even as a
+ * cause.
+ */
 export function wasFatal(run: EndedRun, key: string, failedIn: number): boolean {
   if (Object.hasOwn(run.fatal, key) && (run.fatal[key] ?? 0) >= failedIn) return true;
   // compat(data): releases before 0.4.0 have recorded that in the task's error alone.

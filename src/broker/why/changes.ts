@@ -1,8 +1,8 @@
 /**
  * The commands that `why` and `etask doctor` may suggest as a remedy. People paste these commands,
- * so the types allow only two sorts: a {@link ReadOnlyCommand}, which changes nothing or only starts a
- * process, and a {@link CheckedRemedy}, which only this file can create. All commands that change
- * something are in {@link CHANGES}.
+ * so the types allow only two sorts: a {@link ReadOnlyCommand}, which changes nothing or only
+ * starts a process, and a {@link CheckedRemedy}, which only this file can create. All commands that
+ * change something are in {@link CHANGES}.
  *
  * Each entry of `CHANGES` has a case in `test/features/advice/`, or the tests do not compile. That
  * case stages the problem, and runs the command as it is printed. The command must do what it

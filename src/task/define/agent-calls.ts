@@ -116,7 +116,8 @@ export interface AgentCalls {
   readonly forgottenSeen: Revision | undefined;
 
   // The method's log, which is copied into the task's. If a worker dies after copying 40 lines, the
-  // next attempt calls `readRelayedCounts`, gets 40 from `relayedLinesOf`, and passes only later lines to `relay`.
+  // next attempt calls `readRelayedCounts`, gets 40 from `relayedLinesOf`, and passes only later
+  // lines to `relay`.
   readRelayedCounts(): Promise<void>;
   /** How many lines the task's log has of the run of a method that `call` names. */
   relayedLinesOf(call: string): number;

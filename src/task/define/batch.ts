@@ -4,8 +4,8 @@
  * Each task of a batch has its own id, attempt, result and retries, and the worker calls its `run`
  * like any other. But that `run` does not do the work itself:
  *
- * 1. It adds its input to the worker's collector for the batch, the {@link BatchCollector}, which it
- *    finds in its context.
+ * 1. It adds its input to the worker's collector for the batch, the {@link BatchCollector}, which
+ *    it finds in its context.
  * 2. When the batch is full or its wait is over, the collector calls the user's handler once.
  * 3. Each `run` returns, or throws, the output at its own index.
  *

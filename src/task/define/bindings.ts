@@ -26,7 +26,9 @@ export interface Named {
 /** An open app, as tasks see it. */
 export interface Host extends Enqueuer {
   readonly app: HandlerApp;
-  /** How many of its running handlers have no async context that names it; see {@link runInHost}. */
+  /**
+   * How many of its running handlers have no async context that names it; see {@link runInHost}.
+   */
   unmarked: number;
   /**
    * For hot reloads: replaces the app's definition of the same name with `task`, and returns

@@ -121,7 +121,10 @@ export function withSuccessorLimit(
   return [{ name, key: claim.key, kind: "unfinished", count: 1 }, ...(limits ?? [])];
 }
 
-/** Finds the limit that {@link withSuccessorLimit} has added to a task; `undefined` if there is none. */
+/**
+ * Finds the limit that {@link withSuccessorLimit} has added to a task; `undefined` if there is
+ * none.
+ */
 export function successorLimitOf(
   task: Pick<SpecRecord, "name" | "limits">,
 ): LimitRecord | undefined {

@@ -299,8 +299,8 @@ export function expireBetween(fromMs: number, toMs: number): KeyRange {
 }
 
 /**
- * Splits the `expire/` entries of one minute. With `firstStepFields`, returns the range of the ids that
- * have a marker; otherwise the two ranges before and after it.
+ * Splits the `expire/` entries of one minute. With `firstStepFields`, returns the range of the ids
+ * that have a marker; otherwise the two ranges before and after it.
  */
 export function expireOf(minuteMs: number, withSteps: boolean): KeyRange[] {
   const { start, end } = expireBetween(minuteMs, minuteMs + 60_000);

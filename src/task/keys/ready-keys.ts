@@ -9,8 +9,8 @@
  *
  * Ordinary tasks use the shards 0 to 7. compat(data): tasks with features that older versions must
  * not touch, such as steps, use further groups of eight shards, such as 80 to 87. Each group
- * belongs to one *compatibility level* (`compat-levels.ts`). Tasks with limits wait in subqueues instead of
- * shards; see `limit-keys.ts`.
+ * belongs to one *compatibility level* (`compat-levels.ts`). Tasks with limits wait in subqueues
+ * instead of shards; see `limit-keys.ts`.
  */
 import { decodeTime, encodeTime } from "ulid";
 import { hash } from "../../base/values/hash.ts";
@@ -123,7 +123,9 @@ export function isIdleOrder(order: string): boolean {
   return order.startsWith(IDLE_MARKER);
 }
 
-/** The part of a {@link readyOrder} that {@link priorityTextOf} has written, such as `4` or `x4`. */
+/**
+ * The part of a {@link readyOrder} that {@link priorityTextOf} has written, such as `4` or `x4`.
+ */
 export function priorityTextIn(order: string): string {
   return order.slice(0, isIdleOrder(order) ? 2 : 1);
 }

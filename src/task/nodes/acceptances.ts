@@ -164,8 +164,8 @@ export function acceptanceAsRead({ agent, id, revision }: Omit<Acceptance, "reco
 /**
  * Records that an agent accepts a call, and waits out an outage of the store. Returns `undefined`
  * if the method must not begin: the call is no longer wanted, the attempt is over or cancelled, the
- * node is drained, the agent is not registered, or the record of an earlier call {@link settlesAttempt}
- * the attempt.
+ * node is drained, the agent is not registered, or the record of an earlier call
+ * {@link settlesAttempt} the attempt.
  */
 export async function acceptCall(
   store: Store,

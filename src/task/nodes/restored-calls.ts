@@ -3,9 +3,9 @@
  *
  * An agent stores a record for each call that it accepts, which keeps the method from being started
  * twice (`acceptances.ts`). A restore may lose that record while the agent still runs the call or
- * has its result. For each call that it remembers, the agent therefore asks {@link readRestoredStatus}
- * whether the restored task still needs the call's outcome. If so, the call is *due*, and
- * {@link recordAgain} writes the record again.
+ * has its result. For each call that it remembers, the agent therefore asks
+ * {@link readRestoredStatus} whether the restored task still needs the call's outcome. If so, the
+ * call is *due*, and {@link recordAgain} writes the record again.
  */
 import { keyAbsent, keyUnchanged, put } from "../../store/part.ts";
 import type { Revision, Store } from "../../store/store.ts";

@@ -124,7 +124,8 @@ async function* possibleWorkflows(store: Store, after = IN_FLIGHT_CURSOR): Candi
   if (after.startsWith(IN_FLIGHT_CURSOR)) yield* inFlightCandidates(store, after);
   if (!inRange(ALL_DUE, after)) yield* readyWithSteps(store, rangeAfter(readyRange(), after));
   yield* entriesIn(store, rangeAfter(ALL_DUE, after), (entry) => {
-    // A workflow's key has a marker (`compat-levels.ts`). An entry with a spec is of a task yet to begin.
+    // A workflow's key has a marker (`compat-levels.ts`). An entry with a spec is of a task yet to
+    // begin.
     const mayBeAsleep = mayHaveSteps(entry.key) && !readOr(entry, decodeDue)?.spec;
     return mayBeAsleep ? idOfDueKey(entry.key) : undefined;
   });

@@ -1,6 +1,7 @@
 /**
  * Chooses the keys and the record version with which a task is stored. They depend on the task's
- * compatibility level (`compat-levels.ts`), so that only processes which know its features handle it.
+ * compatibility level (`compat-levels.ts`), so that only processes which know its features handle
+ * it.
  */
 import { LEVELS, type Level, neededLevel, type TaskNeeds } from "../compat-levels.ts";
 import { callKey } from "../keys/call-keys.ts";

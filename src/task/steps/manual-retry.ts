@@ -139,8 +139,9 @@ export class ManualRetry {
   }
 
   /**
-   * Like {@link rerunsFailure}, but without asking whether the handler has dealt with the failure. This
-   * is for failures that it never received as an error, such as those that a map has collected.
+   * Like {@link rerunsFailure}, but without asking whether the handler has dealt with the failure.
+   * This is for failures that it never received as an error, such as those that a map has
+   * collected.
    */
   rerunsUnlessKept(key: string, generation: number): boolean {
     if (this.#keptFailures.has(key)) return false;

@@ -2,8 +2,8 @@
  * With `ctx.run(…, { streams: true })`, a workflow *shows* the streams of a child to its own
  * readers, and that child may show its children. A reader keeps this tree in memory, as one
  * {@link ShownTask} per task. It loads the tree with `refresh`, passes the changes from its watch
- * to `apply`, and calls `refresh` again whenever `needsRefresh` says so. `stream-records.ts` explains
- * heads, parts and resets.
+ * to `apply`, and calls `refresh` again whenever `needsRefresh` says so. `stream-records.ts`
+ * explains heads, parts and resets.
  *
  * For each shown child, the workflow stores a *link*: a part of its special stream {@link LINKS}.
  * Say `report` runs the child `draft`, which writes chunks:

@@ -168,7 +168,8 @@ function needsHistory(run: AttemptRun, runner: Runner): boolean {
 /**
  * The outcome of an attempt whose handler must not start; `undefined` if it may. While the earlier
  * stages waited, the attempt may have been aborted, or the task's deadline may have passed. Or the
- * time that a rate limit or budget had reserved for this start may have passed (`measureAndCheckIfLate`).
+ * time that a rate limit or budget had reserved for this start may have passed
+ * (`measureAndCheckIfLate`).
  */
 function refusedStart(run: AttemptRun, spec: SpecRecord, deps: StagesDeps): Outcome | undefined {
   if (run.mustSkipHandler) return outcomeOfError(run, deps, run.signal.reason);

@@ -159,7 +159,8 @@ export class LogWriter {
     const { attempt } = this.#owner;
     const part = { guards: [attemptHolds(attempt)], writes };
     const [result] = await this.#deps.store.commit([part]);
-    // `hasLostTask` is false if the guard failed only because the attempt had rewritten its own state.
+    // `hasLostTask` is false if the guard failed only because the attempt had rewritten its own
+    // state.
     if (result?.applied) {
       for (const [index, piece] of changed.entries()) piece.written = lengths[index] ?? 0;
     } else if (!this.#closed && (await this.#owner.hasLostTask(attempt))) {

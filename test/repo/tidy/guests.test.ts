@@ -104,7 +104,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "read/work-series",
     "read/work-summary",
     "records/current",
-    "records/member-records",
+    "records/process-records",
     "records/meta",
     "records/state",
     "records/statistics",

@@ -35,8 +35,8 @@ function joined(sql: (name: string, value: string) => string, separator: string)
 }
 
 /**
- * The SET clauses that give a function the {@link QUERY_SETTINGS}. Every function that a client or a
- * procedure calls needs them; the functions that it calls in turn inherit them.
+ * The SET clauses that give a function the {@link QUERY_SETTINGS}. Every function that a client or
+ * a procedure calls needs them; the functions that it calls in turn inherit them.
  */
 export const FUNCTION_SETTINGS: string = joined((name, value) => `set ${name} = '${value}'`, " ");
 

@@ -230,7 +230,9 @@ export interface StepsHost extends StepsDeps {
    * replays the handler instead, and a dry run ends.
    */
   interceptDelivery?(revision: Revision, isSafe: () => boolean): boolean;
-  /** Like {@link HostStreams.showChild}, but creates the streams, for the steps with this `prefix`. */
+  /**
+   * Like {@link HostStreams.showChild}, but creates the streams, for the steps with this `prefix`.
+   */
   showChild?(key: string, name: string, prefix: string): void;
   /** Awaited before the children of steps that a retry or `again()` has discarded are removed. */
   onForget?(steps: ReadonlyMap<string, unknown>): Promise<void>;

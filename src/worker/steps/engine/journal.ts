@@ -3,8 +3,8 @@
  * of the child tasks, and notes from earlier replays (`notes`).
  *
  * An attempt calls `load` once, and then reads all of this from memory. It adds a record with
- * `write`, which resolves when the record is stored, or with `writeLater`, which only queues it for the
- * next write.
+ * `write`, which resolves when the record is stored, or with `writeLater`, which only queues it for
+ * the next write.
  */
 
 import { createDeferred } from "../../../base/async/deferred.ts";

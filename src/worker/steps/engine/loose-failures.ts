@@ -6,9 +6,9 @@
  * end the process with all its tasks. Such a failure is called "loose" here.
  *
  * So every error that a handler gets from a step is remembered. When a rejection is unhandled,
- * etask looks up its error with `ownerOfError`, also through `cause`, and passes it to `onUnhandled`
- * instead of ending the process. The handler may still await the branch, and gets the failure then.
- * If it returns without doing so, `requireNone` fails its task with that error.
+ * etask looks up its error with `ownerOfError`, also through `cause`, and passes it to
+ * `onUnhandled` instead of ending the process. The handler may still await the branch, and gets the
+ * failure then. If it returns without doing so, `requireNone` fails its task with that error.
  */
 import { systemClock } from "../../../base/time/clock.ts";
 import { causesOf } from "../../../base/values/causes.ts";

@@ -84,7 +84,9 @@ const LONG_AGO = Number.NEGATIVE_INFINITY;
 
 /** The searches of one worker. */
 export class Helping {
-  /** Whether the last call of {@link delayForSearch} has made a task wait for the current search. */
+  /**
+   * Whether the last call of {@link delayForSearch} has made a task wait for the current search.
+   */
   delaysTake = false;
   readonly #deps: HelpingDeps;
   readonly #wake: () => void;

@@ -15,8 +15,8 @@
  * The take applies only if everything that this view relied on is unchanged. So an outdated view
  * costs a refused take, and never runs one task too many.
  *
- * `lent-permits.ts` reuses permits for successive tasks, and `permit-requester.ts` gets them from idle
- * tasks.
+ * `lent-permits.ts` reuses permits for successive tasks, and `permit-requester.ts` gets them from
+ * idle tasks.
  */
 
 import type { Clock } from "../../../base/time/clock.ts";

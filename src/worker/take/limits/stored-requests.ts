@@ -8,8 +8,9 @@ import type { LimitRecord } from "../../../task/records/limit-record.ts";
  * A worker's copy of the stored requests that ask idle tasks to give up their permits.
  *
  * When an ordinary task waits for a permit that an idle task holds, its worker stores a request
- * (`permit-requester.ts`). The idle task's worker stops that task. Meanwhile no idle task gets a permit
- * of the same limit and key, which a `semaphore` names. A permit is identified by its store key.
+ * (`permit-requester.ts`). The idle task's worker stops that task. Meanwhile no idle task gets a
+ * permit of the same limit and key, which a `semaphore` names. A permit is identified by its store
+ * key.
  */
 export class StoredRequests {
   /** By semaphore: the keys of the wanted permits, each with the worker that has requested it. */
