@@ -246,7 +246,7 @@ export class Taker {
     this.#takes.set(take, reservations);
   }
 
-  /** Tells the other workers whether this one is full. */
+  /** Tells the other workers, by a stored flag, whether this one is full. */
   #updateBusyFlag(hasBegunTake: boolean): void {
     const { busyFlag, slots, hasHeadroom } = this.#deps;
     // Skipped if no other worker reads the flag, or if a take only waits for a read of the other

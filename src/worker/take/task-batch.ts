@@ -11,7 +11,8 @@
  *    Takes under way are waited for. The attempts wait in `gathered`, outside their time limits.
  * 2. `running`: each attempt runs as usual up to the handler, where it calls `join`. The handler is
  *    called when all have arrived or failed, or after {@link ARRIVAL_MS_MAX}, because middleware
- *    may let only a few pass at a time. Tasks that arrive later are in the next call.
+ *    may let only a few pass at a time. Under a rate limit the wait is shorter. Tasks that arrive
+ *    later are in the next call.
  * 3. `over`: all tasks have called `leave`, so the slot is free. `recorded` follows each outcome.
  *
  * Each task has its own abort signal, with the same effects as for any other task:
