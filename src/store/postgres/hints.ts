@@ -118,7 +118,7 @@ function formatList(keys: readonly HintedKey[]): string {
   return list;
 }
 
-/** Parses a decrypted list. `isFullSpec`: no part of the commit was refused. */
+/** Parses a decrypted list. `isWhole`: no part of the commit was refused. */
 function parseList(list: string, isWhole: boolean): HintedKey[] {
   const keys: HintedKey[] = [];
   // The padding begins with the first empty line.

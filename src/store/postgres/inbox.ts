@@ -3,7 +3,7 @@
  *
  * A call with the option `tx` inserts a *deposit* into the table `inbox`, in the application's own
  * transaction. After that has committed, a *tick* moves the row to its keys. A tick is a periodic
- * call of `Database.tend`, which also ends expired leases.
+ * call of `Database.maintain`, which also ends expired leases.
  */
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import { within } from "../../base/async/within.ts";

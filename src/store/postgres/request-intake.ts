@@ -16,7 +16,7 @@ const INTAKES_MAX = 2_000;
  * such as a cancel, that an application's transaction has left for a process to carry out.
  *
  * A request begins as a row of the table `requests`. After its transaction has committed, it is
- * *taken in*: `Database.tend` moves it to an entry of the store. The periodic poll does that by
+ * *taken in*: `Database.maintain` moves it to an entry of the store. The periodic poll does that by
  * itself, and this class on demand. It reads first, so it writes nothing while no request waits.
  */
 export class RequestIntake implements StoreRequests {

@@ -79,7 +79,7 @@ export class BudgetRanks {
 
   /** Ranks a task that must wait, and reserves capacity for it in the budget that `lack` names. */
   wait(limits: readonly BudgetLimit[], entry: ReadyEntry, lack: PermitShortage): void {
-    // A task that has a rank keeps it, because `budgetWaiterOf` returns that.
+    // A task that has a rank keeps it, because `waiterOf` returns that.
     const waiter = this.waiterOf(entry);
     this.#rankCount += 1;
     this.#ranks.set(entry.key, waiter.rank);
