@@ -92,7 +92,6 @@ export async function runHandler(
     openStore: (clock: Clock) => createMemoryStorage({ clock }).open(),
     stuck: givenSteps.onStuck,
   };
-  let percent = 0;
   const stopPrinting = printGetterWarnings();
   return runStandalone(standalone, async (workflow) => {
     const streams = new StandaloneStreams(workflow, signal, fields.stream);
@@ -108,18 +107,14 @@ export async function runHandler(
       log: () => {},
       store: createMemoryStorage().open(),
       ...fields,
-      progress: (percentOrDetail: unknown, ...rest: unknown[]) => {
-        const [reportedPercent, detail] = reportIn(percentOrDetail, rest[0]);
-        percent = reportedPercent ?? percent;
-        fields.progress?.(percent, ...(reportedPercent === undefined ? [detail] : rest));
-      },
+      progress: progressTo(fields.progress),
       stream: (stream) => streams.writer(stream),
       get app() {
         if (fields.app) return fields.app;
         throw new InvalidOptionsError(`${name} uses ctx.app: pass the app option to runHandler.`);
       },
       ...stepMethods(workflow, givenSteps.substitute),
-      // Within the function of a step, `workflow.call` is its current try.
+      // Within the function of a step, `workflow.currentTry` is its current try.
       get attempt() {
         return attempt + (workflow.currentTry?.attempt ?? 1) - 1;
       },
@@ -145,6 +140,16 @@ export async function runHandler(
     await streams.close("succeeded");
     return asStored(result instanceof GivenResults ? await result.toArray() : result, name);
   }).finally(stopPrinting);
+}
+
+/** A `ctx.progress` that validates each report, and passes it on with the latest percentage. */
+function progressTo(listener: HandlerOptions["progress"]): TaskContext["progress"] {
+  let percent = 0;
+  return (percentOrDetail: unknown, ...rest: unknown[]) => {
+    const [reportedPercent, detail] = reportIn(percentOrDetail, rest[0]);
+    percent = reportedPercent ?? percent;
+    listener?.(percent, ...(reportedPercent === undefined ? [detail] : rest));
+  };
 }
 
 function throughJson(input: unknown): unknown {

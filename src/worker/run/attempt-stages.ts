@@ -78,7 +78,6 @@ export async function runStages(
   deps: StagesDeps,
   middlewareContext?: AttemptContext,
 ): Promise<Outcome> {
-  const { isolation } = deps;
   try {
     // 1. Find the task.
     const spec = loadedSpec(run) ?? (await readSpec(run, deps));
@@ -90,13 +89,14 @@ export async function runStages(
     if (waitOutcome) return waitOutcome;
 
     // 3. Load what the handler needs. An isolated runner and `undoSteps` check the input later.
-    using runner = isolation.isolates(task) ? await isolation.enter(task, run) : undefined;
+    using runner = deps.isolation.isolates(task)
+      ? await deps.isolation.enter(task, run)
+      : undefined;
     const isUndo = isUndoing(run.attempt.state);
     const input =
       runner || isUndo ? undefined : await checkedInput(task, spec, copyJson(spec.input));
     if (needsHistory(run, runner)) await run.loadHistory();
-    const mayHaveStreams = run.attempt.state.logged;
-    if (mayHaveStreams) await run.loadStreams();
+    if (run.attempt.state.logged) await run.loadStreams();
 
     // 4. Begin, unless it is too late by now.
     const isCancelledFromAbove =

@@ -34,12 +34,12 @@ export function awakeTimeoutOf(
   const isIdleOrSuspect = position.idle === true || isSuspect(ready);
   const sharesSlot = batch !== undefined || spec?.chunk === true;
   const sleepsAtOnce =
-    holdsPermit || hasQueueLimit || isIdleOrSuspect || sharesSlot || runsCanvas(attempt);
+    holdsPermit || hasQueueLimit || isIdleOrSuspect || sharesSlot || isCanvasAttempt(attempt);
   return Math.max(state.awakeMs ?? 0, sleepsAtOnce ? 0 : awakeMs);
 }
 
 /** Whether the handler of an attempt is our own code, which runs a canvas such as a `chain`. */
-export function runsCanvas({ ready }: Attempt): boolean {
+export function isCanvasAttempt({ ready }: Attempt): boolean {
   // `kindOf` returns the name unchanged for every task type that a user has defined.
   return kindOf(ready.name) !== ready.name;
 }

@@ -67,7 +67,7 @@ import { AttemptRun } from "./attempt-run.ts";
 import { readSpec, readStepsBesideSpec } from "./attempt-spec.ts";
 import { runStages, type StagesDeps } from "./attempt-stages.ts";
 import { addStartToTimeline } from "./attempt-timeline.ts";
-import { awakeTimeoutOf, runsCanvas } from "./awake-timeout.ts";
+import { awakeTimeoutOf, isCanvasAttempt } from "./awake-timeout.ts";
 import { completeSpec, mayLackDefinition, requireBudgets, withRequestRevision } from "./by-name.ts";
 import { KeyWaits } from "./key-waits.ts";
 import { storeForSteps } from "./missing-key.ts";
@@ -181,7 +181,8 @@ export class Executor {
       // Before a workflow undoes its steps, those that still run must record their results.
       if (run.workflow && mustAwaitSteps(run.attempt.state, outcome))
         await run.workflow.prepareToFail();
-      if (outcome.kind === "asleep" && !runsCanvas(attempt)) this.abandonedHandlers.note(attempt);
+      if (outcome.kind === "asleep" && !isCanvasAttempt(attempt))
+        this.abandonedHandlers.note(attempt);
       if (run.handlerEnded) slot.leave();
       else killOrMarkZombie(run, slot, this.#deps);
       await this.#record(run, outcome);

@@ -138,7 +138,14 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "why/why-limit",
     "why/why-queue",
   ],
-  backend: ["task-tree", "open-undos", "deposited", "stream-reader", "task-history"],
+  backend: [
+    "task-tree",
+    "open-undos",
+    "deposited",
+    "stream-reader",
+    "stream-watch",
+    "task-history",
+  ],
   host: ["headroom/node-headroom"],
   schedule: ["edit-schedule", "resolve-schedule", "schedule-view"],
   worker: [
