@@ -4,7 +4,7 @@
  * hazards of the member's version.
  *
  * `ownBytes` is the size of etask's own keys, which shows whether removing tasks would help.
- * `[FACTS]: NO_WRITES` marks a finding as the cause of the problems that follow when writes fail.
+ * `NO_WRITES` marks a finding as the cause of the problems that follow when writes fail.
  */
 
 import { throwReplaced } from "../base/package-folder.ts";

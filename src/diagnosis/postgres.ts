@@ -3,7 +3,7 @@
  * `checkPostgres` is the full check of `etask doctor`, including advice on the setup;
  * `postgresProblems` is the subset that also runs periodically.
  *
- * `[FACTS]: NO_WRITES` marks a finding as the cause of the problems that follow when writes fail.
+ * `NO_WRITES` marks a finding as the cause of the problems that follow when writes fail.
  */
 
 import { messageOf } from "../base/errors.ts";

@@ -70,7 +70,7 @@ export class HandlerIo implements ObservedCall {
     return now < this.#quietAt;
   }
 
-  /** Tracks an operation until `isTaskUnfinished` returns false, for at most `ms`. */
+  /** Tracks an operation until `isOpen` returns false, for at most `ms`. */
   add(isOpen: () => boolean, ms: number = WAIT_MS_MAX): void {
     if (!this.#isOver) this.#pending.push({ isOpen, until: systemClock.monotonic() + ms });
   }
