@@ -147,5 +147,5 @@ function recordDenialOf({ store, clock }: BeatDeps, sample: Sample, isHalfFull: 
   const now = clock.now();
   const ageMs = clock.monotonic() - at;
   const milestone = { revision, at: Math.round(now - ageMs) };
-  return recordDenial(store, milestone, { now, isHalfFull: isHalfFull });
+  return recordDenial(store, milestone, { now, isHalfFull });
 }

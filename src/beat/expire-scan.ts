@@ -17,7 +17,7 @@ import { expireBetween, expireOf, expireRange, expireTime } from "../task/keys/k
  * Yields pages of the entries for the minutes in [`fromMs`, `untilMs`). Without `fromMs`, it first
  * searches the whole index before `untilMs` for the earliest entry.
  *
- * If `firstStepFields` is true, it reads only the entries of tasks with steps; if false, only the
+ * If `withSteps` is true, it reads only the entries of tasks with steps; if false, only the
  * others; by default both.
  */
 export async function* scanExpire(

@@ -4,9 +4,9 @@
  * for it.
  *
  * Each shape is a table from field name to kind, such as `{ tick: "whole", end: "end?" }`, where
- * `?` means optional. `RecordOf` derives the type from a table, and `fitting` and `decoder` derive
- * the runtime check. A new field needs only a line in its table. A new kind also needs its type in
- * `ScheduleKinds`, and its check in `KIND_CHECKS`.
+ * `?` means optional. `RecordOf` derives the type from a table, and `typeGuardFor` and `decoder`
+ * derive the runtime check. A new field needs only a line in its table. A new kind also needs its
+ * type in `ScheduleKinds`, and its check in `KIND_CHECKS`.
  */
 import type { ResolvedClaim, ResolvedDebounce } from "../task/define/claim.ts";
 import type { ClaimKind } from "../task/keys/claim-keys.ts";

@@ -56,7 +56,7 @@ export interface OnceRun
 export async function markBegun(run: OnceRun, deps: AttemptRunDeps): Promise<void> {
   await run.stateWritten;
   if (!run.attempt.state.began && !run.aborted) await run.trackStateWrite(writeBegun(run, deps));
-  // The store has refused the write, so the attempt has lost its task. `lose` aborts the signal.
+  // The store has refused the write, so the attempt has lost its task. This aborts the signal.
   if (!run.attempt.state.began && !run.aborted) run.onTaskLost("start");
   run.signal.throwIfAborted();
   run.hasBegun = true;

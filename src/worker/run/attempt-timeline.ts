@@ -1,6 +1,6 @@
 /**
  * Publishes the start and the end of each attempt to the task's timeline, which `etask worker
- * --watch` prints (`base/events/timeline.ts`). `tell` adds one entry, a `Happening`.
+ * --watch` prints (`base/events/timeline.ts`). `addToTimeline` adds one entry.
  */
 import { addToTimeline, type TimelineEvent } from "../../base/events/timeline.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";

@@ -6,7 +6,7 @@
  * The worker that takes such a task completes the spec here, before the handler starts. If the
  * definition adds nothing, the task runs at once. Otherwise the executor requeues it with the new
  * spec, at its old position and without counting the attempt, so that its limits apply from the
- * start. Only tags and the options in `LATE` can be added in this way.
+ * start. Only tags and the options in `WORKER_ADDED_OPTIONS` can be added in this way.
  */
 import { copyJson } from "../../base/values/json.ts";
 import { BudgetCheck } from "../../broker/limits/budget-check.ts";

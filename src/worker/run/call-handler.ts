@@ -107,7 +107,7 @@ function callWithReplays(
         Promise.resolve(checkedInput(task, spec, copyJson(spec.input))).then(callObserved, reject);
       };
       if (run.steps.isClosed) observed.end();
-      else run.steps.testCall = { call: observed, startReplay: startReplay };
+      else run.steps.testCall = { call: observed, startReplay };
       // Only the latest call settles the promise. The `async` wrapper catches a synchronous throw.
       (async () => observed.around(() => callOnce(run, input, context)))().then(
         (result) => thisContext === context && resolve(result),

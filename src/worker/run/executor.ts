@@ -10,18 +10,17 @@
  * The executor tells a handler to stop by aborting `ctx.signal`. What follows depends on the
  * reason:
  *
- * - The worker stops (`abortAll`): the task is workerDeps back when its handler ends. Tasks that
- *   were still being taken are workerDeps back without a start. `releaseAll` does not wait for
+ * - The worker stops (`abortAll`): the task is given back when its handler ends. Tasks that
+ *   were still being taken are given back without a start. `releaseAll` does not wait for
  *   handlers, only for outcomes that are being recorded.
- * - An idle task has to make way for other work (`preempt.ts`): it is workerDeps back in the same
- *   way.
+ * - An idle task has to make way for other work (`preempt.ts`): it is given back in the same way.
  * - A cancel or a time limit: this is the outcome if the handler throws. A handler that returns has
  *   succeeded all the same, except in `late-return.ts`.
  *
  * While the worker stops for a signal such as SIGTERM, a task whose last attempt throws is
- * workerDeps back too, because the signal may have caused the error (`steps/interrupted.ts`).
+ * given back too, because the signal may have caused the error (`steps/interrupted.ts`).
  *
- * A task whose call an agent has accepted is never workerDeps back, because the agent still works
+ * A task whose call an agent has accepted is never given back, because the agent still works
  * on the call. It stays running, and this worker or the next continues the attempt. A handler that
  * does not stop in time is a zombie (`zombies.ts`).
  *
@@ -278,8 +277,7 @@ export class Executor {
 
   /**
    * Gives all running tasks back without waiting for their handlers, except those whose outcome is
-   * decided already, or whose program may yet yield a result. Returns how many were workerDeps
-   * back.
+   * decided already, or whose program may yet yield a result. Returns how many were given back.
    */
   async releaseAll(): Promise<number> {
     const released = this.#running.items.map(async (run) => {
