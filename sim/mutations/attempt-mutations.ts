@@ -11,7 +11,7 @@ export const ATTEMPT_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/moves/finish.ts",
-        find: "{ guards: [holds], writes,",
+        find: "{ guards: [fenceGuard], writes,",
         replace: "{ guards: [], writes,",
       },
     ],
@@ -46,8 +46,8 @@ export const ATTEMPT_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/moves/rescue-worker.ts",
-        find: "const from = keyAbsent(workerKey(who.worker));",
-        replace: 'const from = keyAbsent(workerKey("nobody"));',
+        find: "const guard = keyAbsent(workerKey(worker));",
+        replace: 'const guard = keyAbsent(workerKey("nobody"));',
       },
       {
         file: "src/broker/moves/rescue-worker.ts",
@@ -88,7 +88,7 @@ export const ATTEMPT_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/moves/take.ts",
-        find: "  const writes = [del(key), put(stateKey, state)];",
+        find: "  const writes = [del(key), put(stateKey, bytes)];",
         replace: "  const writes = [del(key)];",
       },
       {
@@ -110,8 +110,8 @@ export const ATTEMPT_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/moves/take.ts",
-        find: "format.encode(inFlightOf(entries))",
-        replace: "format.encode(inFlightOf([]))",
+        find: "queues: Object.fromEntries(idsByQueue)",
+        replace: "queues: {}",
       },
     ],
     caughtBy: ["I2"],
@@ -127,7 +127,7 @@ export const ATTEMPT_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/take/taken-batches.ts",
-        find: "    if (open?.left.size !== 1) return NOTHING;",
+        find: "    if (open?.unfinished.size !== 1) return NOTHING;",
         replace: "    if (!open) return NOTHING;",
       },
     ],
@@ -170,7 +170,7 @@ export const ATTEMPT_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/moves/wait-again.ts",
-        find: 'attemptHolds(attempt), keyAbsent(taskKey(attempt.id, "cancel")), ...guards',
+        find: "attemptHolds(attempt), keyAbsent(cancelKey), ...guards",
         replace: "attemptHolds(attempt), ...guards",
       },
     ],

@@ -10,8 +10,8 @@ export const BLAME_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/moves/rescue-worker.ts",
-        find: "stopping: lists.some(({ key }) => key === stoppingKey(worker)),",
-        replace: "stopping: false,",
+        find: "listAt(stoppingKey(worker)) !== undefined,",
+        replace: "false,",
       },
     ],
     caughtBy: ["I11"],
@@ -33,8 +33,8 @@ export const BLAME_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/moves/suspects.ts",
-        find: "const alone = count === 1 ||",
-        replace: "const alone = count > 0 ||",
+        find: "const isOnlyCause = taskCount === 1 ||",
+        replace: "const isOnlyCause = taskCount > 0 ||",
       },
     ],
     caughtBy: ["I11"],
@@ -58,8 +58,8 @@ export const BLAME_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/moves/task-rescue.ts",
-        find: "return hasSteps(state) && lossesOf(state) > 0;",
-        replace: "return hasSteps(state) && lossesOf(state) < 0;",
+        find: "= hasSteps(state) && lossesOf(state) > 0;",
+        replace: "= hasSteps(state) && lossesOf(state) < 0;",
       },
     ],
     caughtBy: ["I11"],

@@ -74,8 +74,8 @@ export const CARRY_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/retry/next-run.ts",
-        find: "    ...way.spec,",
-        replace: "    ...way.spec,\n    createdAt: readyAt,",
+        find: "    ...cause.spec,",
+        replace: "    ...cause.spec,\n    createdAt: readyAt,",
       },
     ],
     caughtBy: ["R7"],
@@ -89,8 +89,8 @@ export const CARRY_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/enqueue/signal-or-start.ts",
-        find: "isKnown && !keepsLimits(spec) ? { value, limits }",
-        replace: "isKnown ? { value }",
+        find: "usesLimitsOfCall ? { value, limits }",
+        replace: "!areLimitsMissing ? { value }",
       },
     ],
     caughtBy: ["R8"],
@@ -138,6 +138,16 @@ export const CARRY_MUTATIONS: readonly Mutation[] = [
         find: '{ input, startsOver: "again" }',
         replace: '{ input, readyAt, startsOver: "again" }',
       },
+      {
+        file: "src/broker/retry/next-run.ts",
+        find: "specAfterAgain(task, cause.input)",
+        replace: "specAfterAgain(task, cause.input, readyAt)",
+      },
+      {
+        file: "src/broker/retry/next-run.ts",
+        find: "limits }: TakenInput): SpecRecord",
+        replace: "limits }: TakenInput, readyAt: number): SpecRecord",
+      },
     ],
     caughtBy: ["R9"],
     when: "No fault: a workflow with `totalTimeout` returns `again`.",
@@ -148,7 +158,11 @@ export const CARRY_MUTATIONS: readonly Mutation[] = [
     bug: "A webhook that is delivered again after a retry is credited a second time.",
     source: "an earlier etask",
     edits: [
-      { file: FORGOTTEN, find: "const SENT_KEPT = 1_000;", replace: "const SENT_KEPT = 0;" },
+      {
+        file: FORGOTTEN,
+        find: "const SIGNAL_RECORDS_KEPT = 1_000;",
+        replace: "const SIGNAL_RECORDS_KEPT = 0;",
+      },
       {
         file: FORGOTTEN,
         find: "const PRUNE_EVERY_ROUNDS = 64;",
@@ -172,8 +186,8 @@ export const CARRY_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/app/erase/erase-task.ts",
-        find: "if (task === root && signalKeys.length < PART_OPS_MAX)",
-        replace: "if (task === root && signalKeys.length < 0)",
+        find: "if (signalKeys.length < PART_OPS_MAX)",
+        replace: "if (signalKeys.length === 0)",
       },
     ],
     caughtBy: ["R10"],
@@ -195,8 +209,8 @@ export const CARRY_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: FORGOTTEN,
-        find: "if (!stepEnded(below) || isUndoing(task.state)) keptChildren",
-        replace: "if (!stepEnded(below)) keptChildren",
+        find: " || isUndoing(task.state)) busyChildIds",
+        replace: ") busyChildIds",
       },
     ],
     caughtBy: ["R11"],
@@ -258,8 +272,8 @@ export const CARRY_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/task/steps/discarded-signals.ts",
-        find: " && readOr(signal, decodeMail)?.ask === undefined;",
-        replace: ";",
+        find: " && readOr(signal, decodeUnreadSignal)?.ask === undefined",
+        replace: "",
       },
     ],
     caughtBy: ["R12"],
@@ -308,7 +322,7 @@ export const CARRY_MUTATIONS: readonly Mutation[] = [
       },
       {
         file: "src/worker/streams/attempt-streams.ts",
-        find: 'if (state !== "counts") this.#log.reset(part, state);',
+        find: 'if (state !== "valid") this.#log.reset(part, state);',
         replace: "void state;",
       },
     ],

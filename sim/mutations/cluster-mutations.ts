@@ -58,8 +58,8 @@ export const CLUSTER_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/take/arbiter/helping.ts",
-        find: "first === undefined || order < aheadOfOwn(first)",
-        replace: "first === undefined",
+        find: "firstOwn === undefined || order < olderByHeadStart(firstOwn)",
+        replace: "firstOwn === undefined",
       },
       {
         file: "src/worker/take/arbiter/helping.ts",

@@ -43,8 +43,8 @@ export const FLEET_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/kinds/rpc/lost-calls.ts",
-        find: "this.#deps.report(tasks)",
-        replace: "this.#deps.report([])",
+        find: "this.#publish(tasks)",
+        replace: "this.#publish([])",
       },
     ],
     caughtBy: ["A19"],

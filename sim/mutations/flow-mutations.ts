@@ -142,8 +142,8 @@ export const FLOW_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/moves/signal.ts",
-        find: "guards: [...taskAsRead(task), notSentSince],",
-        replace: "guards: [...taskAsRead(task).slice(0, 1), notSentSince],",
+        find: "[...taskAsRead(task), keyUnchanged(sentRecordKey,",
+        replace: "[...taskAsRead(task).slice(0, 1), keyUnchanged(sentRecordKey,",
       },
     ],
     caughtBy: ["W4"],
@@ -168,9 +168,9 @@ export const FLOW_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/moves/rescue.ts",
-        find: "movePart(spec, state, final, { guards, parent, seeds }),",
+        find: "also: writes, parent, seeds }",
         replace:
-          "movePart(spec, state, final, { guards, parent: parent && { ...parent, state: undefined }, seeds }),",
+          'also: writes, parent: parent && to === "failed" ? { ...parent, state: undefined } : parent, seeds }',
       },
     ],
     caughtBy: ["W4"],
@@ -346,8 +346,8 @@ export const FLOW_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/steps/heuristics/late-branches.ts",
-        find: "    let longest = 0;",
-        replace: "    let longest = 0;\n    this.#missing.length = 0;",
+        find: "    let holdMs = 0;",
+        replace: "    let holdMs = 0;\n    this.#expected.length = 0;",
       },
     ],
     caughtBy: ["W3"],

@@ -24,8 +24,8 @@ export const IDLE_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/take/taker.ts",
-        find: "if (wants.any()) this.#deps.preempt(",
-        replace: "if (wants.any('none')) this.#deps.preempt(",
+        find: "if (requests.any()) this.#deps.preempt(",
+        replace: "if (requests.any('none')) this.#deps.preempt(",
       },
     ],
     caughtBy: ["W9"],
@@ -54,7 +54,7 @@ export const IDLE_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/take/limits/permit-requester.ts",
-        find: "if (!deps.permits.wants.any()) return;",
+        find: "if (!deps.permits.requests.any()) return;",
         replace: "return;",
       },
     ],

@@ -69,8 +69,8 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/moves/finish.ts",
-        find: "...permitDeletes(state)",
-        replace: "...permitDeletes(state).slice(9)",
+        find: "...permitsIn(state).map(del)",
+        replace: "...permitsIn(state).map(del).slice(9)",
       },
     ],
     caughtBy: ["W9"],
@@ -140,8 +140,8 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/run/outcome-recorder.ts",
-        find: "if (left.length > 0 || mayHaveMarker) this.#freeLater(run, left);",
-        replace: "if (left.length > 99) this.#freeLater(run, left);",
+        find: "if (permits.length > 0 || mayHaveMarker) this.#freeLater(run, permits);",
+        replace: "if (permits.length > 99) this.#freeLater(run, permits);",
       },
     ],
     caughtBy: ["W9"],
@@ -155,8 +155,8 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/moves/rescue-worker.ts",
-        find: "if (done && lists.length > 0) done = await freePermitsOf(",
-        replace: "if (done && lists.length > 9_999) done = await freePermitsOf(",
+        find: "const hasFreedAll = await",
+        replace: "const hasFreedAll = true || await",
       },
     ],
     caughtBy: ["W9"],
@@ -173,8 +173,8 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/take/reservation.ts",
-        find: "handlerDone.then(() => permits.back(lent));",
-        replace: "permits.back(lent);",
+        find: "handlerDone.then(() => permits.returnLent(lent));",
+        replace: "permits.returnLent(lent);",
       },
     ],
     caughtBy: ["W8"],
@@ -195,8 +195,8 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/moves/take.ts",
-        find: "if (entries.some(isLent)) inFlight.writes.push(",
-        replace: "if (entries.every((entry) => !entry)) inFlight.writes.push(",
+        find: "if (entries.some(isLent)) writes.push(",
+        replace: "if (entries.every((entry) => !entry)) writes.push(",
       },
     ],
     caughtBy: ["W9"],
@@ -239,7 +239,7 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
       NO_AUDIT,
       {
         file: "src/broker/moves/take.ts",
-        find: "  if (record.parent || entry.permits) guards.push(...refused);",
+        find: "  if (record.parent || entry.permits) guards.push(...notVoided);",
         replace: "",
       },
     ],
@@ -266,8 +266,8 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/limits/permit-cache.ts",
-        find: "if (revision > this.#permitsSeen) {",
-        replace: "if (revision < 0) {",
+        find: "if (revision > this.#permitsKnownAt)",
+        replace: "if (revision < 0)",
       },
     ],
     caughtBy: ["W8"],
@@ -302,8 +302,8 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/limits/permit-cache.ts",
-        find: "guards.push(this.#settings.of(limit.name).guard, ...above);",
-        replace: "guards.push(...above);",
+        find: "guards.push(this.#settings.of(limit.name).guard, ...blockedGuards);",
+        replace: "guards.push(...blockedGuards);",
       },
     ],
     caughtBy: ["W8"],
@@ -367,8 +367,8 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/take/limits/blocked-subqueues.ts",
-        find: "if (waits) this.#open(semaphore);",
-        replace: "if (waits) this.#close(semaphore);",
+        find: "if (waits) this.#markUnblocked(semaphore);",
+        replace: "if (waits) this.#removeFromUnblocked(semaphore);",
       },
     ],
     caughtBy: ["W9"],
@@ -389,8 +389,8 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/coordination/checks/checked-watch.ts",
-        find: "    if (!this.#listening) return;",
-        replace: '    if (!this.#listening || this.range.start === "permit/") return;',
+        find: "    if (!this.#openWatch) return;",
+        replace: '    if (!this.#openWatch || this.range.start === "permit/") return;',
       },
     ],
     caughtBy: ["W9"],
@@ -412,8 +412,8 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/coordination/checks/checked-watch.ts",
-        find: "    if (!this.#listening) return;",
-        replace: "    if (!this.#listening || this.#deps.isBacklog) return;",
+        find: "    if (!this.#openWatch) return;",
+        replace: "    if (!this.#openWatch || this.#deps.isBacklog) return;",
       },
     ],
     caughtBy: ["W9"],
@@ -435,7 +435,7 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
       {
         file: "src/worker/take/limits/round-robin.ts",
         find: "    this.#serial += 1;\n",
-        replace: "    if (fair) return;\n    this.#serial += 1;\n",
+        replace: "    if (readyLimit) return;\n    this.#serial += 1;\n",
       },
     ],
     caughtBy: ["turns"],

@@ -49,8 +49,8 @@ export const MAP_MUTATIONS: readonly Mutation[] = [
       },
       {
         file: "src/worker/steps/map/map-inputs.ts",
-        find: "await step.save(recordFields(), pageWrites());",
-        replace: "await step.save(recordFields(total), pageWrites());",
+        find: "await step.save(recordFields(), pages.map(pageWrite));",
+        replace: "await step.save(recordFields(total), pages.map(pageWrite));",
       },
     ],
     caughtBy: ["W13"],

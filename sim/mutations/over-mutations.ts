@@ -98,7 +98,7 @@ export const OVER_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/beat/leftovers.ts",
-        find: "    this.#awaited.set(key, next.awaits, ended.readRevision);",
+        find: "    this.#awaited.set(key, next.awaitedKeys, ended.readRevision);",
         replace: "",
       },
     ],
@@ -115,8 +115,8 @@ export const OVER_MUTATIONS: readonly Mutation[] = [
       ...OLDER_RETRY,
       {
         file: "src/broker/moves/take.ts",
-        find: "  if (record.parent || entry.permits) guards.push(...refused);",
-        replace: "  if (entry.permits) guards.push(...refused);",
+        find: "  if (record.parent || entry.permits) guards.push(...notVoided);",
+        replace: "  if (entry.permits) guards.push(...notVoided);",
       },
     ],
     caughtBy: ["I15"],
@@ -142,7 +142,7 @@ export const OVER_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/sweep-entries.ts",
-        find: "if (!belongings?.ended) return null;",
+        find: "if (!belongings?.isRemovable) return null;",
         replace: "if (!belongings) return null;",
       },
     ],

@@ -98,7 +98,7 @@ export const PROMISE_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/take/limits/subqueue-updates.ts",
-        find: "modRevision);\n      table.waits.takenFrom(subqueue);",
+        find: "modRevision);\n      table.waits.beginIfEmptied(subqueue);",
         replace: "modRevision);",
       },
     ],
@@ -120,7 +120,7 @@ export const PROMISE_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/take/arbiter/helping.ts",
-        find: "return amongOwn(hint.order) < aheadOfOwn(order);",
+        find: "return youngerByHeadStart(hint.order) < olderByHeadStart(order);",
         replace: "return false;",
       },
     ],
@@ -145,7 +145,7 @@ export const PROMISE_MUTATIONS: readonly Mutation[] = [
       NO_FRESH_READS,
       {
         file: "src/backend/watch-task.ts",
-        find: "    if (hasEnded && revision < (openAt() ?? 0)) return;",
+        find: "  if (hasEnded && isUnfinishedLater) return undefined;",
         replace: "",
       },
     ],
@@ -168,8 +168,8 @@ export const PROMISE_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/backend/watch-task.ts",
-        find: "{ after, signal })",
-        replace: "{ after, signal, check: { spotCheck() { throw new Error(); } } })",
+        find: "{ after: readRevision, signal })",
+        replace: "{ after: readRevision, signal, check: { spotCheck() { throw new Error(); } } })",
       },
     ],
     caughtBy: ["watches"],
@@ -192,8 +192,8 @@ export const PROMISE_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/steps/step-commits.ts",
-        find: "[run.attempt.id, ...above].map(",
-        replace: "above.map(",
+        find: "[run.attempt.id, ...ancestors].map(",
+        replace: "ancestors.map(",
       },
     ],
     caughtBy: ["cancel"],
@@ -214,7 +214,7 @@ export const PROMISE_MUTATIONS: readonly Mutation[] = [
       {
         file: "src/worker/steps/kinds/undo.ts",
         find: 'return journal.write(attachedKey(key, "undo"), record);',
-        replace: 'journal.note(attachedKey(key, "undo"), record);',
+        replace: 'journal.writeLater(attachedKey(key, "undo"), record);',
       },
     ],
     caughtBy: ["steps"],

@@ -41,9 +41,9 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: BEGIN_RUN,
-        find: "  const claimant =",
+        find: "  const uniqueSpec =",
         replace: `  await store.commit([{ guards: [], writes: [del(taskKey(id, "progress"))] }]);
-  const claimant =`,
+  const uniqueSpec =`,
       },
     ],
     caughtBy: ["R1"],
@@ -100,7 +100,7 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
       {
         file: BEGIN_RUN,
         find: "  const { hasOpenSteps,",
-        replace: `  for (let n = 0; n < 20 && (await leftBelow(store, clock, task)).hasOpenSteps; n += 1) await clock.sleep(100);
+        replace: `  for (let n = 0; n < 20 && (await checkTasksBelow(store, clock, task)).hasOpenSteps; n += 1) await clock.sleep(100);
   const { hasOpenSteps,`,
       },
     ],
@@ -115,7 +115,7 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/task/removal/remove-tree.ts",
-        find: "[...hiding, overWrite(id, task.state?.at ?? 0)]",
+        find: "[...hiding, treeStopWrite(id, task.state?.at ?? 0)]",
         replace: "hiding",
       },
     ],
@@ -147,8 +147,8 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: NEXT_RUN,
-        find: "[overWrite(id, state.at)]",
-        replace: "[del(overKey(id))]",
+        find: "[treeStopWrite(id, state.at)]",
+        replace: "[del(treeStopKey(id))]",
       },
     ],
     caughtBy: ["R4"],
@@ -212,8 +212,8 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/why/why-scheduled.ts",
-        find: "  if (isDeferred(task.state)) return",
-        replace: "  if (isDeferred(undefined)) return",
+        find: "  if (isDeferred(task.state))",
+        replace: "  if (isDeferred(undefined))",
       },
     ],
     caughtBy: ["R5"],

@@ -99,8 +99,8 @@ export const RESTORE_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/moves/rescue-worker.ts",
-        find: "...(wasRestored && { stopping: true })",
-        replace: "",
+        find: "wasStopping: wasRestored || ",
+        replace: "wasStopping: ",
       },
     ],
     caughtBy: ["E3"],

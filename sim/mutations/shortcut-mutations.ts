@@ -95,7 +95,7 @@ export const SHORTCUT_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/steps/engine/journal.ts",
-        find: " || entry.modRevision <= Math.max(this.storedAt(key), retriedBy)",
+        find: " || entry.modRevision <= Math.max(this.revisionOf(key), retriedBy)",
         replace: "",
       },
     ],

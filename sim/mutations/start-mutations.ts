@@ -10,8 +10,8 @@ export const START_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/take/shard-follower.ts",
-        find: "    if (isNew) changed();\n",
-        replace: "",
+        find: "    onChangeAt(revision);\n    changed();\n",
+        replace: "    onChangeAt(revision);\n",
       },
     ],
     caughtBy: ["I18"],
@@ -25,7 +25,7 @@ export const START_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/take/unused-slots.ts",
-        find: "    if (probation.suspect) return obstacleFrom(obstacleIn(first, this.#deps), first);",
+        find: "    if (probation.suspect) return obstacleFrom(queueObstacle(first, this.#deps), first);",
         replace: "    if (probation.suspect) return obstacleFrom(undefined, first);",
       },
     ],

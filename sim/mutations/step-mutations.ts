@@ -11,7 +11,7 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/task/records/index-entries.ts",
-        find: "  if (state.expireAt === undefined || parent) return entries;",
+        find: "  if (state.expireAt === undefined || task.parent) return entries;",
         replace: "  if (state.expireAt === undefined) return entries;",
       },
     ],
@@ -94,9 +94,8 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/steps/kinds/function.ts",
-        find: "this.step.end(stored);",
-        replace:
-          "this.step.end({ ...stored, record: { result: {}, ...stored.record, error: null } });",
+        find: "step.end(stored);",
+        replace: "step.end({ ...stored, record: { result: {}, ...stored.record, error: null } });",
       },
     ],
     caughtBy: ["W3"],
@@ -119,7 +118,7 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
     source: "Vercel Workflow #3070 (several writers of one log)",
     edits: [
       {
-        file: "src/worker/steps/engine/journal.ts",
+        file: "src/worker/steps/engine/record-queue.ts",
         find: "this.#host.commits.commit({ guards, writes,",
         replace: "this.#host.commits.commit({ guards: [], writes,",
       },
@@ -134,8 +133,8 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/moves/move.ts",
-        find: "  const mayHaveOpenSteps = isFinal(to.state) &&",
-        replace: '  const mayHaveOpenSteps = id === "" &&',
+        find: "  if (ends && hasSteps(to) &&",
+        replace: '  if (id === "" && hasSteps(to) &&',
       },
     ],
     caughtBy: ["W6"],
@@ -179,8 +178,8 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/steps/kinds/wait.ts",
-        find: "    if (!spec || strays.length === 0) return page;",
-        replace: "    if (strays) return page;",
+        find: "    if (!spec || leftovers.length === 0) return page;",
+        replace: "    if (leftovers) return page;",
       },
     ],
     caughtBy: ["W2"],
@@ -201,8 +200,8 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/retry/begin-run.ts",
-        find: "isWorkflow ? await notRemoved(store, task, discardsAllSteps) : EMPTY_PART;",
-        replace: "EMPTY_PART;",
+        find: "await checkNotRemoved(store, task, discardsAllSteps)",
+        replace: "EMPTY_PART",
       },
       {
         file: "src/task/changes/actions.ts",
@@ -288,8 +287,8 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/queues/purge.ts",
-        find: "    const mustStay = hasFamily(task.spec, task.state) ||",
-        replace: "    const mustStay =",
+        find: "isWorkflowOrStep(task.spec, task.state) ||",
+        replace: "",
       },
     ],
     caughtBy: ["W7"],
@@ -315,8 +314,8 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
       // As if the two ran on different workers, which share no mutex.
       {
         file: "src/broker/moves/parents.ts",
-        find: "othersOf(seen, id).length === 0 ? end()",
-        replace: "othersOf(seen, id).length >= 0 ? end()",
+        find: "othersOf(parent, id).length === 0 ? end()",
+        replace: "othersOf(parent, id).length >= 0 ? end()",
       },
     ],
     caughtBy: ["W4"],

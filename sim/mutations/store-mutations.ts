@@ -71,7 +71,7 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/beat/compactor.ts",
-        find: "    if (error instanceof StoreDeniedError) return false;\n",
+        find: "    if (error instanceof StoreDeniedError) return recordDenialOf(beat, sample, isHalfFull);\n",
         replace: "",
       },
     ],
@@ -140,8 +140,9 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/coordination/checks/checked-watch.ts",
-        find: "if (isSilent) this.#reopen();",
-        replace: "this.#position = heartbeat?.modRevision ?? this.#position;\n    this.#reopen();",
+        find: "if (isSilent) this.#openWatch?.abort();",
+        replace:
+          "this.#position = heartbeat?.modRevision ?? this.#position;\n    this.#openWatch?.abort();",
       },
       WITHOUT_TOPIC_CHECKS,
     ],

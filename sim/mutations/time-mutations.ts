@@ -119,8 +119,9 @@ export const TIME_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/moves/claim-part.ts",
-        find: "  const guards = [keyUnchanged(key, seen)];",
-        replace: "  const guards = seen < 0 ? [keyUnchanged(key, seen)] : [];",
+        find: "  const guards = [keyUnchanged(key, obsoleteRevision)];",
+        replace:
+          "  const guards = obsoleteRevision < 0 ? [keyUnchanged(key, obsoleteRevision)] : [];",
       },
     ],
     caughtBy: ["I12"],
@@ -139,8 +140,8 @@ export const TIME_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/task/records/index-entries.ts",
-        find: "ended ? [] : [...uniqueEntry(task), ...permitEntries(task, state)]",
-        replace: "[...uniqueEntry(task), ...(ended ? [] : permitEntries(task, state))]",
+        find: "return endedEntries(task, state, attempts);",
+        replace: "return [...uniqueEntry(task), ...endedEntries(task, state, attempts)];",
       },
     ],
     caughtBy: ["I12"],

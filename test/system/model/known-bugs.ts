@@ -28,7 +28,7 @@ const LOOP = "src/worker/steps/engine/loop.ts";
 const NEXT_ACTION = "src/worker/steps/engine/next-action.ts";
 const MANUAL_RETRY = "src/task/steps/manual-retry.ts";
 const PLAN = "src/broker/retry/plan.ts";
-const RACE = "src/worker/steps/kinds/race.ts";
+const RACE = "src/worker/steps/kinds/race-work.ts";
 const TRIES = "src/worker/steps/kinds/tries.ts";
 const UNDO = "src/worker/steps/kinds/undo.ts";
 const WAIT = "src/worker/steps/kinds/wait.ts";
@@ -128,13 +128,19 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
   {
     rule: 2,
     bug: "a deadline starts anew in a replay",
-    edits: [edit(WAIT, "keepsDeadline ? record.until : dueOf();", "dueOf();")],
+    edits: [edit(WAIT, "keepsDeadline ? record.until : getDeadline();", "getDeadline();")],
     shownBy: { mode: "stop", seeds: [1, 7, 20] },
   },
   {
     rule: 3,
     bug: "a signal counts from when it is read",
-    edits: [edit(WAIT, "time: readOr(mail, decodeMail)?.at ?? time }", "time }")],
+    edits: [
+      edit(
+        WAIT,
+        "(oldest && readOr(oldest, decodeUnreadSignal)?.at) ?? reading.time",
+        "reading.time",
+      ),
+    ],
     shownBy: { mode: "downtime", seeds: [16, 41, 50] },
   },
   {
@@ -183,7 +189,7 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
         "  // A write under way may become the earliest event.\n",
         `const [paused] = inState(steps, "paused").filter(({ kind }) => kind === "function");
         if (paused && paused.state.until <= now) return undefined;
-        if (paused) return { do: "wait", ms: paused.state.until - now, rests: false };`,
+        if (paused) return { do: "wait", ms: paused.state.until - now, freesSlot: false };`,
       ),
     ],
     shownBy: { mode: "awake", seeds: [9, 20, 55] },
@@ -194,13 +200,13 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
     edits: [
       edit(
         TRIES,
-        "new Try(this.#step, this.count + 1)",
-        "new Try(this.#step, (this.#step.engine.journal.failedTries ?? this.count) + 1)",
+        "new Try(this.#step, this.failedCount + 1)",
+        "new Try(this.#step, (this.#step.engine.journal.failedTries ?? this.failedCount) + 1)",
       ),
       edit(
         TRIES,
-        "this.count = call.attempt;",
-        "this.count = this.#step.engine.journal.failedTries = call.attempt;",
+        "const tries = call.attempt;",
+        "const tries = (this.#step.engine.journal.failedTries = call.attempt);",
       ),
     ],
     shownBy: { mode: "long", seeds: [2, 30, 41] },
@@ -211,8 +217,8 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
     edits: [
       edit(
         NEXT_ACTION,
-        "recorded = replay(all, steps, run);",
-        `recorded = startNew(all.filter((step) => step.isLost && step.kind === "function"), run) ??
+        "replayAction = replay(all, steps, run);",
+        `replayAction = startNew(all.filter((step) => step.isLost && step.kind === "function"), run) ??
         replay(all, steps, run);`,
       ),
     ],
@@ -222,7 +228,7 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
     rule: 6,
     bug: "a manual retry starts the losers of every race again",
     edits: [
-      edit(MANUAL_RETRY, "if (!failures?.some(runsAgain)) continue;", ""),
+      edit(MANUAL_RETRY, "races.filter(winnerRunsAgain)", "races"),
       edit(MANUAL_RETRY, " && !this.#lostSteps.has(key);", ";"),
     ],
     shownBy: { mode: "retry", seeds: [945, 1191, 1197] },
@@ -236,13 +242,13 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
   {
     rule: 7,
     bug: "a task that has lost is not cancelled",
-    edits: [edit(RACE, "this.#cancelLosers(this.#stored as StoredStep);", "")],
+    edits: [edit(RACE, "this.#cancelLosingTasks(stored, race);", "")],
     shownBy: { mode: "awake", seeds: [9, 43, 47] },
   },
   {
     rule: 7,
     bug: "of two branches that settle at once without a step, one with an inner race wins",
-    edits: [edit(RACE, "engine.history.followsNoStep || ", "")],
+    edits: [edit(RACE, " && !engine.history.followsIoRace", "")],
     shownBy: { mode: "awake", seeds: [121] },
   },
   {
@@ -264,12 +270,12 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
     bug: "a worker that stops lets an awake handler sleep",
     edits: [
       edit(NEXT_ACTION, "const mustRequeue = run.isStopping || ", "const mustRequeue = "),
-      edit(LOOP, " || this.#flow.host.isStopping)", ")"),
+      edit(LOOP, " || workflow.host.isStopping;", ";"),
       // Otherwise the worker would wake it again, as one that has just gone to sleep.
       edit(
         "src/worker/run/executor.ts",
-        'outcome.kind === "asleep" && !playsCanvas(attempt)',
-        'outcome.kind === "asleep" && !playsCanvas(attempt) && !this.awake.isEnding',
+        'outcome.kind === "asleep" && !isCanvasAttempt(attempt)',
+        'outcome.kind === "asleep" && !isCanvasAttempt(attempt) && !this.awake.isEnding',
       ),
     ],
     shownBy: { program: IO_IN_A_BRANCH, setting: { awake: 5_000, stopAt: 500 } },
@@ -309,7 +315,13 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
   {
     rule: 11,
     bug: "the replay before the undos leaves out the last events",
-    edits: [edit(NEXT_ACTION, "if (step && holdMs === 0)", "if (false)")],
+    edits: [
+      edit(
+        NEXT_ACTION,
+        "if (step) return deliverOrWait(step, run);\n  const holdMs = run.holdMs(END);",
+        "const holdMs = run.holdMs(step?.state.position ?? END);",
+      ),
+    ],
     shownBy: { mode: "undo", seeds: [7, 59] },
   },
   {
@@ -363,7 +375,7 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
     bug: "since is true wherever the old code has been",
     edits: [
       edit(
-        "src/worker/steps/kinds/since.ts",
+        "src/worker/steps/kinds/since-answer.ts",
         "if (history.hasPassed(",
         "return true; if (history.hasPassed(",
       ),

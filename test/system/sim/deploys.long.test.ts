@@ -70,8 +70,8 @@ test.each<KnownBug>([
     isStrict: true,
     code: [night, ship],
     file: `${ENGINE}/divergence-path.ts`,
-    find: "follows(work, this.#point) ? [this.#point] : []",
-    replace: "[this.#point]",
+    find: "follows(work, this.#position) ? [this.#position] : []",
+    replace: "[this.#position]",
   },
   {
     name: "an early return ends a strict workflow",
@@ -88,8 +88,8 @@ test.each<KnownBug>([
     isStrict: false,
     code: [{ is: "since", name: "bank", fresh: [pay], old: [charge] }, night, ship],
     file: `${ENGINE}/divergence.ts`,
-    find: "marker === undefined && !host.isStrict",
-    replace: "!host.isStrict",
+    find: "(isStrict || missingSince(workflow, skip) !== undefined)",
+    replace: "isStrict",
   },
   {
     name: "an early return skips a wait",
@@ -98,7 +98,7 @@ test.each<KnownBug>([
     old: [approval, night, ship],
     code: [{ is: "return" }],
     file: `${ENGINE}/divergence-records.ts`,
-    find: "countsWaits(this.#flow) ? this.all() : this.work()",
+    find: "this.countsWaits ? this.all() : this.work()",
     replace: "this.work()",
   },
   {
@@ -127,7 +127,7 @@ test.each<KnownBug>([
     old: [step("load"), ...ORDER],
     code: [step("fetch"), step("bill"), night, ship],
     file: `${ENGINE}/divergence-path.ts`,
-    find: "follows(work, this.#rejoinedAt)",
+    find: "follows(work, this.#resumedUpTo)",
     replace: "false",
   },
   {
@@ -136,8 +136,8 @@ test.each<KnownBug>([
     isStrict: true,
     code: [step("audit"), ...ORDER],
     file: `${ENGINE}/divergence.ts`,
-    find: "if (!work || !step) return undefined;",
-    replace: "return undefined;",
+    find: "if (work) return describeSkip(workflow, { ...startOf(newStep), work });",
+    replace: "",
   },
   {
     name: "a renamed step gets no warning",
@@ -145,7 +145,7 @@ test.each<KnownBug>([
     isStrict: false,
     code: [pay, night, ship],
     file: `${ENGINE}/divergence-report.ts`,
-    find: "if (!first) return undefined;",
+    find: "if (!skipping) return undefined;",
     replace: "return undefined;",
   },
 ])(

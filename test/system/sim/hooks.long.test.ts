@@ -56,7 +56,7 @@ test.each([
     name: "a task is taken while it waits for the one that it replaces",
     caughtBy: "H5",
     file: "src/broker/retry/deferral.ts",
-    find: "await activeReplaced(store, task);",
+    find: "await readAwaitedReplacedWork(store, task);",
     replace: "undefined;",
   },
 ])("hooks: the simulation finds that $name", async ({ name, caughtBy, ...edit }) => {

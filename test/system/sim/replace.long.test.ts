@@ -23,15 +23,15 @@ test.each([
   {
     name: "a task does not wait for the children of an earlier holder",
     file: HOLDERS,
-    find: 'if (!isFinal(step.state)) return "active";',
-    replace: "",
+    find: 'id)) {\n    const state = currentState(task.spec, task.state);\n    if (!isFinal(state.state)) return "active";',
+    replace: "id)) {\n    const state = currentState(task.spec, task.state);",
     caughtBy: "U1 H5",
   },
   {
     name: "a replaced task leaves no mark",
     file: REPLACE,
-    find: "...(toCancel && !cancel?.hasEnded",
-    replace: "...(false",
+    find: "if (toCancel && !cancel?.hasEnded)",
+    replace: "if (false)",
     caughtBy: "U2",
   },
   {
@@ -58,8 +58,8 @@ test.each([
   {
     name: "each refusal extends a doubt",
     file: HOLDERS,
-    find: "doubt.doubtUntil ?? (newest",
-    replace: "(newest",
+    find: "if (doubt.doubtUntil !== undefined) return doubt.doubtUntil;",
+    replace: "",
     caughtBy: "U4",
   },
   {
@@ -86,7 +86,7 @@ test.each([
   {
     name: "retention removes the children that a successor must know",
     file: "src/broker/sweep-entries.ts",
-    find: "belongings.hasClaim &&",
+    find: "belongings.isBelowReplace &&",
     replace: "false &&",
     caughtBy: "U2",
   },
