@@ -26,7 +26,7 @@ import { onceOpen } from "./app-promise.ts";
  * Several apps in a process may share a store and a task, and the caller of `task.delay()` does not
  * choose among them. So closing one app must not break that caller. If the store has another open
  * app, enqueues that are under way finish, and later calls and handles use the other app.
- * `hostFor(this)` returns this host while its app is open, and the other app's host afterwards.
+ * `openHostFor(this)` returns this host while its app is open, and the other app's host afterwards.
  */
 export class AppHost implements Host {
   readonly app: HandlerApp;

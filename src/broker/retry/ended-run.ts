@@ -185,7 +185,7 @@ export function startedAfter(run: EndedRun, key: string, end: StepEnd): boolean 
 }
 
 /**
- * Whether a step's failure in the generation `failedGenerationOf` ended the workflow, even as a
+ * Whether a step's failure in the generation `failedIn` ended the workflow, even as a
  * cause.
  */
 export function wasFatal(run: EndedRun, key: string, failedIn: number): boolean {

@@ -299,7 +299,7 @@ export function expireBetween(fromMs: number, toMs: number): KeyRange {
 }
 
 /**
- * Splits the `expire/` entries of one minute. With `firstStepFields`, returns the range of the ids
+ * Splits the `expire/` entries of one minute. With `withSteps`, returns the range of the ids
  * that have a marker; otherwise the two ranges before and after it.
  */
 export function expireOf(minuteMs: number, withSteps: boolean): KeyRange[] {

@@ -4,7 +4,7 @@
  * 1. The first branch to settle makes the race `decided`.
  * 2. The engine calls `record`, which stores the winner and the keys of the losing steps.
  * 3. The race ends, once it is recorded and its winner has settled.
- * 4. The engine calls `delivering`, which stops the losers before the race's promise settles.
+ * 4. The engine calls `onDeliver`, which stops the losers before the race's promise settles.
  *
  * A replay calls all branches again, but has the record from the start. So it skips 1 and 2, and
  * waits only for the recorded winner.
