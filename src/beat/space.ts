@@ -50,10 +50,7 @@ const POLL_CLOSELY_MS = 1_000;
 const CLOSELY_SHARE = 0.5;
 
 /** `beat/admission`: why new tasks are refused. */
-export interface AdmissionRecord {
-  readonly usedBytes: number;
-  readonly fileBytes: number;
-  readonly quotaBytes: number;
+interface AdmissionRecord extends StoreUsage {
   /** Since when, by the leader's clock. */
   readonly at: number;
   readonly leader: string;

@@ -15,6 +15,7 @@ import { sampleSize, usesSmallSamples } from "../../store/sampling.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { PRIORITY_MAX } from "../../task/keys/names.ts";
 import { idlePrefix, parseReadyKey, readyRange, shardsOf } from "../../task/keys/ready-keys.ts";
+import { dateOf } from "../../task/read/view.ts";
 import { type MayStart, mayStartAt } from "../limits/permits-of.ts";
 import { type LimitedSubqueue, sampleSubqueues } from "../limits/subqueue-limits.ts";
 import {
@@ -162,10 +163,6 @@ async function readAges(store: Store, tasks: readonly WaitingEntry[], mayStart: 
   const [oldest] = await readEarliest(store, tasks, "enqueuedAt");
   const startable = await oldestStartable(store, tasks, mayStart);
   return { oldestAt: dateOf(oldest?.enqueuedAt), waitingSince: dateOf(startable?.readyAt) };
-}
-
-function dateOf(at: number | undefined): Date | undefined {
-  return at === undefined ? undefined : new Date(at);
 }
 
 /**
