@@ -3,6 +3,7 @@
  * input, and the list of inputs for `--each`. Errors try to name the likely mistake, such as a CSV
  * file or quotes that the shell has removed.
  */
+
 import { open, stat } from "node:fs/promises";
 import { resolve } from "node:path";
 import { InvalidOptionsError, messageOf } from "../base/errors.ts";
@@ -10,6 +11,7 @@ import { expandHome } from "../base/process/home-path.ts";
 import { decodeText } from "../base/text/decode-text.ts";
 import { shown } from "../base/values/options.ts";
 import { wholeNumber } from "../base/values/whole-number.ts";
+import { unlessFailing } from "../env/unless-failing.ts";
 import { parseJson } from "./json-text.ts";
 
 /** Most bytes read of an input; the largest payload that can be stored is smaller. */
@@ -136,12 +138,7 @@ function looksLikeCsv(file: string, lines: readonly string[]): boolean {
 }
 
 function isJson(text: string): boolean {
-  try {
-    JSON.parse(text);
-    return true;
-  } catch {
-    return false;
-  }
+  return unlessFailing(() => JSON.parse(text)) !== undefined;
 }
 
 function parseBytes(from: string, bytes: Uint8Array): unknown {

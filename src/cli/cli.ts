@@ -13,14 +13,14 @@
  * The store is the first of `--store`, the app's `store` option, `ETASK_STORE` and the project's
  * `.etask` folder. Without `--store`, warnings say when that is probably not the intended one.
  */
+
 import { readdirSync } from "node:fs";
 import { type App, type AppOptions, createApp } from "../app/app.ts";
 import { FOR_COMMAND } from "../app/app-options.ts";
+import type { Runtime } from "../base/async/loop.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { logEvents } from "../base/events/event-log.ts";
 import { listen } from "../base/events/events.ts";
-import type { Clock } from "../base/time/clock.ts";
-import type { Random } from "../base/values/random.ts";
 import { isSameStore, otherStoreWarning } from "../env/default-store.ts";
 import { fallbackWarning, otherAppWarning } from "../env/store-warnings.ts";
 import type { Codec, Store } from "../index.ts";
@@ -54,13 +54,11 @@ const NOTED_EVENTS = [
 ];
 
 /** The environment of a command. */
-export interface Cli {
+export interface Cli extends Runtime {
   readonly stdin: AsyncIterable<Uint8Array | string> & { readonly isTTY?: boolean };
   readonly output: Output;
   /** Env files add to it. */
   readonly env: NodeJS.Dict<string>;
-  readonly clock: Clock;
-  readonly random: Random;
   /** The program's exit code. If the command throws, the code for its error is used if higher. */
   exitCode: number;
   /** Set if the app module came from `package.json`; its limits and schedules are not stored. */

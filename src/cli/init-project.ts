@@ -5,12 +5,14 @@
  * its module system and its `src/`. No file is overwritten: `package.json` and `.gitignore` get
  * missing entries, all other existing files stay as they are.
  */
+
 import { existsSync } from "node:fs";
 import { mkdir, readdir, readFile, writeFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import type { TsConfigJson } from "get-tsconfig";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { decodeText } from "../base/text/decode-text.ts";
+import { unlessFailing } from "../env/unless-failing.ts";
 import { USUAL_ENV_FILES } from "../store/project-store.ts";
 import { parseJson } from "./json-text.ts";
 import {
@@ -135,13 +137,8 @@ function scriptName({ scripts }: Manifest, name: string, what: string): string {
 async function usesBundler(folder: string): Promise<boolean> {
   const path = join(folder, "tsconfig.json");
   const { parseTsconfig } = await import("get-tsconfig");
-  let tsconfig: TsConfigJson;
-  try {
-    tsconfig = parseTsconfig(path);
-  } catch {
-    // It may extend a file that is not installed or generated yet.
-    tsconfig = looseJsonAt(path);
-  }
+  // It may extend a file that is not installed or generated yet.
+  const tsconfig: TsConfigJson = unlessFailing(() => parseTsconfig(path)) ?? looseJsonAt(path);
   return /^bundler$/i.test(String(tsconfig.compilerOptions?.moduleResolution));
 }
 

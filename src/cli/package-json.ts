@@ -2,12 +2,14 @@
  * Helpers for `etask init` that read and edit a project's `package.json`, detect its package
  * manager, and work out which dependencies to add.
  */
+
 import { existsSync, readFileSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { basename, dirname, join, relative, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { applyEdits, modify, parse } from "jsonc-parser";
 import { decodeLeniently } from "../base/text/decode-text.ts";
+import { unlessFailing } from "../env/unless-failing.ts";
 import { projectFolders, upwards } from "../store/project-store.ts";
 
 /** The members of `package.json` that etask reads. */
@@ -80,11 +82,7 @@ export function packageManagerOf(folder: string): string {
  * other fields. Returns `{}` if the file cannot be read.
  */
 export function looseJsonAt(path: string): Record<string, unknown> {
-  try {
-    return Object(parse(decodeLeniently(readFileSync(path))));
-  } catch {
-    return {};
-  }
+  return Object(unlessFailing(() => parse(decodeLeniently(readFileSync(path)))));
 }
 
 /**

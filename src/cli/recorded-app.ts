@@ -3,12 +3,14 @@
  * "app": "tasks.ts" }`. Commands use it when neither `--app` nor `--store` is given. `recordedIn`
  * is the path of that `package.json`, and is set only if the module was found this way.
  */
+
 import { dirname, join, relative, resolve } from "node:path";
 import { parse } from "jsonc-parser";
 import type { AppOptions } from "../app/app.ts";
 import { InvalidOptionsError, isEtaskError } from "../base/errors.ts";
 import { requireKnownKeys, shown } from "../base/values/options.ts";
 import { findEnvFiles, type RecordedEnv } from "../env/recorded-env.ts";
+import { unlessFailing } from "../env/unless-failing.ts";
 import { projectFolders } from "../store/project-store.ts";
 import { declaredLimits } from "../task/define/limit-options.ts";
 import { isTask } from "../task/define/task-module.ts";
@@ -23,7 +25,9 @@ const EXAMPLE = '"etask": { "app": "tasks.ts" }';
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) when the field is malformed.
  */
 export function findRecordedApp(): Required<Pick<StoreChoice, "app" | "recordedIn">> | undefined {
-  for (const folder of foldersToSearch()) {
+  // The working directory may have been deleted.
+  const folders = unlessFailing(() => projectFolders(process.cwd()) ?? [process.cwd()]);
+  for (const folder of folders ?? []) {
     const recordedIn = join(folder, "package.json");
     const app = recordedModuleOf(looseJsonAt(recordedIn), recordedIn);
     if (app !== undefined) return { app: relative("", resolve(folder, app)), recordedIn };
@@ -77,16 +81,6 @@ export function unstoredAdvice(
     return adviceFor("limit", limits);
   }
   return undefined;
-}
-
-function foldersToSearch(): readonly string[] {
-  try {
-    const folder = process.cwd();
-    return projectFolders(folder) ?? [folder];
-  } catch {
-    // The working directory was deleted.
-    return [];
-  }
 }
 
 /** The module that the `package.json` at `path` names. @throws InvalidOptionsError */

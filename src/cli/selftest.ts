@@ -17,10 +17,9 @@
  * a missing marker.
  */
 
+import type { Runtime } from "../base/async/loop.ts";
 import { within } from "../base/async/within.ts";
 import { messageOf } from "../base/errors.ts";
-import type { Clock } from "../base/time/clock.ts";
-import type { Random } from "../base/values/random.ts";
 import { error, type Finding, ok, warning } from "../diagnosis/finding.ts";
 import type { Store } from "../index.ts";
 import {
@@ -44,9 +43,7 @@ const ADVICE =
   "local directory, please report the failed cases and the store's version.";
 
 /** Options of {@link selftest}. */
-export interface SelftestOptions {
-  readonly clock: Clock;
-  readonly random: Random;
+export interface SelftestOptions extends Runtime {
   /** Opens another client of the store. */
   readonly open: () => Promise<Store>;
   /** Ends the selftest early; its data is still removed. */

@@ -6,12 +6,14 @@
  * parent asks the child to stop, waits for its exit, and starts a new one. `isWatched` and
  * `obeyWatcher` run in the child.
  */
+
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { readdirSync, statSync } from "node:fs";
 import { dirname, isAbsolute, join, resolve, sep } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { Clock } from "../base/time/clock.ts";
+import { unlessFailing } from "../env/unless-failing.ts";
 import type { Cli } from "./cli.ts";
 import { catchStopSignals } from "./stop-signal.ts";
 
@@ -200,21 +202,13 @@ class WatchedFiles {
 }
 
 function importablesIn(folder: string): string[] {
-  try {
-    const names = readdirSync(folder).filter((name) => IMPORTABLE.test(name));
-    return names.map((name) => join(folder, name));
-  } catch {
-    // The folder of a missing import may be missing, too.
-    return [];
-  }
+  // The folder of a missing import may be missing, too.
+  const names = unlessFailing(() => readdirSync(folder)) ?? [];
+  return names.filter((name) => IMPORTABLE.test(name)).map((name) => join(folder, name));
 }
 
 /** Uses `ctime`, because tools that copy or restore a file may keep its `mtime`. */
 function changedAt(path: string): number | undefined {
-  try {
-    return statSync(path, { throwIfNoEntry: false })?.ctimeMs;
-  } catch {
-    // The worker reports a file that it cannot read.
-    return undefined;
-  }
+  // The worker reports a file that it cannot read.
+  return unlessFailing(() => statSync(path, { throwIfNoEntry: false })?.ctimeMs);
 }

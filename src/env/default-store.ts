@@ -15,21 +15,15 @@ import { processWide } from "../base/process/process-wide.ts";
 import { shellWord } from "../base/text/shell-word.ts";
 import { projectRoot, projectStoreUrl } from "../store/project-store.ts";
 import { parseStoreUrl, redactStoreUrl, StoreUrlError } from "../store/store-url.ts";
+import { unlessFailing } from "./unless-failing.ts";
 
 /**
  * The store if neither the program nor the environment names one: the nearest `.etask` in the
  * project where this process was started, or else a new one in the project's root.
  */
-export const DEFAULT_STORE: string = defaultStore();
-
-function defaultStore(): string {
-  try {
-    return projectStoreUrl(process.cwd());
-  } catch {
-    // The working directory was deleted. A program that names its store needs no default.
-    return "embedded:./.etask";
-  }
-}
+export const DEFAULT_STORE: string =
+  // The working directory may have been deleted. A program that names its store needs no default.
+  unlessFailing(() => projectStoreUrl(process.cwd())) ?? "embedded:./.etask";
 
 /**
  * The default store for a CLI command that loads the app module `module`. Normally this is {@link

@@ -20,6 +20,7 @@ import { PackageReplacedError } from "../../base/package-folder.ts";
 import { printable } from "../../base/text/printable.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { VERSION } from "../../base/version.ts";
+import { unlessFailing } from "../../env/unless-failing.ts";
 import type { HttpAnswer } from "../../kinds/http/http-client.ts";
 import { retryAfterMs } from "../../kinds/http/retry-after.ts";
 import { preloadParser } from "../../kinds/http/undici-parser.ts";
@@ -201,19 +202,11 @@ function reasonWithoutUrl(error: unknown): string {
  * refuse a post. The post is not repeated, because another service may mean success by that code.
  */
 function warnIfRefused(body: Buffer | undefined): void {
-  const answer = jsonIn(body);
+  // Slack answers with plain text.
+  const answer: Record<string, unknown> = Object(unlessFailing(() => JSON.parse(String(body))));
   const field = ["errcode", "code"].find((name) => !SUCCESS_CODES.includes(answer[name] ?? 0));
   if (field === undefined) return;
   // Only a number is reported, because any text of the answer may quote the URL.
   const code = Number.isInteger(answer[field]) ? answer[field] : "is neither 0 nor 200";
   publish("etask:alert:refused", { reason: `${field} ${code}` });
-}
-
-function jsonIn(body: Buffer | undefined): Readonly<Record<string, unknown>> {
-  try {
-    return Object(JSON.parse(String(body)));
-  } catch {
-    // Slack answers with plain text.
-    return {};
-  }
 }
