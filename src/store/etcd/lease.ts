@@ -4,12 +4,10 @@
  */
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import { backoffMs } from "../../base/time/backoff.ts";
-import type { Clock } from "../../base/time/clock.ts";
 import { limitSilence } from "../../base/time/silence.ts";
-import type { Random } from "../../base/values/random.ts";
 import type { LeaseId } from "../store.ts";
 import { LeaseLostError, StoreClosedError } from "../store-errors.ts";
-import type { Caller } from "./caller.ts";
+import type { Caller, CallerOptions } from "./caller.ts";
 import type { Endpoint, EndpointPool } from "./endpoints.ts";
 import {
   decodeLeaseKeepAliveResponse,
@@ -105,14 +103,7 @@ export class LeaseRenewals {
 }
 
 /** Time limits of a call. */
-export interface LeaseRenewalOptions {
-  readonly clock: Clock;
-  readonly random: Random;
-  /** The time budget of a renewal, with all its tries. */
-  readonly operationMs: number;
-  /** The longest wait for one answer. */
-  readonly tryMs: number;
-}
+export type LeaseRenewalOptions = Omit<CallerOptions, "credentials">;
 
 /** One stream and the calls that wait on it. It cannot be reopened. */
 class KeepAliveStream {

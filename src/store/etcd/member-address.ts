@@ -2,16 +2,11 @@
  * The etcd driver discovers further servers from the cluster's member list. This file decides
  * whether an address from that list can be called from here, and whether that is safe.
  */
-import type { TlsFiles } from "../../base/security/tls-files.ts";
 import { isLoopback } from "../../base/text/address-text.ts";
-import type { EtcdAddress } from "./etcd-options.ts";
+import type { EtcdAddress, ResolvedEtcdOptions } from "./etcd-options.ts";
 
 /** How the servers in the store URL are called, which applies to discovered ones, too. */
-export interface MemberAddressRules {
-  readonly tls: TlsFiles | undefined;
-  /** Credentials would travel in plaintext, so only servers on this machine may be called. */
-  readonly onlyLoopback: boolean;
-}
+export type MemberAddressRules = Pick<ResolvedEtcdOptions, "tls" | "onlyLoopback">;
 
 /**
  * Parses a client URL that a member advertises. Returns its address, or the end of a sentence that

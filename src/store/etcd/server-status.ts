@@ -3,6 +3,7 @@ import type { Clock } from "../../base/time/clock.ts";
 import type { StoreUsage } from "../upkeep.ts";
 import type { Caller, EtcdCall } from "./caller.ts";
 import type { Endpoint } from "./endpoints.ts";
+import type { ResolvedEtcdOptions } from "./etcd-options.ts";
 import { hazardsOf } from "./hazards.ts";
 import { type EtcdMetrics, readMetrics } from "./metrics.ts";
 import {
@@ -168,11 +169,7 @@ export class ServerStatusReader {
 }
 
 /** Options of a {@link ServerStatusReader}. */
-export interface ServerStatusOptions {
-  readonly clock: Clock;
-  readonly tls: TlsFiles | undefined;
-  readonly quotaBytes: number | undefined;
-}
+export type ServerStatusOptions = Pick<ResolvedEtcdOptions, "clock" | "tls" | "quotaBytes">;
 
 /** The call that lists the members of the cluster. */
 export function memberListCall(): EtcdCall<MemberListResponse> {

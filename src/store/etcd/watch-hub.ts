@@ -10,8 +10,6 @@
  * still has them, and so detects a restore from a backup.
  */
 import { backoffMs } from "../../base/time/backoff.ts";
-import type { Clock } from "../../base/time/clock.ts";
-import type { Random } from "../../base/values/random.ts";
 import type { KeyRange } from "../range.ts";
 import type { RangePage, Revision, WatchOptions } from "../store.ts";
 import { HistoryLostError, StoreClosedError, type StoreError } from "../store-errors.ts";
@@ -19,6 +17,7 @@ import { Subscription, type SubscriptionOwner } from "../watch-subscription.ts";
 import type { Caller } from "./caller.ts";
 import type { ConnectionProofs } from "./connection-proofs.ts";
 import type { EndpointPool } from "./endpoints.ts";
+import type { ResolvedEtcdOptions } from "./etcd-options.ts";
 import { isEmptyRange } from "./kv.ts";
 import {
   judgeCancelReason,
@@ -339,12 +338,8 @@ export class WatchHub implements SubscriptionOwner {
 }
 
 /** The options of the hub. */
-export interface WatchHubOptions {
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly tryMs: number;
-  /** Prefix of every key. */
-  readonly namespace: string;
+export interface WatchHubOptions
+  extends Pick<ResolvedEtcdOptions, "clock" | "random" | "tryMs" | "namespace"> {
   readonly proofs: ConnectionProofs;
   /** A linearizable read of one key as of `revision`; 0 means now. */
   readonly read: (key: string, revision: Revision) => Promise<RangePage>;
