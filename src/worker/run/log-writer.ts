@@ -14,11 +14,9 @@
  * of the last period are lost.
  */
 
-import type { Runtime } from "../../base/async/loop.ts";
 import type { CancelTimer } from "../../base/time/clock.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { put, type Write } from "../../store/part.ts";
-import type { Store } from "../../store/store.ts";
 import { attemptHolds, type HeldAttempt } from "../../task/attempts/attempt.ts";
 import {
   LOG_CHUNK_BYTES_MAX,
@@ -26,10 +24,10 @@ import {
   lastLogLines,
   readLogRecords,
 } from "../../task/attempts/log.ts";
-import type { Coder } from "../../task/codec/coder.ts";
 import { decodingStore } from "../../task/codec/decoding-store.ts";
 import { LOG_SLOTS, logKey } from "../../task/keys/log-keys.ts";
 import { encodeRecord, type LogRecord } from "../../task/records/records.ts";
+import type { AttemptRunDeps } from "./run-deps.ts";
 
 const PERIOD_MS = 500;
 /** More lines than the whole ring can hold. */
@@ -47,12 +45,7 @@ interface Piece {
 }
 
 /** Dependencies of a {@link LogWriter}. */
-export interface LogDeps {
-  readonly store: Store;
-  readonly coder: Coder;
-  readonly runtime: Runtime;
-  /** Aborts when the rest of the log can be given up. */
-  readonly giveUp: AbortSignal;
+export interface LogDeps extends Pick<AttemptRunDeps, "store" | "coder" | "runtime" | "giveUp"> {
   /** Called when the store refused a write because the attempt has lost its task. */
   stale(): void;
   /**
