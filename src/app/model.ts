@@ -5,13 +5,14 @@
  */
 
 import type { BackendHandle, HandleReceipt } from "../backend/backend-handle.ts";
+import type { LocalWorker } from "../backend/no-worker-warning.ts";
 import { type ProgressUpdate, updateProgress } from "../backend/update-progress.ts";
 import type { Runtime } from "../base/async/loop.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { requireNoOptions, shown } from "../base/values/options.ts";
 import type { BytesMax } from "../base/values/payload.ts";
 import type { TakenTask } from "../broker/consumer.ts";
-import type { EnqueueReceipt } from "../broker/enqueue/enqueue.ts";
+import type { BeginNew, EnqueueReceipt } from "../broker/enqueue/enqueue.ts";
 import type { HandleMaker } from "../broker/enqueue/enqueue-many.ts";
 import type { Producer } from "../broker/producer.ts";
 import type { DeadLetterListOptions, DeadLetterPage } from "../broker/queues/dead-letters.ts";
@@ -34,6 +35,7 @@ import type {
 import type { DelayOptions } from "../task/define/enqueue-options.ts";
 import type { EnqueuedCount, EnqueueRequest, ValueOrPromise } from "../task/define/enqueuer.ts";
 import type { TaskHandle, WaitOptions } from "../task/define/handle.ts";
+import type { Middleware } from "../task/define/middleware.ts";
 import { Registry } from "../task/define/registry.ts";
 import type { ListOptions } from "../task/query/filter.ts";
 import type { ProgressView, TaskView } from "../task/read/view.ts";
@@ -76,12 +78,15 @@ export class Broker implements TaskControl {
     runtime: Runtime,
     payloadBytesMax: BytesMax,
     registry?: Registry,
+    middleware?: readonly Middleware[],
+    begin?: BeginNew,
   ) {
     requireInternalCall("Broker", from, runtime);
+    const options = { registry, middleware, begin };
     this.#services =
       from instanceof TaskServices
         ? from
-        : new TaskServices(withoutCodec(from), runtime, payloadBytesMax, { registry });
+        : new TaskServices(withoutCodec(from), runtime, payloadBytesMax, options);
     this.#tasks = tasksOn(this.#services, registry);
   }
 
@@ -221,13 +226,18 @@ export class Backend {
   readonly #tasks: Tasks;
 
   /** @internal */
-  constructor(from: Store | TaskServices, runtime: Runtime, control: TaskControl) {
+  constructor(
+    from: Store | TaskServices,
+    runtime: Runtime,
+    control: TaskControl,
+    workers?: () => Iterable<LocalWorker>,
+  ) {
     requireInternalCall("Backend", from, runtime);
     // `control` writes all payloads, so these services need no size limit of their own.
     this.#services =
       from instanceof TaskServices
         ? from
-        : new TaskServices(withoutCodec(from), runtime, 0, { control });
+        : new TaskServices(withoutCodec(from), runtime, 0, { control, workers });
     this.#tasks = tasksOn(this.#services);
   }
 
