@@ -63,6 +63,12 @@ export function addDashboard(program: Command, cli: Cli): void {
 async function serve(cli: Cli, options: Options): Promise<void> {
   const { host, label, auth, token: given } = options;
   const port = wholeNumber("--port", options.port);
+  if (auth && given?.trim() === "") {
+    throw new InvalidOptionsError(
+      "--token is empty or blank, perhaps because a variable is not set. Give it a secret text, " +
+        "or use --no-auth to allow access without a token.",
+    );
+  }
   if (!LOCAL.includes(host) && auth && given === undefined) {
     throw new InvalidOptionsError(
       `Other machines can reach ${host}: set --token, or use --no-auth to allow access without a token.`,

@@ -48,6 +48,9 @@ test("dashboard: without a token no other site can pass for it", async () => {
 
 test.each([
   [["--host", "0.0.0.0"], "set --token, or use --no-auth to allow access without a token"],
+  // The missing module ends the command even if it accepts the token.
+  [["--token", "", "--app", "tasks.ts"], "--token is empty"],
+  [["--token", " ", "--app", "tasks.ts"], "--token is empty"],
   [["--port", "x"], "--port must be a whole number"],
   [["--app", "tasks.ts"], "tasks.ts does not exist"],
 ])("dashboard: %j is wrong usage", async (args, message) => {
