@@ -19,7 +19,7 @@ export function signBody(secret: string, body: Uint8Array | string, now: number)
 /**
  * Verifies a signature on the receiving side: whether `header` was made with `secret` (or one of
  * several, during a change) for exactly these bytes, at most 5 minutes ago or ahead. Pass the value
- * from `request.headers` as `header`.
+ * from `request.headers` as `header`. An empty secret matches nothing.
  */
 export function verifySignature(
   secret: string | readonly string[],
@@ -33,7 +33,7 @@ export function verifySignature(
   if (seconds === undefined) return false;
   if (Math.abs(clock.now() - Number(seconds) * 1_000) > toleranceMs) return false;
   const given = Buffer.from(digest, "hex");
-  const secrets = typeof secret === "string" ? [secret] : secret;
+  const secrets = (typeof secret === "string" ? [secret] : secret).filter((each) => each !== "");
   return secrets.some((each) => timingSafeEqual(digestOf(each, body, Number(seconds)), given));
 }
 

@@ -1,3 +1,4 @@
+import { createHmac } from "node:crypto";
 import { once } from "node:events";
 import type { ServerResponse } from "node:http";
 import { type AddressInfo, createServer } from "node:net";
@@ -325,4 +326,13 @@ test.each([
   expect(error.message).toMatch(says);
   expect(error.message).not.toContain("secret@");
   expect(error.message).not.toContain("secret\r");
+});
+
+test("http: an empty secret verifies no signature", () => {
+  const options = { clock: { now: () => 1_000 } };
+  const signedWith = (secret: string) =>
+    `t=1,v1=${createHmac("sha256", secret).update("1.body").digest("hex")}`;
+  expect(verifySignature(["", "key"], signedWith("key"), "body", options)).toBe(true);
+  expect(verifySignature(["", "key"], signedWith(""), "body", options)).toBe(false);
+  expect(verifySignature("", signedWith(""), "body", options)).toBe(false);
 });
