@@ -104,7 +104,8 @@ function requireFieldRights(visitor: Visitor, fields: InputFields, input: Operat
 
 /** Whether an enqueue has `unique.replace`, from the request or from the task's definition. */
 function mayReplace({ registry }: App, input: OperationInput): boolean {
-  const replaces = (unique: unknown) => Boolean(Object(unique).replace);
+  // A plain key is a string, which has a method `replace`.
+  const replaces = (unique: unknown) => typeof unique === "object" && Object(unique).replace;
   const definition = typeof input.name === "string" ? registry.find(input.name) : undefined;
   // A bulk enqueue has `items`, whose options override the common ones.
   const items: readonly OperationInput[] = Array.isArray(input.items) ? input.items : [{}];

@@ -47,7 +47,7 @@ export async function newLimitOf(
  */
 function limitsGiven(app: App, task: string, options: OperationInput): readonly LimitRecord[] {
   const limits = resolveLimits(task, undefined, options.limit as LimitsOption, undefined) ?? [];
-  const { again, replace, key } = Object(options.unique);
+  const { again, replace, key } = Object(typeof options.unique === "object" ? options.unique : {});
   // That limit is harmless if the app defines the task: the caller then chooses neither its name
   // nor its count.
   if (!(again || replace) || app.registry.find(task)) return limits;

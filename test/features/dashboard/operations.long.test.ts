@@ -342,3 +342,16 @@ test("operations: a new entry is a method, a command, a route and a part of the 
     additionalProperties: false,
   });
 });
+
+test.each(["mail", "undefined-here"])(
+  "a plain unique key for %s needs only enqueue",
+  async (name) => {
+    const mail = defineTask({ name: "mail", run: () => {} });
+    await using served = await serveDashboard([mail], { authorize: () => ["read", "enqueue"] });
+    const client = createClient({ url: served.url });
+    const enqueue = (unique: unknown) =>
+      client.call("tasks.enqueue", { name, queue: "default", unique });
+    await expect(enqueue("key")).resolves.toBeDefined();
+    await expect(enqueue({ key: "key", replace: true })).rejects.toMatchObject({ status: 403 });
+  },
+);
