@@ -148,7 +148,7 @@ export class Limits {
       const pauses = Object.fromEntries(
         Object.entries(before.paused ?? {}).filter(([, pause]) => endOfPause(pause) > at),
       );
-      const current = pauses[storedKey];
+      const current = Object.hasOwn(pauses, storedKey) ? pauses[storedKey] : undefined;
       if (current && ms !== undefined && endOfPause(current) >= at + ms) return before;
       const pause = { at, ...(ms !== undefined && { until: at + ms }), ...why };
       return { ...before, paused: requireFewKeys({ ...pauses, [storedKey]: pause }) };

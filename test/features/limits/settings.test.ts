@@ -110,3 +110,11 @@ test("limits: old and new tasks take from the same places, and past starts from 
   expect(Math.max(...[rated, running, open].map(({ most }) => most.get("a") ?? 0))).toBe(3);
   expect(permitsIn(world)).toHaveLength(1);
 });
+
+test.each(["constructor", "__proto__"])("limits: the key %s is paused for a time", async (key) => {
+  await using world = createWorld();
+  const limit = { key: byCustomer, running: 2 };
+  const app = await world.app([defineTask({ name: "invoice", limit, run: () => 1 })]);
+  await world.drive(app.limits.pause("invoice", { key, for: "1h" }));
+  expect((await world.drive(app.limits.get("invoice"))).paused).toMatchObject([{ key }]);
+});
