@@ -264,19 +264,20 @@ function rulesOutRetry(
 
 /**
  * The delay before the next attempt; `undefined` if none is left. The definition's backoff function
- * applies unless the enqueue has set a policy. The error's `retryAfterMs` is a minimum.
+ * applies unless the step or the enqueue has set a policy. The error's `retryAfterMs` is a minimum.
  */
 function nextRetryDelayMs(
   policy: RetryPolicy | undefined,
   record: RetryRecord,
   failures: number,
   thrown: unknown,
-  { spec, jitter }: VerdictInput,
+  { spec, step, jitter }: VerdictInput,
 ): number | undefined {
   const recordedMs = retryDelayMs(record, failures, jitter);
   if (recordedMs === undefined) return undefined;
   const { retryAfterMs = 0 } = hintsOf(thrown);
-  const chosen = policy?.backoff && !spec?.retry ? policy.backoff(failures, thrown) : recordedMs;
+  const ownRetry = step?.retry ?? spec?.retry;
+  const chosen = policy?.backoff && !ownRetry ? policy.backoff(failures, thrown) : recordedMs;
   const delayMs = durationMs("retry.backoff", chosen, 0, PAUSE_MS_MAX);
   return Math.min(Math.max(delayMs, Math.ceil(retryAfterMs)), PAUSE_MS_MAX);
 }

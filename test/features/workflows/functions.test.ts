@@ -180,3 +180,22 @@ describe.each(["1h", 0] as const)("functions, with awake %s", (awake) => {
     expect(times).toHaveLength(3);
   });
 });
+
+test("a step's own retry replaces the definition's backoff function", async () => {
+  await using world = createWorld();
+  using heard = noteEvents("etask:task:step-retry");
+  const failOnce = ({ attempt }: StepContext) => {
+    if (attempt === 1) throw new Error("down");
+  };
+  const flow = defineTask({
+    name: "flow",
+    retry: { attempts: 2, backoff: () => "7s" },
+    async run(_: undefined, ctx) {
+      await ctx.step("own", failOnce, { retry: { attempts: 2, backoff: "constant", delay: "2s" } });
+      await ctx.step("inherited", failOnce);
+    },
+  });
+  await (await world.app([flow])).createWorker().start();
+  await world.drive((await flow.delay()).result());
+  expect(heard.seen).toMatchObject([{ delayMs: 2_000 }, { delayMs: 7_000 }]);
+});
