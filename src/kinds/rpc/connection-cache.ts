@@ -27,9 +27,11 @@ export class ConnectionCache {
     return connection;
   }
 
-  /** Makes the next `get` connect anew. */
+  /** Makes the next `get` connect anew, unless `connection` has been replaced already. */
   discard(tls: TlsFiles | undefined, connection: AgentConnection): void {
-    if (this.#current.delete(tls)) this.#outdated.push(connection);
+    if (this.#current.get(tls)?.connection !== connection) return;
+    this.#current.delete(tls);
+    this.#outdated.push(connection);
   }
 
   closeOutdated(): void {
