@@ -156,13 +156,16 @@ export class LogWriter {
     const changed = this.#pieces.filter((piece) => !isWritten(piece));
     const lengths = changed.map(({ lines }) => lines.length);
     const writes = changed.map((piece) => this.#toWrite(piece));
+    // From here on, -1 means that `touch` was called during this commit.
+    for (const piece of changed) piece.written = 0;
     const { attempt } = this.#owner;
     const part = { guards: [attemptHolds(attempt)], writes };
     const [result] = await this.#deps.store.commit([part]);
     // `hasLostTask` is false if the guard failed only because the attempt had rewritten its own
     // state.
     if (result?.applied) {
-      for (const [index, piece] of changed.entries()) piece.written = lengths[index] ?? 0;
+      for (const [index, piece] of changed.entries())
+        if (piece.written !== -1) piece.written = lengths[index] ?? 0;
     } else if (!this.#closed && (await this.#owner.hasLostTask(attempt))) {
       this.#closed = true;
       this.#deps.stale();
