@@ -117,9 +117,8 @@ export function mergeLoss(stored: LossRecord | undefined, loss: LossRecord): Los
 export async function dismissLoss(store: Store): Promise<boolean> {
   let changed = false;
   await changeLoss(store, (stored, revision) => {
-    if (!stored || stored.dismissed !== undefined) return stored;
-    changed = true;
-    return { ...stored, dismissed: revision };
+    changed = stored !== undefined && stored.dismissed === undefined;
+    return stored && changed ? { ...stored, dismissed: revision } : stored;
   });
   return changed;
 }
