@@ -179,7 +179,7 @@ function changeOf(
   const entry: Entry = {
     key,
     // Copied, because the caller may reuse its buffer, as with any other driver.
-    value: write.value.slice(),
+    value: new Uint8Array(write.value),
     createRevision: before?.createRevision ?? modRevision,
     modRevision,
     version: (before?.version ?? 0) + 1,
