@@ -99,9 +99,9 @@ function pathOf(option: string, path: unknown): string {
   throw new InvalidOptionsError(`${option} must be a file path; got ${shown(path)}.`);
 }
 
-/** Tells services from messages and enums, whose definitions have a `format` property. */
+/** Tells services from messages and enums, whose definitions have a string in `format`. */
 function isService(definition: object): definition is ServiceDefinition {
-  return !("format" in definition);
+  return !("format" in definition) || typeof definition.format !== "string";
 }
 
 function missing(option: string, name: string, names: readonly string[]): InvalidOptionsError {

@@ -142,7 +142,7 @@ function requireFunctions(given: object, { method, name }: GrpcTarget): void {
     if (value === undefined || typeof value === "function") continue;
     throw new InvalidOptionsError(`${option} must be a function; got ${shown(value)}.`);
   }
-  if (method.responseStream || !Object.hasOwn(given, "onMessage")) return;
+  if (method.responseStream || Object(given).onMessage === undefined) return;
   throw new InvalidOptionsError(
     `onMessage only applies to streaming methods; ${name} returns a single message.`,
   );

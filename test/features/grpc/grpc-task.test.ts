@@ -1,4 +1,7 @@
 import { AsyncLocalStorage } from "node:async_hooks";
+import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { Metadata, status } from "@grpc/grpc-js";
 import protobuf from "protobufjs";
 import "protobufjs/ext/descriptor/index.js";
@@ -265,4 +268,21 @@ test.each<[string, object, RegExp]>([
   const define = () => format("127.0.0.1:1", options);
   expect(define).toThrow(InvalidOptionsError);
   expect(define).toThrow(message);
+});
+
+test("grpc: an undefined onMessage counts as absent", () => {
+  expect(() => format("127.0.0.1:1", { onMessage: undefined } as never)).not.toThrow();
+});
+
+test("grpc: a service may have a method named format", async () => {
+  const folder = await mkdtemp(join(tmpdir(), "etask-proto-"));
+  onTestFinished(() => rm(folder, { recursive: true }));
+  const proto = join(folder, "text.proto");
+  await writeFile(
+    proto,
+    'syntax = "proto3"; message M {} service S { rpc format(M) returns (M); }',
+  );
+  const options = { name: "text", proto, method: "format", address: "127.0.0.1:1" };
+  expect(() => grpcTask({ ...options, service: "S" })).not.toThrow();
+  expect(() => grpcTask({ ...options, service: "M" })).toThrow("available: S.");
 });
