@@ -109,7 +109,7 @@ export class StuckTest {
     const text = this.#time.active > 0 ? await this.#runningHint() : await this.#waitingHint();
     if (text === this.#lastHint) return;
     this.#lastHint = text;
-    consoleLogger.warn?.(text, {});
+    if (text !== "") consoleLogger.warn?.(text, {});
   }
 
   async #runningHint(): Promise<string> {

@@ -178,6 +178,9 @@ describe("a test app says what to do", () => {
     expect(told.mock.calls.join()).toMatch(/Task trial .* advance it with t\.skip\("1h"\)/);
     await t.skip("3d");
     expect(await result).toBe("reminded anna");
+    // Real time: the next hint is due after 2 s, and has nothing to say.
+    await new Promise((resolve) => setTimeout(resolve, 2_500));
+    expect(told.mock.calls.flat()).not.toContain("etask: ");
     told.mockRestore();
   });
 
