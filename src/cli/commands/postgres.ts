@@ -41,7 +41,7 @@ export function addPostgres(program: Command, cli: Cli): void {
       if (wrong !== undefined) throw new InvalidOptionsError(`--schema: ${wrong}.`);
       if (role !== undefined && !ROLE.test(role)) {
         throw new InvalidOptionsError(
-          `--role must be 1 to 63 ASCII letters, digits, spaces and _ . @ $ -; got ${shown(role)}.`,
+          `--role must be 1 to 63 letters, digits, spaces and _ . @ $ -; got ${shown(role)}.`,
         );
       }
       const { installSql } = await import("../../store/postgres/sql/install.ts");

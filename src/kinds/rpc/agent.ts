@@ -220,7 +220,7 @@ export class Agent implements AsyncDisposable {
 
   /**
    * Stops: accepts no more calls, waits for those under way up to `drain` (default: the agent's
-   * option, else 30 s), tells the rest to stop, and leaves. Idempotent: the first call's `drain`
+   * option, else 20 s), tells the rest to stop, and leaves. Idempotent: the first call's `drain`
    * counts.
    *
    * It waits at most 5 s for a method that ignores its signal. That method keeps its call, its

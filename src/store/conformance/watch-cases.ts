@@ -127,7 +127,7 @@ export const watchCases: StoreCases = {
       `${second} put b=2`,
     ]);
   },
-  "watch: keys of an expired lease are deleted together": async ({ store }) => {
+  "watch: keys of a revoked lease are deleted together": async ({ store }) => {
     const { id } = await store.grant(60_000);
     const at = await write(store, ...numbered("k", 10).map((key) => putValue(key, "1", id)));
     const seen = collect(store, everything, at, 1);

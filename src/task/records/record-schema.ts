@@ -155,7 +155,7 @@ export function decodeObject(bytes: Uint8Array): Record<string, unknown> {
   const value = requireObject(decodeJson(bytes));
   if (!VERSIONS.has(value.v)) {
     const cause = isNewerVersion(value.v) ? " A newer etask wrote it: upgrade this process." : "";
-    throw new RecordMalformedError(`The record has version ${String(value.v)}, not 1.${cause}`);
+    throw new RecordMalformedError(`The record has unknown version ${String(value.v)}.${cause}`);
   }
   // Drop the version. If the record is stored again, the encoder writes a new `v` before the
   // fields, and a leftover one would come later in the JSON and override it.
