@@ -196,6 +196,6 @@ test("a step's own retry replaces the definition's backoff function", async () =
     },
   });
   await (await world.app([flow])).createWorker().start();
-  await world.drive((await flow.delay()).result());
+  await world.drive((await flow.delay(undefined)).result());
   expect(heard.seen).toMatchObject([{ delayMs: 2_000 }, { delayMs: 7_000 }]);
 });
