@@ -23,8 +23,9 @@ import {
 import type { WorkerRecord } from "../../src/task/records/process-records.ts";
 import { decodeWorker } from "../../src/task/records/process-records.ts";
 import { decodeQueue } from "../../src/task/records/queue-record.ts";
-import { isFinal, mayFollow } from "../../src/task/records/state.ts";
+import { isFinal } from "../../src/task/records/state.ts";
 import type { StateRecord } from "../../src/task/records/state-record.ts";
+import { mayFollow } from "../../test/support/transitions.ts";
 import type { Finding, Invariant } from "./finding.ts";
 import { isNoted, type TaskNow, type TaskStep, undoes } from "./task-step.ts";
 

@@ -5,6 +5,7 @@
  */
 
 import { isEtaskError } from "../base/errors.ts";
+import { unlessThrows } from "../base/unless-throws.ts";
 import type { StreamEvent, TaskContext } from "../index.ts";
 
 /** The events read so far, by the handler's context and the stream's name. */
@@ -43,9 +44,5 @@ export function ignoreMissingTask(error: unknown): undefined {
 
 /** The handler's app; `undefined` in a test with `runHandler` that has none. */
 export function appOf(ctx: TaskContext): TaskContext["app"] | undefined {
-  try {
-    return ctx.app;
-  } catch {
-    return undefined;
-  }
+  return unlessThrows(() => ctx.app);
 }

@@ -6,9 +6,9 @@
 
 import type { Logger } from "../base/events/event-log.ts";
 import { processWide } from "../base/process/process-wide.ts";
+import { unlessThrows } from "../base/unless-throws.ts";
 import { DEFAULT_STORE, directoryOf, isSameStore } from "../env/default-store.ts";
 import { findProgramEnvFiles, peekEnvFiles } from "../env/recorded-env.ts";
-import { unlessFailing } from "../env/unless-failing.ts";
 import type { Store } from "../store/store.ts";
 import type { Middleware } from "../task/define/middleware.ts";
 
@@ -21,7 +21,7 @@ const TEST_STORE = processWide("test-store", () => ({ hasWarned: false }));
  */
 export function testStoreWarner({ url }: Store, logger: Logger | false): Middleware[] {
   if (!logger || !isTestProcess() || url === undefined || url === "memory:") return [];
-  const store = unlessFailing(() => projectStoreName(url));
+  const store = unlessThrows(() => projectStoreName(url));
   if (store === undefined) return [];
   const enqueue: Middleware["enqueue"] = ({ name }, next) => {
     if (!TEST_STORE.hasWarned) {

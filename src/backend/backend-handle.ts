@@ -65,10 +65,8 @@ import type { StateRecord } from "../task/records/state-record.ts";
 import { answerBeforeEnd } from "./answer.ts";
 import { uncommittedTask, untilTransactionEnds } from "./deposited.ts";
 import type { NoWorkerWarning } from "./no-worker-warning.ts";
-import type { StreamEvents } from "./stream-pass.ts";
+import type { StreamEvents, StreamReaderDeps } from "./stream-pass.ts";
 import { readerOfEvents, streamEvents } from "./stream-reader.ts";
-import type { StreamWatch } from "./stream-watch.ts";
-import type { Waiters } from "./waiters.ts";
 import { watchTask } from "./watch-task.ts";
 
 const WAIT_OPTIONS = ["timeout", "signal"];
@@ -78,12 +76,9 @@ const ROLLED_BACK =
   "Its transaction was rolled back or lost in a failover, or its retention period has passed.";
 
 /** The services of an app that its handles use. */
-export interface BackendHandleDeps {
+export interface BackendHandleDeps extends StreamReaderDeps {
   readonly store: PlainStore;
   readonly clock: Clock;
-  readonly waiters: Waiters;
-  readonly streams: StreamWatch;
-  readonly coder: Coder;
   /** Warns if somebody waits for a task that no worker will take. */
   readonly attendance: NoWorkerWarning;
   /** The ids of the tasks on which a handle's `watch` is running. */

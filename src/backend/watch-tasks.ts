@@ -19,7 +19,7 @@ import type { Clock } from "../base/time/clock.ts";
 import { requireInteger } from "../base/values/options.ts";
 import { watchChanges } from "../coordination/heartbeats.ts";
 import { ignoreLostHistory, untilKeys } from "../coordination/until-keys.ts";
-import { inRange } from "../store/range.ts";
+import { inRange, sizeOf } from "../store/range.ts";
 import type { Entry, Revision, Store, WatchEvent } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
 import {
@@ -276,7 +276,7 @@ async function taskAfter(
     else records.delete(event.key);
   }
   const entries = [...records.values()];
-  const bytes = entries.reduce((sum, { value }) => sum + value.byteLength, 0);
+  const bytes = sizeOf(entries);
   if (bytes > CACHED_BYTES_MAX) cache.delete(id);
   else remember(cache, id, records, CACHED_MAX);
   const task = joinTask(entries, revision);

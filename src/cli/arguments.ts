@@ -9,9 +9,9 @@ import { resolve } from "node:path";
 import { InvalidOptionsError, messageOf } from "../base/errors.ts";
 import { expandHome } from "../base/process/home-path.ts";
 import { decodeText } from "../base/text/decode-text.ts";
+import { unlessThrows } from "../base/unless-throws.ts";
 import { shown } from "../base/values/options.ts";
 import { wholeNumber } from "../base/values/whole-number.ts";
-import { unlessFailing } from "../env/unless-failing.ts";
 import { parseJson } from "./json-text.ts";
 
 /** Most bytes read of an input; the largest payload that can be stored is smaller. */
@@ -138,7 +138,7 @@ function looksLikeCsv(file: string, lines: readonly string[]): boolean {
 }
 
 function isJson(text: string): boolean {
-  return unlessFailing(() => JSON.parse(text)) !== undefined;
+  return unlessThrows(() => JSON.parse(text)) !== undefined;
 }
 
 function parseBytes(from: string, bytes: Uint8Array): unknown {

@@ -12,7 +12,7 @@ import { join, resolve } from "node:path";
 import type { TsConfigJson } from "get-tsconfig";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { decodeText } from "../base/text/decode-text.ts";
-import { unlessFailing } from "../env/unless-failing.ts";
+import { unlessThrows } from "../base/unless-throws.ts";
 import { USUAL_ENV_FILES } from "../store/project-store.ts";
 import { parseJson } from "./json-text.ts";
 import {
@@ -138,7 +138,7 @@ async function usesBundler(folder: string): Promise<boolean> {
   const path = join(folder, "tsconfig.json");
   const { parseTsconfig } = await import("get-tsconfig");
   // It may extend a file that is not installed or generated yet.
-  const tsconfig: TsConfigJson = unlessFailing(() => parseTsconfig(path)) ?? looseJsonAt(path);
+  const tsconfig: TsConfigJson = unlessThrows(() => parseTsconfig(path)) ?? looseJsonAt(path);
   return /^bundler$/i.test(String(tsconfig.compilerOptions?.moduleResolution));
 }
 

@@ -20,7 +20,7 @@ import {
 } from "../app/operations/operation.ts";
 import { OPERATIONS } from "../app/operations/table.ts";
 import { shellOption } from "../base/text/shell-word.ts";
-import { unlessFailing } from "../env/unless-failing.ts";
+import { unlessThrows } from "../base/unless-throws.ts";
 import type { Page } from "../index.ts";
 import { type Cli, storeChoiceOf, withApp } from "./cli.ts";
 import { addFlags, type FlagNames, type FlagReader, type GivenFlags } from "./flags.ts";
@@ -161,7 +161,7 @@ export function printChanged(what: string): NonNullable<Presentation["render"]> 
 
 /** The name of whoever runs the command, also through `sudo`. */
 function systemUser({ env }: Cli): string {
-  const name = env.SUDO_USER || env.USER || unlessFailing(() => userInfo().username);
+  const name = env.SUDO_USER || env.USER || unlessThrows(() => userInfo().username);
   // A container may run under a user id that has no name.
   return name ?? `uid ${process.getuid?.()}`;
 }

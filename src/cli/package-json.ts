@@ -9,7 +9,7 @@ import { basename, dirname, join, relative, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { applyEdits, modify, parse } from "jsonc-parser";
 import { decodeLeniently } from "../base/text/decode-text.ts";
-import { unlessFailing } from "../env/unless-failing.ts";
+import { unlessThrows } from "../base/unless-throws.ts";
 import { projectFolders, upwards } from "../store/project-store.ts";
 
 /** The members of `package.json` that etask reads. */
@@ -82,7 +82,7 @@ export function packageManagerOf(folder: string): string {
  * other fields. Returns `{}` if the file cannot be read.
  */
 export function looseJsonAt(path: string): Record<string, unknown> {
-  return Object(unlessFailing(() => parse(decodeLeniently(readFileSync(path)))));
+  return Object(unlessThrows(() => parse(decodeLeniently(readFileSync(path)))));
 }
 
 /**

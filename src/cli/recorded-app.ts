@@ -8,9 +8,9 @@ import { dirname, join, relative, resolve } from "node:path";
 import { parse } from "jsonc-parser";
 import type { AppOptions } from "../app/app.ts";
 import { InvalidOptionsError, isEtaskError } from "../base/errors.ts";
+import { unlessThrows } from "../base/unless-throws.ts";
 import { requireKnownKeys, shown } from "../base/values/options.ts";
 import { findEnvFiles, type RecordedEnv } from "../env/recorded-env.ts";
-import { unlessFailing } from "../env/unless-failing.ts";
 import { projectFolders } from "../store/project-store.ts";
 import { declaredLimits } from "../task/define/limit-options.ts";
 import { isTask } from "../task/define/task-module.ts";
@@ -26,7 +26,7 @@ const EXAMPLE = '"etask": { "app": "tasks.ts" }';
  */
 export function findRecordedApp(): Required<Pick<StoreChoice, "app" | "recordedIn">> | undefined {
   // The working directory may have been deleted.
-  const folders = unlessFailing(() => projectFolders(process.cwd()) ?? [process.cwd()]);
+  const folders = unlessThrows(() => projectFolders(process.cwd()) ?? [process.cwd()]);
   for (const folder of folders ?? []) {
     const recordedIn = join(folder, "package.json");
     const app = recordedModuleOf(looseJsonAt(recordedIn), recordedIn);

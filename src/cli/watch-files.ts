@@ -13,7 +13,7 @@ import { readdirSync, statSync } from "node:fs";
 import { dirname, isAbsolute, join, resolve, sep } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { Clock } from "../base/time/clock.ts";
-import { unlessFailing } from "../env/unless-failing.ts";
+import { unlessThrows } from "../base/unless-throws.ts";
 import type { Cli } from "./cli.ts";
 import { catchStopSignals } from "./stop-signal.ts";
 
@@ -203,12 +203,12 @@ class WatchedFiles {
 
 function importablesIn(folder: string): string[] {
   // The folder of a missing import may be missing, too.
-  const names = unlessFailing(() => readdirSync(folder)) ?? [];
+  const names = unlessThrows(() => readdirSync(folder)) ?? [];
   return names.filter((name) => IMPORTABLE.test(name)).map((name) => join(folder, name));
 }
 
 /** Uses `ctime`, because tools that copy or restore a file may keep its `mtime`. */
 function changedAt(path: string): number | undefined {
   // The worker reports a file that it cannot read.
-  return unlessFailing(() => statSync(path, { throwIfNoEntry: false })?.ctimeMs);
+  return unlessThrows(() => statSync(path, { throwIfNoEntry: false })?.ctimeMs);
 }

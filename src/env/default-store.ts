@@ -13,9 +13,9 @@ import { messageOf } from "../base/errors.ts";
 import { expandHome } from "../base/process/home-path.ts";
 import { processWide } from "../base/process/process-wide.ts";
 import { shellWord } from "../base/text/shell-word.ts";
+import { unlessThrows } from "../base/unless-throws.ts";
 import { projectRoot, projectStoreUrl } from "../store/project-store.ts";
 import { parseStoreUrl, redactStoreUrl, StoreUrlError } from "../store/store-url.ts";
-import { unlessFailing } from "./unless-failing.ts";
 
 /**
  * The store if neither the program nor the environment names one: the nearest `.etask` in the
@@ -23,7 +23,7 @@ import { unlessFailing } from "./unless-failing.ts";
  */
 export const DEFAULT_STORE: string =
   // The working directory may have been deleted. A program that names its store needs no default.
-  unlessFailing(() => projectStoreUrl(process.cwd())) ?? "embedded:./.etask";
+  unlessThrows(() => projectStoreUrl(process.cwd())) ?? "embedded:./.etask";
 
 /**
  * The default store for a CLI command that loads the app module `module`. Normally this is {@link

@@ -12,6 +12,7 @@ import { readFileSync, statSync } from "node:fs";
 import { join, resolve, sep } from "node:path";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { decodeLeniently } from "../base/text/decode-text.ts";
+import { unlessThrows } from "../base/unless-throws.ts";
 import { shown } from "../base/values/options.ts";
 import { projectFolders, USUAL_ENV_FILES } from "../store/project-store.ts";
 import { parseStoreUrl } from "../store/store-url.ts";
@@ -19,7 +20,6 @@ import { envFileBytes } from "./env-file.ts";
 import type { EnvValue } from "./env-syntax.ts";
 import { type Expanded, expandReferences } from "./references.ts";
 import { parseSharedEnvFile, type SharedEnvFile } from "./shared-env-file.ts";
-import { unlessFailing } from "./unless-failing.ts";
 
 const WARNINGS_MAX = 20;
 const PEEK_BYTES_MAX = 1024 * 1024;
@@ -44,7 +44,7 @@ export function findEnvFiles(
   from: string,
   parse: (text: string) => unknown = JSON.parse,
 ): RecordedEnv | undefined {
-  for (const folder of unlessFailing(() => projectFolders(from)) ?? []) {
+  for (const folder of unlessThrows(() => projectFolders(from)) ?? []) {
     const record = recordIn(folder, parse);
     if (record) return record;
   }
@@ -57,7 +57,7 @@ export function recordIn(
   parse: (text: string) => unknown = JSON.parse,
 ): RecordedEnv | undefined {
   const path = join(folder, "package.json");
-  const manifest = unlessFailing(() => parse(decodeLeniently(readFileSync(path))));
+  const manifest = unlessThrows(() => parse(decodeLeniently(readFileSync(path))));
   const { etask } = Object(manifest);
   if (etask === undefined) return undefined;
   const { envFiles: names = [] }: { envFiles?: unknown } = Object(etask);
@@ -77,7 +77,7 @@ export function recordIn(
  */
 export function findProgramEnvFiles(script: string | undefined): RecordedEnv | undefined {
   const isOwnScript = script !== undefined && !script.split(sep).includes("node_modules");
-  const isInProject = unlessFailing(() => projectFolders(".")) !== undefined;
+  const isInProject = unlessThrows(() => projectFolders(".")) !== undefined;
   return findEnvFiles(isOwnScript && !isInProject ? script : ".");
 }
 
@@ -95,7 +95,7 @@ export function loadRecordedEnv(
 ): string[] {
   if (!recorded) return [];
   // A folder named `.env` is usually a virtual environment of Python.
-  const exists = (path: string) => unlessFailing(() => !statSync(path).isDirectory());
+  const exists = (path: string) => unlessThrows(() => !statSync(path).isDirectory());
   const files = recorded.paths.filter(exists).map(readFile);
   const isSet = (name: string) => typeof env[name] === "string" && !isUnexpanded(files, name, env);
   const variables = variablesOf(files, isSet);
@@ -131,7 +131,7 @@ export function peekEnvFiles(
     const stats = statSync(path);
     return stats.isFile() && stats.size <= PEEK_BYTES_MAX ? readFile(path) : undefined;
   };
-  const files = paths.flatMap((path) => unlessFailing(() => peek(path)) ?? []);
+  const files = paths.flatMap((path) => unlessThrows(() => peek(path)) ?? []);
   return finalValuesOf(folder, expandReferences(variablesOf(files, isOverridden), env));
 }
 
@@ -191,6 +191,6 @@ function unresolvedText(name: string, reference: string): string {
  */
 function withAbsoluteStorePath(folder: string, url: string): string {
   // A malformed URL is refused by whoever uses it.
-  const location = unlessFailing(() => parseStoreUrl(url));
+  const location = unlessThrows(() => parseStoreUrl(url));
   return location?.driver === "embedded" ? `embedded:${resolve(folder, location.directory)}` : url;
 }

@@ -15,6 +15,7 @@
  */
 import { join, resolve } from "node:path";
 import { shellWord } from "../base/text/shell-word.ts";
+import { unlessThrows } from "../base/unless-throws.ts";
 import {
   projectFolders,
   projectRoot,
@@ -30,7 +31,6 @@ import {
   type RecordedEnv,
   recordIn,
 } from "./recorded-env.ts";
-import { unlessFailing } from "./unless-failing.ts";
 import { workspaceFolders } from "./workspace.ts";
 
 const UNDEFINED_STORE = "The option store is undefined, so tasks are kept in the folder .etask";
@@ -52,7 +52,7 @@ export function loadProcessEnv(
   STORE_NOTES.hasRecord = true;
   // The environment wins over every file, in frameworks too.
   if (before.ETASK_STORE !== undefined) return { warnings };
-  return { warnings, modeWarning: unlessFailing(() => modeFileText(recorded, before, env)) };
+  return { warnings, modeWarning: unlessThrows(() => modeFileText(recorded, before, env)) };
 }
 
 /** Returns `warning` if it is this process's first warning about its store, and notes that. */
@@ -86,7 +86,7 @@ export function fallbackWarning(url: string, env: NodeJS.Dict<string>): string |
 
 /** The part of {@link fallbackWarning} that is about a recorded app. */
 export function otherAppWarning(url: string, env: NodeJS.Dict<string>): string | undefined {
-  return mayWarn(env) ? claimWarning(unlessFailing(() => otherAppText(url, env))) : undefined;
+  return mayWarn(env) ? claimWarning(unlessThrows(() => otherAppText(url, env))) : undefined;
 }
 
 /**
@@ -98,7 +98,7 @@ export function unreadEnvWarning(
   env: NodeJS.Dict<string>,
 ): string | undefined {
   if (!("store" in options) || options.store !== undefined || !mayWarn(env)) return undefined;
-  return claimWarning(unlessFailing(() => unreadRecordText(env) ?? unreadFileText(env)));
+  return claimWarning(unlessThrows(() => unreadRecordText(env) ?? unreadFileText(env)));
 }
 
 /** True if no warning was given yet, and `ETASK_STORE` is unset or was set by etask itself. */
@@ -134,7 +134,7 @@ function modeFileText(
 
 function unreadRecordText(env: NodeJS.Dict<string>): string | undefined {
   const isUnreadStore = ([name, value]: [string, string]) =>
-    env[name] === undefined && unlessFailing(() => parseStoreUrl(value)) !== undefined;
+    env[name] === undefined && unlessThrows(() => parseStoreUrl(value)) !== undefined;
   for (const record of unloadedRecords()) {
     const [name] = [...peekEnvFiles(record, env)].find(isUnreadStore) ?? [];
     if (name === undefined) continue;
@@ -196,7 +196,7 @@ function unloadedRecords(): RecordedEnv[] {
   if (STORE_NOTES.hasRecord || root === undefined) return [];
   const own = findEnvFiles(".");
   if (own) return [own];
-  return workspaceFolders(root).flatMap((folder) => unlessFailing(() => recordIn(folder)) ?? []);
+  return workspaceFolders(root).flatMap((folder) => unlessThrows(() => recordIn(folder)) ?? []);
 }
 
 /**

@@ -6,7 +6,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join, relative, sep } from "node:path";
 import { decodeLeniently } from "../base/text/decode-text.ts";
-import { unlessFailing } from "./unless-failing.ts";
+import { unlessThrows } from "../base/unless-throws.ts";
 
 const FOLDERS_MAX = 5_000;
 
@@ -44,14 +44,14 @@ export function workspaceFolders(root: string): string[] {
 }
 
 function manifestPatterns(root: string): string[] {
-  const { workspaces } = Object(unlessFailing(() => JSON.parse(textOf(root, "package.json"))));
+  const { workspaces } = Object(unlessThrows(() => JSON.parse(textOf(root, "package.json"))));
   const list: unknown = workspaces?.packages ?? workspaces;
   return Array.isArray(list) ? list.filter((each) => typeof each === "string") : [];
 }
 
 /** Extracts the list `packages`, as `- item` lines or as `[a, b]`, without a YAML parser. */
 function pnpmPatterns(root: string): string[] {
-  const text = unlessFailing(() => textOf(root, "pnpm-workspace.yaml")) ?? "";
+  const text = unlessThrows(() => textOf(root, "pnpm-workspace.yaml")) ?? "";
   const [, after = ""] = text.replace(/#.*/g, "").split(/^["']?packages["']? *:/m);
   const [list = ""] = after.split(/^["']?\w/m);
   const items = list.match(/"[^"]*"|'[^']*'|[^\s,[\]]+/g) ?? [];
@@ -76,7 +76,7 @@ function matcherOf(segments: readonly string[]): RegExp {
 }
 
 function subfolders(folder: string): string[] {
-  return (unlessFailing(() => readdirSync(folder, { withFileTypes: true })) ?? [])
+  return (unlessThrows(() => readdirSync(folder, { withFileTypes: true })) ?? [])
     .filter((entry) => entry.isDirectory())
     .map(({ name }) => name)
     .filter((name) => name !== "node_modules" && !name.startsWith("."));

@@ -8,7 +8,7 @@
  * small number.
  */
 import { shortened } from "../base/text/printable.ts";
-import { unlessThrows } from "./unless-throws.ts";
+import { unlessThrows } from "../base/unless-throws.ts";
 
 /** The facts of a stored failure. An error inherits those of its cause, unless it has its own. */
 export interface FailureFacts {

@@ -7,9 +7,9 @@ import { publish } from "../base/events/events.ts";
 import { maskedJson } from "../base/security/credentials.ts";
 import { shortened } from "../base/text/printable.ts";
 import { parseDuration, typedDuration } from "../base/time/duration.ts";
+import { unlessThrows } from "../base/unless-throws.ts";
 import { isError } from "../base/values/thrown.ts";
 import { isDirective, thrownDirectiveText } from "./define/outcome.ts";
-import { unlessThrows } from "./unless-throws.ts";
 
 /** The longest message that is stored. */
 export const FAILURE_MESSAGE_MAX = 4_096;

@@ -4,7 +4,6 @@ import { parseTaskKey } from "../../src/task/keys/keyspace.ts";
 import { readOr } from "../../src/task/read/task-reader.ts";
 import { decodeState } from "../../src/task/records/decode.ts";
 import { COUNT_FIELDS } from "../../src/task/records/records.ts";
-import { mayFollow } from "../../src/task/records/state.ts";
 import {
   FIELDS_OF,
   isEnded,
@@ -12,6 +11,7 @@ import {
   STATE,
   type StateRecord,
 } from "../../src/task/records/state-record.ts";
+import { mayFollow } from "./transitions.ts";
 
 /** A state that must not be written. */
 export interface WrongState {

@@ -19,8 +19,8 @@ import { publish } from "../../base/events/events.ts";
 import { PackageReplacedError } from "../../base/package-folder.ts";
 import { printable } from "../../base/text/printable.ts";
 import type { Clock } from "../../base/time/clock.ts";
+import { unlessThrows } from "../../base/unless-throws.ts";
 import { VERSION } from "../../base/version.ts";
-import { unlessFailing } from "../../env/unless-failing.ts";
 import type { HttpAnswer } from "../../kinds/http/http-client.ts";
 import { retryAfterMs } from "../../kinds/http/retry-after.ts";
 import { preloadParser } from "../../kinds/http/undici-parser.ts";
@@ -203,7 +203,7 @@ function reasonWithoutUrl(error: unknown): string {
  */
 function warnIfRefused(body: Buffer | undefined): void {
   // Slack answers with plain text.
-  const answer: Record<string, unknown> = Object(unlessFailing(() => JSON.parse(String(body))));
+  const answer: Record<string, unknown> = Object(unlessThrows(() => JSON.parse(String(body))));
   const field = ["errcode", "code"].find((name) => !SUCCESS_CODES.includes(answer[name] ?? 0));
   if (field === undefined) return;
   // Only a number is reported, because any text of the answer may quote the URL.

@@ -7,6 +7,8 @@
  * other string for credentials within its text. A string that is itself JSON is parsed and walked
  * in turn. Every search takes linear time.
  */
+
+import { unlessThrows } from "../unless-throws.ts";
 import { MASK, withoutUrlPasswords } from "./url-passwords.ts";
 
 /**
@@ -128,11 +130,7 @@ function maskedText(text: string, inHeaders: boolean): string {
 }
 
 function isJsonObject(text: string): boolean {
-  try {
-    return /^\s*[[{]/.test(text) && Boolean(JSON.parse(text));
-  } catch {
-    return false;
-  }
+  return unlessThrows(() => /^\s*[[{]/.test(text) && Boolean(JSON.parse(text))) ?? false;
 }
 
 /** Replaces each number in a JSON text, leaving digits within strings alone. */

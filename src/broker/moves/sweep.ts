@@ -10,6 +10,7 @@
  * The entry's value says which records the tasks have, so they can be removed without being read.
  */
 
+import { unlessThrows } from "../../base/unless-throws.ts";
 import { del, keyPresent, keyUnchanged, type Part, type Write } from "../../store/part.ts";
 import type { Entry } from "../../store/store.ts";
 import {
@@ -88,9 +89,5 @@ function taskDeletes(id: string, record: ExpireRecord | undefined): Write[] {
 /** Reads an expire entry; `undefined` if it is empty or damaged, which needs no report. */
 export function readExpire(value: Uint8Array): ExpireRecord | undefined {
   if (value.byteLength === 0) return undefined;
-  try {
-    return decodeExpire(value);
-  } catch {
-    return undefined;
-  }
+  return unlessThrows(() => decodeExpire(value));
 }

@@ -7,6 +7,7 @@
  * `REFUSED_CALL`, whose input describes the call.
  */
 
+import { unlessThrows } from "../../base/unless-throws.ts";
 import { commitWith } from "../../store/extras.ts";
 import type { Entry } from "../../store/store.ts";
 import type { PlainStore } from "../../store/views.ts";
@@ -51,7 +52,7 @@ export async function refuseRequest(
   const { input } = sql ?? task ?? {};
   const { value } = sql ?? record;
   const fullInput = isEnqueue ? input : { id, name, input, signal, value };
-  const storedInput = ifValid(() => inputOf(fullInput, INPUT_BYTES_MAX));
+  const storedInput = unlessThrows(() => inputOf(fullInput, INPUT_BYTES_MAX));
   // A signal or cancel from SQL has no tags, so it gets those of the task that it addresses, unless
   // it was refused for clashing with that task.
   const usesTargetTags = !isEnqueue && !["TAG_MISMATCH", "ID_TAKEN"].includes(Object(reason).code);
@@ -103,8 +104,8 @@ function settingsOfUncheckedCall(
   tags: readonly unknown[] | undefined,
 ) {
   const resolve = (candidate: object) =>
-    ifValid(() => resolveDelayOptions(undefined, candidate).settings);
-  let valid = { tags: tags?.filter((tag) => ifValid(() => requireTag(tag))) };
+    unlessThrows(() => resolveDelayOptions(undefined, candidate).settings);
+  let valid = { tags: tags?.filter((tag) => unlessThrows(() => requireTag(tag))) };
   const dropped: string[] = [];
   for (const [option, value] of Object.entries({ ...options })) {
     if (!DROPPED_OPTIONS.includes(option) && resolve({ ...valid, [option]: value })) {
@@ -112,12 +113,4 @@ function settingsOfUncheckedCall(
     } else dropped.push(option);
   }
   return { settings: resolve(valid) ?? resolve({}), dropped };
-}
-
-function ifValid<T>(check: () => T): T | undefined {
-  try {
-    return check();
-  } catch {
-    return undefined;
-  }
 }

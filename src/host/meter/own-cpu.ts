@@ -3,6 +3,7 @@
  * while idle tasks run, so that they are not stopped because of their own load.
  */
 import { readdirSync } from "node:fs";
+import { unlessThrows } from "../../base/unless-throws.ts";
 import type { ReadText } from "./read-text.ts";
 
 /** The search for children is skipped if there are more processes than this. */
@@ -100,9 +101,5 @@ export class Children {
 }
 
 function listProcesses(): readonly number[] {
-  try {
-    return readdirSync("/proc").map(Number).filter(Number.isInteger);
-  } catch {
-    return [];
-  }
+  return unlessThrows(() => readdirSync("/proc").map(Number).filter(Number.isInteger)) ?? [];
 }

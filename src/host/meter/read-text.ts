@@ -1,15 +1,12 @@
 import { readFileSync } from "node:fs";
+import { unlessThrows } from "../../base/unless-throws.ts";
 
 /** Reads a small file completely; `undefined` if it is missing or unreadable. */
 export type ReadText = (path: string) => string | undefined;
 
 /** {@link ReadText} for kernel files, which are in memory, so that a synchronous read is fast. */
 export const readKernelFile: ReadText = (path) => {
-  try {
-    return readFileSync(path, "latin1");
-  } catch {
-    return undefined;
-  }
+  return unlessThrows(() => readFileSync(path, "latin1"));
 };
 
 /** Parses a file that contains just a number; `undefined` for anything else, such as `max`. */

@@ -5,6 +5,8 @@
  *
  * JSON may span several lines, so its start is found by balancing brackets backwards from the end.
  */
+
+import { unlessThrows } from "../../base/unless-throws.ts";
 import { decodeAnswer } from "../../base/values/json.ts";
 import { shown } from "../../base/values/options.ts";
 import { payloadOf } from "../../base/values/payload.ts";
@@ -106,11 +108,7 @@ function withoutStrings(line: string): string | undefined {
  * for example, would parse as an infinite number.
  */
 function storableJson(text: string): unknown {
-  try {
-    return payloadOf(decodeAnswer(Buffer.from(text.trim())), ANY_SIZE);
-  } catch {
-    return undefined;
-  }
+  return unlessThrows(() => payloadOf(decodeAnswer(Buffer.from(text.trim())), ANY_SIZE));
 }
 
 /** Leaves out the middle of a long line, to bound the time that a pattern takes. */

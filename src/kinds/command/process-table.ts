@@ -4,6 +4,7 @@
  */
 import { closeSync, openSync, readdirSync, readlinkSync, readSync } from "node:fs";
 import { nextTurn, unfakedClock } from "../../base/time/clock.ts";
+import { unlessThrows } from "../../base/unless-throws.ts";
 
 /** A process that has not exited. */
 export interface LiveProcess {
@@ -110,9 +111,5 @@ function readProcess(pid: string): LiveProcess | undefined {
 }
 
 function showsThisProcess(): boolean {
-  try {
-    return readlinkSync("/proc/self") === `${process.pid}`;
-  } catch {
-    return false;
-  }
+  return unlessThrows(() => readlinkSync("/proc/self") === `${process.pid}`) ?? false;
 }

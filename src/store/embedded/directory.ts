@@ -18,6 +18,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { dirname, join } from "node:path";
+import { unlessThrows } from "../../base/unless-throws.ts";
 import type { Random } from "../../base/values/random.ts";
 import { StoreRefusedError } from "../store-errors.ts";
 import { requireSound, requireWhole } from "./damage.ts";
@@ -199,11 +200,7 @@ function requireFormat(directory: string, tables: Tables, random: Random): void 
 }
 
 function parseFormat(record: Buffer | undefined): Partial<Format> | undefined {
-  try {
-    return JSON.parse(String(record)) as Partial<Format>;
-  } catch {
-    return undefined;
-  }
+  return unlessThrows(() => JSON.parse(String(record)) as Partial<Format>);
 }
 
 const REASONS: Readonly<Record<string, string>> = {

@@ -9,6 +9,7 @@ import type { TlsFiles } from "../../base/security/tls-files.ts";
 import { addressText } from "../../base/text/address-text.ts";
 import { type CancelTimer, systemClock } from "../../base/time/clock.ts";
 import { SilenceLimits } from "../../base/time/silence.ts";
+import { unlessThrows } from "../../base/unless-throws.ts";
 import type { EtcdAddress } from "./etcd-options.ts";
 import { Http2Connection } from "./http2/connection.ts";
 import { encodeFields, type Fields } from "./http2/hpack.ts";
@@ -249,9 +250,5 @@ function tooSlow(ms: number): RpcError {
 
 /** Decodes a status text that the server had encoded for a header field. */
 function plainText(text: string): string {
-  try {
-    return decodeURIComponent(text);
-  } catch {
-    return text;
-  }
+  return unlessThrows(() => decodeURIComponent(text)) ?? text;
 }

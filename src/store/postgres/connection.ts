@@ -15,6 +15,7 @@ import { outside } from "../../base/events/outside.ts";
 import { library, packageRequire } from "../../base/package-folder.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { limitSilence } from "../../base/time/silence.ts";
+import { unlessThrows } from "../../base/unless-throws.ts";
 import { isOlderVersion } from "../../base/version.ts";
 import { StoreRefusedError } from "../store-errors.ts";
 import { Execution, type Parameter, type PreparedStatement, type Row } from "./execution.ts";
@@ -147,11 +148,7 @@ export function loadPg(): typeof Pg {
 
 /** `undefined` if `pg` does not export its manifest. Versions that are too old all do. */
 function pgVersion(): string | undefined {
-  try {
-    return Object(library("pg/package.json")).version;
-  } catch {
-    return undefined;
-  }
+  return unlessThrows(() => Object(library("pg/package.json")).version);
 }
 
 /**

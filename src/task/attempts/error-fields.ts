@@ -3,10 +3,10 @@
  * workflow sees them when it catches a step's error.
  */
 import { maskedJson } from "../../base/security/credentials.ts";
+import { unlessThrows } from "../../base/unless-throws.ts";
 import { encodeJson } from "../../base/values/json.ts";
 import { payloadOf } from "../../base/values/payload.ts";
 import { failureOf, type TaskFailure } from "../failure.ts";
-import { unlessThrows } from "../unless-throws.ts";
 
 /** Most bytes of the fields of one error, and most fields that are read. */
 const BYTES_MAX = 4_096;

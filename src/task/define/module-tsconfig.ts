@@ -15,8 +15,8 @@ import { createRequire } from "node:module";
 import { dirname, join, resolve } from "node:path";
 import type * as GetTsconfig from "get-tsconfig";
 import { InvalidOptionsError, messageOf } from "../../base/errors.ts";
+import { unlessThrows } from "../../base/unless-throws.ts";
 import { projectRoot } from "../../store/project-store.ts";
-import { unlessThrows } from "../unless-throws.ts";
 import { createTsconfigCache } from "./tsconfig-cache.ts";
 
 /** The package get-tsconfig, which the caller loads on demand. */

@@ -5,7 +5,7 @@
  * a harmless built-in module.
  */
 import Module from "node:module";
-import { unlessThrows } from "../unless-throws.ts";
+import { unlessThrows } from "../../base/unless-throws.ts";
 
 const NAME = "server-only";
 /** A built-in module, because `import` and `require` can both load it without side effects. */

@@ -9,13 +9,14 @@
  * A namespace is recognized by its key `meta`. A key that the etcd user may not read counts as
  * absent.
  */
+
+import { unlessThrows } from "../../base/unless-throws.ts";
 import { pagesOf, prefixRange } from "../../store/range.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { StoreRefusedError } from "../../store/store-errors.ts";
 import type { StoreSharing } from "../../store/upkeep.ts";
 import { familyOfKey, PREFIX } from "../keys/families.ts";
 import { META_KEY } from "../keys/keyspace.ts";
-import { unlessThrows } from "../unless-throws.ts";
 import { decodeMeta } from "./decode.ts";
 
 /** Most keys to scan for a namespace within ours. */

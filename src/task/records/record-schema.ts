@@ -12,10 +12,10 @@
  * ```
  */
 import { RecordMalformedError } from "../../base/errors.ts";
+import { unlessThrows } from "../../base/unless-throws.ts";
 import { decodeJson } from "../../base/values/json.ts";
 import type { TaskFailure } from "../failure.ts";
 import { isId, isQueue, isTaskName, PRIORITY_MAX } from "../keys/names.ts";
-import { unlessThrows } from "../unless-throws.ts";
 
 /** The field types that all records share, by name. A file with types of its own extends this. */
 export interface FieldTypes {

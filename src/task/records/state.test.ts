@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
-import { isFinal, mayFollow, TASK_STATES, TRANSITIONS } from "./state.ts";
+import { mayFollow, TRANSITIONS } from "../../../test/support/transitions.ts";
+import { isFinal, TASK_STATES } from "./state.ts";
 
 test("state: the table names every state, and leads only to states that there are", () => {
   expect(Object.keys(TRANSITIONS)).toEqual([...TASK_STATES]);

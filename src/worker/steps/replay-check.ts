@@ -7,6 +7,7 @@
  */
 import { isDeepStrictEqual } from "node:util";
 import { shortened } from "../../base/text/printable.ts";
+import { unlessThrows } from "../../base/unless-throws.ts";
 import { payloadOf } from "../../base/values/payload.ts";
 import { StepMisusedError } from "../../task/define/steps.ts";
 import type { Step } from "./engine/step.ts";
@@ -80,11 +81,9 @@ export function runKeyOf({ spec, attempt }: Pick<Workflow["host"], "spec" | "att
 
 /** Wraps the copy, so that a missing input can be compared, too. */
 function copyOf(input: unknown): { readonly value: unknown } | undefined {
-  try {
-    return { value: payloadOf(input, { what: "input", bytesMax: Number.POSITIVE_INFINITY }) };
-  } catch {
-    return undefined;
-  }
+  return unlessThrows(() => ({
+    value: payloadOf(input, { what: "input", bytesMax: Number.POSITIVE_INFINITY }),
+  }));
 }
 
 function textOf({ value }: { readonly value: unknown }): string {
