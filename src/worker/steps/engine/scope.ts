@@ -69,7 +69,7 @@ export class Scope<Step = unknown> {
     this.#parent?.add(step);
   }
 
-  onTaskLost(): void {
+  lose(): void {
     this.#state = "lost";
   }
 

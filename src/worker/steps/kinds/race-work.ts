@@ -143,7 +143,7 @@ export class RaceWork implements StepWork {
     const { lost } = raceIn(stored) as RaceRecord;
     this.#stored = stored;
     for (const { scope, step } of this.#losers) {
-      scope?.onTaskLost();
+      scope?.lose();
       if (step && lost.includes(step.key)) step.work.stop?.();
     }
     this.#endIfReady();
