@@ -51,8 +51,12 @@ function withoutNode({ node: _hidden, cause, errors, ...error }: TaskFailure): T
 }
 
 /** Drops an error's extra `fields`, whose secrets a `redact` that cleans messages would miss. */
-function withoutFields({ fields: _hidden, cause, ...error }: TaskFailure): TaskFailure {
-  return { ...error, ...(cause && { cause: withoutFields(cause) }) };
+function withoutFields({ fields: _hidden, cause, errors, ...error }: TaskFailure): TaskFailure {
+  return {
+    ...error,
+    ...(cause && { cause: withoutFields(cause) }),
+    ...(errors && { errors: errors.map(withoutFields) }),
+  };
 }
 
 /**

@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { asSendable, tiedTo } from "./epochs.ts";
 import { KEY_BYTES_MAX, LARGE_LIMITS } from "./limits.ts";
 import { openMemoryStore } from "./memory/index.ts";
 import { createNamespacedStore } from "./namespaced-store.ts";
@@ -21,6 +22,15 @@ test("namespace: a key is written under the prefix and read without it", async (
   expect(await whole.get("k")).toBeUndefined();
   expect(await store.get("k")).toMatchObject({ key: "k", version: 1 });
   expect(await store.get("a/b/k")).toBeUndefined();
+});
+
+test("namespace: a part stays tied to its epoch", async () => {
+  const { whole, store } = setup();
+  const commit = whole.commit.bind(whole);
+  whole.commit = (parts) => commit(asSendable(parts));
+  const part = { guards: [], writes: [put("k", bytes("1"))] };
+  const [result] = await store.commit([tiedTo({ ended: AbortSignal.abort() }, part)]);
+  expect(result?.applied).toBe(false);
 });
 
 test("namespace: ranges see the prefix's keys alone, from the first to the last", async () => {

@@ -114,7 +114,7 @@ function prefixedPart(prefix: string, part: Part): Part {
   const writes = part.writes.map((write) => ({ ...write, key: outer(write.key) }));
   const { otherwise, witness } = part;
   return {
-    ...(part.isMerged && { isMerged: true }),
+    ...part,
     guards,
     writes,
     ...(otherwise !== undefined && { otherwise: otherwise.map(outer) }),

@@ -20,6 +20,7 @@ test.each([
   ["nothing", bytes("")],
   ["a __proto__ member", bytes('{"a": [{"__proto__": {"admin": true}}]}')],
   ["an escaped __proto__ member", bytes('{"\\u005f_proto__": 1}')],
+  ["a __proto__ member with an escaped letter", bytes('{"__pr\\u006fto__": 1}')],
 ])("json: a record with %s is malformed", (_what, record) => {
   expect(() => decodeJson(record)).toThrow(malformed);
 });

@@ -57,8 +57,8 @@ function parseJson(text: string): unknown {
   } catch (error) {
     throw new RecordMalformedError("The record is not valid JSON.", { cause: error });
   }
-  // Field names may also be escaped, so both spellings are looked for before the costly walk.
-  if (text.includes("__proto__") || text.includes("\\u005f")) rejectProto(value);
+  // The walk is costly, so it needs a reason: the name itself, or an escape that may be part of it.
+  if (text.includes("__proto__") || text.includes("\\u00")) rejectProto(value);
   return value;
 }
 

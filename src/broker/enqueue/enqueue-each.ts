@@ -98,7 +98,7 @@ class EnqueueStream {
     this.#write(deps);
     while (!this.#ended && !this.#failure && !signal?.aborted) {
       await this.#readNext();
-      this.#write(deps);
+      if (!this.#failure) this.#write(deps);
       const isFull = this.#waiting.length >= BATCH_TASKS || this.#waitingBytes >= BATCH_BYTES;
       if (isFull) await this.#runningFlush;
     }

@@ -51,3 +51,10 @@ test("batched: run() outside of a worker is a batch of one", async () => {
   expect(contexts[0]?.tasks).toEqual([context]);
   expect(contexts[0]?.signal).toBe(context.signal);
 });
+
+test.each(["step", "answer", "since"])("batched: ctx.%s is refused", async (method) => {
+  const row = batched({ name: "row" }, { size: 2 }, (_rows: number[], ctx) => [
+    ctx[method as never],
+  ]);
+  await expect(row.run(1, {} as TaskContext)).rejects.toThrow("cannot use steps");
+});

@@ -112,9 +112,11 @@ const STEP_METHODS: readonly (keyof TaskSteps)[] = [
   "race",
   "sleep",
   "waitFor",
+  "answer",
   "callback",
+  "since",
   "transaction",
-] as (keyof TaskSteps)[];
+];
 
 /** The error for a batched task that uses a step. */
 export function stepInBatch(): StepMisusedError {

@@ -108,6 +108,29 @@ test("delayMany: goes on after the store has failed, and makes none twice", asyn
   expect(waitingIn(world)).toBe(301);
 });
 
+test("delayMany: a failed batch is sent again only by resume()", async () => {
+  await using world = createWorld();
+  const task = count();
+  const store = new TroubledStore(world.storage.open());
+  await world.app([task], { decorate: () => store });
+  const later = createDeferred<void>();
+  async function* source() {
+    yield 1;
+    await later.promise;
+    yield 2;
+  }
+  const error = new StoreUnavailableError("gone", "no");
+  store.trouble = () => {
+    store.trouble = undefined;
+    return { at: "before", error };
+  };
+  const cut = await cutOf(task.delayMany(source()));
+  expect(cut.count.accepted).toBe(0);
+  later.resolve();
+  expect((await cut.resume()).accepted).toBe(2);
+  expect(waitingIn(world)).toBe(2);
+});
+
 test.each([
   ["an input that is refused", "x", /input\[2000\] of count does not match its schema/],
   ["an input that is no JSON", Number.NaN, /input\[2000\]/],
