@@ -46,8 +46,8 @@ export type ScheduleChanger = (
 ) => ScheduleChange | undefined | Promise<ScheduleChange>;
 
 /**
- * Reads a schedule and commits the new record that `change` returns; again if the schedule changes
- * meanwhile. If `change` returns `undefined`, the record stays as it is.
+ * Reads a schedule and commits the new record that `change` returns. Starts over if the schedule
+ * changes meanwhile. If `change` returns `undefined`, the record stays as it is.
  *
  * @throws ChangedSinceError (`CHANGED_SINCE`) when the schedule has changed since it was seen.
  * @throws ScheduleConflictError (`SCHEDULE_CONFLICT`) when it changed during each of 200 tries.

@@ -1,7 +1,8 @@
 /**
  * Validates the options of a schedule and turns them into the definition that is stored. It is used
  * whenever a schedule is created, edited or declared in code. The definition includes the defaults
- * of the task, so that the Beat can create runs without the task's code.
+ * of the task, so that the Beat can create runs without the task's code. A *claim* is the key that
+ * each run holds for `unique`, `throttle` or `debounce`.
  */
 
 import { InvalidOptionsError } from "../base/errors.ts";
@@ -107,7 +108,7 @@ export async function resolveSchedule(
   const { overlap = "skip" } = options;
   const jitterMs = durationMs("jitter", options.jitter ?? 0, 0, DAY_MS);
   const claims = resolveClaims(task, options, parsedInput);
-  // Some claims need an extra limit, which makes a new task wait until the running one has ended.
+  // `unique.again` needs an extra limit, which makes a new task wait for the running one to end.
   const limits = withSuccessorLimit(
     task.name,
     claimOfRuns(claims),

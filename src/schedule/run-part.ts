@@ -41,7 +41,10 @@ export interface RunContext {
   /** A fresh ULID. */
   readonly sequence: string;
   readonly now: number;
-  /** The store's salt, from which the task's seed is derived. Only for ticks, in store layout 3. */
+  /**
+   * The store's random salt, from which the task's idempotency keys are derived, so that a run
+   * keeps its keys if it is created again after a restore. Only for ticks, in store layout 3.
+   */
   readonly salt?: string | undefined;
 }
 
@@ -56,7 +59,8 @@ export function callOf({ name, record: { definition } }: StoredSchedule): Enqueu
  * `added` is what middleware adds to the task.
  *
  * A refused part returns these entries, in order: the task's spec, the schedule, the key that
- * exists while the store refuses new tasks, and the task's claim, if it has one.
+ * exists while the store refuses new tasks, and the task's claim, if it has one: the key that it
+ * holds for `unique`, `throttle` or `debounce`.
  */
 export function runPart(
   { name, record, revision }: StoredSchedule,

@@ -92,7 +92,7 @@ const DEFINITION = {
   /** A number: all runs that were missed within that many milliseconds. */
   catchUp: "catchUp",
   expiresInMs: "number?",
-  /** At most one of these three: the schedule's `unique`, or the claim of the task's definition. */
+  /** At most one of these three is set: the schedule's `unique`, or else the task's own option. */
   unique: "id?",
   throttle: "throttle?",
   debounce: "debounce?",
@@ -103,7 +103,7 @@ export interface DefinitionRecord extends TaskSettings, RecordOf<typeof DEFINITI
   readonly input?: unknown;
 }
 
-/** The claim that each task of a schedule makes, if there is one. */
+/** The *claim* of each run, if any: the key it holds for `unique`, `throttle` or `debounce`. */
 export function claimOfRuns(claims: Pick<DefinitionRecord, ClaimKind>): ResolvedClaim | undefined {
   const { unique, throttle, debounce } = claims;
   if (unique !== undefined) return { kind: "unique", key: unique };
@@ -119,7 +119,6 @@ export function settingsOfRuns(definition: DefinitionRecord): TaskSettings {
 }
 
 const RUN = {
-  /** The tick of the run. */
   tick: "whole",
   id: "text",
   /** How its task ended, once that was seen; `"removed"` if it was removed before. */

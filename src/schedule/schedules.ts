@@ -340,7 +340,10 @@ export class Schedules {
     return untilHeld(attempt, () => new ScheduleConflictError(busy));
   }
 
-  /** Returns the task that holds the run's claim, after merging the run into it for a debounce. */
+  /**
+   * Handles a run whose `unique`, `throttle` or `debounce` key (`claim`) is taken. Returns the task
+   * that holds the key. For a debounce, the run is first merged into that task.
+   */
   async #joinHolder(record: ScheduleRecord, claim: Entry, revision: Revision, now: number) {
     const holder = await readClaimHolder(this.#store, claim, now);
     if (!holder) {

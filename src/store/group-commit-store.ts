@@ -34,10 +34,10 @@ import {
  *
  * A durable commit costs one fsync, however much it carries. So the calls of concurrent callers are
  * collected for one turn of the event loop and sent together. While {@link BUSY_FLIGHTS} commits
- * are in flight, calls accumulate until one lands or {@link EXTRA_FLIGHT_MIN} is reached: a store
- * writes one commit after the other, so while one is being written and the next is waiting, a small
- * third one would gain nothing and cost a message. Beside {@link MANY_FLIGHTS} only full commits
- * are sent. Callers notice nothing of this but the time that it takes.
+ * are in flight, calls accumulate until one of those is answered or {@link EXTRA_FLIGHT_MIN} is
+ * reached: a store writes one commit after the other, so while one is being written and the next is
+ * waiting, a small third one would gain nothing and cost a message. With {@link MANY_FLIGHTS} or
+ * more in flight, only full commits are sent. For callers, only the latency changes.
  *
  * **A call** is *waiting for keys*, then *ready*, then *in flight*, then *settled*:
  * 1. The parts of one call stay together: they get one commit, hence one revision.
@@ -94,7 +94,7 @@ const BUSY_FLIGHTS = 2;
 /** Parts or bytes that justify one more commit when the store is busy. */
 const EXTRA_FLIGHT_MIN = { parts: 32, bytes: 65_536 };
 
-/** From this many commits in flight on, only full ones are sent. */
+/** With this many commits in flight, or more, only full ones are sent. */
 const MANY_FLIGHTS = 4;
 
 /** Errors that a single part can cause for a whole commit. */

@@ -87,7 +87,7 @@ export interface StoreRequests {
    */
   behindLarge(skipped: readonly string[]): Promise<readonly WaitingRequest[]>;
 
-  /** Takes in these requests before older ones. If many deposits wait, it takes in only those. */
+  /** Takes in these requests before older ones, but none while many ordinary deposits wait. */
   takeInAhead(requests: readonly WaitingRequest[]): Promise<void>;
 }
 

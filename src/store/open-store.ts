@@ -32,7 +32,7 @@ import {
   type StoreLocation,
   storeLocationOf,
 } from "./store-url.ts";
-// Imported even if only a thread opens an embedded store: the main thread must know how to exit.
+// Installs an exit handler that the main thread needs even if only another thread uses LMDB.
 import "./embedded/exit-gate.ts";
 
 /**

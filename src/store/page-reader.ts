@@ -95,7 +95,7 @@ export class PageReader implements RangeSource {
     const knownPageEnd = this.#firstPages.get(start);
     let stretch = knownPageEnd === undefined ? this.#stretchAt(start) : firstStretch(knownPageEnd);
     let stretchEnd = endOf(knownPageEnd ?? start, stretch, end);
-    // Then the first read costs the whole range, which the next first page should avoid.
+    // A stretch up to `end` costs the whole range. The next read avoids that by `#remember`.
     const isOneStretch = stretchEnd === end;
     let asOf = revision === undefined ? {} : { revision };
     let bytes = 0;

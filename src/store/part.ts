@@ -2,8 +2,8 @@ import type { Entry, LeaseId, Revision } from "./entry.ts";
 
 /**
  * One conditional transaction: if all `guards` hold, all `writes` are applied atomically.
- * `Store.commit` takes a list of parts, each of which succeeds or fails by itself. For example, `{
- * guards: [keyAbsent("a")], writes: [put("a", value)] }` creates a key unless it exists.
+ * `Store.commit` takes a list of parts, each of which succeeds or fails by itself. For example,
+ * `{ guards: [keyAbsent("a")], writes: [put("a", value)] }` creates a key unless it exists.
  *
  * A part is plain, immutable data and holds no connection. So code can build one and leave the
  * commit to its caller, and tests can compare and log it.
@@ -28,7 +28,7 @@ export interface Part {
   readonly witness?: string;
   /**
    * The part combines the work of many commits, and may have up to `MERGED_OPS_MAX` guards and
-   * writes. Only for a store whose inbox has requests (`inbox.ts`), because etcd would refuse it.
+   * writes. Only for a store with `inbox.requests` (PostgreSQL), because etcd would refuse it.
    *
    * @internal
    */

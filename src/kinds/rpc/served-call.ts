@@ -145,7 +145,7 @@ export class ServedCall {
     return Boolean(this.#request.worker);
   }
 
-  /** Whether it is too late for its method to begin. */
+  /** Whether the task's deadline for starting has passed. */
   get hasExpired(): boolean {
     const { expiresAt } = this.#request;
     return Boolean(expiresAt) && this.#deps.clock.now() >= Number(expiresAt);
@@ -167,7 +167,7 @@ export class ServedCall {
     return this.#acceptsCaller(request) && this.#isSameWork(request) && this.#isStillOfUse(request);
   }
 
-  /** `outcomes` counts a task's attempts that stored an outcome, which a lost one does not. */
+  /** `outcomes` counts the task's attempts that stored an outcome. A lost attempt stores none. */
   #acceptsCaller(request: CallRequest): boolean {
     if (this.#state === "refused") return false;
     const { outcomes = 0 } = this.#request;

@@ -53,9 +53,12 @@ export interface WaitlistSlots {
   readonly isOpenTo?: (task: string) => Promise<boolean>;
 }
 
-/** The first tasks that wait for one agent. */
+/** Tracks the first tasks that wait for one agent. */
 export class Waitlist {
-  /** Whether the agent's role in the store lets it use `expected/`. */
+  /**
+   * Whether the agent's role in the store lets it use the keys under `expected/`. They list the
+   * tasks for this agent that are still in a queue, or that a worker has just taken.
+   */
   mayReadExpected = false;
   readonly #store: Store;
   readonly #agent: string;
@@ -63,15 +66,16 @@ export class Waitlist {
   readonly #node: NodeFacts;
   /**
    * The tasks that need this very agent: refused here, or seen in its own waitlist in the store.
-   * They are remembered, because a task may be in no list while a worker takes or requeues it. Each
-   * sighting restarts its time limit. In the next two maps, that starts when it holds up a call.
+   * They are remembered, because a task may be in no list while a worker takes or requeues it. A
+   * task's time limit restarts each time it is refused or seen. In `#byLabels` and `#expected`, the
+   * limit starts only when the task first holds up another task's call.
    */
   readonly #byName: KeptSlots = new Map();
   /** The first tasks in the waitlists of labels that this node has, as last read. */
   #byLabels: KeptSlots = new Map();
   /** The first tasks under `expected/`, which are on their way to this agent, as last read. */
   #expected: KeptSlots = new Map();
-  /** The cached names of those waitlists of labels, and their expiry. */
+  /** The names of the label waitlists that match this node, and until when they are cached. */
   #labelLists = { names: [] as readonly string[], until: 0 };
   /** By task, since when it has been refused for earlier tasks. Cleared when a call begins. */
   readonly #heldUpSince = new Map<string, number>();

@@ -69,10 +69,7 @@ export function makeChange(
   return revision;
 }
 
-/**
- * Applies one put or delete, and returns it for the log; `undefined` if the key to delete is
- * absent.
- */
+/** Applies one write and returns it for the log; `undefined` if the key to delete is absent. */
 function makeWrite(
   tables: Tables,
   write: Write<PackedKey>,

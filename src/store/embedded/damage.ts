@@ -2,9 +2,9 @@
  * Checks the data file before LMDB opens it. LMDB maps the file and trusts its content, so a
  * foreign or truncated file would crash the process without a message.
  *
- * Only certain facts are checked: the magic numbers of both head pages, and that the pages to which
- * the newest one points, the roots of all trees, lie within the file. Files of another LMDB format
- * are left to LMDB.
+ * It checks only what must hold for every sound file: both head (meta) pages have LMDB's magic
+ * number, and the root pages of all trees, as the newer head page lists them, lie within the file.
+ * Files of another LMDB format are left to LMDB.
  *
  * Once the tables can be read, the size of the file is compared with the largest size on record,
  * because it never shrinks. (LMDB's own last page is no measure: free pages at the end may never

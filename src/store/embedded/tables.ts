@@ -190,9 +190,7 @@ export function snapshot<T>({ root }: DataFile, read: () => T): T {
   });
 }
 
-/**
- * Where a transaction failed. In `"begin"` and `"body"`, it is certain that nothing was written.
- */
+/** Where a transaction failed. In `"begin"` and `"body"`, certainly nothing was written. */
 export type TransactionPhase = "begin" | "body" | "commit";
 
 /** A transaction failed; `phase` says in which step. */

@@ -228,9 +228,7 @@ export class Tail {
     for (const { wake } of concerned) wake();
   }
 
-  /**
-   * Empties the cache and continues at `revision`. Watches behind it read the log by themselves.
-   */
+  /** Empties the cache and continues at `revision`. Watches behind it read the log themselves. */
   #skipTo(revision: Revision): void {
     this.#cached = [];
     this.#cachedBytes = 0;

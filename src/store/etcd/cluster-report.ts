@@ -38,9 +38,9 @@ export interface EtcdSilentMember {
 }
 
 /**
- * Asks each member of a cluster about itself, also without a majority, when reads fail. Members
- * that the options do not name are called at their advertised addresses, but only if they are
- * protected as well as those that are named.
+ * Asks each member of a cluster about itself. This works even while reads fail for lack of a
+ * majority. Members that the options do not name are called at their advertised addresses, but only
+ * if they are protected as well as those that are named.
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) before anything is sent.
  */

@@ -26,9 +26,10 @@ const NESTED_AFTER_REFUSAL = 64;
 /**
  * # The two forms of a commit
  *
- * **Nested**: one transaction per part, within one without conditions. etcd judges each part by
- * itself, as the contract demands. The price is an evaluation and an answer per part, and repeated
- * comparisons of the keys on which all parts depend (the worker's key, the queue's settings).
+ * **Nested**: one transaction per part, within one without conditions. etcd checks the guards of
+ * each part separately, as `Store.commit` requires. The price is an evaluation and an answer per
+ * part, and repeated comparisons of the keys on which all parts depend (the worker's key, the
+ * queue's settings).
  *
  * **Flat**: one transaction with the guards of all parts together. If they hold, every part holds
  * by itself, all writes happen at one revision, and the result equals that of the nested form. If

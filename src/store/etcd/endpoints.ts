@@ -23,7 +23,7 @@ export class Endpoint {
   readonly port: number;
   /** Time of its last failed call, on the monotonic clock. */
   failedAt: number = Number.NEGATIVE_INFINITY;
-  /** Why it must not be used: a dangerous version, a learner, another cluster. */
+  /** Why it must not be used: it has a dangerous version, or belongs to another cluster. */
   excluded: string | undefined;
   /**
    * Whether several reads may be sent to it in one read-only transaction, which can crash some

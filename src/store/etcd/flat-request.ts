@@ -1,7 +1,4 @@
-/**
- * Builds the cheap form of a commit for etcd. Normally each part would need a nested etcd
- * transaction of its own.
- */
+/** Builds the cheap form of a commit, which avoids a nested etcd transaction for each part. */
 import { type Guard, guardRevision, isSameGuard, type Part } from "../part.ts";
 import { compareOf, kvRequestOf } from "./kv.ts";
 import { encodeTxnRequest, type RequestOp } from "./proto/generated/etcd.ts";

@@ -105,7 +105,7 @@ export function refusalOf(version: string): string | undefined {
   return undefined;
 }
 
-/** First patch without the defect, for each release line that has it. */
+/** The first patch that handles read-only transactions safely, for each affected release line. */
 const READS_TOGETHER_SINCE: Readonly<Record<string, number>> = { "3.4": 23, "3.5": 7 };
 
 /**

@@ -1,7 +1,4 @@
-/**
- * Sends the etcd driver's reads of keys and ranges, and batches concurrent reads of single entries
- * into one request.
- */
+/** Sends the etcd driver's reads, and batches concurrent reads of single entries. */
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import type { RangeOptions, RangePage } from "../store.ts";
 import { StoreUnavailableError } from "../store-errors.ts";

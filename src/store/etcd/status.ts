@@ -183,7 +183,7 @@ export interface CallStory {
   readonly keys?: (() => readonly string[]) | undefined;
 }
 
-/** The contract's error for a final verdict. */
+/** The `StoreError` for a call that is not retried any more. */
 export function storeError(
   { kind, applied }: Verdict,
   { where, text, bytes, lease, keys }: CallStory,
@@ -238,9 +238,7 @@ export function storeError(
   }
 }
 
-/**
- * The message for a denial. It lists the request's keys, since etcd does not say which it denied.
- */
+/** The message for a denial. It lists all keys, since etcd does not say which one it denied. */
 function denialText(text: string, keys: readonly string[]): string {
   if (!/permission denied|PermissionDenied/.test(text)) {
     return "etcd rejected the credentials: check the user name and password in the store URL.";

@@ -39,8 +39,8 @@ const BACKOFF_MAX_MS = 2_000;
 /** The wait for a new stream's first message doubles with each failure, up to this limit. */
 const FIRST_FRAME_MS_MAX = 30_000;
 /**
- * A created watch lowers the number of failures to this, not to 0: some servers create watches only
- * to end them, and should not be asked again after the shortest backoff.
+ * When the server confirms a watch, `#failures` drops to this, not to 0. Some servers confirm a
+ * watch and then cancel it, and should not be asked again after the shortest backoff.
  */
 const CREATED_FAILURES_MAX = 2;
 

@@ -100,9 +100,7 @@ export class LeaseTable {
     return this.#clock.after(ms, () => this.#expire(id));
   }
 
-  /**
-   * The timer has fired: ends the lease, or sets a new timer if the lease was renewed meanwhile.
-   */
+  /** Ends the lease when its timer fires, or sets a new timer if it was renewed meanwhile. */
   #expire(id: LeaseId): void {
     const lease = this.#leases.get(id);
     if (lease === undefined) return;

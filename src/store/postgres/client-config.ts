@@ -23,7 +23,8 @@ const TIMEOUT_OPTION = /(?<=^|[^\\]\s|^\s)(-c\s*|--)[a-z_-]+[_-]timeout=(\\.|\S)
 const ACCEPTED_MAX = 16;
 /**
  * For each location, the fingerprints of the last certificates that the user's
- * `checkServerIdentity` has accepted. `processWide` shares the map between copies of this package.
+ * `checkServerIdentity` has accepted. They go to the thread that renews a worker's lease, which
+ * cannot receive functions. `processWide` shares the map between copies of this package.
  */
 const ACCEPTED = processWide("certificates", () => new WeakMap<PostgresLocation, string[]>());
 

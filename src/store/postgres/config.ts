@@ -69,7 +69,7 @@ export interface PostgresConfig
   readonly connectionsMax?: number | undefined;
 }
 
-/** The allowed results of `typeof` for each option. A `connectionString` replaces this group. */
+/** The allowed results of `typeof` for each option. A `connectionString` replaces these four. */
 const ADDRESS_TYPES = {
   host: ["string"],
   port: ["number", "string"],

@@ -44,10 +44,10 @@ const SETTINGS = JSON.stringify({
 });
 
 /**
- * Makes the server drop a listener that has stopped reading, such as a suspended process. It would
- * keep all notifications for it, until its queue is full and every commit fails. Other connections
- * do not get this setting, because a large answer may have to wait for a blocked event loop. The
- * server ignores it on a Unix socket.
+ * Makes the server drop a listener that has stopped reading, such as a suspended process. Otherwise
+ * the server keeps all notifications until its queue is full and every commit fails. Other
+ * connections do not get this setting, because a large answer may have to wait for a blocked event
+ * loop. The server ignores it on a Unix socket.
  */
 const DROP_IF_UNREAD = `select set_config('tcp_user_timeout', '20s', false)
   where pg_backend_pid() = $1::bigint`;

@@ -27,7 +27,10 @@ import { type PostgresLocation, quoted } from "./url.ts";
 import { membersIn } from "./wire.ts";
 
 const NO_KEYS: KeyRange = { start: "", end: "" };
-/** The SQLSTATE `undefined_object`. Here it means that the schema lacks the type `untimed`. */
+/**
+ * The SQLSTATE `undefined_object`. Here it means that the schema is too old to have `untimed`, our
+ * SQL type whose use as a parameter switches `statement_timeout` off for that statement.
+ */
 const UNKNOWN_TYPE = "42704";
 
 const TEND: Procedure = {
@@ -91,8 +94,8 @@ export class Database {
   }
 
   /**
-   * Whether a revision is so far ahead that it may come from a new server. That adds at least
-   * `JUMP_MIN` to its last revision, which may be below ours, so half the distance is enough.
+   * Whether a revision is so far ahead that it may come from a new server. Such a server adds at
+   * least `JUMP_MIN` to its last revision, which may be below ours, so half the distance is enough.
    */
   isJump(revision: Revision): boolean {
     return revision - this.highestRevision >= JUMP_MIN / 2;
@@ -150,7 +153,7 @@ export class Database {
       return (await this.statements.rows(tries ? { ...request, ...tries } : request))[0] ?? [];
     } catch (error) {
       if (!usesUntimed || sqlStateOf((error as Error).cause) !== UNKNOWN_TYPE) throw error;
-      // A backup from before the upgrade was restored.
+      // A backup from before the schema got that type was restored, so call without it.
       this.#hasUntimedType = false;
       return this.call(procedure, values, tries);
     }
@@ -186,7 +189,7 @@ export class Database {
 
   /**
    * Ends expired leases, moves some of the writes that users' transactions have left for `range`
-   * from the inbox to their keys, and makes all revisions durable. A reader does none of that.
+   * from the inbox to their keys, and makes all revisions durable. With `isReader`, it only reads.
    */
   async maintain(
     range: KeyRange = NO_KEYS,

@@ -141,7 +141,8 @@ export function postgresError(
   const server = `PostgreSQL at ${address}`;
   const text = `${server}: ${description}.`;
   const cause = { cause: error };
-  // compat(data): only an earlier release's SQL functions depend on the default, behind a pooler.
+  // compat(data): behind a pooler, the SQL functions of an earlier release depend on the default
+  // isolation level.
   if (state === RAISED.isolation) {
     return new StoreRefusedError(
       `${server} uses the isolation level ${description}, for which the SQL functions of ` +

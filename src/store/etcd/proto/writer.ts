@@ -1,7 +1,4 @@
-/**
- * The protobuf writer with which the generated code encodes requests to etcd. Its methods are named
- * like those of protobufjs.
- */
+/** Encodes requests to etcd for the generated code. Its methods are named as in protobufjs. */
 
 /** Memory in which messages are put together; larger messages get their own. */
 const SCRATCH_BYTES = 65_536;
