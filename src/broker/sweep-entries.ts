@@ -4,10 +4,10 @@
  * `keep` setting.
  *
  * A task without steps is deleted from its entry alone. A workflow also has "belongings": its step
- * records and all its descendant tasks. A small workflow is deleted with them in one part. A large
- * one loses its belongings first and its entry last, so that a later sweep can finish an
- * interrupted removal. Parts are committed in chunks, with a pause after each, so other writers are
- * not held up.
+ * records and all its descendant tasks. A small workflow is deleted with them in one part (one
+ * transaction). A large one loses its belongings first and its entry last, so that a later sweep
+ * can finish an interrupted removal. Parts are committed in chunks, with a pause after each, so
+ * other writers are not held up.
  */
 
 import { pause, type Runtime } from "../base/async/loop.ts";
@@ -30,14 +30,14 @@ import { prepareRemovalOfChildren } from "./moves/earlier-holders.ts";
 import { sweepParts } from "./moves/sweep.ts";
 
 /**
- * Most deletions in one commit, as many writes as other large commits have. Other writers wait for
- * a few of these at most, which takes less than the promised 50 ms.
+ * The most deletions in one commit, which is the size of other large commits. Other writers wait
+ * for a few such commits at most, which takes less than the promised 50 ms.
  */
 export const SWEEP_WRITES_MAX = 400;
 
 const CHUNK_PAUSE_MS = 5;
 
-/** Tasks with steps that are examined together; that many small ones half fill a chunk. */
+/** How many workflows are read in one batch. That many small ones fill half a chunk. */
 const WORKFLOWS_TOGETHER = 16;
 const READS_AT_ONCE = 4;
 

@@ -1,7 +1,7 @@
 /**
  * Changes a single task: edit, reschedule, cancel, signal and retry. `app.tasks` and task handles
- * both call this class. A method validates its arguments, reads the task, and commits a part that
- * applies only if the task is unchanged. After a conflict, it reads the task again.
+ * both call this class. A method validates its arguments, reads the task, and commits a transaction
+ * (`Part`) that applies only if the task is unchanged. After a conflict, it reads the task again.
  *
  * With the option `tx`, a cancel or signal may be only stored in the user's SQL transaction, as a
  * "request" that is carried out after the commit. A later direct call must not overtake that, so
@@ -54,7 +54,6 @@ import { endBackoffs, withStepsDue } from "./retry/backoffs.ts";
 import { readEndedRun } from "./retry/ended-run.ts";
 import { parseRetryOptions, planAndRetry } from "./retry/retry.ts";
 
-/** The changes to one task that both `app.tasks` and handles offer. */
 export class TaskEditor implements TaskControl {
   readonly #store: PlainStore;
   readonly #runtime: Runtime;
@@ -106,7 +105,6 @@ export class TaskEditor implements TaskControl {
     return this.#editWaiting(id, resolveReschedule(when, this.#runtime.clock.now()));
   }
 
-  /** Replaces the input of a waiting task. */
   async edit(id: string, input: unknown): Promise<Revision> {
     return this.#editWaiting(id, { input: { value: input } });
   }
@@ -215,8 +213,8 @@ export class TaskEditor implements TaskControl {
       const changed = await this.#withNewInput(task, edit, "edit");
       const now = this.#runtime.clock.now();
       const edited = editPart(task, changed, now, hasRun);
-      // A failed step, or an item of a map's chunk, has a backoff of its own. A task that is made
-      // due now would otherwise wake up only to wait for that.
+      // A failed step has a backoff of its own, and so has each input of a `chunk` (a task that
+      // runs several inputs of a map). End it too, or the task would wake up only to wait for it.
       const hasBackoff = task.state?.asleep?.failing || task.spec.chunk;
       const endsBackoff = hasBackoff && (edit.dueAt ?? Infinity) <= now;
       const part = endsBackoff ? await withStepsDue(this.#store, task, edited, now) : edited;
@@ -260,7 +258,8 @@ export class TaskEditor implements TaskControl {
 async function hasRunSteps(store: Store, task: StoredTask): Promise<boolean> {
   const { spec, state } = task;
   if (!hasSteps(state)) return false;
-  // Such a retry begins the round `firstRound` without step records, but the state keeps its flag.
+  // A task begins a new round whenever it starts over without its steps. Such a retry begins the
+  // round `firstRound`, and `hasSteps` stays true although the step records were discarded.
   const isRoundOfNewInput = spec.firstRound !== undefined && spec.firstRound === spec.round;
   return !isRoundOfNewInput || (await readEndedRun(store, task)).records.size > 0;
 }

@@ -38,7 +38,7 @@ const STYLES = {
  * Colours are used only on a terminal, and not with `NO_COLOR` (https://no-color.org).
  */
 export class Output {
-  /** Whether the program ends when its output can no longer be written. */
+  /** Whether a failed write ends the program. Commands that log, such as a worker, clear it. */
   needed = true;
   readonly #deps: OutputDeps;
   #json = false;

@@ -1,5 +1,5 @@
 /**
- * # Tests the store contract on a store in use
+ * Implements `etask doctor --selftest`, which tests that a store in use meets the store contract.
  *
  * Runs the cases of `store/conformance` that can share a store, one after the other, each with its
  * own clients and its own prefix below `selftest/{nonce}/`. Nothing else is touched: no history is
@@ -42,7 +42,6 @@ const ADVICE =
   "Do not use this store: etask requires every case to pass. If it is a standard etcd or a " +
   "local directory, please report the failed cases and the store's version.";
 
-/** Options of {@link selftest}. */
 export interface SelftestOptions extends Runtime {
   /** Opens another client of the store. */
   readonly open: () => Promise<Store>;

@@ -35,7 +35,7 @@ const STOP_MESSAGE = "etask:stop";
  */
 const LISTENING_MESSAGE = "etask:listening";
 
-/** Whether {@link watchFiles} started this command, so that its code is the newest there is. */
+/** Whether {@link watchFiles} started this process as its child. */
 export function isWatched({ env }: Cli): boolean {
   return env.ETASK_WATCHED === VARIABLES.ETASK_WATCHED;
 }
@@ -186,7 +186,7 @@ class WatchedFiles {
     return this.#refreshNeighbors() || changed;
   }
 
-  /** Whether a file that counts has appeared since the last call. */
+  /** Whether an importable file has appeared beside a watched one since the last call. */
   #refreshNeighbors(): boolean {
     const known = this.#neighbors;
     if (!known) return false;

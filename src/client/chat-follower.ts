@@ -60,7 +60,7 @@ export class ChatFollower {
   /** Whether a reload is due. It may become due again while one is in progress. */
   #isOutdated = true;
   #isLoading = false;
-  /** Set from the call of `resumeStream` until a transport takes it. A failed load has no chat. */
+  /** Set from `resumeStream` until `takeLoadedChat`. `loaded` is absent if the load failed. */
   #resume: { readonly loaded: OpenedChat | undefined } | undefined;
   readonly #onTurn: FollowChatOptions["onTurn"];
   /** An ended turn that `onTurn` gets only once a reload has confirmed that it is the newest. */

@@ -1,9 +1,10 @@
 /**
  * Commits more transactions than fit into one request, for example to enqueue many tasks.
  *
- * The parts are split into chunks that each fill one commit, and a few chunks are in flight at
- * once. When a chunk fails, no new one is started, those in flight are awaited, and the report says
- * what is known of each part. If the process dies, the chunks that were committed remain.
+ * The transactions (parts) are split into chunks that each fill one commit, and a few chunks are in
+ * flight at once. When a chunk fails, no new one is started, those in flight are awaited, and the
+ * report says what is known of each part. If the process dies, the chunks that were committed
+ * remain.
  *
  * A bulk enqueue can work this way because every task has its id and its position in the queue
  * before the first chunk is sent. So the order of commits does not matter, and any chunk may be

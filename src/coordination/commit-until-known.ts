@@ -2,9 +2,9 @@
  * Retries a commit through an outage of the store, for writes that must not be dropped, such as
  * those of a running task.
  *
- * The retries end when the store says whether the part was applied. A try whose response was lost
- * may have been applied already. The store finds that out on the next try from the part's
- * `witness`, a key that the part writes.
+ * The retries end when the store says whether the part (a transaction) was applied. A try whose
+ * response was lost may have been applied already. The store finds that out on the next try from
+ * the part's `witness`, a key that the part writes.
  */
 import type { Runtime } from "../base/async/loop.ts";
 import { isEtaskError } from "../base/errors.ts";
@@ -14,7 +14,7 @@ import type { PartResult, Revision, Store } from "../store/store.ts";
 import { mayHaveLanded } from "../store/store-errors.ts";
 import { untilAnswered } from "./until-answered.ts";
 
-/** Errors that time or an operator resolves. Until then the data to be written exist only here. */
+/** Errors that pass, or that an operator can fix. Giving up on them would lose the write. */
 const TEMPORARY_CODES: readonly string[] = [
   "STORE_UNAVAILABLE",
   "STORE_FULL",

@@ -1,21 +1,19 @@
 /**
  * Election of one leader among any number of candidates, in any number of processes.
  *
- * The leader is whoever holds the key. The key is attached to a session's lease, so it goes when
- * the leader stops, or within the lease's time when its process dies. Candidates follow the key,
- * and when it is gone, each tries to open a session under it. One succeeds, because the key must be
- * absent; the others follow again.
+ * The leader is whoever holds one agreed key as a *session* (`session.ts`): a key with its own
+ * lease, which its process keeps renewing. So the key is deleted when the leader stops, or within
+ * the lease's TTL when its process dies. Candidates watch the key, and when it is gone, each tries
+ * to create it. One succeeds, because the key must be absent; the others watch again.
  *
  * There may be two leaders for a moment: the lease of the first one is gone, but its process has
  * not noticed yet. So whatever a leader does must be harmless when two do it; leadership only saves
  * work. A leader whose session is lost stops leading and becomes a candidate again. The lease is
- * renewed on this very thread, because a process with a blocked event loop cannot do a leader's
+ * renewed on the calling thread, because a process with a blocked event loop cannot do a leader's
  * work and should be replaced.
  *
- * While the store is away nobody is elected, and a leader stops after 0.9 of its lease. A process
- * that dies between grant and put leaves a lease without a key.
- *
- * A *session* is a key with its own lease, which its process keeps renewing (`session.ts`).
+ * During an outage of the store nobody is elected, and a leader stops after 90% of its lease's TTL.
+ * A process that dies after it got its lease, but before it wrote the key, leaves an unused lease.
  */
 import type { Runtime } from "../base/async/loop.ts";
 import type { Store } from "../store/store.ts";
@@ -23,7 +21,6 @@ import { StoreRefusedError } from "../store/store-errors.ts";
 import { untilGone } from "./follower.ts";
 import { openSession, type Session } from "./session.ts";
 
-/** What an election is about. */
 export interface ElectionOptions {
   readonly key: string;
   /** The key's value, which must differ from that of every other candidate. */

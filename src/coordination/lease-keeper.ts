@@ -2,23 +2,21 @@
  * Keeps one lease alive, off the thread that runs user code.
  *
  * A handler may block the event loop for longer than the lease lives. That is bad style, but the
- * worker is not dead and must not lose its tasks. So a `worker_thread` renews the lease, with a
- * store of its own opened from the store's URL. The two threads share two times: when the last
+ * worker is not dead and must not lose its tasks. So a `worker_thread` renews the lease, over its
+ * own connection opened from the store's URL. The two threads share two times: when the last
  * successful renewal was *sent*, and when the last outage ended. A store without a URL (the memory
- * driver) exists in one thread only, so its leases are renewed there. So are leases that should end
- * when this very thread is blocked.
+ * driver) exists in one thread only, so its leases are renewed there. So are leases that should
+ * expire when the caller's event loop is blocked, such as a leader's.
  *
  * All leases of an open store share that thread; see `lease-thread-link.ts`.
  *
  * Renewals are sent three times per TTL. During a store outage the thread keeps trying;
- * `lastAnsweredAt` then ages, and the session decides when to give up.
+ * `lastAnsweredAt` then ages, and the lease's owner, a `Session` (`session.ts`), decides when to
+ * give up.
  *
  * If the process dies, the thread dies with it and the lease expires. If only the thread dies (out
  * of memory, for example), the renewals stop, `lastAnsweredAt` ages, and the session ends itself in
  * time.
- *
- * A *session* (`session.ts`) is the owner of the lease: a key that exists while its process counts
- * as alive.
  */
 
 import { createDeferred } from "../base/async/deferred.ts";

@@ -154,8 +154,7 @@ class LeaseThread {
       writeNow: (write) => {
         const written = new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT);
         send({ write, written });
-        // The returned function blocks this thread until the lease thread sets the flag, or for
-        // `ms`.
+        // Blocks this thread until the lease thread sets the flag, or for at most `ms`.
         return [(ms) => Atomics.wait(new Int32Array(written), 0, 0, ms)];
       },
       stop: () => {

@@ -15,8 +15,9 @@ const TYPES: Readonly<Record<string, string>> = {
 const PAGE = "index.html";
 
 /**
- * Reads the page for each request, because an upgrade may have replaced the files. Its content
- * security policy permits the only inline script, which makes relative addresses work, by its hash.
+ * Reads the page for each request, because an upgrade may have replaced the files. The page has one
+ * inline script, which makes relative addresses work. The content security policy permits that
+ * script by its hash.
  */
 export async function readPage(): Promise<{ readonly body: string; readonly policy: string }> {
   const body = await readFile(fileOf(PAGE), "utf8");

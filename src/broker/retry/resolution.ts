@@ -117,6 +117,7 @@ export async function stepResolution(
     writes.push(recordWrite(task.id, step.key, resolvedRecord(step, given)));
     return { guards: [], writes, warnings: [] };
   }
+  // `chunk` is set for a `ctx.map` that runs several inputs in each child task.
   if (!child || chunk !== undefined) {
     const root = task.spec.parent?.root ?? task.spec.parent?.id ?? task.id;
     const why = chunk === undefined ? "could not start its task" : "runs its inputs in chunks";
@@ -141,7 +142,7 @@ export function siblingWarnings({ name, tasks }: FailedStep, child: StoredTask):
   return [`Only ${child.id} is resolved. These tasks of ${name} run again: ${firstFew(ids, 5)}.`];
 }
 
-/** The record of an ended function, wait or undo, with the given result. */
+/** The record of an ended `ctx.step`, wait or undo, with the given result. */
 export function resolvedRecord(
   { key, name, stored }: Omit<FailedStep, "tasks">,
   given: GivenResult,
@@ -158,7 +159,7 @@ export function resolvedRecord(
   throw new InvalidOptionsError(`result: The ${name} has no result. Omit it.`);
 }
 
-/** Resets the step's undo, which was closed as needless when the step failed. */
+/** Reopens the step's undo. When the step failed, its undo was marked as done without running. */
 function armedUndo({ task, records }: FailedWorkflow, { key }: FailedStep): Write[] {
   const undo = records.get(attachedKey(key, "undo"));
   if (!undo) return [];
@@ -208,7 +209,6 @@ async function undoneWarnings(store: Store, task: StoredTask): Promise<string[]>
   return [`Task ${task.id} succeeds although these steps stay undone: ${firstFew(undone, 5)}.`];
 }
 
-/** Replaces the record of a step, an undo or a race. */
 export function recordWrite(id: string, key: string, record: StepRecord): Write {
   return put(recordKey(id, key), WITH_STEPS.encode(record));
 }

@@ -4,9 +4,10 @@
  * supplies its result so that it does not run twice.
  *
  * There are three cases: a whole waiting task, one open step of a waiting workflow, and a failed
- * child task whose workflow has not yet seen the failure. Each builds a part that writes what a
- * worker would have written after a success, so nothing is retried. It applies only if the queue is
- * still paused and the task is unchanged, so no worker can have started the work meanwhile.
+ * child task whose workflow has not yet seen the failure. Each builds a part (a transaction) that
+ * writes what a worker would have written after a success, so nothing is retried. It applies only
+ * if the queue is still paused and the task is unchanged, so no worker can have started the work
+ * meanwhile.
  */
 
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -45,7 +46,6 @@ import {
   taskResolution,
 } from "./resolution.ts";
 
-/** The commit of such a resolve. */
 export interface WaitingResolution {
   readonly part: Part;
   readonly warnings: readonly string[];

@@ -2,7 +2,7 @@
  * Implements `app.tasks.retryMany`, which retries the ended tasks that match a filter. `actOnMany`
  * lists the tasks and calls back for each one; this file selects them, optionally skips those whose
  * retry plan has warnings, and builds the report. With `acceptCode`, it instead resumes workflows
- * that are paused by a divergence.
+ * that are paused by a divergence, which means that their code does not match their recorded steps.
  *
  * Calls may overlap, and each task is retried once. A retried task that fails again meanwhile must
  * be left alone, so a task is retried only if it had ended at the store revision at which the first
@@ -161,7 +161,7 @@ export async function retryMany(
   }
   const state = statesOf(filter);
   const isOnlyFailed = state.every((each) => each === "failed");
-  // `{revision}/{position}` has the format of a position by time, so that parser serves.
+  // The cursor has the same format as `{ms}/{id}`, so `positionIn` parses it: `ms` is the revision.
   const parsed = isOnlyFailed ? positionIn(from) : undefined;
   const continued = parsed && { startRevision: parsed.ms, cursor: parsed.id };
   // The listing calls this test later, when `selection` and `startRevision` are set.
@@ -191,7 +191,7 @@ export async function retryMany(
     if (!dryRun) await retry(id, { ...change, ...asListed }, view);
     return true;
   };
-  // "letters" is the order of the index of failures, the dead letters.
+  // The order "letters" lists tasks from the index of failed tasks (the dead letters).
   const order = isOnlyFailed ? "letters" : "id";
   const { skipped, ...report } = await actOnMany(
     { store, clock, order, ...selection, can: () => true, act },

@@ -1,7 +1,7 @@
 /**
  * The entry point of a manual retry: validates its options, and builds its plan (what will run
- * again) and the part that starts the new run. `TaskEditor` commits that part. The other files of
- * this folder do the work, in this order:
+ * again) and the part (transaction) that starts the new run. `TaskEditor` commits it. The other
+ * files of this folder do the work, in this order:
  *
  * 1. `ended-run.ts` reads the history, and `decision.ts` decides which steps run again.
  * 2. `plan.ts`, `warnings.ts` and `cautions.ts` describe that decision to a person.
@@ -42,7 +42,6 @@ import { type PlanAndAdvice, planRetry } from "./plan.ts";
 
 const OPTIONS = [...EDIT_OPTIONS, "from", "rerun", "dryRun", "acceptCode", "ifDivergence"];
 
-/** Validates the options of a manual retry, and returns them as an `Edit`. */
 export function parseRetryOptions(options: RetryPlanOptions, now: number): Edit {
   requireKnownKeys("retry", options, OPTIONS);
   const { acceptCode: _, ifDivergence: _shown, ...rest } = options;
@@ -102,7 +101,8 @@ export async function planAndRetry(
 }
 
 /**
- * Builds the part that runs an ended task again under the same id, in its next generation.
+ * Builds the part that runs an ended task again under the same id, and raises its generation, which
+ * counts manual retries.
  *
  * @throws TaskHasParentError (`TASK_HAS_PARENT`) when it is a step, unless its parent retries it or
  * its undo has failed.
@@ -136,7 +136,7 @@ export async function retryPart(
   }
   const run =
     resumesUndo || isAnew ? undefined : await readEndedRun(store, task, context.amendment);
-  // A child whose undos are retried remembers its first end, which its parent's history keeps.
+  // Retrying a child's undos makes it end twice. Save the first end, which its parent has seen.
   const asStep = context.asStep ?? keptFirstEnd(task);
   const decided = { ...(run && decideRetry(run, edit).spec), ...asStep };
   return beginRun(store, task, { is: "retry", edit, spec: decided }, context);

@@ -3,8 +3,8 @@
  *
  * Suppose that a workflow runs `draft`, sends it for review in `notify`, waits for an approval, and
  * then runs `publish`. If a retry repeats `draft`, the old approval may no longer apply. These
- * functions find such steps for the plan's warnings. They also find the steps to forget when the
- * option `rerun` names a wait.
+ * functions find such steps for the plan's warnings. When the option `rerun` names a wait, they
+ * also find the steps to "forget": their records are discarded, so that they run again.
  *
  * A callback has two records: its seed, which creates its token, and its wait. `beginningOf`
  * returns the seed of a callback, and any other step unchanged.
@@ -24,7 +24,6 @@ import {
 } from "./ended-run.ts";
 import { beginningOf, restartedLosers } from "./steps-from.ts";
 
-/** The part of a retry's decision that concerns its waits. */
 interface Decided {
   readonly run: EndedRun;
   readonly keeps: readonly string[];
@@ -55,9 +54,10 @@ export function hasVisibleOutcome(run: EndedRun, key: string): boolean {
 /**
  * Whether `wait` ended after the step `key` had an outcome that a person could see.
  *
- * Normally that is the step's end. Its request counts instead if it is a map or a child workflow
- * with inner work that ended earlier (`isNested`), or if an earlier retry has repeated it, which
- * discarded its first end.
+ * Normally the outcome is visible from the step's end on. In two cases it may have been visible
+ * sooner, so the moment when the handler requested the step is used: a map or child workflow has
+ * inner work that ended earlier (`isNested`), or an earlier retry has repeated the step and
+ * discarded its first end (`spec.forgot`).
  */
 export function cameAfter(run: EndedRun, wait: string, key: string, isNested: boolean): boolean {
   const isEarly = isNested || Object.hasOwn(run.task.spec.forgot ?? {}, ownKey(key));
@@ -116,7 +116,8 @@ export function sendersOfOldToken({ run, keeps, forgets }: Decided, wait: string
 
 /**
  * Whether a step may have sent a token that an earlier retry has replaced. Such a step is older
- * than the current token, so positions cannot show this; that retry has listed it in the spec.
+ * than the current token, so the order of the history cannot show this. That retry has therefore
+ * listed the step in the task's spec.
  */
 function hasOldToken({ task }: EndedRun, key: string): boolean {
   return task.spec.retried?.senders?.includes(key) === true;

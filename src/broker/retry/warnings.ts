@@ -42,7 +42,6 @@ export function namesInPlan(
   return keys.map((key) => [...path, nameInPlan(run, key)].join("/"));
 }
 
-/** The first few names, for a sentence. */
 export function quotedNames(names: readonly string[]): string {
   const quoted = names.map((name) => shown(name));
   return firstFew(quoted, NAMES_SHOWN);
@@ -225,7 +224,7 @@ function aboutResponses({ catchResponses }: StepsDecision, list: ListSteps): str
 /** Warns of failures that the handler had caught, if no failed step has ended the workflow. */
 function aboutHandledFailures(decision: StepsDecision, list: ListSteps, path: readonly string[]) {
   const { run, fallback, keptFailures } = decision;
-  // Without a `fallback`, not even an empty one, the retry has something else to run.
+  // `fallback`, the caught failures to rerun, is `undefined` if the retry has other work to run.
   if (!fallback) return [];
   const warnings = [];
   if (fallback.length > 0) {
@@ -303,9 +302,9 @@ function isMap({ records }: EndedRun, key: string): boolean {
 }
 
 /**
- * Whether the workflow ended with an error other than the failure of a step. This tests the code
- * and not the steps, because a workflow that a failed undo had stopped has `STEP_FAILED` although
- * no step has failed.
+ * Whether the workflow ended with an error other than the failure of a step. This tests the error's
+ * code and not the steps, because a workflow that a failed undo had stopped has `STEP_FAILED`
+ * although no step has failed.
  */
 function hasOwnError({ error }: EndedRun): boolean {
   return error !== undefined && error.code !== "STEP_FAILED";

@@ -1,12 +1,12 @@
 /**
- * Finds deadlocks: tasks that wait for each other's permits. A workflow keeps its permit until it
- * has ended. Meanwhile it may wait for a step that needs the same permit, or one that another
- * workflow keeps, which waits in turn.
+ * Finds deadlocks: tasks that wait for each other's permits. Under a limit of the kind
+ * `unfinished`, a workflow keeps its permit until it has ended. Meanwhile it may wait for a step
+ * that needs the same permit, or one that another workflow keeps, which waits in turn.
  *
  * The search goes from a waiting task to the holders of the permits that it needs, and from a
  * sleeping workflow to the steps that it waits for. A path that comes back to one of its tasks is a
- * deadlock. Only tasks that cannot go on in any other way count. After {@link READS_MAX} tasks the
- * answer is no.
+ * deadlock. Only tasks that cannot go on in any other way count. After reading {@link READS_MAX}
+ * tasks, the search gives up and reports no deadlock.
  */
 import type { Store } from "../../store/store.ts";
 import { readRecords } from "../../task/read/task-reader.ts";
@@ -18,7 +18,6 @@ import { holdersOf } from "./limit-holders.ts";
 
 const READS_MAX = 50;
 
-/** One search for a deadlock. */
 export class DeadlockSearch {
   readonly #store: Store;
   readonly #now: number;

@@ -34,8 +34,9 @@ import { isPostponedOften, longUnavailableNodes, whyPostponedCall } from "./why-
 import { whyScheduled } from "./why-scheduled.ts";
 import { obstaclesTo } from "./why-waiting.ts";
 
-/** Most tasks that one search reads, and most steps and limits that it follows in a row. */
+/** The most tasks that one search reads. `sampleSize` picks one of the two numbers. */
 const READS_MAX = { full: 40, small: 12 };
+/** The most steps and limits that a search follows in a row. */
 const DEPTH_MAX = 8;
 /** A task counts as failing persistently after this many failures; fewer are routine. */
 const FAILURES_MIN = 3;
@@ -62,7 +63,7 @@ export interface HoldUp {
 /** The live workers and running tasks, which a search reads at most once. */
 type Work = Pick<WorkView, "workers" | "running">;
 
-/** One search, whose reasons describe tasks as `redact` leaves them. */
+/** One search. `redact` removes from a task what the reader of the reasons may not see. */
 export class HoldUpSearch {
   readonly #store: Store;
   readonly #now: number;
@@ -101,7 +102,6 @@ export class HoldUpSearch {
     return firstBlocking(state?.asleep?.on ?? [], (id) => this.#visit(id, depth));
   }
 
-  /** All that keeps a pending task from starting. */
   async obstaclesTo(task: StoredTask): Promise<readonly WhyReason[]> {
     const store = this.#store;
     this.#work ??= { running: await listRunning(store), workers: await readWorkers(store) };

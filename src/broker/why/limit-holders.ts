@@ -20,10 +20,9 @@ import { lentTo } from "../limits/lent-to.ts";
 /** Most holders that are checked for hanging handlers. */
 const READS_MAX = 20;
 
-/** A task that holds a permit. */
 export interface LimitHolder {
   readonly id: string;
-  /** Names the worker in which its handler still runs, if its attempt has ended. */
+  /** Names the worker in which the task's handler still runs, if its attempt has ended. */
   readonly hangsIn?: string;
 }
 
@@ -34,6 +33,8 @@ export async function holdersOf(
 ): Promise<LimitHolder[]> {
   const { entries } = await store.range(permitRange({ name, key }));
   const permits = entries.flatMap((entry) => readOr(entry, decodePermit) ?? []);
+  // A worker may hold a permit itself, and lend it to one task after another. Such a permit has no
+  // task id, so `lentTo` looks up the tasks that use it.
   const lent = (await lentTo(store, name, permits)).filter((each) => each.key === key);
   const ids = [...permits, ...lent].flatMap(({ id }) => id ?? []).sort();
   const all = ids.map((id) => ({ id }));

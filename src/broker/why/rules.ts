@@ -39,7 +39,7 @@ export interface Rule {
   readonly isError?: true;
   /** How long tasks may have this reason before they are reported. A stall is reported sooner. */
   readonly afterMs: number;
-  /** A limit is doing its job, so the task's `warnAfter` replaces `afterMs`. */
+  /** Waiting for a limit is normal, so the task's `warnAfter`, if set, replaces `afterMs`. */
   readonly isLimit?: true;
   /** Completes "They are waiting for …", given their queue. Absent if they have ended. */
   readonly waitFor?: (queue: string, reason: WhyReason) => string;

@@ -14,7 +14,7 @@ import { SLOW_TASK_RULES, STALL_MS } from "./rules.ts";
 
 /** With fewer successes, a type's usual time can only lengthen the default allowance. */
 const SAMPLES_MIN = 5;
-/** The successes needed to judge a wait with a timeout, which may be meant to expire. */
+/** A wait with a timeout may be meant to expire, so calling it late needs this many successes. */
 const TIMED_SAMPLES_MIN = 20;
 /** A task with fewer snoozes is never late for snoozing, however long they are. */
 const SNOOZES_MIN = 10;

@@ -65,7 +65,7 @@ export async function whyLimited(
     const describe = (holders: readonly LimitHolder[]) =>
       fullReason(cache, limit, holders, task.tasksAhead, obstacle.until - now);
     if (limit.kind !== "starts") return whyFull(store, now, task, limit, describe, deadlocks);
-    // A rate limit has no holders, unless it has got another kind since the task was enqueued.
+    // A rate limit (`starts`) has no holders, unless its kind has changed since the enqueue.
     return describe(cache.inForce(limit).kind === "starts" ? [] : await holdersOf(store, limit));
   };
   const explained = await Promise.all(task.limits.map(explain));

@@ -4,7 +4,9 @@
  * For each queue, it reads a sample of the waiting tasks, and groups them by the limit that holds
  * them back, or else by task name. The oldest task of each group is explained by the same code as
  * in `why`, so a queue and its tasks never give different reasons. Finally, groups that wait for
- * the same thing are merged.
+ * the same thing are merged. A queue is stored in "shards", its partitions, and in "subqueues",
+ * each of which has the tasks with the same limits and limit keys. A long queue is sampled from the
+ * heads of both.
  *
  * A group may hide a stall: one customer's permit is stuck, while the oldest task belongs to
  * another customer and waits normally. So a group lists `SUSPECTS`, which the diagnosis checks too.
@@ -66,7 +68,6 @@ interface SampledTask extends WaitingEntry {
 /** A queue with its groups of held-back tasks, ordered by their size times their waiting time. */
 export type HeldQueue = QueueLoad & { readonly held: readonly HeldTasks[] };
 
-/** The queues, workers and running tasks. */
 export interface HeldWork extends WorkView {
   readonly queues: readonly HeldQueue[];
 }
@@ -84,6 +85,7 @@ export async function viewHeldWork(store: Store, now: number): Promise<HeldWork>
 async function explainQueue(store: Store, now: number, view: QueueLoad, work: WorkView) {
   const judge = createJudge(store, now, work);
   const workers = workersOf(work.workers, view.queue);
+  // `keysFirst` first tries to sample only the keys; `loadValues` reads values where needed.
   const groups = await keysFirst(async (mayOmitValues) =>
     groupsIn(store, now, await sampleQueue(store, now, view, mayOmitValues)),
   );
@@ -133,7 +135,6 @@ function explanationOf(reason: WhyReason, queue: string): Explanation {
   return { reason, waitFor: ruleOf(reason)?.waitFor?.(queue, reason) ?? "" };
 }
 
-/** Why a waiting task does not start. */
 type Explanation = Pick<HeldTasks, "reason" | "waitFor" | typeof SUSPECTS>;
 
 /**
@@ -226,7 +227,7 @@ async function groupsIn(store: Store, now: number, sample: Sample): Promise<Grou
     return { limit: full?.name, obstacle: full ? "full" : "none" };
   };
   const tasks = sample.tasks.map((task) => ({ ...task, ...obstacleOf(task) }));
-  // Tasks without an obstacle are grouped by their names, which only their values have.
+  // Tasks without an obstacle are grouped by name, which is in an entry's value and not its key.
   const unblocked = tasks.filter(({ obstacle }) => obstacle === "none");
   const blocked = tasks.filter(({ obstacle }) => obstacle !== "none");
   const sameObstacle = groupBy(

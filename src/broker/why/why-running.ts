@@ -27,8 +27,8 @@ import { whyAtNode } from "./why-at-node.ts";
 import { BLOCKED, whySteps } from "./why-scheduled.ts";
 
 /**
- * A step that still waits for its database stores a new error within this time after its backoff.
- * An older error is out of date.
+ * While a step waits for its database, it stores a new error at most this long after the end of its
+ * backoff. If none has come by then, the stored error is out of date.
  */
 const RENEWED_MS = 70_000;
 

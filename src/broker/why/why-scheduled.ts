@@ -148,6 +148,7 @@ export function quotesReason({ code, text }: WhyReason, cause: WhyReason): boole
 function laterReason({ id, spec, state }: StoredTask, redacted: TaskView, left: string): WhyReason {
   // Somebody has chosen that time, so starting the task early is no remedy.
   const remedy = `etask tasks get ${id}` as const;
+  // `pauseCauseOf` says what the task lacks: here a worker that can start it.
   if (pauseCauseOf(state) === "worker") {
     const text = `${unstartedText(redacted)}. The next try starts in ${left}`;
     return withError(because("retry-later", text, remedy), redacted.error);

@@ -37,7 +37,10 @@ import { withStateOfHolders } from "./stalled-holders.ts";
 import { whyLimited } from "./why-limited.ts";
 import { whyZombie, zombieWithPermit } from "./why-zombie.ts";
 
-/** Most subqueues in which the tasks before a task are counted. */
+/**
+ * The most subqueues in which tasks ahead are counted. A subqueue has those tasks of a queue that
+ * share the same limits and limit keys. Other tasks are in its shards (partitions).
+ */
 const SUBQUEUES_MAX = 128;
 
 /** The snapshot from which all tasks of one queue are explained. */
@@ -203,7 +206,6 @@ function strictReason(queue: string, first: string): WhyReason {
   return because("strict-order", text, `etask tasks why ${first}`);
 }
 
-/** The tasks that are taken before a given one. */
 interface Ahead {
   readonly count: number;
   /** False if there are more, in subqueues that were not read. */

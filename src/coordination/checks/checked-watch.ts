@@ -34,7 +34,10 @@ import { KeyTally } from "./key-tally.ts";
  */
 const FIRST_CHECK_MS = 1_000;
 const CHECK_MS = 20_000;
-/** Backlogs are checked less often, because other workers also search them for missed tasks. */
+/**
+ * A backlog is a range that lists waiting tasks. It is checked less often, because other workers
+ * also search it for missed tasks.
+ */
 const BACKLOG_CHECK_MS = 40_000;
 /** A watch that has delivered something within this time is not silent. */
 const ACTIVE_MS = 1_000;
@@ -44,11 +47,9 @@ const ARRIVAL_MS = 10_000;
 interface CheckedWatchDeps {
   readonly store: Store;
   readonly clock: Clock;
-  /** Whether the range is one in which many tasks may wait for long. */
   readonly isBacklog: boolean;
 }
 
-/** A watch that a check can replace or end. */
 export class CheckedWatch {
   readonly range: KeyRange;
   readonly #deps: CheckedWatchDeps;
@@ -303,8 +304,7 @@ export class CheckedWatch {
     const { store, isBacklog } = this.#deps;
     const first = await sampleKeys(store, this.range, { limit: SHORT_RANGE_MAX, revision });
     if (first.count <= SHORT_RANGE_MAX) return first;
-    // A backlog needs no checksum to find a lost delete: a worker's attempt to take that task
-    // fails.
+    // A backlog needs no checksum: a lost delete shows when a worker fails to take that task.
     const limit = isBacklog ? SHORT_RANGE_MAX : RANGE_LIMIT_MAX;
     const [sample, activity] = await Promise.all([
       sampleKeys(store, this.range, { limit, count: true, revision }),

@@ -7,8 +7,8 @@
  * An unsupported field is refused and never ignored, because it may be the one that was meant to
  * prevent harm, such as `dryRun` or `revision`.
  *
- * compat(api): the route and the actions' names, which are older than the operations', were
- * released.
+ * compat(api): the route and the action names have been released, so they stay although the
+ * operations have other names.
  */
 import type { Operation, OperationInput } from "../../app/operations/operation.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
