@@ -133,9 +133,7 @@ function observeProcess(): () => void {
   };
 }
 
-/**
- * Whether a timer has yet to fire, and is worth waiting for: referenced, short and not repeating.
- */
+/** Whether a timer has yet to fire, and is worth waiting for: referenced, short, not repeating. */
 function isTimerPending(timer: NodeTimer): boolean {
   return !timer._destroyed && timer.hasRef() && !timer._repeat && timer._idleTimeout <= WAIT_MS_MAX;
 }

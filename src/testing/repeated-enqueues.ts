@@ -35,9 +35,7 @@ export class RepeatedEnqueues {
     openInstances.add(this);
   }
 
-  /**
-   * Wraps `observed`, the hooks around one call of a handler, so that they also see its enqueues.
-   */
+  /** Wraps `observed`, the hooks around one call of a handler, so that they see its enqueues. */
   observe(call: HandlerCall, observed: ObservedCall): ObservedCall {
     if (!openInstances.has(this)) return observed;
     const observer = this.#observerOf(call);

@@ -61,9 +61,7 @@ export class StuckTest {
   #isWatching = false;
   #lastHint = "";
 
-  /**
-   * `apps` are the test's apps; the list grows with each restart. `time` moves the test's clock.
-   */
+  /** `apps` grows with each restart of the test's app. `time` moves the test's clock. */
   constructor(apps: readonly App[], time: TimeSkipper) {
     this.#apps = apps;
     this.#time = time;

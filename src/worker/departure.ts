@@ -1,6 +1,6 @@
 /**
- * The last step when a worker stops or has lost its lease: it gives back its permits and closes its
- * session.
+ * The last step when a worker stops or has lost its lease: it gives back its *permits* (its shares
+ * of limits), and closes its *session*, the leased key that shows it to be alive.
  *
  * Normally `leave` closes the session at once. But other workers free the permits of a worker whose
  * session is gone. So if a handler with permits is still running, because it has outlasted the
@@ -92,8 +92,8 @@ export class Departure {
    * Closes the session. If handlers with permits still run, it sets {@link pending} and returns
    * without waiting for them. Never rejects.
    *
-   * `wasRefused`: the store has refused a take of this worker. That leaves a key behind, which has
-   * to be deleted.
+   * `wasRefused`: the store has refused a commit by which this worker tried to take tasks. That
+   * leaves a key behind, which has to be deleted.
    */
   async leave(wasRefused: boolean): Promise<void> {
     const { session, record } = this.#deps;

@@ -1,7 +1,7 @@
 /**
- * Wires the components of a worker together and runs them, for one life: the time from the worker's
- * registration under a fresh random id to the end of its session. `worker.ts` creates a {@link
- * Life} each time, and calls `live`.
+ * Wires the components of a worker together and runs them, for one *life*: the time from the
+ * worker's registration under a fresh random id to the end of its *session*, the leased key that
+ * shows it to be alive. `worker.ts` creates a {@link Life} each time, and calls `live`.
  *
  * During a life the worker watches its queues and the other workers, takes tasks, runs them, and
  * requeues the tasks of dead workers. A life ends in one of three ways:
@@ -139,7 +139,7 @@ export class Life {
   readonly #statistics: MinuteStatistics | undefined;
   readonly #recentOutcomes: RecentOutcomes | undefined;
   readonly #tasks: Pick<RunnableTasks, "find">;
-  /** Knows the free permits. */
+  /** Knows the free *permits*: the entries in the store by which tasks count against limits. */
   readonly #permits: PermitView;
   /** Watches the waiting tasks of the queues. */
   readonly #following: Followers;
@@ -420,8 +420,8 @@ export class Life {
   }
 
   /**
-   * Call this when a slot may be free, or when a handler has begun or ceased to hang: to keep its
-   * slot after its attempt has ended.
+   * Call this when a slot may be free, or when a handler starts or stops *hanging*. A hanging
+   * handler keeps its slot although its attempt has ended.
    */
   wake(): void {
     if (this.#status.lacksHanging) this.onHostSample();
@@ -471,8 +471,7 @@ export class Life {
     const stopWatchingCrashes = watchUnhandledErrors((cause) =>
       this.#session.writeNow(unhandledErrorPart(this.worker, cause, this.#session.alive())),
     );
-    // Exit hooks run in order. That of `watchUnhandledErrors` needs the session, which this one
-    // ends.
+    // This exit hook ends the session, so it must come after the one above, which needs it.
     this.departure.leaveAtExit();
     this.wake();
     const following = this.#following.run();

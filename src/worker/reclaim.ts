@@ -112,8 +112,8 @@ async function writeReclaimed(deps: ReclaimDeps, lease: Lease): Promise<readonly
 }
 
 /**
- * The keys of the survivors' lent permits. These belong to the worker and not to a task, so a
- * rescuer would otherwise free them once the worker's key is gone.
+ * The keys of the permits (shares of limits) lent to the survivors. These belong to the worker and
+ * not to a task, so a rescuer would otherwise free them once the worker's key is gone.
  */
 function lentPermits({ executor }: ReclaimDeps): readonly string[] {
   return executor.survivors.flatMap(({ attempt }) => attempt.lent ?? []).map(({ key }) => key);

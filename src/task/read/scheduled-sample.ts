@@ -23,7 +23,7 @@ import { readOr } from "./task-reader.ts";
 export const MINUTES_AHEAD: readonly number[] = [1, 10, 60, 1_440, 10_080];
 /** Most reads of {@link widenSample}. */
 const PROBES_MAX = 48;
-/** Entries per such read: normally, and in the periodic diagnosis, which uses small samples. */
+/** Entries per read of {@link widenSample}. The periodic diagnosis uses `small`. */
 const PROBE_SIZE = { full: 5, small: 2 };
 
 /** Some scheduled tasks. Their types are interleaved, lowest ids first. */

@@ -39,7 +39,7 @@ export type Paid = Readonly<Record<string, Payment>>;
 
 const NEXT = {
   id: "id",
-  /** The key prefix of the task's subqueue. */
+  /** The key prefix of its *subqueue*: the tasks in its queue with the same limits and keys. */
   line: "text",
   /** Its priority, and since when it has waited for a budget; the lowest goes first. */
   rank: "text",

@@ -1,7 +1,8 @@
 /**
  * The fields that a task carries from one state to the next: its counters, and a few times, flags
- * and permits. A ready entry has a copy of them, so that a worker can take the task without reading
- * its state. `current.ts` interprets the counters, and `next-counts.ts` changes them.
+ * and permits (its shares of limits). The key that lists a pending task in its queue has a copy, so
+ * that a worker can take the task without reading its state. `current.ts` interprets the counters,
+ * and `next-counts.ts` changes them.
  */
 import type { Paid } from "./budget-record.ts";
 import type { FieldTypes, RecordOf } from "./record-schema.ts";
@@ -19,7 +20,7 @@ export const COUNT_FIELDS = {
   attempt: "number",
   /** Of `attempt`: those whose worker died, if the task is blamed for that. */
   lost: "number?",
-  /** How often in a row a worker died with this task as the last suspect that it had started. */
+  /** How often in a row a worker died with this as the last crash suspect that it had started. */
   accused: "number?",
   /**
    * Of `attempt`: those that are written off, and count neither against the retry policy nor as
@@ -28,7 +29,7 @@ export const COUNT_FIELDS = {
   spent: "number?",
   /** How often the handler snoozed the task, or the workflow went to sleep. */
   snoozed: "number?",
-  /** Of `snoozed`: the sleeps and the start of a round, which users do not see as snoozes. */
+  /** Of `snoozed`: sleeps and new starts, as by `again()`, which users do not see as snoozes. */
   slept: "number?",
   /** When the first attempt started. Set once the task waits again, since `takenAt` will change. */
   firstAt: "number?",
@@ -54,7 +55,7 @@ export const COUNT_FIELDS = {
   trace: "text?",
   /** How many log lines and progress reports the handler has written. A replay skips as many. */
   told: "number?",
-  /** The last result that the handler had received when it wrote them. */
+  /** The revision of the last event, such as a result, that the handler had received by then. */
   toldAt: "number?",
   /**
    * How long the handler waits for its steps in memory before the workflow goes to sleep, if longer

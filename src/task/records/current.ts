@@ -22,8 +22,8 @@ export function currentState(spec: SpecRecord, state: StateRecord | undefined): 
 // What does it wait for?
 
 /**
- * `"steps"`: it is asleep until a step ends, be that a task, a signal or a timer. `"tasks"`: it is
- * deferred until tasks that are not its current steps have ended.
+ * `"steps"`: it is *asleep* until a step ends, be that a task, a signal or a timer. `"tasks"`: it
+ * is *deferred* until other tasks have ended, such as the children of its previous run.
  */
 export type Wait = "worker" | "time" | "steps" | "agent" | "tasks";
 
@@ -107,7 +107,7 @@ export function snoozesOf({ snoozed = 0, slept = 0 }: Partial<Counts>): number {
   return snoozed - slept;
 }
 
-// Has it begun? Each caller risks something else by a wrong answer, so there are several tests.
+// Has it begun? There are several tests, because callers differ in which wrong answer is harmful.
 
 /**
  * Whether this run still waits for its first start, as after an enqueue or a manual retry. A
@@ -136,7 +136,7 @@ export function hasCountedAttempt({ attempt, spent = 0, unbegun = 0 }: Counts): 
   return attempt > spent && attempt > unbegun;
 }
 
-/** Whether people are shown a waiting task as under way. A lost attempt leaves nothing to show. */
+/** Whether users see a waiting task as under way. An attempt whose worker died does not count. */
 export function looksUnderWay(spec: SpecRecord, counts: Counts): boolean {
   return hasSteps(counts) || snoozesOf(counts) > 0 || loopRound(spec) > 1;
 }
@@ -221,8 +221,8 @@ export function loopRound({ round = 1, firstRound = 1 }: SpecRecord): number {
 }
 
 /**
- * A string that identifies one run of a task id. It changes with a manual retry, with `again`, and
- * when the id is reused after a removal.
+ * The *edition*: a string that identifies one run of a task id. It changes with a manual retry,
+ * with `again`, and when the id is reused after a removal.
  */
 export function editionOf(spec: SpecRecord | undefined, counts: Counts): string {
   const round = roundOf(spec);

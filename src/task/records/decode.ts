@@ -93,9 +93,10 @@ export function decodeSpec(bytes: Uint8Array): SpecRecord {
 }
 
 /**
- * Reads a ready entry. It is stored flat, in one of two forms, which `createdAt` tells apart:
+ * Reads a *ready entry*, which lists a pending task in its queue. It is stored flat, in one of two
+ * forms, which `createdAt` tells apart:
  *
- * - short: `{ id, name, limits }`, only the fields that a take needs;
+ * - short: `{ id, name, limits }`, only the fields that a worker needs to take the task;
  * - with the whole spec, if that is small: `{ id, name, createdAt, queue, input, … }`.
  *
  * If the task has a state, either form also has its counters, beginning with `attempt`.

@@ -245,7 +245,7 @@ const CLAIM = {
   doubtUntil: "number?",
 } as const;
 
-/** Says which task holds a key under `unique/`, `throttle/` or `debounce/`. */
+/** A *claim*: says which task holds a key under `unique/`, `throttle/` or `debounce/`. */
 export interface ClaimRecord extends RecordOf<typeof CLAIM> {}
 
 /** Reads a claim. */

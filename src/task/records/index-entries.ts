@@ -133,8 +133,9 @@ function callEntry(task: IndexedTask, state: StateRecord): IndexEntry[] {
 }
 
 /**
- * The permits that a state lists: `permits` while the task runs, and `kept` until it ends. The
- * worker writes them when it takes the task. They are deleted with the last state that lists them.
+ * The permits (a task's shares of limits) that a state lists: `permits` while the task runs, and
+ * `kept` until it ends. The worker writes them when it takes the task. They are deleted with the
+ * last state that lists them.
  */
 function permitEntries(task: IndexedTask, state: StateRecord): IndexEntry[] {
   const { permits = [], kept = [], worker = "" } = state;
@@ -144,8 +145,9 @@ function permitEntries(task: IndexedTask, state: StateRecord): IndexEntry[] {
 }
 
 /**
- * The key under which a pending task waits. If it still needs a permit of some limit, that key is
- * in a subqueue, and otherwise in a shard.
+ * The key under which a pending task waits. If it has limits to pass, the key is in a *subqueue*,
+ * with the tasks that have the same limits and keys. Otherwise it is in a *shard*, one of the
+ * partitions that spread a queue over its workers.
  */
 export function waitingKey(task: IndexedTask, state: StateRecord | undefined): string {
   const at = positionOf(task, state);

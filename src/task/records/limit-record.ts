@@ -108,9 +108,9 @@ const PERMIT = {
   id: "id?",
   /** The worker that took the task; empty if the permit has a {@link HoldRecord}. */
   worker: "text",
-  /** The batch number of the take, as in the task's state. */
+  /** The number of the batch in which the worker took the task, as in the task's state. */
   hand: "number?",
-  /** The fence of the attempt, if the permit was later rewritten in another record version. */
+  /** The revision at which the task was taken, if the permit was rewritten in another version. */
   fence: "number?",
   /** The latest time at which the task starts. The permit counts for `perMs` from then. */
   at: "number?",
@@ -136,7 +136,7 @@ const HOLD = {
   /** The task that had the permit, and the permit's key. */
   id: "id",
   permit: "text",
-  /** The lowest fence of a call that was made under the permit. */
+  /** The lowest *fence* (revision at which an attempt began) of a call made under the permit. */
   since: "number",
   /** 1: the calls of the task's steps count, too. */
   steps: "number?",

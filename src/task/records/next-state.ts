@@ -7,7 +7,8 @@
  * caller's `changes`, in which `undefined` removes a field. `at` is the time of the change. Fields
  * that this release does not know are copied too, because a newer one may need them.
  *
- * A deferred run is `scheduled`, but its `dueAt` is only the time of the Beat's next check.
+ * A *deferred* run waits until other tasks have ended, such as the children of the previous run. It
+ * is `scheduled`, but its `dueAt` is only the time of the Beat's next check.
  */
 import type { Counts } from "./records.ts";
 import type { FinalState, TaskState } from "./state.ts";

@@ -273,7 +273,7 @@ const ACCEPTANCE = {
   address: "text",
   /** A digest of method and input. */
   call: "text",
-  /** The task's edition when the call was made. */
+  /** The task's *edition* at the call: a string that identifies one run of it (`editionOf`). */
   edition: "text",
   /** The number of the attempt within that edition, from `outcomesOf`. */
   outcomes: "number",
@@ -283,7 +283,7 @@ const ACCEPTANCE = {
   at: "number",
   /** 1 if the task has chosen the node by labels, and may go to another. */
   byLabels: "number?",
-  /** The edition of the manual retry that takes the call's result. */
+  /** The edition of the run, begun by a manual retry, that inherits the call's result. */
   retriedAs: "text?",
   /** Absent while the method runs. */
   end: "methodEnd?",
@@ -358,7 +358,7 @@ export interface AgentRecord extends RecordOf<typeof AGENT, ProcessFieldTypes> {
 }
 
 const RECLAIMED = {
-  /** The keys of the worker's own permits that these tasks use. */
+  /** The keys of the permits of limits that the worker holds itself, and has lent to its tasks. */
   permits: "texts",
 } as const;
 

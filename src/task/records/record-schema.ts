@@ -34,9 +34,7 @@ export interface FieldTypes {
   readonly failure: TaskFailure;
 }
 
-/**
- * A validator for each field type in `Known`, which is {@link FieldTypes} or an extension of it.
- */
+/** A validator for each field type in `Known`: {@link FieldTypes} or an extension of it. */
 export type Validators<Known> = { readonly [Kind in keyof Known]: (value: unknown) => boolean };
 
 /** The validators of {@link FieldTypes}. */

@@ -27,7 +27,7 @@ export interface TaskFieldTypes extends SpecFieldTypes, CountFieldTypes, WaitFie
 /** The field `v` of a record. Readers ignore unknown fields, so adding one does not raise it. */
 export const RECORD_VERSION = 1;
 
-/** The checked fields of {@link ReadyRecord}, besides {@link COUNTED} and its spec. */
+/** The checked fields of {@link ReadyRecord}, besides the counters (`Counts`) and its spec. */
 export const READY = {
   id: "id",
   name: "text",

@@ -84,7 +84,7 @@ export const SPEC = {
   /** 1: the caller gave `dueAt` or `expiresAt` as a date, not as a delay from `createdAt`. */
   dated: "number?",
 
-  // The claim. A task has at most one of these.
+  // The *claim*: a key that the task holds to prevent duplicates. It has at most one of these.
   /** The key that the task holds under `unique/` while it waits or runs. */
   unique: "id?",
   /**

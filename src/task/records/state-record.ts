@@ -25,7 +25,7 @@ const SHARED = {
   /** The release of that worker. */
   release: "text?",
   /**
-   * The batch number of the take, as in the worker's in-flight list `hand/{worker}/{batch}`. With
+   * The number of the batch in which the worker took the task, as in `hand/{worker}/{batch}`. With
    * `worker`, it makes the record unique, so a writer can recognize its own write after a lost
    * response.
    */

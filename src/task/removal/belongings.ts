@@ -1,6 +1,6 @@
 /**
  * To remove an ended workflow, one must also remove its *belongings*: all of its descendant tasks,
- * the records of steps (`step/`) and signals (`mail/`) of each, and their flags such as `over/`.
+ * the records of steps (`step/`) and signals (`mail/`) of each, and their flags (`FLAG_FAMILIES`).
  * Most workflows are small, so three range reads find all of that, and one commit can remove it.
  * This file does those reads. `remove-tree.ts` uses it, and handles larger workflows.
  *
@@ -35,7 +35,7 @@ import { readNoUndoMarker } from "../steps/no-undo-marker.ts";
 /** Most entries to read under `mail/`: they may hold inputs of a `ctx.map`, 150 kB each. */
 const MAIL_MAX = 20;
 
-/** The kinds of keys of which a workflow has at most one each: `bell/`, `over/` and `removing/`. */
+/** A workflow's flags: `bell/` (it has news), `over/` (its children must stop) and `removing/`. */
 const FLAG_FAMILIES = familiesRemovedBy("mark");
 
 /** Everything that belongs to a task besides its own records. */

@@ -7,7 +7,7 @@
  * task's spec, so one write of the spec can forget any number of steps:
  *
  * - `round` rises when the task starts over or gets another input, which forgets all steps;
- * - `forgot` maps single steps to the generation that forgot them.
+ * - `forgot` maps single steps to the *generation* (1, plus the manual retries) that forgot them.
  *
  * So the step `pay` has the key `pay` at first, `_2_pay` in round 2, and `_2-3_pay` once generation
  * 3 has forgotten it. In a *chunk*, a task that runs the handler for several inputs, each key also

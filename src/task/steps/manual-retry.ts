@@ -1,8 +1,8 @@
 /**
  * Decides which failed steps of a workflow run again after a manual retry. A failure that ended the
- * workflow runs again, while one that the handler caught and dealt with is kept (rule 10 of the
- * engine). If a failure that runs again had decided a race, that race is *reopened*: its branches
- * race again.
+ * workflow runs again, while one that the handler caught and dealt with is kept (rule 10 in
+ * `worker/steps/engine/README.md`). If a failure that runs again had decided a race, that race is
+ * *reopened*: its branches race again.
  *
  * The retry chooses the failures to keep, and stores their keys in the task's spec
  * (`broker/retry/decision.ts`). {@link ManualRetry} applies that list, both for the worker that
@@ -51,8 +51,8 @@ export function hasSucceeded({ record }: StoredStep, task: StepTask | undefined)
 }
 
 /**
- * The workflow's generation in which a step failed; else `undefined`. A child that names no parent
- * gets 0, which is before every retry.
+ * The workflow's *generation* (1, plus its manual retries) in which a step failed; else
+ * `undefined`. A child that names no parent gets 0, which is before every retry.
  */
 export function failedGenerationOf(
   { record }: StoredStep,

@@ -35,8 +35,9 @@ export function isWait({ kind }: { readonly kind: StepKind }): boolean {
 }
 
 /**
- * A chunk's record has an item with the outcome of each input. If an item is stored under a key of
- * its own, one of these numbers takes its place. compat(data): older versions fail on a number.
+ * A *chunk* is one task that runs several inputs of a `ctx.map`. Its record has an item with the
+ * outcome of each input. If an item is stored under a key of its own, one of these numbers takes
+ * its place. compat(data): older versions fail on a number.
  */
 export const STORED = { succeeded: 1, failed: 2 } as const;
 
@@ -79,7 +80,7 @@ const STEP = {
   at: "number",
   /** When the step began, if that was earlier. */
   since: "number?",
-  /** The fence of the attempt that wrote the record, which makes the record unique. */
+  /** The revision at which the writing attempt began, which makes the record unique. */
   fence: "number",
   /** The workflow's start time, which `ctx.now()` returns until the first event. */
   began: "number?",
@@ -88,7 +89,7 @@ const STEP = {
   /** 1: the step has ended, see `result` or `error`. */
   done: "number?",
   error: "failure?",
-  /** The workflow's generation, if not the first. Failures always have it. */
+  /** 1, plus the workflow's manual retries. May be absent if 1, but failures always have it. */
   generation: "number?",
   /** When a sleep ends, the wait for a signal times out, or a function is tried again. */
   until: "number?",

@@ -27,11 +27,9 @@ const PAUSE_MS = 250;
 export class DeferredRuns {
   readonly #store: Store;
   readonly #runtime: Runtime;
-  /** The noted tasks by id. The value tracks since when no worker has had a hook they wait for. */
+  /** The noted tasks by id. The value says since when no worker can run a hook that they await. */
   readonly #runs = new Map<string, MissingSince>();
-  /**
-   * The tasks to check in the next iteration. The others are noted again when their keys change.
-   */
+  /** The tasks to check in the next iteration. Others are noted again when their keys change. */
   readonly #toCheck = new Set<string>();
   readonly #wakeup = new Wakeup();
 

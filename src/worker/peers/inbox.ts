@@ -34,7 +34,7 @@ import { readOr } from "../../task/read/task-reader.ts";
 import { decodeCancel } from "../../task/records/decode.ts";
 import type { CancelRecord } from "../../task/records/records.ts";
 
-/** How long a signal that nobody here has a use for stays before it is deleted. */
+/** How long a signal that matches no running task, or an answered one, stays before deletion. */
 const UNMATCHED_MS = 5_000;
 
 /** A request to cancel a task. */
@@ -124,9 +124,7 @@ export class CancelInbox {
     if (!signal.aborted) await this.#store.commit([deletion]);
   }
 
-  /**
-   * Handles an ordinary cancel. Deletes the signal at `key` if the task turns out not to run here.
-   */
+  /** Handles an ordinary cancel. Deletes the signal at `key` if the task does not run here. */
   async #readAndPassCancel(id: string, key: string, signal: AbortSignal): Promise<void> {
     const read = () => this.#store.get(taskKey(id, "cancel"));
     const entry = await untilAnswered(read, this.#runtime, signal);

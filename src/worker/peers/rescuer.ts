@@ -36,7 +36,7 @@ import type { WorkerRecord } from "../../task/records/process-records.ts";
 import type { Roster } from "./roster.ts";
 
 const AUDIT_MS = 10_000;
-/** When the other workers try the rescue. The rest of the manual's 2 s is for the rescue itself. */
+/** When the other workers try the rescue. The docs promise it within 2 s, including its writes. */
 const BACKUP_DELAY_MS = { min: 1_000, jitter: 500 };
 
 interface RescuerDeps {
@@ -71,9 +71,7 @@ export class Rescuer {
     this.#startedAt = deps.runtime.clock.monotonic();
   }
 
-  /**
-   * Schedules the rescue for a worker that is gone. `known` is its last record, if that was seen.
-   */
+  /** Schedules the rescue for a worker that is gone. `known` is its last record, if seen. */
   vanished(worker: string, known: WorkerRecord | undefined = this.#spared.get(worker)): void {
     const wait = this.#deps.roster.prefersRescue(worker)
       ? 0
@@ -117,9 +115,7 @@ export class Rescuer {
     }
   }
 
-  /**
-   * Waits until a task is first spared, and then watches the claims; throws what the store throws.
-   */
+  /** Waits until a task is first spared, then watches the claims; throws what the store throws. */
   async followClaims(signal: AbortSignal): Promise<void> {
     await within(this.#hasSpared.promise, { signals: [signal] });
     const sink = {

@@ -5,10 +5,10 @@
  * A worker may die while an agent runs its task's call. This worker then adopts the attempt: it
  * records itself as the task's worker, and continues the attempt at once, without a slot.
  *
- * And a take may report a failure although the store has applied it. Each take stores an in-flight
- * list of its tasks. So a periodic audit compares this worker's lists with the tasks that it really
- * runs. The others are adopted or requeued like those of a dead worker, but the loss does not count
- * against them.
+ * And a *take*, the commit by which a worker starts pending tasks, may report a failure although
+ * the store has applied it. Each take stores an *in-flight list* that names its tasks. So a
+ * periodic audit compares this worker's lists with the tasks that it really runs. The others are
+ * adopted or requeued like those of a dead worker, but the loss does not count against them.
  */
 import { pause, type Runtime } from "../../base/async/loop.ts";
 import { type AdoptableTask, type Adopter, buildAdoption } from "../../broker/moves/adopt.ts";

@@ -13,7 +13,7 @@
  *   unchanged.
  * - Once a call is accepted, a worker that stops leaves the task running, for another one to
  *   continue.
- * - While a call is open or down, the attempt's permits pass to the node.
+ * - While a call is open or down, the attempt's permits (shares of limits) pass to the node.
  * - A record is deleted with the outcome that has used its result.
  */
 

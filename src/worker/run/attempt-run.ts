@@ -8,9 +8,9 @@
  * - Recording: `close` stops all other writes, and `recorded` is the commit of the outcome.
  * - Over. The handler may still run, as after a hard timeout, until `handlerEnded` is set.
  *
- * An attempt has lost its task if somebody else has changed the task's state. The store then
- * refuses its writes. Output, steps, streams and agent calls are set up at their first use, because
- * most tasks need none.
+ * A *chunk* of a map is one task that calls the handler for several inputs. An attempt has lost its
+ * task if somebody else has changed the task's state. The store then refuses its writes. Output,
+ * steps, streams and agent calls are set up at their first use, because most tasks need none.
  */
 
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
@@ -69,7 +69,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   /** `undefined` until it is read, if the task's queue entry had only a summary of it. */
   spec: SpecRecord | undefined;
   specBytes: number;
-  /** When the handler was last called, by the monotonic clock, and whether it has yet to yield. */
+  /** When the handler was last called (monotonic), and whether it has yet to reach an `await`. */
   handlerCalledAt = 0;
   isCalling = false;
   /** The run of microtasks in which the handler was called. No I/O happens during it. */
@@ -230,7 +230,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     ]);
   }
 
-  /** Reads the streams of earlier attempts, and retracts the chunks that no longer count. */
+  /** Reads the streams of earlier attempts, and retracts the values that no longer count. */
   async loadStreams(): Promise<void> {
     const streams = await this.#readStreams();
     if (!streams || this.#closed) return;
@@ -371,7 +371,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     const writes = this.#closeOutput(outcome);
     if (!streams) return writes;
     const end = handlerEndOf(outcome, Boolean(this.cancelRequest ?? this.#steps?.cancel));
-    // Close the streams after the steps: which chunks count depends on the steps' last records.
+    // Close the streams after the steps: which values count depends on the steps' last records.
     return Promise.resolve(writes)
       .then(() => streams.close(end))
       .then(() => writes);

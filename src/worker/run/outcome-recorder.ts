@@ -2,7 +2,7 @@
  * Stores the outcome of an attempt, and cleans up after it. `record` does three things:
  *
  * - It closes the attempt, and collects its last log lines, progress and steps.
- * - It commits these and the outcome in one part, guarded by the fence.
+ * - It commits these and the outcome atomically, provided that the attempt still holds its task.
  * - It reports the outcome (`outcome-report.ts`), tells the parent workflow, and frees what the
  *   attempt held.
  *
@@ -11,8 +11,8 @@
  * again. An outcome that ends the task stands, and the request is deleted afterwards.
  *
  * An in-flight list names the tasks that a worker has taken together, so that a rescuer finds them
- * if the worker dies. `state.hand` is its number. The list must stay until these tasks and their
- * permits are settled.
+ * if the worker dies. `state.hand` is its number. The list must stay until these tasks have their
+ * outcomes, and their *permits* (their shares of limits) are freed.
  */
 
 import { createIdSource, type IdSource } from "../../base/time/ids.ts";
@@ -192,7 +192,7 @@ export class OutcomeRecorder {
     const end = () => endAttempt(commit, attempt, outcome, facts);
     const { parent } = attempt.ready;
     if (!parent || outcome.kind !== "succeeded") return end();
-    // Siblings that a next step waits for end one at a time, as each is guarded by the others.
+    // Siblings that a next step waits for end one at a time: each commit checks the others' states.
     const ended = this.parents.exclusively(parent.id, attempt.id, end);
     this.#deps.notifier.onStoringSuccess(taskKey(attempt.id, "state"), ended);
     return ended;

@@ -1,8 +1,9 @@
 /**
  * Batches the commits that end attempts, because one call to the store for many of them costs the
- * store and this thread far less than one call each. Each attempt brings a part, which succeeds or
- * fails by itself within the call. For ordinary successes, the call also writes an *expiry entry*,
- * by which the tasks are removed after their retention, and which they share.
+ * store and this thread far less than one call each. Each attempt brings a *part*, its guards and
+ * writes, which succeeds or fails by itself within the call. For ordinary successes, the call also
+ * writes an *expiry entry*, by which the tasks are removed after their retention, and which they
+ * share.
  *
  * Parts from one run of microtasks are sent together. A store writes one commit after the other. So
  * while {@link CALLS_BUSY} calls are in flight, further parts are collected until one of these

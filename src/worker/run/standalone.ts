@@ -98,7 +98,7 @@ interface StandaloneHostDeps extends Pick<StepsHost, "store" | "fail">, Pick<Hos
   readonly clock: Clock;
 }
 
-/** A host with a made-up first attempt, which never loses its task and has no slot or limits. */
+/** A host with a made-up first attempt, which has no slot or limits. */
 function createHost(
   { task, spec }: Standalone,
   { store, clock, wait, fail }: StandaloneHostDeps,
@@ -142,6 +142,7 @@ function createHost(
       commit: async (part) => (await store.commit([part]))[0]?.revision ?? 0,
       start: unsupported,
       declareUndo: ignore,
+      // Asked only after a refused write. `false` would make the caller repeat that write.
       hasLostTask: async () => true,
     },
     slot: {

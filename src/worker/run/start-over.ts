@@ -27,8 +27,8 @@ import type { AttemptRunDeps } from "./run-deps.ts";
 
 /**
  * A fast loop rewrites its task so often that a caller who wants to change it may never succeed.
- * Such a caller writes a hold key, which the worker checks in every n-th round, and waits until
- * it is gone. That is well within the caller's 200 tries.
+ * Such a caller writes a *hold* key. In every n-th round, the worker checks for that key and waits
+ * until it is gone. That check comes well within the caller's 200 tries.
  */
 const ROUNDS_PER_HOLD_CHECK = 16;
 

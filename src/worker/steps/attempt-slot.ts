@@ -1,8 +1,8 @@
 /**
  * Manages a workflow's slot in its worker while the handler waits for steps.
  *
- * 1. When the handler waits for nothing but steps, the engine calls `rest`. That frees the slot.
- *    The handler stays in memory, because one of its branches may still be doing I/O.
+ * 1. When the handler waits for nothing but steps, the engine calls `free` to give up the slot. The
+ *    handler stays in memory, because one of its branches may still be doing I/O.
  * 2. `wait` blocks until a step may have ended, and `resume` then gets a slot back.
  * 3. After `awakeTimeoutMs` without activity, `msUntilSleep` is 0, and the task goes to sleep: its
  *    attempt ends, and a later one replays the handler.
@@ -126,7 +126,7 @@ export class AttemptSlot implements HostSlot {
   }
 
   async #regainSlot(): Promise<boolean> {
-    // A paused queue stops a handler in memory, just as it would stop its replay (rule 1).
+    // A paused queue stops a handler in memory, just as it would stop its replay (engine rule 1).
     if (this.#deps.settings.of(this.#run.attempt.position.queue).record.paused) return false;
     const hasSlot = (await this.#run.slot?.regain()) ?? true;
     if (hasSlot) this.#endRest?.();

@@ -5,8 +5,8 @@
  * `commits` (writes to the store), `slot` (waiting for steps) and `policy` (retries and timeouts).
  *
  * Each call of the handler gets its own `Workflow` from `begin`, and `close` ends the attempt.
- * Usually there is one call, but a chunk of `ctx.map` makes one for each of its inputs, and
- * `testApp` adds replays.
+ * Usually there is one call, but a *chunk* (one task for several inputs of a `ctx.map`) makes one
+ * per input, and `testApp` adds replays.
  */
 
 import { onAbort } from "../../base/async/aborted.ts";
@@ -191,7 +191,7 @@ export class AttemptSteps implements StepsHost {
     if (this.workflow) this.#deps.inputCheck.compare(this.run.task, this.spec);
     this.slot.close();
     this.testCall?.call.end();
-    // A later attempt needs the queued records, such as the deadlines of sleeps (rule 2).
+    // A later attempt needs the queued records, such as the deadlines of sleeps (engine rule 2).
     const discardsQueued =
       kind === "succeeded" || kind === "cancelled" || this.aborted === "lease-lost";
     if (discardsQueued) this.journal.takeLaterWrites();

@@ -1,14 +1,15 @@
 /**
  * Decides whether a replay has skipped recorded work on its way to a position of the history.
  *
- * Normally that is simple: unrequested work is skipped if it was recorded after the position. But
- * two things move the handler to a later position without taking it past any work:
+ * *Work* is a step with effects, unlike a sleep or a wait. Normally, unrequested work is skipped if
+ * it was recorded after the position. But two things move the handler to a later position without
+ * taking it past any work:
  *
  * - A sleep, wait or callback that a deploy has added. Say the old code called `charge`, and the
  *   new code sleeps and then calls `pay`. The sleep ends after `charge` was recorded, but `charge`
  *   is still skipped. So the position before such a wait is checked too.
  * - A step that an operator has accepted in place of recorded ones (`divergence-accepted.ts`). It
- *   ends after all of them, but the others among them are still to be requested.
+ *   ends after all of those steps, but the handler may still have to request some of them.
  *
  * Records are compared by three revisions: `created` and `revision` are those of a record's first
  * and last write, and `fence` is that at which the attempt that wrote it last began.

@@ -29,8 +29,8 @@ import { firstChangeByRetry, isRerunStep } from "./retry-changes.ts";
 import type { Engine } from "./step.ts";
 
 /**
- * A step that has a record in the history. If a handler has awaited `a`, `b` and `c` in turn, then
- * `b` has the end of `a` as `askedAfter`. The request of `c` gives it its own end as `receivedAt`.
+ * A step that has a record in the history. Say a handler has awaited `a`, `b` and `c` in turn. For
+ * `b`, `askedAfter` is the end of `a`. Its `receivedAt` is its own end, because `c` followed.
  */
 export interface RecordedStep extends StoredStep {
   readonly key: string;

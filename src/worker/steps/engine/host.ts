@@ -58,7 +58,7 @@ export interface SlotWait {
   readonly wakeup: Wakeup;
 }
 
-/** Writes to the store under the attempt's fence. */
+/** Writes under the attempt's *fence*: a guard that fails once the attempt has lost its task. */
 export interface HostCommits {
   /** The most guards that a part passed to {@link commit} may have. */
   readonly guardsMax: number;
@@ -75,7 +75,7 @@ export interface HostCommits {
   flushProgress?(): void;
   /**
    * Whether a write that was sent under `attempt` was refused because the task is lost. If not, the
-   * attempt has moved its own fence meanwhile, and the write can be repeated.
+   * attempt has rewritten the task's state itself, and the write can be repeated.
    */
   hasLostTask(attempt: Attempt): Promise<boolean>;
   /**
@@ -230,9 +230,7 @@ export interface StepsHost extends StepsDeps {
    * replays the handler instead, and a dry run ends.
    */
   interceptDelivery?(revision: Revision, isSafe: () => boolean): boolean;
-  /**
-   * Like {@link HostStreams.showChild}, but creates the streams, for the steps with this `prefix`.
-   */
+  /** Like {@link HostStreams.showChild}, but creates the streams for steps with this `prefix`. */
   showChild?(key: string, name: string, prefix: string): void;
   /** Awaited before the children of steps that a retry or `again()` has discarded are removed. */
   onForget?(steps: ReadonlyMap<string, unknown>): Promise<void>;

@@ -86,11 +86,12 @@ export function attachedFields(request: Omit<StepFields, "kind">): StepFields {
 
 /** The history of one task, for one attempt. */
 export class Journal {
+  /** 1, plus the task's manual retries. */
   readonly generation: number;
   readonly queue: RecordQueue;
   /** The child tasks, by step key. */
   readonly tasks: Map<string, TaskRead> = new Map();
-  /** The revision of the latest record that this attempt has stored, or else its fence. */
+  /** The revision of the latest record that this attempt has stored, or else of its start. */
   lastRevision: Revision;
   /** Decides which failed steps run again. Set by {@link load} if the task was retried manually. */
   retry: ManualRetry | undefined;
@@ -103,7 +104,7 @@ export class Journal {
   #notes: HistoryNotes = { steps: {} };
   #notesAsLoaded: HistoryNotes = this.#notes;
   #haveNotesChanged = false;
-  /** Child tasks of forgotten steps may still exist. */
+  /** Child tasks may still exist of steps that a retry or `again()` has discarded (*forgotten*). */
   #hasForgottenTasks = false;
   /** The revision of the latest read of signals, until {@link confirmSignals} has checked it. */
   #signalsReadAt: Revision = 0;
