@@ -197,7 +197,7 @@ export interface RangePage {
   readonly entries: readonly Entry[];
   /** The revision of the page: the requested one, else the newest. */
   readonly revision: Revision;
-  /** Whether the range has entries beyond `limit`. */
+  /** Whether the range has entries beyond this page. */
   readonly more: boolean;
   /** Number of keys in the range at `revision`; only if `count` was requested. */
   readonly count?: number;

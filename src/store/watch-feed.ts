@@ -56,7 +56,6 @@ export class WatchFeed {
     return this.#events <= BUFFER_EVENTS_MAX / 2 && this.#bytes <= BUFFER_BYTES_MAX / 2;
   }
 
-  /** Accepts a message with events. */
   accept({ events, fragment }: FeedMessage): void {
     for (const event of events)
       if (event.modRevision > this.#position) this.#incomplete.push(event);

@@ -48,7 +48,6 @@ export class Subscription implements AsyncIterableIterator<WatchBatch> {
     this.#removeAbortListener = signal && onAbort(signal, () => this.#leave());
   }
 
-  /** Whether the iteration has ended. */
   get hasEnded(): boolean {
     return this.#hasEnded;
   }

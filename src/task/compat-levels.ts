@@ -4,9 +4,9 @@
  * compat(data): older versions of etask may use the same store. They would run a task without its
  * steps, end it without telling its parent, sweep it too early, exceed its limits, begin it twice,
  * or skip its undo. So a task with features that they do not know is stored where they do not look:
- * in shards of its own, under an id with a marker, in records of a version that they do not read.
- * After its end, all versions can read its state, so that they see the end if they wait for it. All
- * other tasks are written as they always were.
+ * in shards (partitions of a queue) of its own, under an id with a marker, in records of a version
+ * that they do not read. After its end, all versions can read its state, so that they see the end
+ * if they wait for it. All other tasks are written as they always were.
  *
  * For example, a plain task waits at `ready/mail/3/…` or `due/…/{id}`. With `atMostOnce`, the same
  * task waits at `ready/mail/73/…` or `due/…/,{id}`, and its records have version 3.
@@ -29,7 +29,7 @@ export interface Level {
   readonly marker: string;
   /**
    * The first of the level's eight shards, a multiple of 10. In a key it must sort after the plain
-   * shards `0/` to `7/`, and before the subqueues under `9/`. Hence the odd numbers.
+   * shards `0/` to `7/`, and before `9/`, where tasks with limits wait. Hence 70, 80 and 880.
    */
   readonly shard: number;
   /** `counts` is from the task's state. `ended` asks about its entries after its end. */
@@ -38,7 +38,7 @@ export interface Level {
 
 /**
  * A version that knows a level knows all before it, and a task is stored at the last level that it
- * needs. The subqueues of limits are common to all levels: an older worker that finds a newer task
+ * needs. Tasks with limits wait under `9/` at every level: an older worker that finds a newer task
  * there reports its record and skips it. compat(data): the next level must have version 5, shard
  * 890 and the marker `.`, because key ranges go from the lowest shard and marker to the highest.
  */
@@ -62,7 +62,7 @@ function hasUndoOrStartedOver(task: TaskNeeds, counts: Partial<Counts>, ended: b
   return Boolean(task.round ?? counts.undo) && mustStayHidden(task, counts, ended);
 }
 
-/** Any version may remove an ended task, unless it is a workflow or step, which go together. */
+/** Any version may remove an ended task, except workflows and steps: they are removed together. */
 function mustStayHidden(task: TaskNeeds, counts: Partial<Counts>, ended: boolean): boolean {
   return !ended || isWorkflowOrStep(task, counts);
 }

@@ -4,9 +4,9 @@
  * A small commit sends a notification with a *hint*: an encrypted list of the keys that it writes
  * (`hints.ts`). The writer also puts in the small values on which a task's start or result depends.
  * But a watch must deliver whole entries, and only the server knows an entry's `createRevision` and
- * `version`. So if the hint has values, and the commit was applied in full and took in no rows of
- * the inbox, the server appends a hex string, called `versions`, to its notification and to its
- * answer. This file verifies and decodes that string:
+ * `version`. So if the hint has values, and the commit was applied in full and has not also moved
+ * writes of users' transactions into the store, the server appends a hex string, called `versions`,
+ * to its notification and to its answer. This file verifies and decodes that string:
  *
  * - First comes a 128-bit block for each put that has replaced an entry: `createRevision` (64
  *   bits), `version` (56 bits), and the put's position among the writes, from 1 (8 bits). A put

@@ -50,7 +50,10 @@ const REQUIRE_WRITABLE = `do $$ begin if current_setting('transaction_read_only'
 
 /** A schema that is ready for use. */
 export interface Installed {
-  /** The type that lifts a role's timeout. compat(data): the functions of 0.3.0 lack it. */
+  /**
+   * Whether it has the type `untimed`, which lifts `statement_timeout` (`sql/publishing.ts`).
+   * compat(data): the functions of 0.3.0 lack it.
+   */
   readonly hasUntimedType: boolean;
   /** The sizes of commits that its SQL functions allow. */
   readonly limits: AllLimits;

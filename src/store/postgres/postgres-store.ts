@@ -154,9 +154,10 @@ export class PostgresStore implements Store, StoreUpkeep {
   }
 
   /**
-   * Sends the parts as one call, with a `hint` that tells other processes which keys it writes.
-   * The call names the server that this process knows, and any other server refuses it. The commit
-   * is then sent again only if the new server is proven to have lost nothing (`continuity.ts`).
+   * Sends the parts as one call, with a `hint` that tells other processes which keys it writes. The
+   * call names the server that this process knows, so after a failover or restart it is refused.
+   * The commit is then sent again only if the new server is proven to have lost nothing
+   * (`continuity.ts`).
    */
   async commit(parts: readonly Part[]): Promise<PartResult[]> {
     const database = this.#use();
@@ -173,7 +174,8 @@ export class PostgresStore implements Store, StoreUpkeep {
       if (sqlStateOf((error as Error).cause) !== RAISED.otherServer) throw error;
       await epochs.prove();
       requireEpoch(epoch);
-      // `resolving-store.ts` must refuse the parts that depend on a row of a transactional step.
+      // The new server may lack the row of a `ctx.transaction` step (`step-rows.ts`). Then throw,
+      // so that `resolving-store.ts` can refuse the parts that depend on that row.
       const mayLackStepRow = stepRows.doubtCount !== doubtCount;
       if (database.server === server || mayLackStepRow) throw error;
       return this.commit(parts);
@@ -192,7 +194,7 @@ export class PostgresStore implements Store, StoreUpkeep {
       return results;
     }
     if (database.isJump(revision)) {
-      // Outdated SQL functions may have let the commit through on a new server.
+      // A new server skips revisions, and outdated SQL functions may have let the commit through.
       await database.noteOrProve(revision, 0)?.catch(throwAsUnknown);
       return results;
     }

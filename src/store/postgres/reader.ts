@@ -42,15 +42,18 @@ interface QueuedRead {
  * 2. `#fillPage` continues an answer that has ended early.
  * 3. `#readFresh` reads again if the range has *deposits*, committed writes of users' transactions
  *    that are still in the inbox, or if the answer is older than what this process has seen.
- * 4. `#sendBatch` sends the reads of one turn of the event loop as one statement, which costs more
- *    than a key. The server builds its whole answer in memory, so the pages share {@link
- *    PAGE_BYTES}. Those that do not fit are sent again, in two halves.
+ * 4. `#sendBatch` sends the reads of one turn of the event loop as one statement, because a
+ *    statement costs more than reading a key. The server builds its whole answer in memory, so the
+ *    pages share {@link PAGE_BYTES}. Those that do not fit are sent again, in two halves.
  */
 export class PageSource {
   readonly #database: Database;
   readonly #clock: Clock;
   readonly #queue: QueuedRead[] = [];
-  /** Reads share this work, because the handles of all tasks of a transaction read at once. */
+  /**
+   * The emptying of the inbox that is under way. Reads share it, because after a transaction the
+   * handles of all its tasks read at once.
+   */
   #intake: Promise<void> | undefined;
 
   constructor(database: Database, clock: Clock) {

@@ -8,7 +8,7 @@ import { FOUND_MAX, hasEntriesSql, hasHadRowsSql, takeInAheadSql } from "./sql/w
 
 /** A snapshot in which no transaction has committed. */
 const BEGINNING = "1:1:";
-/** Most intakes in one call, in case requests keep coming. */
+/** Most calls of `maintain` in one `takeIn`, in case requests keep coming. */
 const INTAKES_MAX = 2_000;
 
 /**
@@ -58,7 +58,7 @@ export class RequestIntake implements StoreRequests {
     return this.#search.search(filter);
   }
 
-  /** Finds the requests that may go ahead of a transaction with very many, which delays them. */
+  /** Finds requests that are stuck behind a very large transaction, and may overtake it. */
   behindLarge(skipped: readonly string[]): Promise<WaitingRequest[]> {
     return this.#search.behindLarge(skipped);
   }

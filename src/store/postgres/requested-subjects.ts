@@ -73,7 +73,7 @@ export class RequestedSubjects {
     const at = { server: String(server), snapshot: String(snapshot), revision: Number(revision) };
     if (!json) return undefined;
     if (before && (at.server !== before.server || at.revision < before.revision)) return undefined;
-    // The query saw revisions that are not durable yet; `tend` makes them visible to reads.
+    // The query saw revisions that are not durable yet. `maintain` lets reads see them.
     if (awaitsFlush === "t") await this.#database.maintain();
     const subjects = before?.subjects ?? new Set<string>();
     for (const subject of (JSON.parse(json) as string[][]).flat()) subjects.add(subject);

@@ -22,7 +22,6 @@ export class StepRows {
   readonly #onDoubtById = new Map<string, () => void>();
   readonly #formerLocations = new Map<string, true>();
 
-  /** `undefined` if there are none. */
   get trackedIds(): readonly string[] | undefined {
     return this.#onDoubtById.size > 0 ? [...this.#onDoubtById.keys()] : undefined;
   }
@@ -68,7 +67,7 @@ export class StepRows {
 
   /** Call this when the store has changed its server. The rows still tracked are then in doubt. */
   leaveServer(former: string, next: string, verdict: ProofVerdict): void {
-    // After any other verdict all attempts are ended anyway, so none needs to be told.
+    // Unless the new server has provably `kept` all writes, all attempts are ended anyway.
     const callbacks = verdict === "kept" ? [...this.#onDoubtById.values()] : [];
     this.#onDoubtById.clear();
     this.doubtCount += callbacks.length;

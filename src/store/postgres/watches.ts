@@ -78,7 +78,7 @@ interface WatchState {
  * lost a revision that this process had seen, all end with `HistoryLostError` (`continuity.ts`).
  */
 export class Watches implements SubscriptionOwner {
-  /** Called with the unverified stamp of a tick that has found the newest known revision. */
+  /** Gets the unverified stamp (`shared-ticks.ts`) of a tick that saw the newest known revision. */
   onTick: (stamp: string) => void = () => {};
   readonly #database: Database;
   readonly #clock: Clock;
@@ -157,13 +157,11 @@ export class Watches implements SubscriptionOwner {
     this.#recent.forgetUpTo(revision);
   }
 
-  /** Called when the consumer has made space in a buffer that was full. */
   drained(watch: Subscription): void {
     watch.paused = false;
     this.#scheduleCatchUp(this.#database.highestRevision);
   }
 
-  /** Called when the consumer has taken everything, and asks for more. */
   waiting(watch: Subscription): void {
     const state = this.#states.get(watch);
     if (!state?.awaitsConsumer) return;
@@ -171,7 +169,6 @@ export class Watches implements SubscriptionOwner {
     this.#scheduleCatchUp(this.#database.highestRevision);
   }
 
-  /** Called when a watch has ended. */
   left(watch: Subscription): void {
     if (this.#states.get(watch)?.holdsProcess) releaseProcess();
     if (!this.#states.delete(watch) || this.#states.size > 0) return;
@@ -250,7 +247,7 @@ export class Watches implements SubscriptionOwner {
       this.#followHints(watch, state);
       const { position } = state;
       if (watch.paused) continue;
-      // Only a watch that can read uses up the target, which may be the only trace of a commit.
+      // Reset the target only for a watch that can read: it may be our only sign of a commit.
       this.#forcedReadUpTo = NO_FORCED_READ;
       if (position < Math.max(highestRevision, forcedUpTo)) lagging.push({ watch, position });
     }

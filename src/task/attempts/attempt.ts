@@ -1,7 +1,7 @@
 /**
  * What a worker knows about an attempt that it is running. Every write of the attempt has a guard
- * that the task's state is unchanged since the take, so a worker that has lost the task writes
- * nothing.
+ * that the task's state is unchanged since the *take*, the commit by which the worker got the task.
+ * So a worker that has lost the task writes nothing. The take's revision is called the *fence*.
  */
 
 import { type Guard, keyUnchanged } from "../../store/part.ts";
@@ -20,13 +20,13 @@ import type { RunningState, StateRecord } from "../records/state-record.ts";
 export interface Attempt {
   readonly id: string;
   readonly fence: Revision;
-  /** If the attempt has rewritten the task's state: that revision, which guards use for `fence`. */
+  /** If the attempt has rewritten the task's state: that revision, guarded in place of `fence`. */
   readonly rewriteRevision?: Revision;
   /** The state record by which it was taken, or the one that replaced it. */
   readonly state: RunningState;
   /**
-   * The take's reservation in rate limits: its permits, and the time `by` which the handler must
-   * begin for them to cover it.
+   * If the task has rate limits: the permits (a limit's numbered slots) that the take has reserved,
+   * and the time `by` which the handler must begin for them to be valid.
    */
   readonly start?: { readonly by: number; readonly permits: readonly string[] };
   /** Present if it has budgets. */
@@ -37,7 +37,7 @@ export interface Attempt {
   readonly accepted?: readonly Acceptance[];
   /** Its own trace, as `traceparent`. */
   readonly trace?: string;
-  /** The ready entry that it was taken from. */
+  /** The entry that listed the task in its queue until the take. */
   readonly ready: ReadyRecord;
   /** Approximate size of its spec, in bytes. */
   readonly bytes: number;
@@ -46,8 +46,8 @@ export interface Attempt {
 }
 
 /**
- * What an attempt pays to its budgets (`broker/limits/start-costs.ts`). The take charges an
- * estimated cost, which is corrected or refunded later.
+ * What an attempt pays to its *budgets*, the rate limits that add up costs such as tokens. The take
+ * charges an estimate, which is corrected or refunded later (`broker/limits/start-costs.ts`).
  */
 export interface AttemptCosts {
   /** Notes that the handler begins, so that `close` does not refund the charge. */

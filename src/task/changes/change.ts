@@ -38,7 +38,7 @@ export interface Decision<T> {
   readonly record?: Extras;
   /** Further guards and writes of the operation's caller. */
   readonly extras?: Extras | undefined;
-  /** Even without a part, the answer must not rest on a stale read. */
+  /** If there is no part: check that the read was not stale before answering (`isCurrent`). */
   readonly confirm?: boolean | undefined;
   /** The answer, once the part has been applied. */
   readonly answer: T;

@@ -10,8 +10,9 @@ import { contextOf, type UserRecord, userRecordIn } from "./user-fields.ts";
 export type ContextLookup = (id: string) => CodecContext | Promise<CodecContext>;
 
 /**
- * Writes whose user data is being encoded. The constructor parses their records, `encode` replaces
- * the fields, and `serialize` returns the new writes. The given writes are not changed.
+ * Writes whose user data, such as inputs and results, is being encoded by the app's codec. The
+ * constructor parses their records, `encode` replaces the fields, and `serialize` returns the new
+ * writes. The given writes are not changed.
  */
 export class DraftWrites<Each extends Write | NewValue> {
   readonly #writes: readonly Each[];

@@ -10,7 +10,7 @@ import type { Revision, Store } from "../../store/store.ts";
 
 /** Additional fields of the context, for tasks that run on an agent. */
 export interface RpcContextFields {
-  /** Identifies this run of the task; see `editionOf`. */
+  /** Identifies this run. It changes with a manual retry, `again()`, or reuse of the task's id. */
   readonly edition: string;
   /** Number of attempts that ended with an outcome; snoozes count, lost workers do not. */
   readonly outcomes: number;

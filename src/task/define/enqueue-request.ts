@@ -3,8 +3,8 @@
  * broker writes to the store.
  *
  * The options are validated first. Then, for each input, the task's schema is applied, and
- * everything that may depend on the input is computed: the claim, the limits, the tags, and the
- * agent that an `rpcTask` will call.
+ * everything that may depend on the input is computed: the *claim* (the key of `unique`, `throttle`
+ * or `debounce`), the limits, the tags, and the agent that an `rpcTask` will call.
  */
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { InvalidOptionsError } from "../../base/errors.ts";

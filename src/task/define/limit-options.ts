@@ -40,7 +40,7 @@ const STARTS_BOUNDS: RateBounds = {
 export const COST_MAX = 1_000_000_000_000;
 const BUDGET_BOUNDS: RateBounds = { ...STARTS_BOUNDS, countMax: COST_MAX };
 
-/** The layout that budgets need. compat(data): older versions would count each start as 1. */
+/** The data format that budgets need. compat(data): older versions would count each start as 1. */
 export const BUDGET_LAYOUT: LayoutNeed = { feature: "the option limit.cost", layout: 2 };
 
 /** One limit of a task: which tasks count together, and exactly one of the four numbers. */

@@ -173,7 +173,6 @@ function jsxOptionsFor(module: string, options: Options): Options | undefined {
   return { jsx: jsx === "react-jsxdev" ? jsx : "react-jsx", allowJs: true };
 }
 
-/** The compiler options of a tsconfig, with `baseUrl` made absolute. */
 function optionsOf(tsconfig: Tsconfig | undefined): Options {
   // A tsconfig unsets an option of its base with `null`.
   const given = Object.entries(tsconfig?.config.compilerOptions ?? {});

@@ -40,12 +40,10 @@ export class Registry {
     for (const task of tasks) this.#add(task);
   }
 
-  /** The names of all tasks, sorted. */
   get names(): readonly string[] {
     return [...this.#tasks.keys()].sort();
   }
 
-  /** All tasks. */
   get tasks(): readonly RegisteredTask[] {
     return [...this.#tasks.values(), ...this.#canvases];
   }
@@ -76,7 +74,6 @@ export class Registry {
     };
   }
 
-  /** The task with this name, if the app has it. */
   find(name: string): RegisteredTask | undefined {
     return this.#tasks.get(name);
   }

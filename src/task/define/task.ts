@@ -275,7 +275,6 @@ export abstract class BaseTask<In = unknown, Out = unknown, Progress = unknown, 
     return bindTask(this, enqueuer);
   }
 
-  /** Adds the task's own `methods` to a handle. */
   #withMethods(handle: TaskHandle): TaskHandle<Out, Progress> & Methods {
     const own = handle as TaskHandle<Out, Progress>;
     const methods = this.methods?.(own);
@@ -334,7 +333,6 @@ declare module "./steps.ts" {
 const DEFINITION_KEYS = ["name", "input", "progress", "run", "replay", ...TASK_OPTIONS];
 const EXTENSION_KEYS = [...DEFINITION_KEYS, "mapError", "methods"];
 
-/** A task that `defineTask` has created from a plain object. */
 class DefinedTask<In, Out, Progress> extends BaseTask<In, Out, Progress> {
   readonly name: string;
   override readonly input: StandardSchemaV1 | undefined;

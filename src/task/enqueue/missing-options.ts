@@ -19,7 +19,7 @@ export type MissingOptions = Omit<PublishedOptions, "tags" | "onFailed">;
 
 /**
  * The options that a call by name must pass itself, because no worker can add them later: `queue`,
- * `priority`, the three claims, and `codec`.
+ * `priority`, `codec`, and the *claims* `unique`, `throttle` and `debounce`.
  */
 const CALLER_MUST_PASS = [
   ...optionsWhere((row) => optionEffectIn(row, "byName") === "warns:pass"),

@@ -134,7 +134,7 @@ export function subqueueOf(limits: readonly KeyedLimit[]): string {
 
 /** A workflow that has paid a budget must not wait behind tasks that have yet to pay. */
 function encodeLimitKey({ key = "", kind, cost }: KeyedLimit): string {
-  // `limitsToPass` rewrites a paid budget like this.
+  // `limitsToPass` turns a budget that is already paid into the kind `ready` with the cost 0.
   const isPaidBudget = kind === "ready" && cost === 0;
   return `${key.replaceAll("/", "~")}${isPaidBudget ? "#" : ""}`;
 }

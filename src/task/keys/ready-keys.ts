@@ -1,16 +1,16 @@
 /**
- * Builds and parses the keys of ready entries: `ready/{queue}/{shard}/{9 - priority}{sequence}`.
- * Workers take tasks in the order of these keys.
+ * Builds and parses the keys that list pending tasks in their queue, the *ready entries*:
+ * `ready/{queue}/{shard}/{9 - priority}{sequence}`. Workers take tasks in the order of these keys.
  *
- * - The shard is a hash of the task's id.
+ * - The *shard* is a partition of the queue, chosen by a hash of the task's id.
  * - The priority is inverted, so that 9 sorts first. Idle tasks (`when: "idle"`) have an `x` before
  *   it, and so come after all others.
  * - The *sequence* is a ULID, so tasks of equal priority sort by age.
  *
  * Ordinary tasks use the shards 0 to 7. compat(data): tasks with features that older versions must
  * not touch, such as steps, use further groups of eight shards, such as 80 to 87. Each group
- * belongs to one *compatibility level* (`compat-levels.ts`). Tasks with limits wait in subqueues
- * instead of shards; see `limit-keys.ts`.
+ * belongs to one *compatibility level* (`compat-levels.ts`). Tasks with limits wait not in shards
+ * but in *subqueues*, one for each combination of limits and their keys; see `limit-keys.ts`.
  */
 import { decodeTime, encodeTime } from "ulid";
 import { hash } from "../../base/values/hash.ts";
@@ -60,7 +60,7 @@ export function readyKeyIn(shard: number, at: ReadyPosition): string {
   return `${shardPrefix(at.queue, shard)}${priorityTextOf(at)}${at.sequence}`;
 }
 
-/** The priority as it is written in a key, such as `4` or `x4`. It is no compatibility level. */
+/** The priority as it is written in a key, such as `4` or `x4`. */
 export function priorityTextOf({ idle, priority }: ReadyPosition): string {
   return `${idle ? IDLE_MARKER : ""}${PRIORITY_MAX - priority}`;
 }

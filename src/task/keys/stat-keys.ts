@@ -30,7 +30,6 @@ export function workerOfStatKey(key: string): string {
   return key.split("/")[2] as string;
 }
 
-/** The time at which a minute from {@link minuteOfStatKey} begins. */
 function timeOfMinute(minute: string): number {
   const [, year, month, day, hour, minutes] =
     /^(\d{4})(\d\d)(\d\d)(\d\d)(\d\d)$/.exec(minute) ?? [];

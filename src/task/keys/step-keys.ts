@@ -177,8 +177,8 @@ export function removingKey(id: string): string {
 
 /**
  * `over/{id}`: written when a workflow ends or begins to undo while child tasks may still be
- * active, and when a run is deferred. While the key exists, workers take no task below that
- * workflow. The Beat cancels those tasks, and then deletes the key.
+ * active, and while a new run is *deferred*, waiting for other tasks to end. While the key exists,
+ * workers take no task below that workflow. The Beat cancels those tasks, and then deletes the key.
  */
 export function treeStopKey(id: string): string {
   return `${PREFIX.over}${id}`;

@@ -2,9 +2,9 @@
  * Builds and parses the keys of streams, whose records `task/steps/stream-records.ts` explains. All
  * keys of a task's streams begin with `stream/{id}#{created}/`, called `prefix` below. Then comes:
  *
- * - `!` for the head;
- * - `!{part}` for the record of a part;
- * - `{name}/{offset}.{part}` for an entry of a stream, which is a batch of chunks or a reset.
+ * - `!` for the *head*, the one record about all streams of the task;
+ * - `!{part}` for the record of a *part*, what one piece of work (such as a try of a step) wrote;
+ * - `{name}/{offset}.{part}` for a batch of written values, or a *reset*, which discards a part.
  *
  * An offset is a revision and a counter, in base 36 with a fixed width, so that it sorts as text.
  */

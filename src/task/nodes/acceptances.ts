@@ -20,8 +20,9 @@
  * agent is refused and does not begin, or whoever would requeue the task sees the record.
  * `test/system/protocols` checks this protocol state by state.
  *
- * A record is about one `call` (a digest of method and input) in one `edition` of the task. Within
- * that edition, `outcomes` numbers the attempts, without those whose worker was lost.
+ * A record is about one `call` (a digest of method and input) in one `edition` of the task: one
+ * run, which ends with a manual retry, `again()`, or reuse of the id. Within that edition,
+ * `outcomes` numbers the attempts, without those whose worker was lost.
  */
 import { createHash } from "node:crypto";
 import type { Runtime } from "../../base/async/loop.ts";

@@ -1,5 +1,5 @@
 /**
- * Lists the permits that nodes hold, and words the advice on how to free them.
+ * Lists the *permits* (slots of a limit) that nodes hold, and words the advice on freeing them.
  *
  * A task normally frees its permits when it ends. But its call to an agent may still be running
  * then, or may have shut down a node that has not come back. The permit then stays taken on behalf

@@ -35,8 +35,8 @@ interface DueCall {
  *
  * - `due`: the task still needs the call's outcome.
  * - `settled`: the store has the outcome of the call's attempt.
- * - `missing`: the store lacks this edition of the task. A workflow or schedule may create it
- *   again.
+ * - `missing`: the store lacks the task, or has another run of it (`editionOf`) than the one that
+ *   made the call. A workflow or schedule may create it again.
  */
 export type RestoredCallStatus = DueCall | { readonly is: "settled" | "missing" };
 

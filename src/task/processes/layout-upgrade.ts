@@ -1,5 +1,5 @@
 /**
- * Implements `etask store upgrade`, which raises the layout of a store that is in use.
+ * Implements `etask store upgrade`, which raises a live store's *layout* (its format version).
  *
  * A process refuses a layout that is newer than it knows. So the upgrade first reads the records of
  * all workers, the leading Beat and all nodes, each of which states the newest layout that it

@@ -163,7 +163,6 @@ function byDepth(tasks: readonly TaskView[]): TaskView[][] {
   return depths.map((depth) => tasks.filter((task) => depthOf(task) === depth));
 }
 
-/** Changes one task; returns whether it could. */
 async function actOn(work: ManyWork, listed: TaskView, view: ItemView): Promise<boolean> {
   let task: TaskView | undefined = listed;
   for (let tries = 0; task && tries < TRIES_MAX; tries += 1) {

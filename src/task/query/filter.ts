@@ -78,7 +78,7 @@ export interface ListOptions extends TaskFilter, AtOption {
   readonly cursor?: string;
 }
 
-/** The fields of a task that most conditions need. A dead letter has them too. */
+/** The fields of a task that most conditions need. Entries of `failed/` have them too. */
 export interface FilteredFields
   extends Pick<TaskView, "id" | "name" | "queue" | "state" | "reason"> {
   readonly error: TaskFailure | undefined;

@@ -34,7 +34,7 @@ import {
   unlessLarge,
 } from "./listing.ts";
 
-/** The prefix of a cursor that points into the in-flight lists. */
+/** The prefix of a cursor into the in-flight lists. It does not refer to keys under `held/`. */
 const IN_FLIGHT_CURSOR = PREFIX.held;
 const ALL_DUE = dueRange(INSTANT_MS_MAX);
 const PAGE_SIZE = 500;
@@ -124,8 +124,8 @@ async function* possibleWorkflows(store: Store, after = IN_FLIGHT_CURSOR): Candi
   if (after.startsWith(IN_FLIGHT_CURSOR)) yield* inFlightCandidates(store, after);
   if (!inRange(ALL_DUE, after)) yield* readyWithSteps(store, rangeAfter(readyRange(), after));
   yield* entriesIn(store, rangeAfter(ALL_DUE, after), (entry) => {
-    // A workflow's key has a marker (`compat-levels.ts`). An entry with a spec is of a task yet to
-    // begin.
+    // A workflow's key has a marker (`compat-levels.ts`). If the entry has a copy of the spec, its
+    // task has not begun yet, and so cannot be asleep.
     const mayBeAsleep = mayHaveSteps(entry.key) && !readOr(entry, decodeDue)?.spec;
     return mayBeAsleep ? idOfDueKey(entry.key) : undefined;
   });

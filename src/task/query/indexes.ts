@@ -69,7 +69,7 @@ export const STATE_INDEXES: Readonly<Record<StateOrder, (listing: Listing) => Sl
     inKeyOrder(listing, failedRange(listing.queue), (entry) => idIfMatching(listing, entry)),
 };
 
-/** Applies the filter to a dead letter, which names neither a node nor a parent. */
+/** Applies the filter to an entry of `failed/` (a dead letter), which names no node or parent. */
 function idIfMatching({ matches }: Listing, entry: Entry): string | undefined {
   const deadLetter = deadLetterIn(entry);
   if (!deadLetter) return undefined;
@@ -127,8 +127,8 @@ export async function* byTag(listing: Listing): Slices {
  * Lists the pending tasks of one queue, beginning with the one that a worker would take next.
  *
  * Tasks without limits come first. They are spread over the queue's shards, which this merges by
- * `readyOrder`, the end of a key with priority and age. Tasks with limits follow, one subqueue
- * after another. A cursor is a `readyOrder` in the first phase, and a key in the second.
+ * `readyOrder`, the end of a key with priority and age. Tasks with limits follow, grouped by their
+ * limits and keys. A cursor is a `readyOrder` in the first phase, and a key in the second.
  */
 async function* nextTakenFirst(listing: Listing): Slices {
   const { store, queue, limit } = listing;

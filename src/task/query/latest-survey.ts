@@ -1,9 +1,9 @@
 /**
  * Step 1 of listing tasks newest first (`latest.ts`): finds the candidates by their keys alone.
  *
- * Keys are read in order. If a read ends within a series of ids with a time, the rest of that
- * series is noted and skipped, up to the present. So of a million generated ids only some hundreds
- * are read, but every id without a time is.
+ * Keys are read in order. A *series* is the ids that have one prefix and then a time, such as
+ * `mail/{ULID}`. If a read ends within one, its rest is noted and skipped, up to the present. So of
+ * a million generated ids only some hundreds are read, but every id without a time is.
  *
  * The number of keys is bounded. If there are too many ids without a time, or too many series, the
  * store's history is replayed instead. That finds the tasks created in the last minutes, whatever

@@ -220,7 +220,6 @@ async function* mergeLists(listing: LatestListing, survey: KeySurvey) {
   }
 }
 
-/** The tasks that come after a position, in descending order. */
 function newestFirst<Position, Task extends Position>(
   tasks: readonly Task[],
   after: Position | undefined,

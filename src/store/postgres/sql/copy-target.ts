@@ -121,8 +121,8 @@ export function digestSql(s: string, run: CopyRun): string {
 }
 
 /**
- * Opens the store at a revision of at least `revision`, without history. Its first write then jumps
- * ahead, as on any new server.
+ * Opens the store at a revision of at least `revision`, without history. Its first write then skips
+ * many revisions, as on any new server (`writing.ts`).
  */
 export function openSql(s: string, run: CopyRun, revision: number): string {
   return `set local synchronous_commit = on;

@@ -8,7 +8,7 @@
  * That search must stay cheap. While any transaction stays open, PostgreSQL keeps the deleted rows
  * of the inbox, and a search of the whole table steps over all of them. So a deposit records its
  * transaction's id (`xid`), and each connection remembers a snapshot whose deposits are all taken
- * in. A tick then looks only at the transactions that have committed since.
+ * in. A poll then looks only at the transactions that have committed since.
  *
  * An upgrade cannot add the column `xid` to `inbox`, so deposits go to a table that inherits from
  * `inbox`. Statements on `inbox` cover both. A role without rights on that table uses `inbox`

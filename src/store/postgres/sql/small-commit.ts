@@ -8,7 +8,8 @@
  *
  * - It reads the parameters, `expected_server`, and `is_free`: whether the lock is held already.
  * - It sets `judged`, the newest revision before the commit, and `revision`, the one after it.
- * - It sets `published`, the newest durable revision, and `reads`, if the hint needs versions.
+ * - It sets `published`, the newest durable revision, and `reads`, which returns the versions
+ *   of the written entries if the client has asked for them (`hints.ts`).
  *
  * If it exits without setting `revision`, it has written nothing, and the general path follows. A
  * lock that was taken stays held. `judged` is then set only if a guard has failed.

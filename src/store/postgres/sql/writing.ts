@@ -50,7 +50,7 @@ export function writingSql(s: string, channel: string): string {
   );
 }
 
-/** The functions `server` and `lock`. If the marker table names another server, `lock` jumps. */
+/** The functions `server` and `lock`. On a new server, `lock` skips revisions (rule 3 above). */
 function revisionSql(s: string): string {
   return `
 -- Differs after a start of the server, on any other server, and after a dump was loaded.
