@@ -55,7 +55,7 @@ export async function* followViews(
   }
 }
 
-/** Reads a view repeatedly. One of the past (`at`) is read once, and a log only its new lines. */
+/** Creates a view's reader. A past moment (`at`) is read only once, and a log incrementally. */
 function createReader(address: string, readView: ReadView, signal: AbortSignal) {
   const [name = "", queryText] = address.split(/\?(.*)/s, 2);
   const query = new URLSearchParams(queryText);

@@ -58,7 +58,7 @@ export async function serveNode(
   const disconnected = new AbortController();
   reply.once("close", () => disconnected.abort());
   try {
-    // Express passes its `next` in this place.
+    // Express passes its `next` function as the third argument, where we expect the body.
     const isBody = parsed !== undefined && typeof parsed !== "function";
     const body = isBody ? parsed : (own as Additions).body;
     request = webRequestOf(own, body, chunks, disconnected.signal);
@@ -84,8 +84,8 @@ async function* chunksOf(message: Message): AsyncGenerator<Uint8Array> {
 }
 
 /**
- * Discards what an answer has left of the body, so that the connection can carry the next request,
- * and cuts the connection if that is too much. `undefined` if all of the body has arrived.
+ * Discards the unread rest of the request body, so that the connection can be reused, or cuts the
+ * connection if that rest is too large. `undefined` if the whole body has arrived.
  */
 function discardRest(message: Message, chunks: Chunks): Promise<void> | undefined {
   const { complete, readableEnded, method, socket } = message;
@@ -99,7 +99,7 @@ function isEventStream({ headers }: Response): boolean {
   return headers.get("content-type")?.startsWith("text/event-stream") === true;
 }
 
-/** The request of Node's own server in that of a framework. */
+/** Unwraps a framework's request, such as Fastify's, to the one of Node's own server. */
 export function innerMessage(own: NodeRequest): Message {
   return "raw" in own ? own.raw : own;
 }

@@ -228,7 +228,7 @@ export function json(status: number, body: object, headers: Record<string, strin
 }
 
 async function script({ headers }: Request): Promise<Response> {
-  // Its name has no hash, so browsers must not keep it.
+  // The file name has no content hash, so browsers must revalidate it each time.
   const found = await assetAnswer(SCRIPT, headers, { "cache-control": "no-cache" });
   return found ?? json(404, { message: "There is no such script." });
 }

@@ -36,7 +36,7 @@ export interface ViewRequest {
 export interface ViewAnswer {
   /** As JSON. */
   readonly text: string;
-  /** Add it to the query to get only what is new. */
+  /** Query parameters with which the next read returns only what is new, as for a log. */
   readonly after: object | undefined;
 }
 

@@ -16,7 +16,7 @@ import { EFFECTS_OF_NO_BEAT } from "./causes.ts";
 import { seconds } from "./clocks.ts";
 import { advise, type Finding, INTERNAL, ok, warning } from "./finding.ts";
 
-/** How late a heartbeat may be seen: a busy store, a pause of the leader. */
+/** How late a heartbeat may be, to allow for a busy store or a short pause of the leader. */
 const LATE_MS_MAX = 10_000;
 
 const CODES: readonly Finding["code"][] = ["beat-missing", "beat-silent", "beat-clock"];
@@ -27,8 +27,8 @@ export function beatStateIn(findings: readonly Finding[]): string {
 }
 
 /**
- * Checks that a Beat leads and is alive, and reports one that does not trust its clock. `now` is
- * asked after the reads.
+ * Checks that a Beat leads and is alive, and reports one that does not trust its clock. `now` is a
+ * function so that the time is taken after the heartbeat has been read.
  */
 export async function checkBeat(store: Store, now: () => number): Promise<readonly Finding[]> {
   const leader = await store.get(LEADER_KEY);

@@ -57,7 +57,7 @@ export async function orOutage(
   }
 }
 
-/** The finding for a call of the store that has failed: its cause, if a server names one. */
+/** The finding for a failed store call. It names the cause if the store's servers report one. */
 export async function outageFindings(
   store: Store,
   clock: Clock,

@@ -39,7 +39,7 @@ import { slowdowns } from "./slowdowns.ts";
 import { locationTraits, type Trait } from "./traits.ts";
 import { checkUnknownTypes } from "./unknown-types.ts";
 
-/** Most scheduled tasks that are read, and most waiting ones. */
+/** Most scheduled tasks to read, and most waiting ones. `small` is for the periodic check. */
 const READS_MAX = { full: 200, small: 40 };
 /** Scheduled tasks in each page of their sample. */
 const PAGE = { full: 200, small: 20 };
@@ -65,7 +65,7 @@ export async function checkDurations(
   const running = work.running.tasks
     .filter(({ worker, takenAt }) => live.has(worker) && now - Number(takenAt) >= WARN_AFTER_MS_MIN)
     .sort((a, b) => Number(a.takenAt) - Number(b.takenAt));
-  // An entry that carries the spec belongs to a delayed task that has never run, so it is skipped.
+  // An index entry that includes the task's spec is a delayed task that has never run. Skip it.
   const maybeStarted = due.filter(({ spec }) => !spec);
   const queueHeads = work.queues.flatMap(({ held }) => held.map(({ first }) => ({ id: first })));
   const idsOf = (list: readonly { id: string }[]) => list.slice(0, readsMax).map(({ id }) => id);
@@ -75,6 +75,7 @@ export async function checkDurations(
     readScheduled(store, idsOf(maybeStarted)),
     readExisting(store, idsOf(queueHeads)),
   ]);
+  // The periodic check also rereads the example tasks of its earlier findings.
   const followed = followedTasks(store).filter(({ state }) => state?.state !== "running");
   const read = [...ofRunning.read, ...scheduled, ...heads, ...followed];
   const tasks = [...new Map(read.map((task) => [task.id, task])).values()];

@@ -57,8 +57,8 @@ function groupsOfType(ends: readonly End[]): AlikeFailures<End>[] {
 }
 
 /**
- * compat(data): the subjects under which 0.7.0 has stored its open alerts, by their oldest ends.
- * They ignore the error, so only the group with that end continues the alert.
+ * compat(data): 0.7.0 stored open alerts under subjects that ignore the error. This maps the oldest
+ * end of each such subject to it, so that only the group with that end continues the alert.
  */
 function formerSubjectsOf(ends: readonly End[]): Map<End | undefined, string> {
   const subjectOf = ({ name, isUnknown, reason, code }: End) =>
@@ -125,7 +125,7 @@ async function selectionOf(
   return { name, reason, error: end.isAmongNoAlert ? excludingNoAlert(error) : error, since };
 }
 
-/** Whether the reader may see the code or name that tells this end from others. */
+/** Whether redaction lets the reader see the error code or name by which this end is grouped. */
 async function maySeeError(
   { store, see }: CheckContext,
   { id, failure, error = "" }: End,

@@ -30,9 +30,9 @@ import { isRoutineEntry, readAlerting } from "./routine-failures.ts";
 
 /** Most queues with failed tasks that are examined. */
 const QUEUES_MAX = 200;
-/** Most ended tasks that are read of one index or queue, by default. */
+/** By default, how many of a period's oldest and newest entries are read from each index. */
 const ENDS_MAX = { oldest: 1_000, newest: 100 };
-/** How far back the beginning of an incident is sought, and the ends that each step reads. */
+/** How far `readBeginnings` searches back, and how many entries it reads in each step. */
 const BACK_MS_MAX = 256 * LATELY_MS;
 const BACK_PAGE = { full: 100, small: 20 };
 
@@ -50,7 +50,7 @@ export interface End {
   readonly error: string | undefined;
   /** The error is `OUTCOME_UNKNOWN`: the task may have done its work. */
   readonly isUnknown: boolean;
-  /** It had begun under `atMostOnce`. */
+  /** The task has `atMostOnce` and had begun, so it may have done its work. */
   readonly hasBegun: boolean;
   /** The key by which ends are grouped: task type, reason, and a hash of the error. */
   readonly subject: string;

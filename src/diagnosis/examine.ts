@@ -98,7 +98,7 @@ export async function* examineWork(
   yield recordFindings(records, tasks);
 }
 
-/** An older layout is no problem in itself, because a deploy never raises it. */
+/** The layout is the version of the store's format. Deploys keep an older one, which is fine. */
 function layoutFinding(layout: number): Finding {
   const message = `key layout version ${layout}; this etask reads up to version ${LAYOUT_MAX}`;
   if (layout >= SEED_LAYOUT) return ok("schema", message);

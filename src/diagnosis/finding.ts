@@ -88,7 +88,7 @@ export interface Finding extends Partial<ProblemStatement> {
   readonly fix?: Fix;
   /** The advice as whole sentences that need no command; absent if it only introduces one. */
   readonly hint?: string;
-  /** The same while the problem lasts, however its numbers change. */
+  /** Identifies the problem. It stays the same while that lasts, even if its numbers change. */
   readonly key?: string;
   /** When the problem began, if that is recorded. */
   readonly since?: Date;
@@ -116,14 +116,14 @@ export function withKeys(findings: readonly Finding[]): Finding[] {
   });
 }
 
-/** What is diagnosed: a store at one moment, as far as the reader may see its tasks. */
+/** What a check examines: a store at one moment. `see` redacts a task for the reader. */
 export interface CheckContext {
   readonly store: Store;
   readonly now: number;
   readonly see: RedactTask;
 }
 
-/** How long something that has happened stays a finding. */
+/** How long a past event, such as a failure or a lost worker, is still reported. */
 export const LATELY_MS = 900_000;
 /** Most findings that `firstFindings` keeps of one list. */
 const LISTED_MAX = 20;

@@ -1,7 +1,8 @@
 /**
- * Describes a group of failing or waiting tasks by its traits, and by the traits that it explains,
- * so that `causes.ts` can link its finding to others. For example, "no worker serves queue mail"
- * explains `["queue mail", "state expired"]`, which are traits of "tasks of queue mail expired".
+ * Describes a group of failing or waiting tasks by its traits (labels for what they share), and by
+ * the traits that it explains, so that `causes.ts` can link its finding to others. For example, "no
+ * worker serves queue mail" explains `["queue mail", "state expired"]`, which are traits of "tasks
+ * of queue mail expired".
  */
 
 import { groupBy } from "../base/collections/group-by.ts";
@@ -58,7 +59,7 @@ export function errorPrefix(failing: readonly TaskView[], see: RedactTask): stri
   return shown.error ? failurePrefix(shown.error, isOneNode ? nodeOf(shown) : undefined) : "";
 }
 
-/** Describes tasks that fail. `workflow` is the type of the one that they are steps of. */
+/** The links of failing tasks. If they are steps, `workflow` is the type of their workflow. */
 export function failingLinks(
   tasks: readonly TaskView[],
   workflow: string | undefined,

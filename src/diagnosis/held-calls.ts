@@ -28,10 +28,9 @@ import type { Trait } from "./traits.ts";
 
 /** Most task types that are reported. */
 const TYPES_MAX = 10;
-/** Most tasks that are read because they have just been taken. */
+/** Most running tasks that are read in addition, the most recently started first. */
 const JUST_TAKEN_MAX = 20;
 
-/** A hint, and the words that join it to the command. */
 const ADVICE_IF_DOWN = [
   "If their beforeCall waits for a node, bring that back, or forget it if it is gone for good",
   ". For what forgetting would cancel, run:",

@@ -87,8 +87,8 @@ export class LeftoverSearch {
       const [paused] = (await this.#readIndexed("paused", affected)).paused;
       if (paused) return paused.view.id;
     }
-    // The example task is checked only for a wait that soon is a problem, as for a missing worker.
-    // Any other wait, as for a slot, is normal unless it is long or stalled.
+    // The example task is checked only for a wait that is reported within `GRACE_MS`, as for a
+    // missing worker. Any other wait, as for a slot, is normal unless it is long or stalled.
     const rule = RULES[code as WhyCode];
     if (!rule?.waitFor || rule.afterMs > GRACE_MS) return undefined;
     const task = await this.#taskOf(affected);

@@ -29,8 +29,8 @@ import { readExisting, readWithinBudget } from "./light-reads.ts";
 import { type IndexedRetry, readFront, recentSurvey } from "./retry-index.ts";
 
 /**
- * A shorter index is read entirely. Of a longer one, up to this many tasks are read from its front,
- * and as many again by type.
+ * An index up to this size is read entirely. Of a longer one, up to this many tasks are read from
+ * its front, and as many again by type. `small` applies to the periodic check.
  */
 const READS_MAX = { full: 300, small: 50 };
 /** Of each type: its oldest tasks, and as many others, which rotate from check to check. */
@@ -58,7 +58,7 @@ export interface Retrying {
 /** A sample of the retries. */
 export interface RetryingPage {
   readonly tasks: readonly Retrying[];
-  /** Tasks that wait for a fix of their code, or for a key. */
+  /** Tasks that wait for a fix of their code, or for the key that decrypts their data. */
   readonly paused: readonly (Pick<Retrying, "view" | "since"> & { readonly task: StoredTask })[];
   readonly more: boolean;
   /** By type: how many of its tasks in the index were read, and how many were not. */
@@ -185,7 +185,7 @@ export async function readBlocked(
   now: number,
   ids: readonly string[],
 ): Promise<Retrying[]> {
-  // The first transactional step creates that key.
+  // The first transactional step creates `IDENTITY_KEY`, so without it there are none.
   if (ids.length === 0 || !(await store.get(IDENTITY_KEY))) return [];
   const followed = followedTasks(store).flatMap(({ id }) => (ids.includes(id) ? id : []));
   const younger = spreadOver(ids.slice(RUNNING.oldest), RUNNING.others, sampleIteration(store));

@@ -17,7 +17,7 @@ import { error, type Finding, INTERNAL, ok } from "./finding.ts";
 import { postgresProblems, refusalFindings } from "./postgres.ts";
 
 const FREE_BYTES_MIN = 256 * 1024 ** 2;
-/** With less, a commit may not fit. */
+/** With less free space than this, the disk counts as full, because a commit may not fit. */
 const FULL_BYTES = 1024 ** 2;
 /** How long a caller waits for the servers. A later answer is kept for the next caller. */
 const WAIT_MS = 500;
@@ -44,7 +44,7 @@ export async function checkServers(store: Store, clock: Clock): Promise<Finding[
 }
 
 async function queryServers(store: Store): Promise<Finding[]> {
-  // For these drivers `upkeep` is the driver itself, so it reaches them through any wrapper.
+  // For etcd and PostgreSQL, `upkeep` is the driver itself, even if the store is wrapped.
   const upkeep = store.upkeep as
     | Partial<Pick<EtcdStore, "status"> & Pick<PostgresStore, "serverState">>
     | undefined;

@@ -31,9 +31,9 @@ const DEFERRED_MAX = 20;
 export type TracedTasks = HeldTasks & { readonly traits?: readonly Trait[] };
 
 /**
- * Case 1. Unless the group's own reason soon gets it reported, examines tasks that earlier checks
- * reported, its first task, and suspects from other subqueues. If one is stalled, returns the
- * group with that task and its reason; otherwise returns it unchanged.
+ * Case 1. Looks for a stalled task among those that earlier checks reported, the group's first
+ * task, and tasks of other subqueues (`SUSPECTS`). If it finds one, it returns the group with that
+ * task and its reason. A group that will soon be reported anyway is not searched.
  */
 export async function withStalledSubqueue(
   { store, now, see }: CheckContext,
@@ -83,7 +83,7 @@ function traitsOf(task: StoredTask, { code, subject }: WhyReason): Trait[] {
   ];
 }
 
-/** The replacing tasks that wait for the hanging handler of the task that they replace. */
+/** Case 2. Finds the tasks that wait for the hanging handler of the task that they replace. */
 export async function stalledDeferrals(
   { store, now, see }: CheckContext,
   tasks: readonly StoredTask[],

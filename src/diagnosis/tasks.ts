@@ -300,7 +300,7 @@ async function retried(context: CheckContext, { running, workers }: HeldWork): P
   return [...paused, ...(await failingGroups(context, { ...page, tasks }))];
 }
 
-/** Tasks that wait for a fix of their code or for a key, by type. */
+/** Tasks that wait for a fix of their code or for a decryption key, grouped by type. */
 function pausedGroups({ store, now, see }: CheckContext, page: RetryingPage): Promise<Group[]> {
   const { paused, more } = page;
   const lasting = paused.filter(({ view, since }) => !isRoutinePause(view.error, now - since));

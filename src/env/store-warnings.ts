@@ -10,8 +10,9 @@
  * 3. The app that a `package.json` records (`recorded-env.ts`) uses a different store.
  * 4. The environment looks like production.
  *
- * A function named `…Text` only words a warning. One named `…Warning` also notes that the process
- * has had its warning. No warning shows the value of a variable, and none throws.
+ * A "record" is the list of env files in a `package.json`. A function named `…Text` only words a
+ * warning. One named `…Warning` also notes that the process has had its warning. No warning shows
+ * the value of a variable, and none throws.
  */
 import { join, resolve } from "node:path";
 import { shellWord } from "../base/text/shell-word.ts";
@@ -75,23 +76,20 @@ export function storeWarning(
   return unreadEnvWarning(options, env) ?? fallbackWarning(used, env);
 }
 
-/**
- * A warning for an app that names no store and so uses `url`, if the environment names none either,
- * and a recorded app uses another one or this looks like a deployment.
- */
+/** Warning 3 or 4 of the list above, for an app that has fallen back to the store at `url`. */
 export function fallbackWarning(url: string, env: NodeJS.Dict<string>): string | undefined {
   if (!mayWarn(env)) return undefined;
   return otherAppWarning(url, env) ?? claimWarning(deploymentText(url, env));
 }
 
-/** The part of {@link fallbackWarning} that is about a recorded app. */
+/** Like {@link fallbackWarning}, but only warning 3. */
 export function otherAppWarning(url: string, env: NodeJS.Dict<string>): string | undefined {
   return mayWarn(env) ? claimWarning(unlessThrows(() => otherAppText(url, env))) : undefined;
 }
 
 /**
- * A warning for `store: undefined` beside an env file that nobody has loaded, which probably has
- * the missing URL. It takes the place of {@link fallbackWarning}.
+ * Warning 2: the option `store` is explicitly `undefined`, and an env file that probably has the
+ * missing URL was not loaded. It takes the place of {@link fallbackWarning}.
  */
 export function unreadEnvWarning(
   options: { readonly store?: unknown },

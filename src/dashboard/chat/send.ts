@@ -90,7 +90,7 @@ export async function send(context: ChatContext, request: SendRequest): Promise<
   });
 }
 
-/** The message for `start`: the `unchanged` stored one if it is complete, or the `sent` one. */
+/** The message for `start`: the `unchanged` stored one if it has `parts`, else the `sent` one. */
 async function messageOf({ chat, options }: ChatContext, sent: unknown, unchanged?: Stored) {
   if (unchanged && "parts" in unchanged) return unchanged as UserMessage;
   return requireUserMessage(sent, (url) => callApplication(() => options.allowUrl?.(url, chat)));

@@ -70,7 +70,7 @@ export async function readChat(
   return { turns: items, messages: await history() };
 }
 
-/** The ids of the assistant's messages that a turn has begun. */
+/** The ids of the assistant messages that a turn has started to write to its stream. */
 export async function answerIds(app: App, id: string): Promise<unknown[]> {
   const chunks = (await writtenChunks(app, id).catch(ignoreNotFound)) ?? [];
   return chunks.filter(({ type }) => type === "start").map(({ messageId }) => messageId);

@@ -26,7 +26,7 @@ export interface ToolApproval extends ApprovalAnswer {
   readonly id: string;
 }
 
-/** `"accepted"` also for a repeat. `"closed"`: another answer counts, or it is too late. */
+/** A repeat is `"accepted"` too. `"closed"`: another answer came first, or it is too late. */
 export type ApprovalOutcome = "accepted" | "closed" | "unknown";
 
 const ID_LENGTH_MAX = 200;
@@ -76,7 +76,7 @@ export async function signalOnce(
   const task = await app.tasks.get(taskId);
   if (task?.cancel || task?.undoing) return undefined;
   try {
-    // Of two answers at once, the signal's id lets only the first be stored.
+    // If two answers race, the signal's id ensures that only the first is stored.
     const revision = await app.tasks.signal(taskId, name, value, { id, by: "task feed" });
     return await acceptedValue(app.services.store, taskId, { name, id }, revision);
   } catch (error) {

@@ -9,7 +9,7 @@ import type { NotFollowed } from "../../client/feed-answers.ts";
 import type { CallbackClosedError } from "../../index.ts";
 import { readFormOrJson } from "../request-body.ts";
 
-/** Senders of webhooks give up after 10 seconds or more. */
+/** How long to wait for the task's check. Webhook senders time out after 10 s or more. */
 const WAIT_MS = 8_000;
 /** Most requests that may be in progress at once. */
 const WAITING_MAX = 1_000;
@@ -39,7 +39,7 @@ export function callbackRoute(
   };
 }
 
-/** The status and the message for the sender, which name no task. */
+/** Returns the status and message for the sender. They never reveal the task. */
 async function completeCallback(
   app: App,
   token: string,

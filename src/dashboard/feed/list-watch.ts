@@ -42,7 +42,7 @@ export class ListWatch {
     if (this.#topics.size === 0) this.#watch = undefined;
   }
 
-  /** Adds before it deletes, so that the watch of a single list keeps running. */
+  /** Adds topics before it deletes any, because the watch stops when none is left. */
   #setTopics(listener: ListListener, topics: ReadonlySet<string>): void {
     for (const topic of topics) this.#watch?.add(topic, listener);
     for (const topic of this.#topics.get(listener) ?? []) {
@@ -85,7 +85,7 @@ export class ListWatch {
     const key = parseTaskKey(event.key);
     if (!key) return;
     for (const listener of this.#watch?.topics.get(`id ${key.id}`) ?? []) listener.changed(key.id);
-    // Writing a spec may add a task to the lists of its tags.
+    // A spec is the record of what was enqueued. Writing one may add a task to its tags' lists.
     if (key.part !== "spec" || event.type !== "put") return;
     const task = joinTask([event.entry], event.modRevision);
     if (!task || task.spec.parent) return;

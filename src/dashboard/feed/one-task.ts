@@ -5,8 +5,9 @@
  * *grant*, covers the task, and otherwise reports the task as not found.
  *
  * A task enqueued inside a user's PostgreSQL transaction may exist only as a *request* at first,
- * which a process has yet to carry out. The request may also join an existing task, so `locateTask`
- * can return another id than it was given. Its last argument says how long to wait for the request.
+ * which a process has yet to carry out. If the request joins an existing task, as with `unique`,
+ * `locateTask` can return another id than it was given. Its last argument says how long to wait for
+ * the request.
  *
  * In a query, `poll` asks for the current state only. `seen` means that the browser has seen the
  * task before: if the task has been removed since, its end is read from the store's history.
@@ -150,7 +151,7 @@ async function readEndOfRemoved(app: App, grant: Grant, id: string): Promise<Pas
   return end;
 }
 
-/** Cancels a task. The grant is checked against the records that guard the commit. */
+/** Cancels a task. The grant is checked in the same atomic step, in case the id is reused. */
 export async function cancelCovered(request: FeedRequest): Promise<CancelledTask> {
   const { app, grant } = request;
   if (!grant.cancel) {
@@ -185,7 +186,7 @@ export async function approveCovered(request: FeedRequest, post: Request): Promi
   throw new FeedRefusal(409, "This approval has another answer, or is no longer open.");
 }
 
-/** Follows an id to the task that its request has joined, if any, without reading or waiting. */
+/** Maps an id to the task that its request has joined, if any. It does not read that task. */
 function resolveId(app: App, id: string): Promise<Located<unknown>> {
   return locateTask(app.services, id, async () => undefined, "never");
 }

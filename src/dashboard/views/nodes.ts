@@ -32,7 +32,7 @@ import { readTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
 import { asSent, momentOf, type View, type ViewDeps } from "./view.ts";
 
-/** What most needs attention comes first. */
+/** A count of zero for each status. The order of the keys ranks them, most urgent first. */
 const NO_NODES = { down: 0, failing: 0, rebooting: 0, drained: 0, working: 0, idle: 0 } as const;
 const STATUSES = Object.keys(NO_NODES) as readonly NodeStatus[];
 const USUAL_LABELS = ["rack", "zone", "region"];
@@ -209,7 +209,7 @@ async function describeGroups(
   return described;
 }
 
-/** The nodes of a group that get a row when that many groups share the rows. */
+/** Picks the nodes of one group that get a row. All `groups` share `ROWS_MAX` equally. */
 function mostUrgent(nodes: readonly NodeState[], groups: number): NodeState[] {
   const first = STATUSES.filter((status) => status !== "idle")
     .flatMap((status) => nodes.filter((each) => each.status === status))

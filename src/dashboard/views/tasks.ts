@@ -203,7 +203,7 @@ async function listErrorGroup(
   return { items: tasks, cursor: next, ...(!complete && { partial: true }) };
 }
 
-/** Most steps within steps that are named. */
+/** How many levels of nested steps `stepsAwaited` follows. */
 const DEPTH_MAX = 5;
 
 /**

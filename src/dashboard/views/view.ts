@@ -69,7 +69,7 @@ export interface View {
   readonly maxAgeMs?: number;
   /** How often followers get a new answer. Default 1,000. */
   readonly updateIntervalMs?: number;
-  /** Whether followers watch progress in it, so that other views must not slow it down. */
+  /** Whether it shows progress. Such views have their own refresh budget in `view-cache.ts`. */
   showsProgress?(query: URLSearchParams): boolean;
   /** The part of a query that returns only what is new since this answer. */
   readonly after?: (answer: object) => object | undefined;

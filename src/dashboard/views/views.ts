@@ -65,10 +65,10 @@ export const QUEUES: View = {
   },
 };
 
-/** Most schedules and limits that are named. */
+/** Most schedules, and most limits, that `api/names` lists. */
 const NAMES_MAX = 1_000;
 
-/** `GET api/names`: what can be chosen by its name. */
+/** `GET api/names`: the names of task types (`kinds`), queues, schedules and limits. */
 const NAMES: View = {
   right: "read",
   maxAgeMs: 5_000,

@@ -18,7 +18,7 @@ import { paceOf } from "../worker-pace.ts";
 import { asSent, momentOf, type View } from "./view.ts";
 
 const STATISTICS_MINUTES = 15;
-/** Most running tasks that are named of a worker. */
+/** Most running tasks that are listed for each worker. */
 const TASKS_MAX = 5;
 /** Most lost workers that are shown, and most tasks of each. */
 const LOST_MAX = 10;

@@ -49,10 +49,7 @@ export function findCgroups(membership: string, mountinfo: string): Cgroups {
   return { cpu, cpuacct, memory, io: pathOf("io") };
 }
 
-/**
- * Parses `4:cpu,cpuacct:/path` into one pair per controller; version 2, `0::/path`, gets an empty
- * name.
- */
+/** Parses `4:cpu,cpuacct:/path` into a pair per controller. `0::/path` (v2) has the name `""`. */
 function parseMembership(line: string): [string, string][] {
   const match = /^\d+:([^:]*):(\/.*)$/.exec(line);
   if (!match) return [];
@@ -79,9 +76,9 @@ function unescaped(text: string): string {
 
 /** The directory of a cgroup and its parents, up to the mount point of the hierarchy. */
 function directoriesOf({ root, point }: Mount, path: string): string[] {
-  // `root` is the cgroup that is mounted at `point`, so it is removed from the start of `path`.
-  // They overlap in a container without a cgroup namespace, where `path` is the full path on the
-  // host. A cgroup outside of the mount, such as `/..`, is invisible.
+  // `root` is the cgroup mounted at `point`. In a container without a cgroup namespace, `path` is
+  // the full path on the host and starts with `root`, which is removed. A `path` outside of `root`
+  // gives only the mount point. Segments `..` are dropped, so that no result is outside the mount.
   const inside = path === root || root === "/" ? "" : `${root}/`;
   const relative = path.startsWith(inside)
     ? path.slice(path === root ? path.length : inside.length)

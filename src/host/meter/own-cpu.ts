@@ -19,9 +19,7 @@ export interface ProcessTimes {
   readonly children: number;
 }
 
-/**
- * Parses `/proc/{pid}/stat`. A program's name may contain anything, even spaces and parentheses.
- */
+/** Parses `/proc/{pid}/stat`. The program's name in it may contain spaces and parentheses. */
 export function parseProcess(stat: string | undefined): ProcessTimes | undefined {
   const afterName = stat?.slice(stat.lastIndexOf(")") + 2);
   const [, parent, ...rest] = afterName?.split(" ").map(Number) ?? [];

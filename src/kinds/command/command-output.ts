@@ -110,9 +110,7 @@ function notUtf8Note(stream: string): string {
   );
 }
 
-/**
- * Ends a line with `\n` for the result. A lone `\n` is the rest of a split `\r\n`, and is dropped.
- */
+/** Ends a line with `\n` for the result. Drops a lone `\n`, the rest of a split `\r\n`. */
 function withNewline(line: string): string {
   return line === "\n" ? "" : `${line.replace(/\r$/, "")}\n`;
 }

@@ -175,7 +175,7 @@ function stdinOf(stdin: unknown): Uint8Array | string | undefined {
   return requireStdin(encodePayload("stdin", stdin));
 }
 
-/** Lets a program identify the attempt and continue its trace. */
+/** Variables that identify the attempt and its trace. The fence grows with each attempt. */
 function ownVariables(context: CommandContext): Record<string, string> {
   const { id, idempotencyKey, attempt, fence, headers } = context;
   const { traceparent, tracestate } = headers;

@@ -4,7 +4,7 @@ import type { FailureHints } from "../../task/failure.ts";
 /** Most characters of a body that an error keeps. */
 export const EXCERPT_LENGTH_MAX = 1_000;
 
-/** The server answered with a status other than 2xx. */
+/** The server answered with a status other than 2xx, or still with 202 after `poll.max`. */
 export class HttpStatusError extends EtaskError implements FailureHints {
   readonly code = "HTTP_STATUS";
   readonly status: number;

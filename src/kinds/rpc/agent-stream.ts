@@ -95,7 +95,7 @@ export function canReattach(options: CallOptions, agent: KnownAgent): boolean {
   return returnsToSameAgent(options) && Boolean(agent.record.keeps);
 }
 
-/** `calls` is the worker's bookkeeping. An isolated handler lacks it, and sends fewer fields. */
+/** `calls`, the worker's bookkeeping, is absent in an isolated handler; fewer fields are sent. */
 function requestOf(options: CallOptions, agent: KnownAgent): CallRequest {
   const { method, input, context, choice, isRecorded, directory } = options;
   const { edition, outcomes, idle, preemptible, calls } = context;
@@ -136,7 +136,8 @@ async function waitForEnd(call: ClientCall, options: CallOptions, agent: KnownAg
     if (hadKey && agent.hasKey && agent.record.keeps) {
       void agent.probe(options.tls).failure.then((error) => error && call.break(error.details));
     }
-    // An unanswered recorded call ends by `ClientCall`'s timeout, and its record then decides.
+    // If a call that the agent must record in the store gets no answer, `ClientCall` times out. The
+    // record then shows whether it was accepted.
     const willTimeOut = options.isRecorded && call.state === "offered";
     if (hadKey || willTimeOut) continue;
     const isRebooting = call.state === "rebooting";

@@ -101,6 +101,7 @@ export class Agent implements AsyncDisposable {
   #presence: AgentPresence | undefined;
   /** The records of methods that announced a reboot, by which their calls succeed afterwards. */
   #restarts: Restarts | undefined;
+  /** Whether the store grants this agent the permissions to record its calls. */
   #mayRecord = false;
   /** Aborts at the next registration, which may change `#mayRecord`. */
   #nextRegistration = new AbortController();
@@ -109,7 +110,7 @@ export class Agent implements AsyncDisposable {
   #stopLossReports: ReturnType<typeof reportLosses> | undefined;
   #removeSignalHandlers = () => {};
 
-  /** Abort at the beginning of steps 3 and 4. Store writes are retried until the second. */
+  /** These abort when steps 3 and 4 begin. Store writes are retried until `#closing` aborts. */
   readonly #stopping = new AbortController();
   readonly #closing = new AbortController();
   #shutdown: Promise<void> | undefined;
@@ -194,7 +195,7 @@ export class Agent implements AsyncDisposable {
       this.#drain.run(() => this.#reportDrained(), stop),
       this.#headroom.run(stop),
     ]);
-    // Also while the agent stops, because its methods may go on for long.
+    // These two keep running while the agent stops, because its methods may go on for long.
     void this.#recovery.run(this.#closing.signal);
     void this.#lostCalls.run(this.#closing.signal);
     this.#removeSignalHandlers = stopAtSignals(options.clock, () => this.stop());
@@ -245,7 +246,7 @@ export class Agent implements AsyncDisposable {
    */
   async run(options: { readonly signal?: AbortSignal } = {}): Promise<void> {
     requireKnownKeys("agent.run", options, ["signal"]);
-    // Its error is thrown below.
+    // If `stop` fails, the `await` below throws that error.
     const stop = () => void this.stop().catch(() => {});
     await stoppedBySignals(this.#options.clock, stop, options.signal, async () => {
       await aborted(this.#stopping.signal);
@@ -414,7 +415,7 @@ export class Agent implements AsyncDisposable {
   #onPackageReplaced(error: PackageReplacedError): void {
     this.#packageError = error;
     publish("etask:package:replaced", { error });
-    // `run` throws its error.
+    // If `stop` fails, `run` throws that error.
     this.stop().catch(() => {});
   }
 

@@ -47,7 +47,7 @@ export async function callAgent(
   });
 }
 
-/** Opens one stream after another, until one ends in another way than by a broken connection. */
+/** Makes the call, and reconnects after each broken connection while that is possible. */
 async function callUnrecorded(options: CallOptions, agent: KnownAgent): Promise<unknown> {
   const { calls, signal } = options.context;
   await calls?.beginUnrecorded();

@@ -8,9 +8,10 @@
  * 4. `#serve` waits for the end of the call that the new one displaces.
  * 5. `#run` checks the codec and the waitlist, records the call in the store, and runs the method.
  *
- * A task has at most one running method here, because two must never work on one disk at once. So
- * a call with a lower fence than the highest seen for its task is refused as stale, and a newer one
- * that asks for other work aborts the running method and waits for it.
+ * A task has at most one running method here, because two must never work on one disk at once. Each
+ * call has a fence, a number that grows with every attempt of its task. A call with a lower fence
+ * than the highest seen is refused as stale. A newer call that asks for other work aborts the
+ * running method and waits for it.
  *
  * A restarted agent remembers no fences, but refuses calls that name its former `incarnation`. A
  * worker that has unknowingly lost its task can still start an unrecorded call at the restarted
@@ -159,7 +160,7 @@ export class CallDispatcher {
   refuseRest(): void {
     for (const call of this.#calls.open) {
       if (call.state === "begun") continue;
-      // The record that a waiting call finds is that of the older call, which has begun.
+      // A waiting call shares its task's record with the older call, whose method has begun.
       const outcome = call.state === "admitted" ? NOT_BEGUN : STOPPED;
       call.refuse(GONE);
       if (call.state !== "rebooting")
@@ -228,7 +229,7 @@ export class CallDispatcher {
     this.#checkDrain(stream, { overridesFence: isLatest && request.fence < highest });
   }
 
-  /** Stage 2. Only recorded calls may run while drained, and a takeover must not wait. */
+  /** Stage 2. Only a recorded call (it has `worker`) can be exempt. A takeover skips this. */
   #checkDrain(stream: CallStream, clearance: Clearance): void {
     const { request } = stream;
     const mayBeExempt = this.isDrained && request.worker;

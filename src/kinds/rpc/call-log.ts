@@ -53,9 +53,7 @@ export class CallLog {
     this.#drop(surplus);
   }
 
-  /**
-   * The kept lines from this line number on. `call` is an id that changes when numbering restarts.
-   */
+  /** The kept lines from number `line` on. The result's `call` changes if numbering restarts. */
   from(line: number): LogTail {
     const first = Math.max(line, this.#first);
     const call = `${this.#id}${this.#restarts || ""}`;

@@ -43,7 +43,7 @@ interface CallRecorderDeps extends Runtime {
   readonly giveUp: AbortSignal;
 }
 
-/** A record, and the epoch in which it was seen. A restore ends the epoch, and may lose it. */
+/** A record, and the epoch in which it was seen. An epoch ends when the store loses writes. */
 interface OpenRecord {
   readonly accepted: Acceptance;
   readonly epoch: unknown;

@@ -7,10 +7,10 @@
  *     └────────┴─────────┴→ refused
  * ```
  *
- * The agent reports each state that it enters, and `begun` before the method runs. Only a refused
- * call is certain not to begin, and its last status says so. A worker that has heard neither
- * assumes that the method has begun, unless the call is recorded: then its record decides.
- * `test/system/protocols/call-model.ts` explores these functions.
+ * The agent reports `waiting`, `begun` (before the method runs) and `rebooting`. Only a refused
+ * call is certain never to begin, and the stream's final gRPC status says so. A worker that hears
+ * of no refusal assumes that the method has begun, unless the agent records the call in the store:
+ * then that record decides. `test/system/protocols/call-model.ts` explores these functions.
  */
 import type { AcceptedMessage, CallEvent } from "./protocol.ts";
 

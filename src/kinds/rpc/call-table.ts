@@ -1,7 +1,7 @@
 /**
- * An agent's in-memory table of its calls. Besides the open calls, it remembers the highest fence
- * of each recent task, so that a call from an outdated attempt can be refused. It also keeps the
- * most recently ended calls, so that an attempt whose result was lost on the way can still get it.
+ * An agent's in-memory table of its calls. It also remembers each recent task's highest fence (a
+ * number that grows with each attempt), so that an outdated attempt can be refused. And it keeps
+ * recently ended calls, so that an attempt whose result was lost on the way can still get it.
  */
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import { remember } from "../../base/collections/remember.ts";

@@ -38,7 +38,7 @@ type FullFor = "none" | "idle tasks" | "all";
 export class CapacityReporter {
   readonly #wakeup = new Wakeup();
   #wasNotified = false;
-  /** True at first, since tasks may have waited before the agent came. */
+  /** True at first, since tasks may have been waiting before the agent started. */
   #mayHaveWaiters = true;
   /** What the key shows. */
   #published: FullFor = "none";

@@ -80,7 +80,7 @@ async function avoidFailures(
   const { failedOn, notStartedOn, dueAt, deadlineAt } = await readFailures(options);
   const usable = failedOn.length > 0 ? await withoutDraining(agents, options) : agents;
   const waitedMs = options.directory.runtime.clock.now() - dueAt;
-  // The attempt itself gets the other half of the time that is left.
+  // Wait at most half of the time until the deadline, to leave the rest for the attempt.
   const longWaitMs = Math.min(BUSY_NODE_WAIT_MS, (deadlineAt - dueAt) / 2);
   const shortWaitMs = Math.min(longWaitMs, SECOND_TRY_MS);
   const broken = nodesUnableToStart(usable, waitedMs < longWaitMs ? notStartedOn : [], options);

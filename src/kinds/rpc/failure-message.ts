@@ -23,7 +23,7 @@ export function failureMessage(thrown: unknown): FailureMessage {
   return {
     ...messageOf(failureWithFields(thrown)),
     final: final ?? false,
-    // Pauses are at least a millisecond and at most 30 days.
+    // Rounded up, because 0 means that there is no hint. At most 30 days.
     retryAfterMs: Math.min(Math.ceil(retryAfterMs ?? 0), RETRY_AFTER_MS_MAX),
   };
 }
@@ -53,9 +53,7 @@ export function errorOf(message: FailureMessage): Error {
   });
 }
 
-/**
- * The reverse of `messageOf`. Protobuf decodes missing fields as empty values, which are dropped.
- */
+/** The reverse of `messageOf`. Drops the empty values that Protobuf gives missing fields. */
 function failureIn(sent: FailureMessage): TaskFailure {
   const { name, message, code, stack, cause, errors, exitCode, signal, noAlert, fieldsJson } = sent;
   const fields = fieldsJson ? errorFieldsOf(fieldsIn(Buffer.from(fieldsJson))) : undefined;

@@ -36,7 +36,7 @@ const POLL_MS = 1_000;
 /** How long an attempt that must stop tries to tell its agent. */
 const NOTIFY_MS = 60_000;
 
-/** Whether a record decides this call, so that it must be followed and not offered again. */
+/** Whether the record is that of this call, which must then be followed and not sent again. */
 export function isRecordOf(
   { method, input, repeat, context }: CallOptions,
   { record }: Acceptance,
@@ -122,8 +122,7 @@ class RecordedCall {
       this.#calls.note(this.#agent, { is: "open" });
       if (signal.aborted) giveUpAt = Math.min(giveUpAt, clock.monotonic() + NOTIFY_MS);
       if (isWorkerLeaving(signal) || clock.monotonic() > giveUpAt) throw signal.reason;
-      // `judgeCall` stores an outcome if the agent is lost or has restarted; the next pass reads
-      // it.
+      // If the agent is lost or restarted, `judgeCall` stores an outcome for the next pass.
       const verdict = await this.#withRetry(() =>
         judgeCall(store, accepted, hint.loss, clock.now()),
       );
@@ -206,7 +205,7 @@ class RecordedCall {
 
   /** Returns the result that the record holds, or throws the error that its outcome stands for. */
   #resultOf({ record }: Acceptance, end: MethodEnd): unknown {
-    // A copy of the store has no addresses.
+    // In a copy of the store, records have no address.
     const text = `agent ${this.#agent}${record.address ? ` at ${record.address}` : ""}`;
     const { context } = this.#options;
     const hasReturned = end.is === "result" || end.is === "failure";

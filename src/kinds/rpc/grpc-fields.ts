@@ -100,7 +100,7 @@ function renameInField(
 ): unknown {
   const { repeated } = field;
   const entry = field.resolvedType;
-  // A description represents a map as a list of entries, which are messages with a key and a value.
+  // A descriptor represents a map as a list of entries, which are messages with a key and a value.
   const map = entry instanceof protobuf.Type && entry.options?.map_entry === true;
   const resolvedType = map ? (entry.fields.value?.resolvedType ?? null) : entry;
   const within = (member: unknown, at: string) =>

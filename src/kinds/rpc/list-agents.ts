@@ -11,7 +11,7 @@ import { AgentConnection } from "./agent-connection.ts";
 /** The published data of a live agent. */
 export interface AgentFacts {
   readonly name: string;
-  /** Random, and new after each loss of its lease. */
+  /** A random id. It changes at a restart, or if another agent had taken the name. */
   readonly incarnation: string;
   /** The address for callers, as `host:port`. */
   readonly address: string;

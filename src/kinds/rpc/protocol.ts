@@ -41,7 +41,7 @@ export interface CallRequest {
   readonly headers: Readonly<Record<string, string>>;
   /** The next attempt will come to this agent, so the method may go on if the caller is lost. */
   readonly keep?: boolean;
-  /** Identifies the run of the task. It changes with a manual retry, or when the id is reused. */
+  /** Identifies the run of the task. It changes with a manual retry, `again()` or a reused id. */
   readonly edition?: string;
   /** How many attempts have recorded an outcome. An attempt that was lost does not count. */
   readonly outcomes?: number;

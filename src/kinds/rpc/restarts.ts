@@ -7,7 +7,7 @@
  *
  * If the agent has also recorded the call under `accepted/`, the worker completes that record when
  * the restarted agent registers. Otherwise that agent answers the task's next call from the restart
- * record. The record names the task's edition, so that it does not answer a manual retry.
+ * record. The record names the run of the task (`edition`), so it never answers a manual retry.
  */
 
 import { aborted } from "../../base/async/aborted.ts";

@@ -8,8 +8,8 @@ import { ABORT_TEXTS, type AbortReason, type FailureHints } from "../../task/fai
 import { withFacts } from "../../task/failure-facts.ts";
 
 /**
- * The agent died or left during the call: its lease is gone. Whatever it had done is done; whether
- * the next attempt may repeat it is up to the method.
+ * The agent died or stopped during the call. Work that the method has done is not undone, so the
+ * method must decide whether the next attempt may repeat it.
  */
 export class AgentGoneError extends EtaskError {
   readonly code = "AGENT_GONE";
