@@ -2,15 +2,16 @@
  * The Beat's check of a unique key that is used with `unique.replace`.
  *
  * With that option, a new task cancels the task that has its unique key, and takes the key over.
- * The claim then names the newest task, the replaced tasks that have not stopped yet (`earlier`),
- * and the time of the next check (`checkAt`). That check does one of these things:
+ * The key's record in the store, the "claim", then names the newest task, the replaced tasks that
+ * have not stopped yet (`earlier`), and the time of the next check (`checkAt`). That check does one
+ * of these things:
  *
  * - While replaced tasks are still active, it plans another check.
  * - If a replaced task may have done the work despite its cancel (`doubt`), it fails the waiting
  *   new task now, and not days later when that is due. `replace: "always"` turns this off.
  * - Once no task needs the claim, it deletes it, with its markers under `replaced/`.
  *
- * Where another check is pointless until some task changes, the Beat watches those tasks instead
+ * If another check is pointless until some task changes, the Beat "parks" it and watches the tasks
  * (`parked-checks.ts`). `broker/moves/earlier-holders.ts` explains how a doubt arises.
  */
 import { readClaimHolder, readOrRestoreClaim } from "../broker/moves/claim-holder.ts";

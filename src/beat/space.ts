@@ -18,7 +18,7 @@
  *
  * There is one exception. etcd refuses a write, and raises the alarm, if file and write together
  * exceed the quota, however much of the file is free. So if less than {@link FILE_RESERVE_BYTES} is
- * left between file and quota, new tasks are refused until etcd's members were defragmented. The
+ * left between file and quota, new tasks are refused until etcd's members are defragmented. The
  * alternative is the alarm, which stops running tasks as well.
  *
  * Without a leader the key does not change, and no ended tasks are removed either. No task is
@@ -56,7 +56,7 @@ interface AdmissionRecord extends StoreUsage {
   readonly leader: string;
 }
 
-/** Watches until `signal` aborts; returns immediately if the store has no quota. */
+/** Watches until `signal` aborts; returns at once if the store needs no `upkeep`. */
 export async function runSpaceWatch(
   beat: Omit<Leadership, "options">,
   signal: AbortSignal,

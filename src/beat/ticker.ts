@@ -2,17 +2,17 @@
  * A loop of the leading Beat that creates the tasks of recurring schedules when they are due.
  *
  * A tick is a time at which a schedule is due, and a run is the task created for it. The ticker
- * watches all schedules and sleeps until the first one is due. `nextStep` then decides how its
- * record advances, and whether a run is created. Both happen in one part, which applies only if the
- * record is unchanged and no task has the run's id. That id contains the tick, so a tick creates
- * exactly one task, whatever happens:
+ * watches all schedules and sleeps until the first one is due. `nextStep` then decides the next
+ * "step": how its record advances, and whether a run is created. Both happen in one part, which
+ * applies only if the record is unchanged and no task has the run's id. That id contains the tick,
+ * so a tick creates exactly one task, whatever happens:
  *
  * - Of two tickers, one finds the record changed, and continues with what the other has written.
  * - If a process dies before the commit, the record still has the tick for the next leader.
  * - After a lost answer, the part is sent again, and its task shows whether it had been applied.
  * - If the clock goes back, the record shows what was handled, and no tick is repeated.
  *
- * A buffered tick waits until earlier runs have ended (`#waitForEarlierRuns`).
+ * The option `overlap` may make a tick wait for the end of earlier runs. That tick is "buffered".
  *
  * If the store accepts no new tasks, ticks stay due and are retried. If it is unavailable, the
  * surrounding loop restarts this one with a new list. A record that is damaged, or whose time zone
@@ -58,7 +58,10 @@ import type { BeatDeps } from "./leadership.ts";
 const SLEEP_MS_MAX = 1_000;
 /** Least time between two checks of the earlier runs for which a buffered tick waits. */
 const POLL_MS = 500;
-/** How often to check whether a run of a former task type has become an orphan (`runs.ts`). */
+/**
+ * How often to check whether a waiting run has become an "orphan": the schedule has another task
+ * type by then, and no live worker has the old one (`runs.ts`).
+ */
 const FORMER_TASK_MS = 15_000;
 /** The pause of a schedule after its step was refused. */
 const REFUSED_MS = 1_000;
@@ -332,9 +335,10 @@ class Ticker implements ActingSink, AsyncDisposable {
   }
 
   /**
-   * Handles a run that was refused because its claim exists. If no task holds the claim any more,
-   * it is deleted, and the run is tried again. Otherwise the tick is skipped; with `debounce`,
-   * it is also merged into the waiting task, like any other call (`joinPart`).
+   * Handles a run that was refused because its claim (the key of `unique`, `throttle` or
+   * `debounce`) exists. If no task holds the claim any more, the claim is deleted, and the run is
+   * tried again. Otherwise the tick is skipped; with `debounce`, it is also merged into the waiting
+   * task, like any other call (`joinPart`).
    */
   async #handleTakenKey(
     stored: StoredSchedule,

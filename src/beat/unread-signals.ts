@@ -28,7 +28,7 @@ const ACTIVE_MS = 2_000;
 const QUIET_MS = 60_000;
 const NOTHING = new Uint8Array();
 
-/** Checks the task `id`. Returns false if the check must be repeated, and true otherwise. */
+/** Returns false if the check must be repeated. `park` suspends it until the task changes. */
 export async function checkSignals(
   beat: BeatDeps,
   entry: Entry,

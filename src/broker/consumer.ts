@@ -124,7 +124,6 @@ export class Consumer {
   readonly #parents: Parents;
   readonly #closing = new AbortController();
   #session: Promise<WorkerSession> | undefined;
-  /** For each held task, the function that releases it. */
   readonly #releasers = new Set<(signal: AbortSignal) => Promise<void>>();
   #takeCount = 0;
   /** By worker id: the revision of the key that invalidates resent takes (`settleRefused`). */
@@ -193,7 +192,7 @@ export class Consumer {
     const taker = {
       worker,
       alive: session.alive(),
-      // With `atMostOnce`, the state records that the work has begun, as the holder's lease time.
+      // With `atMostOnce`, `began` records that the work has begun. Its value is the lease time.
       ...(spec.atMostOnce && { began: SESSION_TTL_MS }),
       settingsRevision: () => settings.revision,
       refusedAt: this.#refusedAt.get(worker) ?? 0,

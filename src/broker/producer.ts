@@ -84,7 +84,7 @@ interface ProducerOptions {
   readonly begin?: BeginNew | undefined;
   /** Makes calls wait for the stored requests that concern the same tasks. */
   readonly order?: RequestOrder;
-  /** Refuses enqueues once the store has a newer layout. */
+  /** Refuses enqueues once the store has a newer layout (the version of its data format). */
   readonly layout?: LayoutMonitor | undefined;
 }
 

@@ -1,9 +1,10 @@
 /**
  * Helps diagnosis find a stalled key of a limit, such as one customer among thousands.
  *
- * Each key's waiting tasks are in a subqueue of their own, and diagnosis reads only the first
- * subqueues (`subqueue-sample.ts`). This file adds those that are likely to be stalled: the
- * subqueues of paused keys, and of keys whose tasks hold the limit's permits.
+ * Each key's waiting tasks are in a range of their own, a "subqueue". Subqueues with the same
+ * limits form a "set", and diagnosis reads only the first few of each set (`subqueue-sample.ts`).
+ * This file adds those that are likely to be stalled: the subqueues of paused keys, and of keys
+ * whose tasks hold the limit's permits.
  *
  * The periodic diagnosis reads through a store view of its own, which selects the `small` sizes,
  * counts its checks (`sampleIteration`), and carries a cursor from one check to the next
@@ -36,9 +37,8 @@ import type { SampledSubqueue } from "./subqueue-sample.ts";
 const PAUSED_MAX = { full: 100, small: 8 };
 /** By how many subqueues of each set the cursor moves on. */
 const SUBQUEUES_PER_CHECK = { full: 0, small: 3 };
-/** Entries contain inputs. After a large one, the cursor skips a check for each this many bytes. */
+/** Entries contain inputs, so the cursor skips one check per this many bytes of an entry. */
 const BYTES_PER_CHECK = 400;
-/** Permits that are read of a limit. */
 const PERMITS_PAGE = { full: 1_000, small: 100 };
 /**
  * Among the keys that hold permits, the sample has `KEYS_AT_END` with the oldest permits, as many

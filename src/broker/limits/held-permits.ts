@@ -1,9 +1,10 @@
 /**
  * Keeps a limit's permits taken while the work that they limit may still be going on.
  *
- * A task's permit is normally deleted in the commit that stops or ends the task. But a call that
- * the task made to an agent may continue on the agent's node, and must still count. So callers pass
- * that part through {@link holdingPermits}, which turns the deletion into a "hold". A hold lasts:
+ * A permit is a key that stands for one unit of a limit. A task's permit is normally deleted in the
+ * commit that stops or ends the task. But a call that the task made to an agent may continue on the
+ * agent's node, and must still count. So callers pass that part through {@link holdingPermits},
+ * which turns the deletion into a "hold". A hold lasts:
  *
  * - while a call that the task or one of its steps made under the permit is open, or has rebooted a
  *   node that is not back, and while a step that was running at the end may still make such a call;

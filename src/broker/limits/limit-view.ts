@@ -270,7 +270,6 @@ async function readUsage(store: Store, name: string, settings: LimitSettings, no
   return { used: await countIn(store, permitRange({ name })), usedExact: true };
 }
 
-/** A permit, with the key of the limit to which it belongs. */
 type KeyedPermit = PermitRecord & { readonly key: string };
 
 /** The number of a key's permits that are in use, and the tasks that hold them. */

@@ -1,6 +1,6 @@
 /**
- * Samples the tasks of a queue that wait under limits, and works out which limits each subqueue has
- * (see `subqueue-sample.ts`).
+ * Samples the tasks of a queue that wait under limits, and works out the limits of each subqueue. A
+ * subqueue has the tasks with the same limits and limit keys (`subqueue-sample.ts`).
  *
  * The values of ready entries contain the tasks' inputs, so only their store keys are read if
  * possible. A store key has the names of the limits and the task's key for each, as in

@@ -2,7 +2,7 @@
  * Lets a worker *adopt* the running task of a dead worker, if an agent is executing a call for that
  * task or already has its result. Normally a dead worker's tasks are requeued, but this one stays
  * `running`: its attempt continues in the new worker, keeps its permits of limits, and picks up the
- * call. The revision of the adoption is the attempt's new fence.
+ * call. The adoption's revision is the attempt's new fence, which guards all its later writes.
  */
 import { type Guard, keyAbsent, keyPresent, type Part, put } from "../../store/part.ts";
 import type { Revision } from "../../store/store.ts";

@@ -30,7 +30,6 @@ import { clearedCounts } from "./suspects.ts";
 /** A task without a timer is checked by the Beat after this time, in case a wake-up was lost. */
 const POLL_MS = 60_000;
 
-/** How long a task sleeps when the store had no space for its steps. */
 const NO_SPACE_MS = 10_000;
 
 /** A step that is created when its parent falls asleep. */

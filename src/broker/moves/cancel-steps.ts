@@ -36,7 +36,6 @@ const BATCH_TASKS_MAX = 90;
 /** In a tree of this many tasks, the running ones must not wait until the walk reaches them. */
 const LARGE_TREE_TASKS = 90;
 
-/** An ended workflow as it was read. */
 type EndedWorkflow = Pick<TaskRecords, "id" | "state" | "stateRevision">;
 
 /**

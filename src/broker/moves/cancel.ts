@@ -52,7 +52,6 @@ import { terminateBelow, terminatePart } from "./terminate.ts";
 const GRACE_MS_DEFAULT = 10_000;
 const GRACE_MS_MAX = 86_400_000;
 
-/** The longest reason and the longest author of a change. */
 const REASON_LENGTH_MAX = 500;
 const BY_LENGTH_MAX = 100;
 

@@ -32,7 +32,7 @@ export interface NewInput {
   readonly tagged?: Tagged | undefined;
   /** The agent that the task will call. Default: unknown until a worker computes it. */
   readonly agent?: string | undefined;
-  /** For a chunk, whose input is a list: the indexes of the items that are `undefined`. */
+  /** For a chunk (one task for a list of a map's inputs): the indexes of `undefined` items. */
   readonly absent?: readonly number[] | undefined;
   /** Set if the caller lacks the task's definition, so that a worker has to complete the limits. */
   readonly byName?: readonly string[] | undefined;

@@ -84,8 +84,8 @@ export async function classifyEarlierHolders(
     if (status === "in-doubt" && id !== recorded.inDoubt) doubt ??= { inDoubt: id };
   }
   doubt ??= doubtIn(recorded);
-  // The doubt may have failed one of these tasks just as that was replaced. That sets `doubtUntil`,
-  // unless the spread brings an earlier value.
+  // The doubt may have failed one of these tasks just as it was being replaced. Its due time then
+  // becomes `doubtUntil`, unless the doubt has one already.
   if (doubt && failedByDoubt) doubt = { doubtUntil: failedByDoubt.spec.dueAt ?? 0, ...doubt };
   return { earlier, settled, doubt };
 }
@@ -250,10 +250,7 @@ export async function readReplacedWork(
   return { awaited: zombie && { is: "zombie", ...zombie }, doubt };
 }
 
-/**
- * Whether a task must fail with {@link replacedTooLateFailure}. With `replace: "always"`, none
- * does.
- */
+/** Whether a doubt fails the task. It never does with `replace: "always"`. */
 export function mustFailByDoubt(doubt: Doubt | undefined, { replace }: SpecRecord): doubt is Doubt {
   return doubt !== undefined && !replace?.always;
 }
@@ -267,9 +264,7 @@ export function replacedTooLateFailure(
   return { error, reason: "no-retry" };
 }
 
-/**
- * Whether a task has failed with {@link replacedTooLateFailure}, and its due time has not come yet.
- */
+/** Whether a doubt has failed the task, and its due time has not come yet. */
 export function hasFailedBeforeDue(task: StoredTask, now: number): boolean {
   return hasFailedByDoubt(task) && (task.spec.dueAt ?? now) > now;
 }

@@ -78,8 +78,8 @@ export async function inputByName(
 ): Promise<NewInput> {
   const { name, limits = [] } = withoutInheritedPermits(spec);
   if (keepsLimits(spec) || runsCanvas(name)) return { value };
-  // A worker adds the definition's options (`LATE`) to a task that has `byName`, except for those
-  // that `byName` lists as set already. Here all are set but the limits.
+  // A worker adds the definition's options to a task that has `byName`, except for those that
+  // `byName` lists as set already. Here all are set but the limits.
   const settledOptions = spec.byName ?? WORKER_ADDED_OPTIONS.filter((option) => option !== "limit");
   return { value, limits: await fixedLimits(store, name, limits), byName: settledOptions };
 }

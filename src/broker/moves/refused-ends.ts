@@ -2,7 +2,8 @@
  * Decides what to commit next after the store has refused the end of an attempt (`finish.ts`).
  *
  * A refused part returns the entries at its `otherwise` keys. If one of them explains the refusal,
- * the end is adapted to it. If none does, the fence has failed: the attempt has lost its task.
+ * the end is adapted to it. If none does, the fence (the guard on the task's state) has failed: the
+ * attempt has lost its task.
  */
 
 import type { Entry, PartResult } from "../../store/store.ts";

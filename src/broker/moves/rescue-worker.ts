@@ -47,7 +47,6 @@ const TASKS_AT_ONCE = 200;
 const PARTS_AT_ONCE = 40;
 const MESSAGES_AT_ONCE = 30;
 
-/** Most task ids in the record of a lost worker. */
 const RECORDED_IDS_MAX = 20;
 
 /** The dead `worker` and its rescuer. */

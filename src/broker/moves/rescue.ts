@@ -6,8 +6,8 @@
  * (`suspects.ts`). So that no other task is blamed, a worker records why it ends, if it can:
  * {@link stoppingPart}, {@link exitedPart} and {@link unhandledErrorPart}. Their guard `alive`
  * holds while the worker is registered. These records are read with the worker's in-flight lists,
- * and so have the form of such a list, which is empty (`EMPTY_IN_FLIGHT_LIST`) unless it names the
- * task to blame.
+ * which name the tasks that it has taken. So they have the form of such a list, which is empty
+ * (`EMPTY_IN_FLIGHT_LIST`) unless it names the task to blame.
  */
 
 import {

@@ -54,7 +54,6 @@ import { requireSignalName } from "../../task/steps/step-names.ts";
 import { whoAndWhy } from "./cancel.ts";
 import { notificationWrite, wakeWrites } from "./parent-update.ts";
 
-/** How often the Beat checks the unread signals of a task without steps. */
 const UNREAD_CHECK_MS = 300_000;
 const ID_LENGTH_MAX = 200;
 

@@ -21,7 +21,7 @@ import { clearedCounts } from "./suspects.ts";
 import { requeueSequence, waitChanges, waitPart, withStartDeadline } from "./wait-again.ts";
 
 /**
- * How soon a task is tried again if its agent got a free slot while the task was being put off. The
+ * How soon a task is tried again if its agent got a free slot while this wait was being stored. The
  * delay is needed because the worker that takes the task next may not have seen that slot yet.
  */
 const CALL_AGAIN_MS = 200;

@@ -1,7 +1,7 @@
 /**
  * Builds the commit by which a worker takes pending tasks, and interprets the store's response. The
  * entry point is {@link takeBatch}. The small functions at the end answer questions about a waiting
- * task, and `permits.ts` explains the kinds of permits.
+ * task, and `permits.ts` explains the kinds of permits (units of limits), such as lent permits.
  *
  * A worker numbers its batches. It stores the ids of each in an *in-flight list*, so that the tasks
  * can be requeued if it dies. States and permits store the batch's number as `hand`.
@@ -58,7 +58,7 @@ export interface ReadyEntry {
   readonly bytes: number;
   /** The task's queue, priority and age, parsed from the key. */
   readonly position: ReadyPosition;
-  /** The permits chosen for the take. Required for every task that waits in a subqueue. */
+  /** The permits chosen for the take. Required for every task that waits under a limit. */
   readonly permits?: Permits;
 }
 
@@ -74,8 +74,8 @@ export interface TakingWorker {
   /** The revision of a queue's settings as the worker knows them; 0 without a record. */
   settingsRevision(queue: string): Revision;
   /**
-   * The revision of the worker's `refused` key, which it rewrites to void delayed copies of takes
-   * (`refused-takes.ts`). Absent if something else voids them.
+   * The revision of the worker's `refused` key, which it rewrites to "void" delayed copies of
+   * takes, so that they cannot apply (`refused-takes.ts`). Absent if something else voids them.
    */
   readonly refusedAt?: Revision;
 }

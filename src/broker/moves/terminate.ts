@@ -37,7 +37,6 @@ import { move } from "./move.ts";
 import { type ParentSnapshot, parentIn, readParent } from "./parent-update.ts";
 import { readTaskRetention, retentionReader } from "./retention.ts";
 
-/** Most tasks that one commit ends. */
 const TASKS_PER_COMMIT_MAX = 90;
 
 /**

@@ -139,7 +139,7 @@ export function giveBackPart(
   const next = deferral
     ? toScheduled(state, at, { ...changes, ...deferredFor(deferral.waitsFor, at, undefined) })
     : toPending(state, at, changes);
-  // While the task is deferred, the key `over/{id}` keeps its steps from starting.
+  // A deferred task waits for other tasks to end. Meanwhile `over/{id}` lets no step of it start.
   const writes = deferral ? [treeStopWrite(id, at), ...context.also] : context.also;
   return waitPart(attempt, next, context, { writes: withStartDeadline(attempt, writes) });
 }

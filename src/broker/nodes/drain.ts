@@ -91,7 +91,6 @@ async function readAgent(store: Store, name: string): Promise<AgentRecord | unde
   return entry && agentIn(entry);
 }
 
-/** Polls a condition for at most `ms`, and returns whether it came true. */
 async function pollUntil(
   clock: Clock,
   ms: number,

@@ -29,7 +29,6 @@ import { positionOf } from "../../task/records/position.ts";
 import type { DueRecord } from "../../task/records/records.ts";
 import type { NodeView } from "./list.ts";
 
-/** Most tasks in the result. */
 const SHOWN_MAX = 100;
 /** Most entries of an index that are searched, and most of its tasks that are read. */
 const ENTRIES_MAX = 10_000;

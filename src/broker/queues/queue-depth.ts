@@ -1,11 +1,11 @@
 /**
  * Reads the "depth" of queues: how many tasks wait, and for how long.
  *
- * A queue's ready entries are spread over its shards, and over one subqueue for each combination of
- * limits and keys. Within each of these, they are sorted by "level" (priority, with idle tasks
- * last), and then by age. A short queue is read whole. Of a long one, the entries are counted, and
- * the ages come from the first tasks of each level. The periodic diagnosis (`usesSmallSamples`)
- * gets only the counts.
+ * Each pending task has a ready entry. Those of tasks without limits are spread over the queue's
+ * partitions ("shards"); the others are in one "subqueue" for each combination of limits and keys.
+ * Within each of these, they are sorted by "level" (priority, with idle tasks last), and then by
+ * age. A short queue is read whole. Of a long one, the entries are counted, and the ages come from
+ * the first tasks of each level. The periodic diagnosis (`usesSmallSamples`) gets only the counts.
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { groupBy } from "../../base/collections/group-by.ts";

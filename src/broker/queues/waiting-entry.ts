@@ -1,6 +1,6 @@
 /**
- * Decodes ready entries, and finds the tasks that have waited longest, for the views of queues and
- * `etask tasks why`.
+ * Decodes ready entries (the keys that list pending tasks), and finds the tasks that have waited
+ * longest, for the views of queues and `etask tasks why`.
  *
  * An entry's key ends with a ULID (`sequence`), which contains a time. For most tasks, that is when
  * they became ready. Some became ready later, which only the entry's value shows; none did earlier.

@@ -1,11 +1,13 @@
 /**
- * Carries out selected requests ahead of the others, which are carried out in commit order. Two
- * kinds go ahead: those for a task on which a caller is waiting ({@link carryOutAhead}), and those
- * that are queued behind a large transaction ({@link passLargeTransaction}).
+ * A request is an enqueue, signal or cancel that a user has made inside a database transaction.
+ * Requests are normally carried out in commit order, but this file lets two kinds go ahead: those
+ * for a task on which a caller is waiting ({@link carryOutAhead}), and those that are queued behind
+ * a large transaction ({@link passLargeTransaction}).
  *
  * The order that users can observe must stay. So a request is preceded by all earlier requests with
- * the same subjects, and by the earlier ones of its transaction, unless that is large. For example,
- * a caller waits for task `b`, and these requests wait, in three transactions:
+ * the same subjects (task ids, or keys such as that of `unique`), and by the earlier ones of its
+ * transaction, unless that is large. For example, a caller waits for task `b`, and these requests
+ * wait, in three transactions:
  *
  * [1: enqueue a] [2: enqueue c] [3: signal a, 4: enqueue b, 5: enqueue d]
  *

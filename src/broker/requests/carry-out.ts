@@ -5,11 +5,13 @@
  * Requests are read in pages, in commit order. Each is carried out by the ordinary operation, whose
  * commit also deletes the request (`consumption.ts`). A request that can never succeed becomes a
  * failed task (`refuse-request.ts`). One that cannot succeed now, as when its tenant's codec key is
- * unavailable, stays in the store. It blocks later requests with the same id or claim (its
- * subjects), and for a minute the later ones of its transaction. All others go ahead.
+ * unavailable, stays in the store. It blocks later requests with the same "subjects": its task id,
+ * and its claim (the key of `unique` or the like). For a minute it also blocks the rest of its
+ * transaction. All others go ahead.
  *
  * Consecutive requests of one operation that have different subjects run concurrently, so that they
- * share commits. Enqueues with the same subjects can share one too (`shared-commit.ts`).
+ * share commits. Enqueues with the same subjects can share one too: they run on a "draft", which
+ * collects their writes in memory (`shared-commit.ts`).
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -303,9 +305,7 @@ async function perform(
   return id;
 }
 
-/**
- * Since when the id refers to this request's task. 0 for a generated id, which no other task had.
- */
+/** Since when the id refers to this request's task; 0 for a generated id, which is unique. */
 function requestedAt({ task, at }: RequestRecord): number {
   return task?.options.id === undefined ? 0 : at;
 }

@@ -1,5 +1,6 @@
 /**
- * Makes a direct call, such as a cancel, wait until the earlier requests for its task are done.
+ * Makes a direct call, such as a cancel, wait until the earlier requests for its task are done. A
+ * request is an enqueue, signal or cancel that a user has made inside a database transaction.
  *
  * `request-order.ts` lets the call wait here. Meanwhile this process searches for those requests
  * and carries them out itself, so that the call need not wait for the requests of other tasks.
@@ -18,7 +19,7 @@ export const NO_PROGRESS_MS = 5_000;
 const RETRY_PAUSE_MS = 100;
 
 /**
- * Carries out the committed requests for some subjects, on behalf of all calls that wait for them.
+ * Carries out the committed requests for some task ids and keys, for all calls that wait for them.
  *
  * A call waits for as long as there is progress: a request is done, in any process, or the search
  * for requests advances, which may be slow beside a large backlog.
@@ -33,9 +34,7 @@ export class CatchUp {
   #waitingCalls = 0;
   #progressAt = Number.NEGATIVE_INFINITY;
 
-  /**
-   * `onUnused` is called when the last waiting call has left. The object is unusable after that.
-   */
+  /** `onUnused` is called when the last waiting call has left; the object is then unusable. */
   constructor(deps: RequestDeps, subjects: Subjects, onUnused: () => void) {
     this.#deps = deps;
     this.#subjects = subjects;

@@ -1,5 +1,6 @@
 /**
- * Makes sure that a request is carried out exactly once.
+ * Makes sure that a request is carried out exactly once. A request is an enqueue, signal or cancel
+ * that a user has made inside a database transaction.
  *
  * A process runs the ordinary operation, and adds `Extras` to its commit: a guard that the request
  * is still stored, and writes that delete it. So the effect and the deletion are atomic, and of two

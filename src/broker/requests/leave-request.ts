@@ -2,7 +2,7 @@
  * Stores a call that a user makes inside a database transaction (`tx`) as a request: a row in the
  * store's inbox table, which a process carries out after the transaction has committed. This is for
  * calls whose effect depends on the store's state at that time: a signal, a cancel, or an enqueue
- * with a claim. Plain enqueues that must not overtake a request come here too.
+ * with `unique` or the like. Plain enqueues that must not overtake a request come here too.
  *
  * All reads and writes use the transaction's own connection.
  */
@@ -119,9 +119,7 @@ async function checkClaimOfCaller(reader: TransactionReader, call: CheckedEnqueu
   checkOwnKey(call.spec, caller, state && readOr(state, decodeState));
 }
 
-/**
- * Stores a request for a signal or a cancel. Returns the task's state as the transaction sees it.
- */
+/** Stores a request for a signal or a cancel. Returns the task's state as seen in `tx`. */
 export async function requestChange(
   inbox: StoreInbox,
   tx: unknown,

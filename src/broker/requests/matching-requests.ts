@@ -1,6 +1,7 @@
 /**
  * Lets a bulk operation, such as cancelling all tasks with a tag, see the tasks that are still only
- * requested. The operation first calls {@link carryOutMatching} with its filter.
+ * requested: enqueued in a user's database transaction, but not created yet. The operation first
+ * calls {@link carryOutMatching} with its filter.
  *
  * No index leads from a filter to requests, so all waiting requests are read. Only those that match
  * are carried out, so that the backlog or the lost codec key of another tenant does not hold up the

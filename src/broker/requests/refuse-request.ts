@@ -1,5 +1,6 @@
 /**
- * Handles a request that can never be carried out, for example because its options are invalid.
+ * Handles a request (a call made inside a user's database transaction) that can never be carried
+ * out, for example because its options are invalid.
  *
  * The user's transaction has committed, so nobody is left to throw the error to. Instead the
  * request becomes a failed task, which shows the error and as much of the call as can be stored. A

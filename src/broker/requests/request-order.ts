@@ -1,8 +1,10 @@
 /**
  * Keeps a direct call, such as a cancel, from overtaking an earlier request for the same task.
  *
- * If a user commits a transaction with an enqueue and then cancels the task, the cancel must find
- * it. So a call first catches up: it carries out the waiting requests for its ids and claims.
+ * A request is a call made inside a user's database transaction, and carried out after the commit.
+ * If a user commits an enqueue and then cancels the task, the cancel must find it. So a call first
+ * catches up: it carries out the waiting requests for its "subjects", which are its task ids and
+ * its claims (the keys of `unique`, `throttle` or `debounce`).
  *
  * Most stores never have a request, and should not pay for that lookup. So until the store has had
  * one (`requests.isUsed`), a call runs at once, and its commits get a guard that fails once there
@@ -32,9 +34,7 @@ import { type Subjects, subjectsOfChange } from "./subjects.ts";
 /** A call that must come after the requests for its subjects. */
 export interface OrderedCall {
   readonly subjects: Subjects;
-  /**
-   * If the requests make no progress, this is awaited and the call goes ahead instead of failing.
-   */
+  /** If the requests stall, this is awaited and the call goes ahead instead of failing. */
   readonly beforeGoingAhead?: (() => unknown) | undefined;
   /** Aborts when the caller gives up. */
   readonly signal?: AbortSignal | undefined;

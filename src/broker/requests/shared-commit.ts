@@ -1,9 +1,10 @@
 /**
  * Carries out many enqueue requests for the same id or key with one commit.
  *
- * Requests with a common subject (an id or a claim) depend on each other, so each would need a
- * commit of its own. Here they run in order on a draft: a view of the store that keeps their writes
- * in memory, and sends them together at the end (`draft-store.ts`).
+ * A request is a call made inside a user's database transaction. Requests with a common subject (a
+ * task id, or a key such as that of `unique`) depend on each other, so each would need a commit of
+ * its own. Here they run in order on a draft: a view of the store that keeps their writes in
+ * memory, and sends them together at the end (`draft-store.ts`).
  *
  * The requests are split into *waves*, runs of requests without a common subject. For example, the
  * keys a, b, a, c give the waves [a, b] and [a, c]. A wave runs concurrently.

@@ -1,6 +1,7 @@
 /**
  * Works out which tasks a call concerns, so that calls for the same task keep their order. A call
- * must wait for an earlier request if they have a common subject: a task id or a claim.
+ * must wait for an earlier request (a call made inside a database transaction) if they have a
+ * common subject: a task id, or a claim (the key of `unique`, `throttle` or `debounce`).
  *
  * One task may go by several subjects. Suppose that task `a` holds a `unique` key, and that a later
  * enqueue with this key has returned the id `b` and then joined `a`. Now `a`, `b` and the claim all
@@ -68,7 +69,6 @@ export class SubjectSet {
   readonly #claims = new Set<string>();
   readonly #changed = new Set<string>();
 
-  /** Grows when a subject is added. */
   get size(): number {
     return this.#ids.size + this.#claims.size + this.#changed.size;
   }

@@ -21,9 +21,9 @@ import { asEnded, type TaskAtEnd } from "./open-tasks.ts";
 import { NAMES_SHOWN, namesInPlan } from "./warnings.ts";
 
 /**
- * Finds the tasks that run again because the retry forgets the steps in `keys`, and that have
- * `atMostOnce`, an unknown outcome or a refused result. Searches these steps at all depths.
- * Omits what an undo has reversed, because that work may safely be done again.
+ * Finds the tasks that run again because the retry "forgets" (discards the records of) the steps in
+ * `keys`, and that have `atMostOnce`, an unknown outcome or a refused result. Searches these steps
+ * at all depths. Omits what an undo has reversed, because that work may safely be done again.
  */
 export async function riskyTasksOfSteps(
   store: Store,

@@ -35,7 +35,6 @@ import { namesInPlan, quotedNames } from "./warnings.ts";
 
 /** Most step records in one part, which also has to hold the writes that reschedule the task. */
 const RECORDS_MAX = 8;
-/** Most tasks whose backoffs one retry ends. */
 const TASKS_MAX = 10_000;
 
 /** The plan of a retry, with the work that follows its commit. */
@@ -109,8 +108,9 @@ export async function withStepsDue(
   now: number,
 ): Promise<Part> {
   const steps = await stepsInBackoff(store, task, now);
-  // The backoffs of a chunk's inputs are inside the result of its progress record, which may be
-  // encrypted. So only `until` is set on that record, and the worker ends them when it finds that.
+  // A chunk is one task for several inputs of a map. Their backoffs are inside the result of its
+  // progress record, which may be encrypted. So only `until` is set on that record, which tells the
+  // worker to end them.
   if (task.spec.chunk && isInBackoff(task, now)) {
     const all = await readNamedSteps(store, task);
     steps.push(...all.filter(({ key }) => key === chunkKey(task.spec)));

@@ -52,7 +52,7 @@ export interface BeginOptions {
   readonly sequence: string;
   /** The part will not be committed. */
   readonly dryRun?: boolean | undefined;
-  /** The hooks of resolved steps, which the same commit asks to stop. */
+  /** The hooks (tasks that run `onFailed`) of resolved steps; the same commit asks them to stop. */
   readonly stopping?: readonly string[];
   /** The id of the hook that asks for the new run, if one does; see `stop-hooks.ts`. */
   readonly byHook?: string | undefined;

@@ -20,7 +20,6 @@ import type { ReusableCalls } from "./late-calls.ts";
 import type { TaskAtEnd } from "./open-tasks.ts";
 import { namesInPlan } from "./warnings.ts";
 
-/** The most names that one caution lists. */
 const NAMES_MAX = 100;
 
 /** A task or step that a retry runs again although it may have done its work. */
@@ -64,7 +63,7 @@ export function repeatedFunctions(
   return namesInPlan(run, refused, path).map((name) => ({ name: shown(name), why: "result" }));
 }
 
-/** The chunk of a map as a repeat, if the result of one of its inputs was refused. */
+/** A chunk (one task for several inputs of a map) as a repeat, if any result was refused. */
 export function repeatedChunk({ task, records }: EndedRun): Repeat[] {
   const progress = task.spec.chunk ? records.get(chunkKey(task.spec))?.record : undefined;
   // A chunk without failures does not update its progress record at the end, so that record may

@@ -9,7 +9,8 @@
  *   runs as a new step with a new key.
  *
  * For example, `card` fails and is caught, `wallet` succeeds, and `ship` fails and ends the
- * workflow. The retry keeps `card` and `wallet`, and reruns `ship`.
+ * workflow. The retry keeps `card` and `wallet`, and reruns `ship`. Each manual retry raises the
+ * task's *generation*, which starts at 1.
  *
  * A dry run shows the decision as a plan, and the retry stores it in the task's spec. It is not
  * made again in a replay, because the steps that rerun change the history. The engine applies it
@@ -68,7 +69,7 @@ export interface StepsDecision {
 
 /** The decision about a task. */
 export interface RetryDecision {
-  /** One for a workflow; for a chunk, one for each input that runs again. */
+  /** One for a workflow. A chunk (a task for several inputs of a map) has one per rerun input. */
   readonly histories: readonly StepsDecision[];
   /** The fields that the spec of the next generation needs. */
   readonly spec: Pick<SpecRecord, "round" | "forgot" | "retried">;
@@ -221,7 +222,7 @@ function decidePass(
   const isForgotten = (key: string) => forgets.has(key);
   const { tasks, fatal } = run;
   const retry = new ManualRetry(generation, records, tasks, fatal, keptFailures, isForgotten);
-  // Generation 0 precedes every retry, so `redoes` tests nothing else.
+  // Generation 0 precedes every retry, so only a kept failure or a lost race prevents a rerun.
   const isKeptFailureOrRaceLoser = (key: string) => !retry.rerunsUnlessKept(key, 0);
   const lacksSuccess = (key: string) => forgets.has(key) || failed.has(key) || !endOfStep(run, key);
   const runsAgain = (key: string) => !isKeptFailureOrRaceLoser(key) && lacksSuccess(key);

@@ -4,7 +4,7 @@
  * ended:
  *
  * - the tasks of its earlier runs, at any depth;
- * - the `onFailed` hooks of its own earlier failures, and those of its forgotten steps;
+ * - the `onFailed` hooks of its own earlier failures, and those of the steps that it discards;
  * - with `unique.replace`, the tasks that it replaces, and their handlers if these still run.
  *
  * The commit that begins the run marks it `deferred` and writes the key `over/{id}`. While that key

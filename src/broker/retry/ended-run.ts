@@ -5,7 +5,9 @@
  * Each step has a record under a key, which is derived from its name. The record's `kind` is
  * `function` (`ctx.step`), `task` (`ctx.run`), `tasks` (`ctx.map`), `time` or `signal`. Races and
  * undos have records too. A step of the kind `task` normally has its outcome in its child task. A
- * child that has not ended will be cancelled, and is shown as it will end (`open-tasks.ts`).
+ * child that has not ended will be cancelled, and is shown as it will end (`open-tasks.ts`). A
+ * task's *generation* is 1 plus its manual retries. A *chunk* is one task for several inputs of a
+ * map.
  */
 
 import { readBounded } from "../../store/bounded-reads.ts";
@@ -184,10 +186,7 @@ export function startedAfter(run: EndedRun, key: string, end: StepEnd): boolean 
   return compare(requestedAfter(run, key), end.position) >= 0;
 }
 
-/**
- * Whether a step's failure in the generation `failedIn` ended the workflow, even as a
- * cause.
- */
+/** Whether a step's failure in generation `failedIn` ended the workflow, even as a `cause`. */
 export function wasFatal(run: EndedRun, key: string, failedIn: number): boolean {
   if (Object.hasOwn(run.fatal, key) && (run.fatal[key] ?? 0) >= failedIn) return true;
   // compat(data): releases before 0.4.0 have recorded that in the task's error alone.

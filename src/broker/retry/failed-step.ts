@@ -1,6 +1,6 @@
 /**
- * Finds the step whose failure ended a workflow. Only that step can be resolved, and
- * `etask tasks why` names it.
+ * Finds the step whose failure ended a workflow. Only that step can be resolved (given a result by
+ * a person), and `etask tasks why` names it.
  *
  * The cause is normally a step whose error the handler did not catch (`wasFatal`). There are two
  * other cases. If undos have failed, they are the causes. If the handler threw an error of its own

@@ -1,10 +1,11 @@
 /**
  * Makes the next run of a workflow wait for the `onFailed` hooks of its old child tasks.
  *
- * If the child task of a forgotten step had failed, its hook may still be open. The hook must not
- * run beside the new step, so the run is deferred until the hook has ended (`deferral.ts`). After a
- * manual retry the old failure no longer counts, so the hook is cancelled. After `again()` or a
- * restart for a signal the failure stands, so the hook runs to its end.
+ * A new run "forgets" a step by discarding its record, so that the step runs again. If the step's
+ * child task had failed, its hook may not have ended yet. The hook must not run beside the new
+ * step, so the run is deferred until the hook has ended (`deferral.ts`). After a manual retry the
+ * old failure no longer counts, so the hook is cancelled. After `again()` or a restart for a signal
+ * the failure stands, so the hook runs to its end.
  *
  * No record lists these hooks, because a map may have thousands. They are found by scanning the
  * workflow's descendants, whose states stay in the store until the new run removes them.

@@ -6,10 +6,10 @@
  * (`docs/guides/agents.md`).
  *
  * Each accepted call has a record in the store, its `Acceptance`, which names the run that made the
- * call by its edition. The retry writes the new run's edition into that record, as `retriedAs`. If
- * the Beat has already moved the result into the task's progress record, the retry restores the
- * call's record. So a worker reads only the call's record, and deletes it with the outcome that has
- * used it.
+ * call by its "edition", a string that identifies one run of a task. The retry writes the new run's
+ * edition into that record, as `retriedAs`. If the Beat has already moved the result into the
+ * task's progress record, the retry restores the call's record. So a worker reads only the call's
+ * record, and deletes it with the outcome that has used it.
  */
 
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";

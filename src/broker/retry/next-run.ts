@@ -7,10 +7,10 @@
  * | `again` | none | keeps counting | stay, with their permits |
  * | `restart` for a signal: by its caller, the worker or the Beat | none | new | follow the input |
  *
- * Nothing is deleted for a new run: its spec says which steps it has forgotten
- * (`task/steps/forgotten-steps.ts`), and its next attempt removes them. Attempts and lost workers
- * count afresh, while attempt numbers and the records of earlier attempts go on. If tasks of
- * earlier runs have not ended, the run is deferred (`deferral.ts`).
+ * Nothing is deleted for a new run: its spec says which steps are "forgotten" and so run again
+ * (`task/steps/forgotten-steps.ts`), and its next attempt removes their records. Attempts and lost
+ * workers count afresh, while attempt numbers and the records of earlier attempts go on. If tasks
+ * of earlier runs have not ended, the run is "deferred" until they have (`deferral.ts`).
  */
 
 import { isDeepStrictEqual } from "node:util";
@@ -68,7 +68,6 @@ export interface LastRun extends ChangedTask {
 
 /** What the caller has read from the store and the clock, because this file does no I/O. */
 export interface NextRunContext {
-  /** The current time. */
   readonly at: number;
   /** The new run's position in the queue. */
   readonly sequence: string;

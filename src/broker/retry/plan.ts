@@ -84,7 +84,6 @@ interface Nesting {
   readonly earlierReruns: readonly string[];
 }
 
-/** The plan of one task or history. */
 interface Subplan extends PlanAndAdvice {
   /** Whether the retry repeats a successful step of this workflow or of a descendant. */
   readonly repeatsWork?: boolean;
@@ -263,8 +262,9 @@ function mergedPlan(plans: readonly Subplan[]): Subplan {
 }
 
 /**
- * A chunk's result records which of its inputs have failed. If that result is encrypted, the plan
- * cannot tell what runs again, although the worker that retries the chunk can.
+ * A chunk is one task for several inputs of a map, and its result records which have failed. If
+ * that result is encrypted, the plan cannot tell what runs again, although the worker that retries
+ * the chunk can.
  */
 function encryptedChunksWarning(path: readonly string[]): string {
   return (
