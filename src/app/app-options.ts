@@ -89,7 +89,7 @@ export interface AppOptions {
   /** @internal */ readonly [WATCHED]?: boolean;
   /** @internal */ readonly [DRY]?: boolean;
   /** @internal */ readonly [FOR_COMMAND]?: boolean;
-  /** @internal The options of the app that a test has moved. */
+  /** @internal The original options, if `testApp` has reopened the app on its own store. */
   readonly [DEFINITION]?: AppOptions | undefined;
 }
 

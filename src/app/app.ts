@@ -407,7 +407,7 @@ export class App implements AsyncDisposable {
     return replaceReloaded({ worker, place, site, appSite, appName, tasks, options, stop }, clock);
   }
 
-  /** What is needed to carry out requests from users' transactions. */
+  /** What is needed to carry out requests: calls from users' own PostgreSQL transactions. */
   #requestDeps(stored: Store = this.checkedStore): RequestDeps {
     const { coder, payloadBytesMax } = this.#plan;
     const { nextSequence, byName } = this.services;

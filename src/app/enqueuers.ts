@@ -88,9 +88,7 @@ export class AppHost implements Host {
     return this.app.services.handle({ id, revision: 0, created: false }, this.#handleDeps);
   }
 
-  /**
-   * `openHostFor` replaces a closed app, and the getter `app.host` replaces an app during a test.
-   */
+  /** The host to use: another app's if this app has closed, or the test app's during a test. */
   get #activeHost(): Host {
     return openHostFor(this).app.host;
   }

@@ -66,9 +66,7 @@ async function keepOpening(
   }
 }
 
-/**
- * Whether a retry may help. `INVALID_OPTIONS` here means a TLS file, which may be mounted later.
- */
+/** Whether a retry may help. `INVALID_OPTIONS` here means a TLS file that may be mounted later. */
 function mayBeTemporary(code: string): boolean {
   return code === "INVALID_OPTIONS" || (code.startsWith("STORE_") && code !== "STORE_CLOSED");
 }

@@ -494,7 +494,7 @@ export class Tasks {
   remove(id: string, options?: IfRevision): Promise<boolean> {
     const { writer, order } = this.#services;
     const remove = (store: Store, found: string) => removeTask(store, found, options);
-    // With a last argument, the call goes ahead even if earlier requests for the task are stuck.
+    // The empty callback lets the removal go ahead even if earlier requests for the task are stuck.
     const removed = order.change(writer, id, remove, () => {});
     // If no task existed, delete the requests that would create it, unless the caller named a
     // revision.

@@ -28,7 +28,7 @@ export interface SentSignalRef {
   readonly key: string;
   /** The revision at which the signal was sent. */
   readonly at: Revision;
-  /** The store's epoch at that time. */
+  /** The store's epoch at that time: a period that ends when the store loses writes. */
   readonly epoch?: Epoch | undefined;
 }
 

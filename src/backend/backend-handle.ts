@@ -110,7 +110,7 @@ export class BackendHandle implements TaskHandle {
   readonly #backend: () => BackendHandleDeps;
   /** A revision at which the task is known to exist and not to have ended. */
   #unfinishedAt: Revision | undefined;
-  /** The epoch of that revision, which means nothing once a restore has ended the epoch. */
+  /** The store's epoch (period without lost writes) in which that revision is valid. */
   #unfinishedEpoch: Epoch | undefined;
   /**
    * An enqueue in a user's transaction, until the stored task is known to be the one that it made.

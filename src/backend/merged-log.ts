@@ -1,6 +1,7 @@
 /**
- * One reader's buffer for the stream of one task, in the tree that `stream-merge.ts` merges. It
- * also computes the positions of that task's events (`stream-position.ts` has an example).
+ * A workflow's stream may include those of its children, and `stream-merge.ts` merges them. A *log*
+ * is one reader's buffer for one task in that tree. An *offset* orders the events of one task, and
+ * a *position* those of the whole tree (`stream-position.ts` has an example).
  *
  * Here a *part* is the chunks that one piece of work has written, such as one try of a step. If the
  * work is repeated, a *reset* tells readers to drop that part. A *link* is a special part by which
@@ -51,9 +52,7 @@ export interface ChildReset {
 export class MergedLog {
   /** The cached records of the task whose stream this is. */
   readonly owner: ShownTask;
-  /**
-   * The ids of the links from the root down to here, as in `link1.link2.`. It prefixes part ids.
-   */
+  /** The link ids from the root down to here, as in `link1.link2.`. It prefixes part ids. */
   readonly path: string;
   readonly digest: string;
   /** The name of the root task's step that this log belongs to. */
@@ -223,7 +222,10 @@ export class MergedLog {
     return [...new Set(paths)].some((path) => pathDigest(this.path + path) === digest);
   }
 
-  /** A stream's *floor* is the offset below which its entries may have been deleted. */
+  /**
+   * Where entries may be missing. A stream's *floor* is the offset below which its entries may have
+   * been deleted.
+   */
   get deletedRanges(): DeletedRange[] {
     const { cancelPosition = "", startPosition: from, path } = this;
     const { head } = this.owner.streams ?? {};

@@ -71,7 +71,7 @@ export class NoWorkerWarning {
     this.#workers = workers;
   }
 
-  /** Includes a task in the checks that a worker has seen but does not take. */
+  /** Adds a task to the checks because a worker has seen it but does not take it. */
   notice(id: string): void {
     if (this.#noticed.size >= TASKS_MAX || !hasListeners(EVENT)) return;
     this.#noticed.add(id);

@@ -29,7 +29,7 @@ export class OwnWrites {
   readonly #changedAtById = new Map<string, Revision>();
   readonly #clock: Clock;
   #newestEvicted: Revision = 0;
-  /** The revision at which the store's epoch began, if the store has ever lost writes. */
+  /** After lost writes: the revision at which the current epoch (period without a loss) began. */
   #epochSince: Revision | undefined;
   readonly #identity = Symbol();
   /** The first of the app's consecutive writes in this turn of the event loop. */
@@ -95,9 +95,9 @@ export class OwnWrites {
   }
 
   /**
-   * Whether a write of the app at this revision may belong to an epoch that has ended. The lost
-   * history may have been ahead of the new one, but only writes of the new epoch have raised
-   * `last`.
+   * Whether the app's write at this revision may have been lost. Its writes in the current epoch
+   * lie after `#epochSince` and not after `last`. Both bounds matter, because the lost history may
+   * have reached higher revisions than the new one.
    */
   mayBeLost(revision: Revision): boolean {
     return this.#epochSince !== undefined && (revision <= this.#epochSince || revision > this.last);

@@ -52,7 +52,8 @@ export function startOverError(reason: string): HistoryLostError {
 export class StreamCursor {
   /** Everything up to here is delivered or skipped. */
   offset: string;
-  // `stream-merge.ts` maintains these three for the children's streams.
+  // For the children's streams, maintained by `stream-merge.ts`: the reader's position, a digest of
+  // the deletions known at that position, and the counterpart of `#resetAhead`.
   position: string;
   deletions: string;
   childResetAhead: string;

@@ -183,9 +183,9 @@ export class StreamMerge {
   }
 
   /**
-   * Keeps the three lists equal to what all logs would report now, without asking all of them. The
-   * items of the `updated` logs, which include removed ones, are replaced. Of other logs, only
-   * single parts have changed.
+   * Updates `#cancelResets`, `#skippedParts` and `#deletedRanges` without asking every log. The
+   * items of the `updated` logs, which include removed ones, are replaced. In other logs, only the
+   * `changedParts` are looked at.
    */
   #updateListsAhead(updated: ReadonlySet<MergedLog>, changedParts: readonly ChangedPart[]): void {
     const { position } = this.#deps.cursor;

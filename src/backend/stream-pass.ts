@@ -1,5 +1,5 @@
 /**
- * Reads one stream of a task from a cursor on, within one epoch of the store. It has two modes:
+ * Reads one stream of a task from a cursor on, unless the store loses writes. It has two modes:
  *
  * - *Paging*, while `subscription.isBehind`: it reads the entries from the store. Entries may be
  *   deleted meanwhile, so after each page it checks that the task still exists, and that the

@@ -67,7 +67,7 @@ export async function* streamEvents(
   const { store, runtime } = deps.streams;
   const resume = { cursor: after };
   let createRevision: Revision | undefined;
-  // This repeats only if the store's epoch ends, or to check again a cursor that seems lost.
+  // This repeats only if the store loses writes, or to check again a cursor that seems lost.
   for (let cursorChecks = 1; ; ) {
     let cursor: StreamCursor | undefined;
     const epochEnd = store.epochs?.current.ended;

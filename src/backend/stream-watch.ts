@@ -46,7 +46,7 @@ export class StreamSubscription {
     this.wakeup.wake();
   }
 
-  /** Removes the entries, and returns them in order. */
+  /** Removes the entries, and returns them sorted by key. */
   take(): Entry[] {
     this.#bytes = 0;
     return this.#entries.splice(0).sort((one, other) => (one.key < other.key ? -1 : 1));

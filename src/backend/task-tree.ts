@@ -3,8 +3,8 @@
  * so on, all as of one revision. `readTree` reads the descendant tasks and each workflow's step
  * records into `Node`s, and `treeOf` turns those into views.
  *
- * A function that runs for the first time has no record yet, and is not shown. Of a step with many
- * tasks, only some are shown. Inputs and results of the others are dropped, because there may be a
+ * A `ctx.step` has no record during its first try, and is not shown. Of a step with many tasks,
+ * only some are shown. Inputs and results of the others are dropped, because there may be a
  * thousand large ones.
  */
 
@@ -245,7 +245,7 @@ function treeOf(node: Node): TaskTree {
     stepOfTask(child.stored.id.slice(stored.id.length + 1), steps);
   const byName = groupBy(children, stepNameOf);
   const names = [...new Set([...steps.keys(), ...byName.keys()])].filter(
-    // The progress of a chunk is an internal detail.
+    // Hide the internal step in which a chunk (a task with several inputs) records its progress.
     (name) => !(stored.spec.chunk && name === chunkKey(stored.spec)),
   );
   const firstOf = (name: string) => byName.get(name)?.[0]?.stored;
@@ -351,6 +351,6 @@ function displayRank(node: Node): number {
   const state = stateOf(node);
   if (state === "succeeded") return 3;
   if (isFinal(state)) return 0;
-  // In a rollout, the few items under way must not be hidden by those that still wait.
+  // Among many tasks, the few that are under way must not be hidden by those that still wait.
   return state === "running" || node.children.length > 0 ? 1 : 2;
 }

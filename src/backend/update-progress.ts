@@ -2,8 +2,9 @@
  * Records progress for a task that the caller has taken by hand, as with `app.broker.dequeue`.
  *
  * It reads the task, computes the new progress, and commits it on the condition that neither the
- * task's state nor its progress has changed; after a conflict it starts again. The attempt
- * still holds the task exactly while the task's state has the revision of its fence.
+ * task's state nor its progress has changed; after a conflict it starts again. The attempt's
+ * *fence* is the revision at which it took the task. The attempt holds the task as long as the
+ * task's state still has that revision.
  */
 
 import { InvalidOptionsError } from "../base/errors.ts";

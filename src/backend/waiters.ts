@@ -14,8 +14,8 @@
  *
  * An end from the watch may be outdated. Say a task fails at revision 10 and is retried manually at
  * 20, while the watch lags. A waiter that knows the task to be unfinished at 20 ignores the
- * failure. If it only has reason to doubt it (`validAtMin`, `replayedUpTo`), the task is read
- * instead.
+ * failure. If a retry is only possible (see `validAtMin` and `replayedUpTo`), the task is read to
+ * find out.
  *
  * If history is lost, all awaited tasks are read again, with retries while the store is away. Only
  * the waiters keep the process alive, not the watches.

@@ -24,7 +24,7 @@ interface WatchTaskOptions {
   unfinishedAt(): Revision | undefined;
 }
 
-/** How far a task has been followed. The revision means nothing once its epoch has ended. */
+/** How far a task has been followed. The revision is void once lost writes end its epoch. */
 interface Position {
   revision?: Revision | undefined;
   epoch?: Epoch | undefined;

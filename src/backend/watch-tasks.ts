@@ -261,9 +261,7 @@ function kindOf(event: WatchEvent, part: TaskKeySuffix | "attempt"): ChangeKind 
   return part;
 }
 
-/**
- * Returns the task after a change, by applying the events to its cached or freshly read records.
- */
+/** Returns the task after a change: applies the events to its cached or freshly read records. */
 async function taskAfter(
   store: Store,
   cache: Map<string, Records>,

@@ -48,12 +48,13 @@ import type { Stopwatches } from "./stopwatches.ts";
 
 /** Pause between two groups of tasks for an agent that still has capacity. */
 const PACE_MS = 1_000;
-/** Tasks released at once for an agent that has never been full. */
+/** The most tasks in one group, and its size if the agent does not report its free slots. */
 const RELEASE_MAX = 1_000;
+/** After this many `fullGroups`, the released tasks are assumed not to reach the agent. */
 const STUCK_GROUPS = 5;
 const READS_AT_ONCE = 32;
 const PROBE_MS = 2_000;
-/** How long a report under `unreachable/` counts. Then it is deleted, unless it was repeated. */
+/** How long a worker's report that an agent is unreachable counts, unless it is repeated. */
 const REPORT_VALID_MS = 4_500;
 /** How often all agents are listed and checked afresh, in case an event was lost. */
 const RELIST_MS = 3_600_000;
@@ -74,7 +75,7 @@ interface LiveAgent {
   readonly record: AgentRecord;
   /** Set if the agent is drained. */
   readonly drained: DrainedWaitlist | undefined;
-  /** How often in a row all its free slots were filled without a change of its key. */
+  /** How many groups in a row were released without emptying its waitlists or changing its key. */
   fullGroups: number;
 }
 
@@ -108,9 +109,7 @@ class WaitlistReleaser implements ActingSink {
     }
   }
 
-  /**
-   * Releases tasks for the agents whose check is due, and sleeps until the next check or change.
-   */
+  /** Releases tasks for the agents whose check is due, then sleeps until a check or a change. */
   async run(signal: AbortSignal): Promise<void> {
     const { clock } = this.#beat;
     while (!signal.aborted) {

@@ -9,7 +9,7 @@
  *
  * Both continue where they were after an outage. So the pass is repeated only by a new leader, or
  * if the watch has lost its history. A new leader begins where the last one's unfinished pass
- * stopped, which the handover tells it, and wraps around.
+ * stopped (`handover.ts` stores that), and wraps around.
  */
 import { pause, runLoop } from "../base/async/loop.ts";
 import { within } from "../base/async/within.ts";

@@ -4,12 +4,14 @@
  * does not lead, and another one does. It takes part in the election again after {@link DOUBT_MS},
  * or once its clock was set back.
  *
- * While it leads, a leap of its wall clock shows that (`steady-clock.ts`). When it is elected, it
- * checks the last heartbeat. If that was written a moment ago, all is well. Otherwise either nobody
- * led in between, or this clock is ahead. On the same host the uptime tells the two apart. Else
- * some workers are asked for their time, ignoring those whose time is before the heartbeat. If half
- * of them say that the clock is ahead, or none answers, the Beat does not lead; once it has waited,
- * more than half must say so. Without any workers it trusts its own clock.
+ * While a Beat leads, `steady-clock.ts` detects a leap of its wall clock. When it is elected, it
+ * compares its time with that of the last heartbeat. A small gap is fine. A large one means that
+ * nobody led in between, or that this clock is ahead. To tell these apart:
+ *
+ * - If the heartbeat came from this host, the uptime shows the real gap.
+ * - Otherwise some workers are asked for their time. The clock is doubted if half of them find it
+ *   ahead, or none answers. After a period of doubt, more than half must find it ahead.
+ * - Without any workers, the Beat trusts its own clock.
  *
  * A clock that is behind needs no check: the Beat never moves a stored time, so it is only late.
  */

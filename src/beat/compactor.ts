@@ -9,8 +9,8 @@
  * If more than {@link PRESSURE_SHARE} of the store is used, history may be the cause, and
  * `compactionMs` may be too long for its quota (1,000 tasks a second make 2 to 3 MB of history a
  * second). Then every sample compacts what is older than {@link PRESSURE_KEEP_MS}, until enough is
- * free. That is still three periods of the heartbeat, and many times the interval at which readers
- * poll.
+ * free. That is still three intervals of the Beat's heartbeat, and many times the interval at which
+ * readers poll.
  *
  * In an etcd that other programs may use, it compacts only under that pressure, unless `compaction`
  * is set; see `shared-history.ts`.

@@ -1,8 +1,9 @@
 /**
- * A loop of the leading Beat that searches all tasks for two kinds of damage that no index shows.
- * An orphan is a running task that is on no worker's in-flight list, so nobody would rescue it; it
- * is put back on one. A sleeping workflow that has missed its wake-up is woken. The scan reads keys
- * and states, but never the input of a healthy task.
+ * A loop of the leading Beat that searches all tasks for two kinds of damage that no index shows. A
+ * worker lists its running tasks in in-flight lists, from which they are recovered if it dies. An
+ * orphan is a running task that is on no such list; it is put back on one. A sleeping workflow that
+ * has missed its wake-up is woken. The scan reads keys and states, but never the input of a healthy
+ * task.
  *
  * Normally the scan is very slow: at most 20 keys a minute. But a process that finds that the store
  * has lost writes, or may have, requests a fast pass by writing `beat/scan`. The leader makes that

@@ -8,8 +8,9 @@
  * Otherwise the entry is outdated and is dropped, so code that starts or ends a task need not know
  * of these entries.
  *
- * Other entries schedule checks of a task's signals and of claims. If a check is pointless until
- * the task changes, its entry is parked: the loop skips it until then (`parked-checks.ts`).
+ * Other entries schedule checks of a task's signals, or of a *claim*: the key that a task holds for
+ * `unique`, `throttle` or `debounce`. If a check is pointless until the task changes, its entry is
+ * parked: the loop skips it until then (`parked-checks.ts`).
  *
  * Each commit applies only if the entry and the task are unchanged since they were read, so several
  * of these loops at once are harmless. Without a leader, the entries simply wait.

@@ -3,7 +3,7 @@
  *
  * From 3.4.42, 3.5.28 and 3.6.9 on, etcd lets only users with the role `root` compact. That is
  * harmless if etcd compacts by itself; if nobody does, it fills up until it accepts no more writes.
- * Users cannot ask which is the case, but everybody can see whether a piece of history still
+ * A client cannot ask etcd which is the case, but it can see whether a piece of history still
  * exists.
  *
  * So `beat/compaction` names a revision that the Beat would have compacted. As long as its history

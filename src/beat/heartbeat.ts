@@ -3,14 +3,14 @@
  * nothing may be idle or broken, and the heartbeats let its owner tell which.
  *
  * One commit every {@link HEARTBEAT_MS} puts the key `~` into each range that is watched for a long
- * time, so that a silent watch can be told from a dead one without a read (`coordination/checks/`).
- * compat(live, 0.8): the checks of 0.8.0 rely on these keys, too.
+ * time, so that a working watch always delivers something, and checking it needs no read
+ * (`coordination/checks/`). compat(live, 0.8): the checks of 0.8.0 rely on these keys, too.
  *
  * These are the only writes of an idle system. They need no guard: with two leaders there are more
  * of them, and a late one does no harm. Readers that do not know them skip them, because no id and
  * no name begins with `~`.
  *
- * Lossless watches need no sign of life. Then only `task/~` is written, for its time.
+ * If the store's watches cannot lose events, only `task/~` is written, because it has the time.
  *
  * The value contains the leader's time, which shows the skew of clocks, and by which the next
  * leader checks its own (`clock-doubt.ts`). While the store is away, or after the leader's death,

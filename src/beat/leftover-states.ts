@@ -4,7 +4,7 @@
  * "visit" and does a small amount of work.
  *
  * When the workflow ended, it got the key `over/{id}`, which prevents its steps from starting. The
- * visits cancel the steps chunk by chunk (`cancelling`), wait until the running ones have stopped
+ * visits cancel the steps batch by batch (`cancelling`), wait until the running ones have stopped
  * (`waiting`), and then delete the key.
  *
  *     new → cancelling → waiting → done      any state → removing → done
@@ -43,7 +43,7 @@ const CHECK_MS_PER_STEP = 5;
 const REMOVAL_MS = 2_000;
 
 type StepIds = readonly string[];
-/** Yields after each chunk, and finally returns the steps that have not stopped yet. */
+/** Yields after each batch, and finally returns the steps that have not stopped yet. */
 type Cancellation = AsyncGenerator<void, StepIds>;
 
 /**
@@ -102,7 +102,7 @@ export async function advanceLeftover(
     if (endsByForce) await terminateBelow(store, beat.clock, id);
     state = { is: "cancelling", revision, commits: cancelSteps(store, beat, ended) };
   }
-  // The steps that have not stopped yet; `undefined` while there are more chunks to cancel.
+  // The steps that have not stopped yet; `undefined` while there are more batches to cancel.
   const steps =
     state.is === "waiting"
       ? await cancelBelow(store, beat, ended, state.steps)

@@ -4,7 +4,7 @@
  *
  * The loop watches these keys and keeps a `Job` for each. It "visits" a job when it is due: it
  * reads the workflow and calls `advanceLeftover`, which does a little work, such as cancelling one
- * chunk of children. That function returns when to visit again: after a pause, or once certain keys
+ * batch of children. That function returns when to visit again: after a pause, or once certain keys
  * have changed. When no work is left, the job is dropped.
  *
  * Jobs are visited round-robin, so a small workflow does not wait for a large one. If the process

@@ -109,7 +109,8 @@ async function checkCall(
   const { store, clock } = beat;
   const { end, incarnation, at } = call.record;
   if (hasLeftNodeDown(call)) {
-    // The node is late from a reboot. Once its agent is back, `judgeCall` records the success.
+    // The node is not back in time from an announced reboot. Once its agent is back, `judgeCall`
+    // records the success.
     if (agent !== "restarted") return UNTIL_CHANGED;
     await judgeCall(store, call, undefined, clock.now());
   } else if (!end) {

@@ -3,7 +3,8 @@
  * `etask doctor` and `etask store repair` use this; the Beat has its own search, `damage-scan.ts`.
  *
  * A task is orphaned either because its worker is gone and nobody has rescued it yet, or because it
- * is on no in-flight list. No index has the unlisted ones, so the search has to read all tasks.
+ * is on no in-flight list: the records in which a worker lists its running tasks, so that they can
+ * be recovered if it dies. No index has the unlisted ones, so the search reads all tasks.
  */
 
 import type { Runtime } from "../base/async/loop.ts";

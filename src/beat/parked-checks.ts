@@ -61,7 +61,7 @@ export interface DueCheck {
 
 /**
  * Whether an entry is probably one that a leader has parked, so that other entries should be
- * checked first. That is a long overdue check of a task's unread signals, or of a claim.
+ * checked first. That is a long overdue check of a task's unread signals or deduplication key.
  */
 export function looksParked(key: string, now: number): boolean {
   const isOld = (parseDeadlineKey(key)?.at ?? now) < now - RECENT_MS;

@@ -100,7 +100,6 @@ export async function erase(
   };
 }
 
-/** The state of one call of `erase`. */
 class Erasure {
   readonly #store: Store;
   readonly #clock: Clock;
@@ -243,7 +242,7 @@ class Erasure {
         }
         this.#report.removed += 1;
         if (task.spec.hookOf) await dismissFindings(store, task.id);
-        // The task's failure has started a hook, a task that may be newer than this page.
+        // The task's failure has started an `onFailed` task, which may be newer than this page.
         if (task.state?.hooks) needsAnotherPass = true;
         return removed;
       };

@@ -36,9 +36,7 @@ export interface Repeatable {
   readonly atMostOnce: "yes" | "no" | "unknown";
 }
 
-/**
- * The last recorded loss, and the work that may run twice, in pages; `undefined` without a loss.
- */
+/** The last recorded loss, and pages of the work that may run twice; `undefined` if no loss. */
 export async function reviewLoss(
   store: Store,
 ): Promise<{ loss: LossRecord; pages: AsyncIterable<Repeatable[]> } | undefined> {

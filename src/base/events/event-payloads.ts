@@ -158,8 +158,9 @@ export interface Events {
   /** A task was taken by this worker. */
   "etask:task:taken": { id: string; name: string; attempt: number; worker: string };
   /**
-   * An attempt ended and its outcome was recorded. `failure`: what its handler threw. `waitedMs`:
-   * time since the task could have started, for first attempts only.
+   * An attempt ended and its outcome was recorded. `state`: that outcome, such as `succeeded` or
+   * `retry`. `failure`: what its handler threw. `waitedMs`: time since the task could have started,
+   * for first attempts only.
    */
   "etask:task:finished": {
     id: string;
@@ -273,7 +274,7 @@ export interface Events {
   "etask:task:undo": { id: string; name: string; step: string; result: "undone" | "cut-off" };
   /** The undo of a step has failed for good. */
   "etask:task:undo-failed": { id: string; name: string; step: string; failure: Failure };
-  /** A stopped turn ends without its partial answer, because its handler could not be replayed. */
+  /** A stopped `runAgent` did not save its partial answer: its handler could not be replayed. */
   "etask:task:answer-not-saved": { id: string; name: string; failure: Failure };
   /** A task was retried manually although its plan has this warning. */
   "etask:task:retry-warning": { id: string; name: string; warning: string };
@@ -317,7 +318,7 @@ export interface Events {
     /** The code of the finding that it follows from. */
     cause?: string;
   };
-  /** This process was elected: its Beat promotes, ticks, sweeps and compacts. */
+  /** This process was elected: its Beat runs the background loops of `beat/leader.ts`. */
   "etask:beat:elected": { leader: string };
   /** This process no longer leads. `lost`: its lease or its key was gone. */
   "etask:beat:resigned": { leader: string; lost: boolean };
@@ -340,9 +341,7 @@ export interface Events {
   "etask:beat:history-shared": { otherKeys: "some" | "hidden" };
   /** The webhook did not confirm a post, which will be repeated. */
   "etask:alert:failed": { reason: string };
-  /**
-   * The webhook answered with a success status but an error in its body. The post is not repeated.
-   */
+  /** The webhook answered with a success status but an error body. The post is not repeated. */
   "etask:alert:refused": { reason: string };
 
   // Schedules and limits
@@ -403,9 +402,7 @@ export interface Events {
   "etask:agent:registered": { agent: string; incarnation: string; address: string };
   /** An agent's lease is gone; it keeps running and registers again. */
   "etask:agent:lease-lost": { agent: string; running: number };
-  /**
-   * Another agent took the name of one that had lost its lease, which now aborts its running calls.
-   */
+  /** This agent lost its lease, and another took its name. It aborts its running calls. */
   "etask:agent:replaced": { agent: string; running: number; message: string };
   /** The method of task `id` ends its agent, which has `running` other calls. */
   "etask:agent:interrupting": { agent: string; id: string; running: number; message: string };

@@ -34,8 +34,8 @@ export const CLOCKS_APART_MS = 10_000;
 /**
  * Whether `at`, the stored time of a past event, lies so far in the future that a clock must be
  * wrong. The wrong clock may be the writer's or ours, so this is never a reason to change a stored
- * time. The tolerance is 20 s: 10 s for the skew of healthy clocks, and 10 s because a task's start
- * may be dated ahead.
+ * time. The tolerance is 20 s: 10 s for the skew of healthy clocks, and 10 s because a worker may
+ * record a task's start under a rate limit with a time that lies ahead.
  */
 export function isFromAhead(at: number, now: number): boolean {
   return at > now + 2 * CLOCKS_APART_MS;

@@ -10,9 +10,7 @@ import type { CancelTimer, Clock } from "./clock.ts";
 
 /** A timer that fires this late means that the event loop was blocked and read no socket. */
 const BLOCKED_MS = 250;
-/**
- * How often a wait may start over for that reason. A busy process must notice a dead server, too.
- */
+/** How often a wait may start over for that reason; a busy process must notice a dead server. */
 const RESTARTS_MAX = 3;
 
 /** How long a connection may be silent. */

@@ -8,9 +8,9 @@
  * compared with a stored value.
  *
  * An output, such as a result, exists only after its work is done, so a refusal would fail that
- * work. It is converted where an input is refused: an instance of a class becomes its fields,
- * functions are left out, NaN and Infinity become null, and a BigInt becomes its digits. Only what
- * JSON would store without its content, such as a `Map`, is still refused.
+ * work. So an output is converted in cases where an input would be refused: an instance of a class
+ * becomes its fields, functions are left out, NaN and Infinity become null, and a BigInt becomes
+ * its digits. Only what JSON would store without its content, such as a `Map`, is still refused.
  *
  * A value that is far too large is refused as soon as that is known, before all of it was read.
  */
@@ -182,11 +182,9 @@ const NUMBER_BYTES_MAX = 25;
  */
 class Copier {
   readonly #rules: PayloadRules;
-  /** Whether the value is an output. */
   readonly #isOutput: boolean;
   /** The objects being copied, from the outermost to the innermost. */
   readonly #ancestors: object[] = [];
-  /** Path of the current value. */
   readonly #path: (string | number)[] = [];
   #bytesAtLeast = 0;
   readonly #giveUpAtBytes: number;
@@ -233,9 +231,7 @@ class Copier {
     }
   }
 
-  /**
-   * Converts a BigInt to its digits, or by `BigInt.prototype.toJSON`, which Prisma users often add.
-   */
+  /** Converts a BigInt to digits, or by `BigInt.prototype.toJSON`, which Prisma users often add. */
   #bigIntAsJson(value: bigint): unknown {
     const written = hasToJson(Object(value)) ? this.#callToJson(value as bigint & ToJson) : value;
     return typeof written === "bigint" ? String(written) : written;
