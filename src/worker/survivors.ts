@@ -2,10 +2,10 @@
  * Lets a handler with `atMostOnce` record its outcome after the store has lost writes, as in a
  * restore or a failover.
  *
- * Such a loss ends an epoch. Normally the worker then aborts all its handlers, and the store
- * wrapper refuses their commits, because they may depend on data that is gone
- * (`store/epoch-store.ts`). But a task with `atMostOnce` cannot run again, so its handler goes on
- * (`reclaim.ts`), provided that it has no steps. Such an attempt is a *survivor*.
+ * Such a loss ends an epoch, a period without lost writes. Normally the worker then aborts all its
+ * handlers, and the store wrapper refuses their commits, because they may depend on data that is
+ * gone (`store/epoch-store.ts`). But a task with `atMostOnce` cannot run again, so its handler goes
+ * on (`reclaim.ts`), provided that it has no steps. Such an attempt is a *survivor*.
  *
  * All that a survivor has relied on is the permission to begin. So its commits are passed on to the
  * new epoch once a read shows that its recorded start is still stored, and that its streams have no

@@ -15,7 +15,6 @@ export interface ReplayableCall {
   startReplay(): void;
 }
 
-/** The members of `AttemptSteps` that are used here. */
 interface ReplayOwner extends Pick<StepsHost, "attempt" | "cancel"> {
   readonly workflow: Workflow | undefined;
   readonly testCall: ReplayableCall | undefined;

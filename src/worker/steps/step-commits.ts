@@ -1,9 +1,9 @@
 /**
  * Commits the writes of a workflow's steps: their records, and their child tasks.
  *
- * Each part is guarded by the revision of the task's state, so an attempt that has lost its task
- * can write nothing. That revision is the attempt's `fence` until the attempt rewrites the state
- * itself, and its `rewriteRevision` from then on.
+ * Each part (one atomic change) is guarded by the revision of the task's state, so an attempt that
+ * has lost its task can write nothing. That revision is the attempt's `fence` until the attempt
+ * rewrites the state itself, and its `rewriteRevision` from then on.
  *
  * Three cases need more:
  * - The first write also notes in the task's state that it has steps, and a later one that it has
@@ -178,8 +178,9 @@ export class StepCommits implements HostCommits {
 
   /**
    * Commits a part together with the state that says that the task has steps, or an undo. If that
-   * changes the task's stored format, the task moves into an in-flight list of its own, from which
-   * only workers that know steps rescue it. `hand` is the number of that list.
+   * changes the task's stored format, the task moves into an in-flight list of its own. Such a list
+   * tells other workers which tasks to rescue if this one dies, and only workers that know steps
+   * rescue from the new one. `hand` is its number.
    */
   async #commitWithState(attempt: Attempt, part: Part, send: Send): Promise<Attempt | undefined> {
     const { takenBatches, worker } = this.#deps;

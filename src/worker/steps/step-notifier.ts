@@ -62,7 +62,6 @@ export class StepNotifier {
     this.#recording.set(key, kept);
   }
 
-  /** Notes that this worker has written a key. */
   onKeyWritten(key: string): void {
     const notify = this.#listening.get(key);
     if (notify) notify();

@@ -60,7 +60,6 @@ import { type LoggedPart, StreamLog, type StreamLogDeps, type StreamLogRun } fro
 import { trimStreams } from "./stream-tail.ts";
 import { createStreamWriter, refuseLateWrite } from "./stream-writer.ts";
 
-/** The most streams that one task may have. */
 const STREAMS_MAX = 100;
 
 /** Dependencies of {@link AttemptStreams}. */
@@ -149,7 +148,9 @@ export class AttemptStreams implements HostStreams {
 
   /**
    * Reads the parts of earlier attempts, and resets those that a manual retry or a restart of the
-   * task has made obsolete. Returns whether the task has streams.
+   * task has made obsolete. Returns whether the task has streams. Each manual retry begins a new
+   * `generation`, and each restart, as by `again()`, a new `round`. Both may "forget" steps, that
+   * is, discard their records so that they run again.
    */
   async load(): Promise<boolean> {
     const [log, round] = [this.#log, this.#round];

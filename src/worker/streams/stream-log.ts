@@ -3,10 +3,10 @@
  * `attempt-streams.ts` decides what to write and what to reset, and calls the methods here.
  *
  * Each stream is an append-only log of entries, ordered by offset. An entry is a batch of chunks,
- * or a reset, which tells readers to drop the chunks of one part. Each part has a record, and the
- * task has one head record for all its streams (`task/steps/stream-records.ts`). For example, a
- * step that is tried twice leaves this log: batch of part A, reset of A, batch of part B. The
- * batches of A are deleted afterwards.
+ * or a reset, which tells readers to drop the chunks of one part (the output of one piece of work,
+ * such as one try of a step). Each part has a record, and the task has one head record for all its
+ * streams (`task/steps/stream-records.ts`). For example, a step that is tried twice leaves this
+ * log: batch of part A, reset of A, batch of part B. The batches of A are deleted afterwards.
  *
  * Changes are stored in order, one commit at a time, so a crash loses only the end of the queue. A
  * commit applies only if the attempt still holds its task and the head is unchanged. It either
@@ -200,7 +200,6 @@ export class StreamLog {
     return this.#writable;
   }
 
-  /** Queues a change of a part's record. */
   update(part: LoggedPart, fields: Fields): void {
     this.#enqueue({ is: "record", part, fields });
   }
@@ -394,6 +393,7 @@ export class StreamLog {
     const { id } = this.#run.attempt;
     const [head, prefix] = [this.head, this.#prefix];
     const headKey = streamHeadKey(prefix);
+    // The witness is the key whose value shows, after a lost response, whether the commit applied.
     // If the head is written, it is the witness, and gets a nonce for that purpose.
     const witness = records.length > 0 || head !== this.#storedHead ? headKey : entries[0]?.key;
     if (witness === undefined) return;

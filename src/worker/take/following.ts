@@ -1,10 +1,11 @@
 /**
- * Starts and stops the followers of a worker, each of which keeps one window up to date. It follows
+ * Starts and stops the followers of a worker. A follower reads and watches a range of waiting
+ * tasks, and keeps the first of them in memory, in its window. The worker follows
  *
- * - the shards that it owns, or all shards if the queue has strict order. With more workers than
- *   shards, it owns only a share of one;
- * - the queue's subqueues, and its rare shards (for tasks with features such as steps), once
- *   `RareRanges` has seen a task in them;
+ * - the shards (partitions of a queue) that it owns, or all shards if the queue has strict order.
+ *   With more workers than shards, it owns only a share of one;
+ * - the queue's subqueues (for tasks with limits), and its rare shards (for tasks with features
+ *   such as steps), once `RareRanges` has seen a task in them;
  * - for a while, shards of other workers that it helps with. `arbiter/helping.ts` chooses them
  *   after a search, which reads the first tasks of those shards.
  *
@@ -89,13 +90,10 @@ export class Followers {
   /** The cached value of {@link followers}; cleared when a follower starts or stops. */
   #followers: readonly TakingSource[] | undefined;
   #othersShards: readonly ShardToRead[] = [];
-  /**
-   * Tracks whether the queues of `#othersShards` change; `watchedAt` is when its watches opened.
-   */
+  /** Tracks whether the queues of `#othersShards` change. `watchedAt`: when its watches began. */
   #othersWatch: { queues: QuietRanges; stop: AbortController; watchedAt: number } | undefined;
   #followsLimits = false;
 
-  /** Follows until `ends` aborts. */
   constructor(deps: FollowersDeps, ends: AbortSignal) {
     const { store, queues } = deps;
     this.#deps = deps;

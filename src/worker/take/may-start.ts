@@ -101,8 +101,8 @@ export function obstacleTo(
 }
 
 /**
- * Why a task is not for this worker at all; `undefined` if it is. Windows skip such tasks, and see
- * them again only when they are read afresh.
+ * Why a task is not for this worker at all; `undefined` if it is. Such tasks are not kept in
+ * memory, so the worker sees them again only when it reads their queue afresh.
  */
 export function workerObstacle(task: ReadyEntry, worker: CanRunDeps): StartObstacle | undefined {
   const { record, position } = task;

@@ -64,7 +64,6 @@ export type Commit = (part: Part) => Promise<PartResult>;
 
 /** A take that is part of another commit. Its task has a slot until the outcome is known. */
 interface Take {
-  /** The task that is taken. */
   readonly entry: ReadyEntry;
   readonly reservation: Reservation;
   /** The original part extended by the take, and a way to get the attempt from its result. */

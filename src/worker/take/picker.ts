@@ -1,5 +1,7 @@
 /**
- * Chooses which waiting tasks a worker takes next, by merging all its windows into one order:
+ * Chooses which waiting tasks a worker takes next, by merging all its windows into one order. A
+ * window is the in-memory copy of the first tasks of a shard (a partition of a queue), or of a
+ * queue's tasks with limits. The order is:
  *
  * 1. Priority comes first, and idle tasks (`when: "idle"`) come after all others.
  * 2. Within a priority, queues take turns, so that a flood in one does not delay the others.
@@ -277,7 +279,6 @@ function joinsBatch(entry: ReadyEntry, tally: SlotTally): boolean {
   return tally.hasSpaceFor(tally.kindOf(entry));
 }
 
-/** What {@link firstInOrder} finds in the windows of one queue. */
 interface FirstOfQueue {
   /** The window to take from; `undefined` if there is no task, or an unread one may go first. */
   readonly window: NextTask | undefined;

@@ -53,7 +53,6 @@ export class QueueSettings implements FollowerSink, QueueSettingsView {
     return this.#settings.get(queue) ?? NOTHING_SET;
   }
 
-  /** Keeps the view up to date until `signal` aborts. */
   follow(store: Store, signal: AbortSignal): Promise<void> {
     return follow(store, QUEUES_RANGE, this, signal);
   }
@@ -64,7 +63,6 @@ export class QueueSettings implements FollowerSink, QueueSettingsView {
     if (this.#set(queue, entry)) this.#changed();
   }
 
-  /** Replaces all settings with a fresh listing. */
   reset(entries: readonly Entry[], revision: Revision): void {
     this.#seen = revision;
     const found = new Map(entries.map((entry) => [nameOfKey(entry.key), entry]));
@@ -73,7 +71,6 @@ export class QueueSettings implements FollowerSink, QueueSettingsView {
     this.#changed();
   }
 
-  /** Applies the changes that the watch reports. */
   apply({ events, revision }: WatchBatch): void {
     this.#seen = revision;
     let changed = false;

@@ -2,9 +2,10 @@
  * Saves a worker from watching key ranges that most queues never use.
  *
  * A queue's ordinary tasks use eight shards. Two more ranges hold tasks that are kept apart: the
- * rare shards, for tasks with features such as steps (`task/compat-levels.ts`), and the subqueues.
- * Both ranges begin as closed: the worker does not follow them, and one watch per queue waits for
- * their first task. When one appears, its range becomes open, and the worker begins to follow it.
+ * rare shards, for tasks with features such as steps (`task/compat-levels.ts`), and the subqueues,
+ * for tasks with limits. Both ranges begin as closed: the worker does not follow them, and one
+ * watch per queue waits for their first task. When one appears, its range becomes open, and the
+ * worker begins to follow it.
  *
  * The first read covers the whole queue. If that is empty, the worker need not read each shard.
  */
@@ -57,7 +58,6 @@ export class RareRanges {
     return this.#firstReadOf(queue).promise;
   }
 
-  /** Forgets a queue that is no longer followed. */
   forget(queue: string): void {
     for (const { start } of [upperShardsRange(queue), allSubqueuesRange(queue)])
       this.#open.delete(start);

@@ -1,6 +1,7 @@
 /**
- * Keeps a window filled. The owner of a feed passes it the events of a watch, and calls `refill` to
- * read beyond the horizon when the window runs low.
+ * Fills a window: a worker's in-memory copy of the first waiting tasks in a key range, which is
+ * complete up to a key called the horizon (`ready-window.ts`). The owner of a feed passes it the
+ * events of a watch, and calls `refill` to read beyond the horizon when the window runs low.
  *
  * Tasks that this worker cannot run are skipped and left to other workers. Damaged entries are
  * reported and skipped. If a read finds only entries to skip, the next one is twice as large.

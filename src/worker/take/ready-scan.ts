@@ -27,8 +27,9 @@ export interface ScanPage {
 }
 
 /**
- * Reads the ready entries of a shard or subqueue page by page. On etcd, a read costs all keys of
- * its range, whatever its limit. So "the next 200" of 100,000 tasks needs an end key close by.
+ * Reads the waiting tasks in one key range of a queue (a shard or subqueue) page by page. On etcd,
+ * a read costs all keys of its range, whatever its limit. So "the next 200" of 100,000 tasks needs
+ * an end key close by.
  *
  * A key is `{prefix}{priority digit}{ULID}`. The digit 0 is the most urgent, the ULID begins with
  * the time of enqueueing, and idle tasks have an `x` before the digit. So a read covers a period at

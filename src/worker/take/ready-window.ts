@@ -20,8 +20,9 @@ export function windowSize(concurrency: number, tasks: readonly RegisteredTask[]
  * queue. Keys sort in the order in which tasks start, so the window is a sorted list of the
  * smallest keys, at most `capacity` of them. `ready-feed.ts` fills it.
  *
- * Every task below the horizon that this worker may run is in the window or was picked. What lies
- * beyond is unknown, and is read when the window runs low. So memory does not grow with the
+ * The *horizon* is the key up to which the range has been read. Every task below it that this
+ * worker may run is in the window, or was *picked*: removed so that the worker can take it. What
+ * lies beyond is unknown, and is read when the window runs low. So memory does not grow with the
  * backlog, and a change beyond the horizon costs nothing.
  *
  * A stale entry starts nothing, because the store refuses to take it. If a task returns to the key
@@ -102,7 +103,6 @@ export class ReadyWindow implements TakingWindow {
     return this.#entries[0];
   }
 
-  /** The order of {@link head}. */
   get headOrder(): string | undefined {
     const { head } = this;
     if (head !== this.#headOfCachedOrder) {
@@ -125,7 +125,8 @@ export class ReadyWindow implements TakingWindow {
   }
 
   /**
-   * Puts back a picked entry without that check. An earlier window of the range may have had it.
+   * Like {@link putBack}, without the check for a deletion. The entry may have been picked from an
+   * earlier window of this range.
    */
   restore(entry: ReadyEntry): void {
     this.drop(entry);
@@ -179,7 +180,6 @@ export class ReadyWindow implements TakingWindow {
     return this.takeAt(0);
   }
 
-  /** Picks the entry at `index`. */
   takeAt(index: number): ReadyEntry | undefined {
     const entry = index === 0 ? this.#entries.shift() : this.#entries.splice(index, 1)[0];
     if (!entry) return undefined;

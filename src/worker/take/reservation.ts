@@ -1,11 +1,12 @@
 /**
  * Tracks everything that a worker sets aside for one task, so that it is freed exactly once,
- * however the task ends. It lasts from the pick until the outcome is recorded, and covers the entry
- * in the window, a slot or a place in a batch, and the permits.
+ * however the task ends. It lasts from the pick (when the worker chooses the task) until the
+ * outcome is recorded, and covers the task's entry in the window (the in-memory list of waiting
+ * tasks), a slot or a place in a batch, and the permits.
  *
  * Rate limits and budgets count a task from the time that its take has stored in `attempt.start`.
  * That time is a margin ahead, say 25 ms. If the handler has not begun by then, the task is given
- * back, and the start is refunded.
+ * back (requeued without using an attempt), and the start is refunded.
  *
  * | stage      | the task                                             | reached by |
  * |------------|------------------------------------------------------|------------|
@@ -229,9 +230,7 @@ export class Reservation implements SlotWaiter {
     return this.#stage !== "begun" || (outcome?.kind === "snoozed" && outcome.unbegun === true);
   }
 
-  /**
-   * Called when the handler has left its slot. Ends a probation, and reports the handler's time.
-   */
+  /** Ends the task's probation, if any (`probation.ts`), and reports how long its handler ran. */
   #onLeftSlot(): void {
     const { slots, probation, runtime } = this.#deps;
     const { id, name } = this.entry.record;

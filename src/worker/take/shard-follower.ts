@@ -1,5 +1,6 @@
 /**
- * Keeps the window of one shard up to date. The follower reads the first page of the shard, and
+ * Keeps a worker's in-memory copy (the window) of the first tasks of one shard up to date. A shard
+ * is a partition of a queue's waiting tasks. The follower reads the first page of the shard, and
  * then watches the shard from that revision. `ReadyFeed` applies the events to the window, and
  * reads more when the window runs low.
  *
@@ -106,7 +107,6 @@ export class ShardFollower {
     return false;
   }
 
-  /** Applies a batch of the watch to the window. */
   #apply({ events, revision }: WatchBatch): void {
     const { runtime, changed, onChangeAt } = this.#deps;
     this.revision = revision;
@@ -142,7 +142,7 @@ export class ShardFollower {
     this.#feed.restart();
     this.window.extend(head.horizon);
     for (const entry of head.entries) this.#feed.insert(entry);
-    // Only a head that the caller had read itself is no news to it.
+    // The caller need not be notified of a head that it has read and passed in itself.
     if (head !== first) changed();
   }
 

@@ -15,8 +15,9 @@
  * If handlers are quick, more tasks are taken than there are free slots ({@link TakeAhead}). They
  * get slots in order, or are given back after {@link HELD_MS_MAX} for another worker to run.
  *
- * Up to `capacity` zombies may leave their slots. A further one keeps its slot, as does a handler
- * that runs on after the worker's lease was lost. The worker reports such slots as `hanging`.
+ * A zombie is a handler that still runs although its attempt is over. Up to `capacity` zombies may
+ * leave their slots. A further one keeps its slot, as does a handler that runs on after the
+ * worker's lease was lost. The worker reports such slots as `hanging`.
  */
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
 import { QuickTypes } from "./quick-types.ts";

@@ -1,5 +1,6 @@
 /**
- * Carries out one take of several tasks, each of which has a `Reservation`.
+ * Carries out one take: the commit that makes several waiting tasks run under this worker. Each of
+ * them has a `Reservation`.
  *
  * The take charges the tasks' budgets and commits. The store accepts or refuses each task
  * separately, and the reservation is then started or released:
@@ -53,7 +54,6 @@ export interface TakeCommitDeps extends ReservationDeps {
   readonly arbiter: Arbiter;
 }
 
-/** A commit that the store has answered. */
 interface Answered {
   /** This worker's id, and the guards under which it sent the take. */
   readonly taker: TakingWorker;

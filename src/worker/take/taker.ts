@@ -1,14 +1,14 @@
 /**
  * The loop that decides when a worker takes tasks, and how many. Each time the loop is woken, it
  *
- * 1. picks tasks for the free slots from its windows (`picker.ts`), reserves what they need
- *    (`reservation.ts`) and commits (`take-commit.ts`);
+ * 1. picks tasks for the free slots from the waiting tasks that it has in memory (`picker.ts`),
+ *    reserves what they need (`reservation.ts`) and commits (`take-commit.ts`);
  * 2. looks for tasks that other workers leave waiting, and tells them if it is full (`arbiter/`);
  * 3. preempts idle tasks (`when: "idle"`) whose slots or permits other tasks wait for;
  * 4. reports why a slot stays free (`unused-slots.ts`).
  *
- * A few takes are in flight at a time. A queue with strict order has only one, because takes can
- * overtake each other.
+ * A take is the commit that makes tasks run under this worker. A few are in flight at a time. A
+ * queue with strict order has only one, because takes can overtake each other.
  */
 import { onAbort } from "../../base/async/aborted.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";

@@ -1,6 +1,8 @@
 /**
- * The common interface of the three sources from which a worker takes tasks: the shards that it
- * owns, the shards that it helps with, and a queue's subqueues. `picker.ts` merges their windows.
+ * The common interface of the three sources from which a worker takes tasks: the shards (partitions
+ * of a queue) that it owns, those of other workers that it helps with, and a queue's subqueues (its
+ * tasks with limits, grouped by limits and keys). Each source has a window, its next tasks in
+ * memory, and `picker.ts` merges the windows.
  *
  * A task's `order` is text that sorts by priority and then by age, and its `level` is the priority
  * part of that text. In both, smaller means more urgent.
@@ -36,7 +38,6 @@ export interface TakingWindow extends PermitQueries {
   readonly size: number;
   /** The number of its tasks that are not idle (`when: "idle"`). These come first. */
   readonly ordinaryCount: number;
-  /** Its first task. */
   readonly head: ReadyEntry | undefined;
   /** The order of {@link head}. */
   readonly headOrder: string | undefined;

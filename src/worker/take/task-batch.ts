@@ -30,8 +30,8 @@
  *   outcome.
  * - A task that is retried goes back to its queue and joins a later batch.
  *
- * A handler that continues after all of its tasks have ended counts as one zombie, however many
- * tasks it had.
+ * A handler that continues after all of its tasks have ended counts as one zombie (a handler that
+ * outlives its attempt), however many tasks it had.
  */
 
 import { outside } from "../../base/events/outside.ts";

@@ -7,8 +7,9 @@
  * for {@link WITHDRAW_AFTER_MS}. The delays are needed because each change is written to the store,
  * and at a limit that is just reached, obstacles come and go constantly.
  *
- * During the probation of a suspect (`probation.ts`), a worker takes nothing else and does not even
- * follow the shards of others. So that obstacle is reported even if no waiting task is known.
+ * For a while after it takes a task that is suspected of crashing workers (`probation.ts`), a
+ * worker takes nothing else and does not even follow the shards of others. So that obstacle is
+ * reported even if no waiting task is known.
  */
 import type { CancelTimer } from "../../base/time/clock.ts";
 import { OBSTACLE_CODES, type ObstacleRecord } from "../../task/records/process-records.ts";
@@ -33,7 +34,6 @@ export class UnusedSlots {
   /** The obstacle of the last look, and since when it has been the same. */
   #current: SlotObstacle | undefined;
   #since = 0;
-  /** Text of the last report. */
   #reported: string | undefined;
 
   constructor(deps: UnusedSlotsDeps) {

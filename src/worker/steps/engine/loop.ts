@@ -6,8 +6,8 @@
  * deliver the end of a step, which settles its promise. When only waiting is left, the handler
  * first frees its slot but stays in memory. Later the task goes to sleep, which ends the attempt.
  *
- * Every write is guarded by the attempt's fence, so an attempt that has lost its task can neither
- * record nor start anything.
+ * Every write applies only while the attempt still holds its task, so an attempt that has lost it
+ * can neither record nor start anything.
  */
 
 import { createDeferred, type Deferred } from "../../../base/async/deferred.ts";
@@ -45,7 +45,6 @@ export const CANCELLED: Outcome = {
 /** Stands in for the end of the last wait until there has been one. */
 const NEVER_WOKE = 1;
 
-/** The members of a workflow that its loop uses. */
 interface LoopWorkflow extends PausableWorkflow {
   readonly undos: Undos;
   /** The recorded answers of `ctx.since`. */
@@ -105,7 +104,6 @@ export class Loop implements StepLoop {
     this.wake();
   }
 
-  /** Lets the loop decide again. */
   wake(): void {
     const { isClosed } = this.#workflow;
     this.#wakeup.wake();
@@ -218,7 +216,6 @@ export class Loop implements StepLoop {
     return misuse !== undefined && !this.#isInChunk && !undos.phase;
   }
 
-  /** Collects what `nextAction` needs to know about the attempt. */
   #status(): RunStatus {
     const { host, history, journal, undos, markers, lateBranches } = this.#workflow;
     // Read once, so that all the timeouts in one decision are measured at the same instant.
@@ -327,7 +324,7 @@ export class Loop implements StepLoop {
     history.orderFixedUpTo = latest(history.orderFixedUpTo, position);
   }
 
-  /** Before a divergence pauses the workflow, gives the handler's own I/O a last chance to end. */
+  /** Before a skipped step pauses the workflow, waits for the handler to request it after all. */
   async #waitForSkippedStep(ms: number): Promise<void> {
     const { slot, runtime, giveUp } = this.#workflow.host;
     slot.free();

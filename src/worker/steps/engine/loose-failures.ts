@@ -35,7 +35,6 @@ export class LooseFailures {
     this.attempt = attempt;
   }
 
-  /** Notes an error that the handler receives. */
   noteError(error: unknown): void {
     this.hasReceivedError = true;
     if (typeof error === "object" && error !== null) ownersByError.set(error, this);
@@ -67,7 +66,6 @@ export class LooseFailures {
     for (const reason of this.#unhandled.values()) throw reason;
   }
 
-  /** Called at the end of the attempt. */
   close(willReplay: boolean): void {
     this.#willReplay = willReplay;
     // Clean up in the next turn of the event loop, since Node reports the last rejections late.

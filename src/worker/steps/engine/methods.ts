@@ -83,7 +83,6 @@ interface RequestOptions {
 /** Lets a test replace the work of a step. It may call `create` to get the usual work. */
 export type Substitute = (step: Step, input: unknown, create: () => StepWork) => StepWork;
 
-/** Requests steps, and finds a step by its promise. */
 class Requester {
   readonly races: Races;
   readonly workflow: Workflow;
@@ -102,7 +101,6 @@ class Requester {
   readonly stepOf = (part: unknown): Step | undefined =>
     part instanceof Promise ? this.#stepByPromise.get(part) : undefined;
 
-  /** Requests a step and returns its promise. */
   request(name: string, type: StepType, create: CreateWork, options: RequestOptions = {}) {
     const { input, undo, formerly } = options;
     if (undo && this.workflow.host.spec.chunk) throw notInChunk(`The undo of the step ${name}`);
@@ -242,7 +240,6 @@ function requestTransaction(
   return requester.request(name, { kind: "function" }, create, { undo });
 }
 
-/** The methods for timers and signals. */
 function waitingMethods(requester: Requester): Pick<TaskSteps, "sleep" | "waitFor" | "answer"> {
   const { workflow } = requester;
   const now = () => workflow.host.runtime.clock.now();
@@ -367,7 +364,6 @@ function parseUndo(name: string, options: UncheckedOptions): Undo | undefined {
   };
 }
 
-/** Adds the step's name to an error about its arguments. */
 function withStepNameInErrors<Out>(name: string, create: () => Out): Out {
   try {
     return create();

@@ -5,7 +5,7 @@
  * The first of these that applies is chosen:
  * 1. Check the inputs of new steps.
  * 2. Replay: deliver the next recorded event. Nothing starts meanwhile.
- * 3. Pause the workflow if its code no longer fits the history.
+ * 3. Pause the workflow if its code does not fit the history (a "divergence").
  * 4. Start new `ctx.step`s and maps.
  * 5. Choose one new event, record it, and deliver it.
  * 6. Start the retries of steps that are due.
@@ -33,7 +33,7 @@ export interface RunStatus {
   readonly last: Position;
   /** Events up to here were delivered by an earlier call, or have been recorded as the next one. */
   readonly historyEnd: Position;
-  /** Lower revisions are from earlier attempts. */
+  /** The revision at which this attempt began. Lower revisions are from earlier attempts. */
   readonly fence: Revision;
   /** Whether all records are stored, some wait for a write, or a write is under way. */
   readonly journal: "saved" | "queued" | "writing";
@@ -96,7 +96,7 @@ export function nextAction(all: readonly Step[], run: RunStatus, now: number): A
   // A step `isLost` if its branch has lost a race. It still gets the events of the history.
   const steps = all.filter(({ isLost }) => !isLost);
   const replayAction = replay(all, steps, run);
-  // A race's winner is new, so it is recorded only after the checks of the code.
+  // Recording a race's winner adds to the history, so first check that the code still fits it.
   if (replayAction && replayAction.do !== "record") return replayAction;
   return (
     handleDivergence(steps, run) ??

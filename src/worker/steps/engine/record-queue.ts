@@ -14,9 +14,9 @@ import type { StepRecord, StoredStep } from "../../../task/steps/step-record.ts"
 import type { StepsHost } from "./host.ts";
 
 /**
- * The most writes in one part. Ten are left free, because a task's first step may change its stored
- * format (`step-commits.ts`). That writes its state, its in-flight list, four keys for its
- * deadlines, and four permits.
+ * The most writes in one part (one atomic change). Ten are left free, because a task's first step
+ * may change its stored format (`step-commits.ts`). That writes its state, its in-flight list, four
+ * keys for its deadlines, and four permits.
  */
 const WRITES_MAX = PART_OPS_MAX - 10;
 /** Most bytes written together; one more result of the largest size fits beside them. */

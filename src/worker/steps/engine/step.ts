@@ -253,7 +253,6 @@ export class Step implements StepInit {
     this.state = { is: "ended", position: START, revision: 0, time: 0, result: { error } };
   }
 
-  /** Stores a record of this step. */
   save(fields: Partial<StepFields>, also?: readonly Write[]): Promise<StoredStep> {
     return this.engine.journal.write(this.key, { ...this.fields, ...fields }, also);
   }

@@ -40,7 +40,6 @@ export interface WaitingWork {
   addTo?(waits: Waits, wakes: boolean): void;
 }
 
-/** The fields of a step that {@link Waits} reads. */
 interface WaitingStep {
   readonly name: string;
   readonly state: StepState;
@@ -166,7 +165,7 @@ export class Waits {
     return this.stoppedMaps.size > 0 && this.stoppedMaps.size === this.names.size;
   }
 
-  /** The wait as users see it. A workflow that waits for a child looks like any running one. */
+  /** The wait as users see it; `undefined` during a wait for a child, which shows as running. */
   get awake(): AwakeWait | undefined {
     if (this.#areAllStopped) return { waitsFor: firstFew([...this.names], 5), stopping: 1 };
     if (this.tasks.size > 0 || this.names.size === 0) return undefined;

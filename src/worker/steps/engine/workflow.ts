@@ -83,7 +83,7 @@ export class Workflow implements Engine {
   misuse: StepMisusedError | undefined;
   isClosed = false;
   hasReturned = false;
-  /** The position at which the handler has returned, while that is checked for a divergence. */
+  /** Where in the history the handler has returned, while that is checked for skipped steps. */
   returnedAt: Position | undefined;
   /** In a strict replay: the error for the first step whose record is of another type. */
   changedTypeError: ReplayDivergedError | undefined;
@@ -137,7 +137,6 @@ export class Workflow implements Engine {
     return scope?.root === this.#root && !call?.isOver ? call : undefined;
   }
 
-  /** A scope for a branch of a race. */
   branch(name: string): Scope<Step> {
     if (!this.isClosed) this.#releaseContexts ??= useContexts();
     return new Scope(this.scope, name);
@@ -275,7 +274,6 @@ export class Workflow implements Engine {
     return [...causesOf(error)].flatMap((cause) => this.#stepKeyByError.get(cause) ?? []);
   }
 
-  /** Tells every running `ctx.step` to stop. */
   abort(reason: AbortReason): void {
     for (const step of this.open) step.work.abort?.(reason);
   }
@@ -312,7 +310,7 @@ export class Workflow implements Engine {
     if (this.misuse) throw this.misuse;
     const unawaited = neverAwaited(this);
     if (unawaited.length > 0) await requireSucceeded(this, unawaited);
-    // Only counts: at a return, ever-changing step names are no longer an error.
+    // The error for step names that change with every replay is ignored once the handler returns.
     countLap(this);
     if (willRunAgain) return;
     this.#hasFinalResult = true;
@@ -422,8 +420,9 @@ export class Workflow implements Engine {
 }
 
 /**
- * Counts a step's retries in earlier generations, for its record. Tries count from 1 again after a
- * manual retry, but `ctx.attempt` must keep growing, so it adds this number.
+ * Counts a step's retries in earlier generations (each manual retry of the workflow begins a new
+ * generation), for its record. Tries count from 1 again after a manual retry, but `ctx.attempt`
+ * must keep growing, so it adds this number.
  */
 function retriesBefore(record: StepRecord | undefined, generation: number): number {
   const { retried = 0, tries = 1 } = record ?? {};

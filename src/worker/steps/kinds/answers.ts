@@ -3,7 +3,7 @@
  *
  * Each `ctx.waitFor` that receives a signal is noted here. `ctx.answer` finds that wait, and writes
  * the answer under the key that the sender watches. The same commit adds a record to the workflow's
- * history, which keeps a replay from answering again (rule 14).
+ * history, which keeps a replay from answering again (rule 14 of `../engine/README.md`).
  */
 
 import { put, type Write } from "../../../store/part.ts";

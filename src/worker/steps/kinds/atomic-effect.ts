@@ -1,9 +1,10 @@
 /**
  * Runs the tries of a `ctx.transaction`, whose effect is a transaction in the user's database.
  *
- * Such a try may have committed although it failed, as when the connection broke. So before the
- * step fails for good, its effect is settled: the database is asked what really happened. While the
- * database is unreachable or refuses etask's statements, the step pauses without using up tries.
+ * A try (one call of the step's function) may have committed although it failed, as when the
+ * connection broke. So before the step fails for good, its effect is settled: the database is asked
+ * what really happened. While the database is unreachable or refuses etask's statements, the step
+ * pauses without using up tries.
  */
 import { within } from "../../../base/async/within.ts";
 import { InvalidOptionsError } from "../../../base/errors.ts";

@@ -5,7 +5,7 @@
  * Each value arrives as a signal that only this step receives. So the step is an ordinary wait,
  * except for how it reads its signals: they are checked against the schema in the order of arrival.
  * An invalid one is deleted, and its sender gets the error. The first valid one ends the wait, and
- * its sender is answered in the same commit (rule 15).
+ * its sender is answered in the same commit (rule 15 of `../engine/README.md`).
  */
 import { within } from "../../../base/async/within.ts";
 import { messageOf } from "../../../base/errors.ts";

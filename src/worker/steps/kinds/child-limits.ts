@@ -1,10 +1,10 @@
 /**
  * Refuses to start a child task that would wait forever for one of its limits.
  *
- * Under an `unfinished` limit, a task keeps its permit until it has ended. If a workflow holds the
- * only permit and its child needs one too, each waits for the other. So every child's spec lists
- * the permits that its ancestors hold (`parent.held`), and the child is refused if they hold all
- * permits of a limit that it needs.
+ * A limit of n has n permits, and a task needs one to start. Under an `unfinished` limit, a task
+ * keeps its permit until it has ended. If a workflow holds the only permit and its child needs one
+ * too, each waits for the other. So every child's spec lists the permits that its ancestors hold
+ * (`parent.held`), and the child is refused if they hold all permits of a limit that it needs.
  *
  * It is also refused if the other permits belong to tasks that in turn wait for these ancestors, as
  * when two branches hold one permit each. Two children that start at the same moment do not see

@@ -92,7 +92,8 @@ export function parentRecord({ attempt, spec }: StepsHost, previous?: ParentReco
   // The permits that this workflow and its ancestors keep until they end, with their holders.
   const ownPermits = (state.kept ?? []).map((key) => [key, id]);
   const held = { ...parent?.held, ...Object.fromEntries(ownPermits) };
-  // The claim whose next holder must wait for this child, if the child outlives its attempt.
+  // A claim is the key that a task holds, as for `unique`. The next holder of this one must wait
+  // for the child, if the child outlives its attempt.
   const claim = awaitingClaim(spec);
   return {
     id,

@@ -3,7 +3,7 @@
  * a replay does not call it again. Undos and `ctx.transaction` run as such steps, too.
  *
  * If the step's record has a result, the constructor ends the step at once. Otherwise the engine
- * calls `start` for each try, which:
+ * calls `start` for each try (one call of the function), which:
  * 1. charges the step's `cost` to the task's budgets;
  * 2. records the step's undo;
  * 3. calls the function (`tries.ts`), for `ctx.transaction` in a transaction (`atomic-effect.ts`);
@@ -140,8 +140,9 @@ export class FunctionWork implements StepWork {
 
   #endFields(end: TryEnd, since: number): Partial<StepFields> {
     const { host, journal, undos } = this.step.engine;
-    // After a cancel, the handler still receives results, but no failures (rule 8). An undo whose
-    // end the handler does not receive is marked `afterEnd`, so that no replay delivers it either.
+    // After a cancel, the handler still receives results, but no failures (rule 8 of
+    // `../engine/README.md`). An undo whose end the handler does not receive is marked `afterEnd`,
+    // so that no replay delivers it either.
     const isTooLate = undos.isEnding || ("error" in end && host.cancel !== undefined);
     const afterEnd = isTooLate && isUndoKey(this.step.key) && { afterEnd: 1 };
     const done = { ...this.#tries.pastFields, since, done: 1, ...afterEnd };

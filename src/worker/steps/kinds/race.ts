@@ -34,7 +34,6 @@ export class Races {
     this.#stepOf = stepOf;
   }
 
-  /** Called for every step that the handler requests. */
   onStepRequested(step: Step): void {
     const clear = () => {
       this.#lastRequested = undefined;

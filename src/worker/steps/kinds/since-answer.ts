@@ -32,7 +32,8 @@ export interface SinceWorkflow extends Engine {
 /** Whether no earlier call got past this point. `markerKey` is that of the `ctx.since`'s record. */
 export function isReachedFirstTime(flow: SinceWorkflow, markerKey: string): boolean {
   const { host, history, steps, answers } = flow;
-  // `ownRead` and `isStarting` are delays that etask has caused, not the handler.
+  // `late` is not 0 if the handler has awaited something other than a step since its last event.
+  // `ownRead` and `isStarting` are such delays that etask has caused, not the handler.
   const { late, ownRead } = flow.whereNow();
   const followsOwnIo = late !== 0 && !ownRead && !history.isStarting;
   // A manual retry that has discarded this marker has also discarded all that followed it.
@@ -49,15 +50,16 @@ export function isReachedFirstTime(flow: SinceWorkflow, markerKey: string): bool
   return followsOwnIo || !answers.hasAnswerAhead;
 }
 
-/** A manual retry has run "load" again, but kept the result of `charge`: stay on the old path. */
+/** Detects that a manual retry has run "load" again, but has kept the result of `charge`. */
 function hasKeptWorkHere({ missing, history }: SinceWorkflow): boolean {
   const keptWork = missing.workAfterRerunStep();
   return keptWork.some(({ askedAfter }) => isSamePosition(askedAfter, history.last));
 }
 
 /**
- * The deploy has also added a sleep before `ctx.since`, or a step that an operator has accepted.
- * That ends later than all old events, so the record of `charge` seems to be behind the handler.
+ * Detects that the deploy has also added a sleep before `ctx.since`, or a step that an operator has
+ * accepted. That ends later than all old events, so the record of `charge` seems to be behind the
+ * handler.
  */
 function hasOvertakenRecordedStep(flow: SinceWorkflow): boolean {
   return bypassedSteps(flow).some(({ key, record }) => isWork(record) || !mayLeaveOut(flow, key));

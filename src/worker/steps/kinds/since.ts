@@ -1,5 +1,6 @@
 /**
- * Implements `ctx.since`, with which a deploy adds code that only new workflows run (rule 13):
+ * Implements `ctx.since`, with which a deploy adds code that only new workflows run (rule 13 of
+ * `../engine/README.md`):
  *
  *     if (ctx.since("reservation")) await ctx.step("reserve", reserve);
  *     await ctx.run(charge, order);

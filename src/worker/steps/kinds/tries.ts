@@ -38,7 +38,7 @@ class Try implements RunningTry {
   readonly isUndo: boolean;
   /** The code has returned or thrown. */
   isOver = false;
-  /** The workflow no longer waits for the code: that is over, or was abandoned. */
+  /** The workflow has stopped waiting for the code, which has ended or was abandoned. */
   hasEnded = false;
   /** Rejects, without a reason, to stop waiting for code that ignores its abort signal. */
   readonly abandoned = createDeferred<never>();

@@ -1,5 +1,6 @@
 /**
- * Decides which events the handler gets in the replay before a workflow's undos run (rule 11).
+ * Decides which events the handler gets in the replay before a workflow's undos run (rule 11 of
+ * `../engine/README.md`).
  *
  * Undos are closures that the handler registers, and they may read its variables. So when a
  * workflow has failed or was cancelled, a new attempt replays the handler. Suppose that a workflow
@@ -7,7 +8,7 @@
  * and C fails. The replay delivers:
  * - A, like every event that the handler had received;
  * - B, although it came later, because its undo may need a variable that is set from its result;
- * - not C, because a `catch` would run that never ran (rule 8).
+ * - not C, because that would run a `catch` which the original call never ran (rule 8).
  */
 
 import { isNonStepKey } from "../../../task/keys/step-keys.ts";

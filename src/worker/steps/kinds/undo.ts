@@ -1,10 +1,11 @@
 /**
  * Runs the undos of a workflow's steps: those of all steps when the workflow fails or is cancelled,
- * and those of a branch when it loses a race. They run one at a time, in reverse order (rule 11).
+ * and those of a branch when it loses a race. They run one at a time, in reverse order (rule 11 of
+ * `../engine/README.md`).
  *
  * An undo goes through these stages:
  * 1. `add` registers its function in memory when the handler requests the step.
- * 2. `begins` writes a record for the undo before the step starts, so that no crash can hide it.
+ * 2. `recordBeforeStart` stores a record for the undo, so that no crash in the step can hide it.
  * 3. To undo a whole workflow, a new attempt replays the handler, which registers the functions
  *    again (`undo-replay.ts`).
  * 4. Each undo runs like a `ctx.step`, and stores its outcome in its record.
@@ -47,7 +48,6 @@ export interface Undo extends Pick<StepOptions, "retry" | "timeout"> {
   run(result: unknown, step: UndoContext): unknown;
 }
 
-/** The members of a workflow that its undos use. */
 interface UndoWorkflow extends Engine {
   readonly open: Set<Step>;
   requestInternal(seed: Omit<StepInit, "engine" | "scope">, create: (step: Step) => StepWork): Step;
@@ -91,7 +91,6 @@ export class Undos implements StepUndos {
     if (!this.areAllRegistered) this.replay = new UndoReplay(flow, this.#missing);
   }
 
-  /** Whether the handler has registered all undos that are needed. */
   get areAllRegistered(): boolean {
     return this.#missing.size === 0;
   }
@@ -231,7 +230,7 @@ export class Undos implements StepUndos {
     const last = this.#undoRecordOf(key) as StoredStep;
     const { name = key, error, unsure } = last.record;
     const isRetried = error && generationOf(last.record) < journal.generation;
-    // A manual retry runs a failed undo again; a replay needs its failure first.
+    // A manual retry runs a failed undo again, but the replay before that must get the old failure.
     const runsAgain = isRetried && this.phase !== "replay" && !this.#keepsFailure(key);
     const seed = {
       name: `undo of ${name}`,

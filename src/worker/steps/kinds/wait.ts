@@ -29,7 +29,6 @@ import type { Waits } from "../engine/waits.ts";
 /** Most unread signals read at once. Their keys are only roughly in the order of acceptance. */
 const SIGNALS_MAX = 100;
 
-/** Where a wait gets its signals. */
 interface SignalSource {
   /** Reads the unread signals of one name. The wait takes the oldest. */
   read(host: StepsHost, signal: string): Promise<RangePage>;

@@ -73,7 +73,7 @@ export async function runChunk(
     if (end.is === "postponed") postponement = moreInformative(postponement, end.outcome);
     else if (!hasResult) workflow?.noteFailure(call.error);
     progress.note(index, end);
-    // A finished input's steps stop (rule 6). Record its item first, so that it never runs again.
+    // A finished input's open steps are cancelled. Record its item first, so it never runs again.
     const inputSteps = end.is === "finished" && workflow ? [...workflow.steps.keys()] : [];
     const stepsToCancel = inputSteps.filter((key) => host.journal.mayHaveOpenTasks(key));
     const { isFull } = progress;

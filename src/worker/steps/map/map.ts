@@ -200,7 +200,7 @@ export class MapWork implements StepWork {
     this.#openChildren = open;
     if (!children.hasSameInputs) this.#inputList = [];
     // A stopping worker creates no child. The map then stays `open` while any child is, so that a
-    // failure is still seen in the right order (rule 3).
+    // failure is still seen in the right order (rule 3 of `../engine/README.md`).
     const hasRoom = open.length < (engine.host.isStopping ? 1 : this.#openMax);
     if (this.#isStoppedByFailure && hasUnstarted) {
       const reason = `Another task of the step ${name} has failed`;
@@ -233,7 +233,10 @@ export class MapWork implements StepWork {
     if (this.#isStoppedByFailure) waits.stoppedMaps.add(name);
   }
 
-  /** While children remain to be created, any end lets one start. Then only the last matters. */
+  /**
+   * While children remain to be created, any end lets one start. After that, all must end, so
+   * waiting for one of them at a time is enough.
+   */
   #childrenToAwait(waits: Waits, wakes: boolean): readonly OpenTask[] {
     if (this.#startsMore) return this.#openChildren.slice(0, TASKS_MAX);
     // The task of a chunk succeeds even if an input fails, so only its end reveals that failure.
@@ -267,9 +270,7 @@ export class MapWork implements StepWork {
     return new StepFailedError(this.step.name, lostItsRace(this.step.name));
   }
 
-  /**
-   * A pause of no length: the engine delivers known events first, which may make `job` needless.
-   */
+  /** Runs `job` after a pause of 0 ms, so that known events go first and may make it needless. */
   #schedule(job: () => Promise<unknown>): void {
     this.#nextJob = job;
     this.step.state = { is: "paused", until: 0 };

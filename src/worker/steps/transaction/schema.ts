@@ -6,7 +6,7 @@
  * - `open`: written first, and exists only within the transaction.
  * - `done`: replaces `open` before the commit, and has the step's result.
  * - `closed`: a tombstone, written before a step fails for good. It keeps every attempt up to its
- *   `fence` from committing later.
+ *   `fence` (the revision at which an attempt began) from committing later.
  *
  * `stores` has one row per etask store. Obsolete steps are removed by sweeps (`sweep.ts`), which
  * `sweep_at` and `check_at` schedule. So a missing row proves nothing to an attempt that may have

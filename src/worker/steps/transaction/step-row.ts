@@ -188,7 +188,10 @@ export class StepRow implements AtomicEffect {
     );
   }
 
-  /** Repeats `write` after the store has checked for lost writes, if it met an unknown server. */
+  /**
+   * If `write` meets an unknown database server, has the store check for lost writes, and repeats
+   * `write`.
+   */
   async #atProvenLocation(write: () => Promise<Row>): Promise<Row> {
     for (;;) {
       try {

@@ -2,8 +2,8 @@
  * Decides when this worker may try to take a task, so that the workers of a queue rarely race for
  * the same one. A wrong answer costs a lost race or a later start, and never runs a task twice.
  *
- * Each task has a list of candidate workers, its owner first (`candidates.ts`). With the list
- * A, B, C:
+ * Each queue is split into shards, and the workers divide these among them as their owners. Each
+ * task has a list of candidate workers, its owner first (`candidates.ts`). With the list A, B, C:
  *
  * - If A has a free slot, it takes the task at once.
  * - If A's busy flag says that it is full (`busy-flags.ts`), B takes the task at once.

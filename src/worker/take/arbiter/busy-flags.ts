@@ -77,14 +77,12 @@ export class BusyFlags implements FollowerSink {
     }
   }
 
-  /** Replaces all flags with a fresh listing. */
   reset(entries: readonly Entry[]): void {
     this.#flags.clear();
     for (const entry of entries) this.#add(entry);
     this.#onChange();
   }
 
-  /** Applies the changes that the watch reports, after {@link DELAY_MS}. */
   apply({ events }: WatchBatch): void {
     if (events.length > 0) this.#runtime.clock.after(DELAY_MS, () => this.#applyNow(events));
   }

@@ -3,10 +3,11 @@
  * get their chance. Every worker computes the same lists from the live workers' records, so they
  * agree without communication. compat(live, 0.8): workers of 0.8.0 must compute the same lists.
  *
- * With workers A, B and C, A may own shards 0, 3 and 6. The tasks of shard 3 then have the list
- * A, C, B: the owner, and then the rest in an order that a hash determines. With more workers than
- * shards, a shard is split into shares, each with its own owner and list (`shares.ts`). Tasks with
- * limits are not in shards, and are split into one share for each worker.
+ * A queue's tasks are split into eight shards. With workers A, B and C, A may own shards 0, 3 and
+ * 6. The tasks of shard 3 then have the list A, C, B: the owner, and then the rest in an order that
+ * a hash determines. With more workers than shards, a shard is split into shares, each with its own
+ * owner and list (`shares.ts`). Tasks with limits are not in shards, and are split into one share
+ * for each worker.
  *
  * A list has only workers that know the same task types, a *team*. Each team divides all tasks
  * among its members, so that every type has candidates that know it. This class computes the lists
@@ -34,7 +35,6 @@ export interface Peer {
 /** Ids of workers, the owner first. */
 export type CandidateList = readonly string[];
 
-/** The other workers of one queue. */
 interface QueuePeers {
   readonly all: readonly string[];
   /** Those of other teams. */
@@ -140,9 +140,9 @@ export class Candidates {
   }
 
   /**
-   * One list for a whole subqueue, or for all tasks that wait for one limit. It is used when the
-   * limit lets only few tasks start, because with a list for each task, workers would race for
-   * those few starts.
+   * One list for a whole subqueue (the tasks with the same limits and keys), or for all tasks that
+   * wait for one limit. It is used when the limit lets only few tasks start, because with a list
+   * for each task, workers would race for those few starts.
    */
   ofSubqueue(queue: string, subqueue: string): CandidateList {
     return cached(this.#subqueueLists, `${queue} ${subqueue}`, () => {

@@ -1,7 +1,8 @@
 /**
- * A shard that another worker owns, and that this worker helps with because the owner is full or
- * slow. This class wraps the window of the shard's follower, and normally offers as its `head` only
- * a task for which the workers before this one have had their time (`arbiter.ts`).
+ * A shard (a partition of a queue) that another worker owns, and that this worker helps with
+ * because the owner is full or slow. This class wraps the shard's window, the in-memory copy of its
+ * first tasks, and normally offers as its `head` only a task for which the workers before this one
+ * have had their time (`arbiter.ts`).
  *
  * The owner takes from the front of the shard. So while other workers are taking too, this one
  * avoids a race by choosing at random among the later tasks that are not much younger.

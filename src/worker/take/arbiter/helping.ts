@@ -1,9 +1,9 @@
 /**
  * Work stealing: decides which shards of other workers this one helps with.
  *
- * A worker normally follows only the shards that it owns. So that no task is stuck with a full or
- * frozen owner, it regularly *searches*: it reads the first tasks of the other shards. It then
- * begins to follow a shard if
+ * Each queue is split into shards, and a worker normally follows (reads and watches) only those
+ * that it owns. So that no task is stuck with a full or frozen owner, it regularly *searches*: it
+ * reads the first tasks of the other shards. It then begins to follow a shard if
  *
  * - the owner is full, and this worker is next in line, as its stand-in (`arbiter.ts`), or
  * - a task has waited there that goes before this worker's own tasks (`own-first.ts`).
@@ -84,9 +84,7 @@ const LONG_AGO = Number.NEGATIVE_INFINITY;
 
 /** The searches of one worker. */
 export class Helping {
-  /**
-   * Whether the last call of {@link delayForSearch} has made a task wait for the current search.
-   */
+  /** Whether the last call of {@link delayForSearch} made a task wait for the current search. */
   delaysTake = false;
   readonly #deps: HelpingDeps;
   readonly #wake: () => void;

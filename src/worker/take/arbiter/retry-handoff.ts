@@ -7,8 +7,9 @@
  * back for a bounded time. If no other worker can run the task, there is no wait. The wait depends
  * on where the retry is queued:
  *
- * - `shard`: in a shard that the others may not be watching. The worker skips the retry. It
- *   announces that in its stored record, so that the next worker in line watches the shard.
+ * - `shard`: in a shard (a partition of the queue) that the others may not be watching. The worker
+ *   skips the retry. It announces that in its stored record, so that the next worker in line
+ *   watches the shard.
  * - `head`: at the front of a strict queue, or of the tasks with the same limits. The retry keeps
  *   its position, and this worker takes nothing behind it. All workers watch these, so the wait is
  *   short.

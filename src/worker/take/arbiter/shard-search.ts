@@ -1,6 +1,6 @@
 /**
- * Reads the first waiting tasks of shards that other workers own. `helping.ts` makes such a search
- * regularly, to find tasks that their owners leave waiting.
+ * Reads the first waiting tasks of shards (partitions of a queue) that other workers own.
+ * `helping.ts` makes such a search regularly, to find tasks that their owners leave waiting.
  *
  * A search begins with one read across all shards, and narrows down only where it must: from all
  * queues to one queue, and from there to one shard.
@@ -16,7 +16,6 @@ import type { Share } from "./shares.ts";
 
 /** The most entries in a read, by what it spans. */
 const READ_MAX = { queues: 8, shards: 32, oneShard: 8 };
-/** Most pages that are remembered. */
 const PAGES_MAX = 256;
 /** A slower read may have visited many keys of other queues that lie between the wanted ones. */
 const SLOW_MS = 50;
@@ -66,7 +65,6 @@ export class ShardSearch {
     this.#clock = clock;
   }
 
-  /** Reads the first tasks of each shard. */
   async heads(shards: readonly ShardToRead[]): Promise<SearchedShard[]> {
     if (shards.length === 0) return [];
     const sorted = shards.toSorted((one, other) => (one.start < other.start ? -1 : 1));

@@ -1,5 +1,6 @@
 /**
- * Decides whether this worker or another one takes the next task from a subqueue.
+ * Decides whether this worker or another one takes the next task from a subqueue: a queue's waiting
+ * tasks with the same limits and keys, such as those of one customer.
  *
  * All workers of a queue watch all its subqueues, so they would race for the same tasks. To avoid
  * that, they take turns by a list of candidates (`arbiter.ts`). Which list depends on the permits:
@@ -162,7 +163,6 @@ export class SubqueueChoice {
     if (subqueue.isScarce) subqueue.startableSince = { at: this.#takenByOtherAt, revision };
   }
 
-  /** Notes that a subqueue is no longer left, if it was. */
   forget(subqueue: CachedSubqueue): void {
     this.#left.delete(subqueue);
   }

@@ -24,7 +24,6 @@ export function behindPlain(level: string): string {
   return `${level}z`;
 }
 
-/** What an {@link Alternation} needs of a queue's subqueues. */
 interface AlternationDeps {
   /** The keyed task that is next in the round-robin. */
   keyed(): NextTask | undefined;

@@ -25,14 +25,15 @@ interface Unblocked<Item> {
 }
 
 /**
- * Holds the subqueues that cannot start a task because a limit is exhausted, so that they cost
- * nothing while other tasks are taken, however many there are.
+ * Holds the subqueues (waiting tasks with the same limits and keys) that cannot start a task
+ * because a limit is exhausted, so that they cost nothing while other tasks are taken, however many
+ * there are.
  *
  * Each waits for one semaphore: the permits of one limit and key, such as one customer's three
  * running tasks. A semaphore is either blocked or unblocked, together with all its subqueues. `put`
  * blocks it. `unblock`, or a timer of `wakeAt`, unblocks it when a permit may be free again, and
- * `first` then offers its subqueues by their `position`. If there is no permit after all, the
- * caller calls `put` again.
+ * `first` then offers its subqueues by their `position`, text that sorts in the order of starts. If
+ * there is no permit after all, the caller calls `put` again.
  */
 export class BlockedSubqueues<Item> {
   readonly #clock: Clock;
@@ -214,7 +215,6 @@ export class BlockedSubqueues<Item> {
     this.#alarms.delete(until);
   }
 
-  /** Cancels all pending work. */
   end(): void {
     for (const { cancel } of this.#alarms.values()) cancel();
     this.#alarms.clear();

@@ -3,8 +3,9 @@
  * that start in a period. Without an order among waiting tasks, cheap ones would use all capacity
  * as soon as it appears, and an expensive one would wait forever.
  *
- * 1. When a subqueue's first task does not fit a budget, it gets a *rank*: its priority, then the
- *    current time. It keeps that until it leaves the subqueue. Ranks exist only in memory.
+ * 1. When the first task of a subqueue (the tasks with the same limits and keys) does not fit a
+ *    budget, it gets a *rank*: its priority, then the current time. It keeps that until it leaves
+ *    the subqueue. Ranks exist only in memory.
  * 2. The budget's record in the store reserves capacity for the task with the best rank, so that
  *    other subqueues, queues and workers leave its cost unused (`broker/limits/budget.ts`).
  * 3. So a task waits either for capacity, or behind the task that has the reservation. A
@@ -134,9 +135,7 @@ function reserveCapacity(budget: Budget, waiter: Waiter, cost: number): void {
   if (fitsAt > budget.now) budget.keepFor(waiter, cost, fitsAt);
 }
 
-/**
- * If the task has this budget's reservation, extends it while the task waits for another budget.
- */
+/** Extends the task's reservation in this budget, if it has one, while it waits for another. */
 function extendReservation(budget: Budget, waiter: Waiter, cost: number, until: number): void {
   if (budget.next?.id === waiter.id) budget.keepFor(waiter, cost, until);
 }

@@ -1,6 +1,6 @@
 /**
- * Lets a worker list many subqueues without reading their tasks' values. With a limit per
- * customer, there may be very many.
+ * Lets a worker list many subqueues without reading their tasks' values. A subqueue holds a queue's
+ * waiting tasks with the same limits and keys, so with a limit per customer there may be very many.
  *
  * A *keys-only entry* stands for a waiting task of which only the store key was read. That key
  * contains the task's priority and age, and the names and keys of its limits. The rest of each

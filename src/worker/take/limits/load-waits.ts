@@ -1,5 +1,6 @@
 /**
- * Keeps the order of starts while the next task of a subqueue is being read from the store.
+ * Keeps the order of starts while the next task of a subqueue (the waiting tasks with the same
+ * limits and keys) is being read from the store.
  *
  * That task may be missing for two reasons: all cached tasks were taken (the subqueue is emptied),
  * or only their store keys were listed (`keys-only.ts`). If the worker simply went on, less urgent

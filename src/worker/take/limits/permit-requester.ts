@@ -97,7 +97,6 @@ export class PermitRequester {
     this.#withdrawLater();
   }
 
-  /** Withdraws all requests. */
   end(): void {
     this.#inDemand.clear();
     this.#withdraw();

@@ -1,5 +1,5 @@
 /**
- * A worker's single access to limits: it knows which tasks may start, and reserves what they need.
+ * Tells a worker which tasks their limits allow to start, and reserves what those tasks need.
  *
  * A limit has numbered permits for each key, and a `semaphore` names that set. A task needs one
  * of each of its limits, except of a budget, whose costs are charged to a stored record. This class
@@ -10,7 +10,8 @@
  *
  * 1. `obstacle`, to check it;
  * 2. `reserve`, to set its permits aside in memory, and `charge` if it has a budget;
- * 3. `confirmTake` once the take has written the permits, or else `release`.
+ * 3. `confirmTake` once the commit that takes the task (the *take*) has written the permits, or
+ *    else `release`.
  *
  * The take applies only if everything that this view relied on is unchanged. So an outdated view
  * costs a refused take, and never runs one task too many.

@@ -1,9 +1,10 @@
 /**
  * Lets the keys of a limit take turns, so that one customer's backlog does not delay the others.
  *
- * Subqueues are sorted by a position, which is normally the priority and age of their first task.
- * When a subqueue with a limit key starts a task, its position moves to the current time. So if
- * customer A has tasks from 9:00 and 9:01, and B one from 9:30, they start in the order A, B, A.
+ * The waiting tasks with the same limits and keys form a subqueue. Subqueues are sorted by a
+ * position, which is normally the priority and age of their first task. When a subqueue with a
+ * limit key starts a task, its position moves to the current time. So if customer A has tasks from
+ * 9:00 and 9:01, and B one from 9:30, they start in the order A, B, A.
  *
  * The order is not stored, so a new worker cannot know which keys of a backlog were served last. If
  * it went by age, each deploy would serve the same keys first. So a key with several old tasks

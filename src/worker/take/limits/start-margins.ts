@@ -3,7 +3,8 @@
  * handler.
  *
  * A rate limit or a budget must count a task from the moment its handler begins. But the start is
- * recorded earlier, in the take. So the recorded time is set into the future by a *margin*.
+ * recorded earlier, in the commit that takes the task. So the recorded time is set into the future
+ * by a *margin*.
  *
  * If the margin is too short, the handler misses the recorded time, and its task is requeued. If it
  * is too long, the start counts against the limit for longer than necessary, which lowers the rate.

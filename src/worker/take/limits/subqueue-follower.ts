@@ -1,7 +1,8 @@
 /**
- * Keeps a worker's view of one queue's subqueues up to date. It lists the first tasks of every
- * subqueue, page by page. Meanwhile it watches all subqueues, from the revision of the first page.
- * Both go into `window`, from which the worker takes tasks.
+ * Keeps a worker's view of one queue's subqueues up to date. A subqueue holds the waiting tasks
+ * with the same limits and keys. This class lists the first tasks of every subqueue, page by page.
+ * Meanwhile it watches all subqueues, from the revision of the first page. Both go into `window`,
+ * from which the worker takes tasks.
  *
  * When a limit and key (a `semaphore`) may have a free permit again, it unblocks their subqueues.
  *

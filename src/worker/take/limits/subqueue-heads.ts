@@ -1,7 +1,8 @@
 /**
  * Lists the first tasks (the *head*) of every subqueue of a queue, without reading whole backlogs.
- * A subqueue is stored under `{limit names}/{bucket}/{limit keys}/`, where the bucket is a hash of
- * the limit keys, modulo 64. The listing has two phases:
+ * A subqueue holds the waiting tasks with the same limits and keys, and is stored under
+ * `{limit names}/{bucket}/{limit keys}/`, where the bucket is a hash of the limit keys, modulo 64.
+ * The listing has two phases:
  *
  * 1. It reads pages across all subqueues, which is enough if they are few and short. If a page ends
  *    within some `{limit names}/`, that range is *large*, and its rest is skipped.
@@ -116,10 +117,10 @@ export async function* readSubqueueHeads(
 }
 
 /**
- * Times the heads that the first phase has seen in a large range without limit keys, such as the
- * backlog of one global rate limit. They are yielded together with the next other heads. Alone,
- * they would fill all slots before any higher priority is known. If they waited for their bucket,
- * newer tasks of other subqueues would overtake them.
+ * Holds back the heads that the first phase has seen in a large range without limit keys, such as
+ * the backlog of one global rate limit, and yields them with the next heads of other subqueues.
+ * Alone, they would fill all slots before any higher priority is known. If they waited for their
+ * bucket, newer tasks of other subqueues would overtake them.
  */
 class EarlyHeads {
   readonly #subqueues = new Set<string>();

@@ -1,6 +1,6 @@
 /**
- * Reads tasks into the caches of subqueues. Callers mark a subqueue with `want`, and `read` starts
- * the reads. There are two kinds:
+ * Reads tasks into the caches of subqueues (the waiting tasks with the same limits and keys).
+ * Callers mark a subqueue with `want`, and `read` starts the reads. There are two kinds:
  *
  * - a refill, when a subqueue's cache runs low;
  * - the values of a subqueue of which only the store keys were read when the worker listed all

@@ -1,5 +1,6 @@
 /**
- * Finds the next task with limits that this worker can start in one queue.
+ * Finds the next task with limits that this worker can start in one queue. Such tasks wait in
+ * subqueues, one for each combination of limits and keys (`subqueue.ts`).
  *
  * Subqueues that go round-robin (`keyed`) and those that go by age (`plain`) are in separate
  * indexes. The search checks the first task of an index's first subqueue. If that task cannot be

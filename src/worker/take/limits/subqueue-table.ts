@@ -1,6 +1,7 @@
 /**
  * Holds all subqueues of one queue that a worker knows, and keeps each in the right index and state
- * (`SubqueueState`). Keyed subqueues are served round-robin, and plain ones by age.
+ * (`SubqueueState`). A subqueue holds the waiting tasks with the same limits and keys. *Keyed*
+ * ones, such as one for each customer, are served round-robin, and the other, *plain* ones by age.
  *
  * Normally a subqueue is *cached*: its first tasks are in memory, in `feed.window`. There may be
  * any number of keyed subqueues. Beyond {@link CACHED_MAX}, those that are blocked or last in order

@@ -1,7 +1,8 @@
 /**
- * Feeds what a worker reads from the store into its table of subqueues. There are two inputs: a
- * listing, which delivers a page with the first tasks of each subqueue, and the events of a watch.
- * A deletion usually means that some worker has taken the task, so it counts in the round-robin.
+ * Feeds what a worker reads from the store into its table of subqueues (the waiting tasks with the
+ * same limits and keys). There are two inputs: a listing, which delivers a page with the first
+ * tasks of each subqueue, and the events of a watch. A deletion usually means that some worker has
+ * taken the task, so it counts in the round-robin.
  *
  * The watch runs during the listing, so an event may be newer than a page that arrives after it.
  * There are two cases. A new subqueue that gets an event first ignores its page, and is read
@@ -77,7 +78,6 @@ export class SubqueueUpdates {
     table.update(subqueue);
   }
 
-  /** Applies an event of the watch. */
   apply(event: WatchEvent): void {
     const table = this.#table;
     const { start } = rangeOfOwnSubqueue(event.key);

@@ -54,11 +54,11 @@ export interface CachedSubqueue extends Subqueue {
   wasBlocked?: boolean;
   /** The semaphore that it last had to wait for. */
   lastBlockedOn?: string;
-  /** Workers count their waits for each other from this. */
+  /** When its head became able to start. A worker's wait for earlier candidates counts from it. */
   startableSince?: StartableSince;
   /** It had fewer permits than tasks when it was last checked. */
   isScarce?: boolean;
-  /** The key of a head that this worker has skipped in favour of its own tasks, and since when. */
+  /** The key of a head that this worker leaves to an earlier candidate for now, and since when. */
   yieldedHead?: { readonly key: string; readonly at: number };
   /** A task that this worker takes without waiting any longer for other workers to take it. */
   claimed?: ReadyEntry | undefined;

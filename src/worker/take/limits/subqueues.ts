@@ -1,6 +1,7 @@
 /**
- * Presents all tasks with limits of one queue to the worker as one window. `TakingWindow` documents
- * most members. The work is done by:
+ * Presents all tasks with limits of one queue to the worker as one window, a sorted list of the
+ * next tasks. They wait in subqueues, one for each combination of limits and keys. `TakingWindow`
+ * documents most members. The work is done by:
  *
  * - the table, which holds the subqueues, and evicts and reloads their tasks;
  * - `updates`, which applies what is read from the store to the table;
@@ -266,7 +267,6 @@ export class Subqueues implements TakingWindow {
     if (this.unblock(undefined)) this.#deps.changed();
   }
 
-  /** Cancels all pending work. */
   end(): void {
     for (const { blocked } of this.#table.indexes) blocked.end();
   }

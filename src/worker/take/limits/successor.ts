@@ -4,8 +4,9 @@
  * the successor; `next-taker.ts` commits.
  *
  * The permit is never free in between, so no other task can compete for it. That is fair only if
- * none would. So exactly one subqueue must wait for the permit, and no other worker may serve
- * queues or task types that this one does not see. Otherwise the permit is freed as usual.
+ * none would. So exactly one subqueue (the tasks with the same limits and keys) must wait for the
+ * permit, and no other worker may serve queues or task types that this one does not see. Otherwise
+ * the permit is freed as usual.
  *
  * A more urgent task may have been enqueued that this worker has not heard of yet, and the commit
  * cannot check for that. But the worker's watch reports such a task before it reaches the revision
