@@ -54,6 +54,7 @@ import { endBackoffs, withStepsDue } from "./retry/backoffs.ts";
 import { readEndedRun } from "./retry/ended-run.ts";
 import { parseRetryOptions, planAndRetry } from "./retry/retry.ts";
 
+/** The changes to one task that both `app.tasks` and handles offer. */
 export class TaskEditor implements TaskControl {
   readonly #store: PlainStore;
   readonly #runtime: Runtime;

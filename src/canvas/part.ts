@@ -45,6 +45,7 @@ const INHERITED = optionsWhere(
   ({ reaches, steps }) => reaches.parts && steps,
 ) as readonly Inherited[];
 
+/** See {@link INHERITED}. */
 export type InheritedOptions = Pick<DelayOptions, Inherited>;
 
 /** Picks from `options` those that the parts of a canvas inherit. */

@@ -12,6 +12,7 @@ import type { Output } from "./output.ts";
 /** Exit codes of the program; `away`: the store cannot be used. */
 export const EXIT = { done: 0, failed: 1, usage: 2, away: 3 } as const;
 
+/** The exit code for an error, and a hint for the user. */
 export interface Remedy {
   readonly exit: number;
   readonly hint: string;

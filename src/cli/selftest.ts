@@ -42,6 +42,7 @@ const ADVICE =
   "Do not use this store: etask requires every case to pass. If it is a standard etcd or a " +
   "local directory, please report the failed cases and the store's version.";
 
+/** Options of {@link selftest}. */
 export interface SelftestOptions extends Runtime {
   /** Opens another client of the store. */
   readonly open: () => Promise<Store>;

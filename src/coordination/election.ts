@@ -21,6 +21,7 @@ import { StoreRefusedError } from "../store/store-errors.ts";
 import { untilGone } from "./follower.ts";
 import { openSession, type Session } from "./session.ts";
 
+/** What an election is about. */
 export interface ElectionOptions {
   readonly key: string;
   /** The key's value, which must differ from that of every other candidate. */

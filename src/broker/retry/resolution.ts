@@ -209,6 +209,7 @@ async function undoneWarnings(store: Store, task: StoredTask): Promise<string[]>
   return [`Task ${task.id} succeeds although these steps stay undone: ${firstFew(undone, 5)}.`];
 }
 
+/** Replaces the record of a step, an undo or a race. */
 export function recordWrite(id: string, key: string, record: StepRecord): Write {
   return put(recordKey(id, key), WITH_STEPS.encode(record));
 }

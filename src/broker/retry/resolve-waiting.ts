@@ -46,6 +46,7 @@ import {
   taskResolution,
 } from "./resolution.ts";
 
+/** The commit of such a resolve. */
 export interface WaitingResolution {
   readonly part: Part;
   readonly warnings: readonly string[];

@@ -42,6 +42,7 @@ import { type PlanAndAdvice, planRetry } from "./plan.ts";
 
 const OPTIONS = [...EDIT_OPTIONS, "from", "rerun", "dryRun", "acceptCode", "ifDivergence"];
 
+/** Validates the options of a manual retry, and returns them as an `Edit`. */
 export function parseRetryOptions(options: RetryPlanOptions, now: number): Edit {
   requireKnownKeys("retry", options, OPTIONS);
   const { acceptCode: _, ifDivergence: _shown, ...rest } = options;

@@ -42,6 +42,7 @@ export function namesInPlan(
   return keys.map((key) => [...path, nameInPlan(run, key)].join("/"));
 }
 
+/** The first few names, for a sentence. */
 export function quotedNames(names: readonly string[]): string {
   const quoted = names.map((name) => shown(name));
   return firstFew(quoted, NAMES_SHOWN);

@@ -18,6 +18,7 @@ import { holdersOf } from "./limit-holders.ts";
 
 const READS_MAX = 50;
 
+/** One search for a deadlock. */
 export class DeadlockSearch {
   readonly #store: Store;
   readonly #now: number;

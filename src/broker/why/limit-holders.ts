@@ -20,6 +20,7 @@ import { lentTo } from "../limits/lent-to.ts";
 /** Most holders that are checked for hanging handlers. */
 const READS_MAX = 20;
 
+/** A task that holds a permit. */
 export interface LimitHolder {
   readonly id: string;
   /** Names the worker in which the task's handler still runs, if its attempt has ended. */

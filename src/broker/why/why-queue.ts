@@ -68,6 +68,7 @@ interface SampledTask extends WaitingEntry {
 /** A queue with its groups of held-back tasks, ordered by their size times their waiting time. */
 export type HeldQueue = QueueLoad & { readonly held: readonly HeldTasks[] };
 
+/** The queues, workers and running tasks. */
 export interface HeldWork extends WorkView {
   readonly queues: readonly HeldQueue[];
 }

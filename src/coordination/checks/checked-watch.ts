@@ -50,6 +50,7 @@ interface CheckedWatchDeps {
   readonly isBacklog: boolean;
 }
 
+/** A watch that a check can replace or end. */
 export class CheckedWatch {
   readonly range: KeyRange;
   readonly #deps: CheckedWatchDeps;

@@ -16,6 +16,10 @@ import type { KeySample, KeySum } from "./key-sample.ts";
  */
 export const PUTS_MAX = 10_000;
 
+/**
+ * Predicts the keys of a range from the events of its watch, so that a check can compare them with
+ * a read and find lost events. Its size is bounded.
+ */
 export class KeyTally {
   /** The keys that were created, minus those that were deleted. */
   added = 0;

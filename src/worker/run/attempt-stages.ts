@@ -167,8 +167,8 @@ function needsHistory(run: AttemptRun, runner: Runner): boolean {
 
 /**
  * The outcome of an attempt whose handler must not start; `undefined` if it may. While the earlier
- * stages waited, the attempt may have been aborted, or the task's deadline may have passed. Or it
- * is too late for a rate limit or budget, which has counted this start at a time that is now past
+ * stages waited, the attempt may have been aborted, or the task's deadline may have passed. Or the
+ * time that a rate limit or budget had reserved for this start may have passed
  * (`measureAndCheckIfLate`).
  */
 function refusedStart(run: AttemptRun, spec: SpecRecord, deps: StagesDeps): Outcome | undefined {
