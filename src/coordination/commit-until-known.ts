@@ -28,19 +28,20 @@ const TEMPORARY_CODES: readonly string[] = [
  * response their `witness` keys show whether they were applied.
  *
  * @throws the store's error when `signal` aborts meanwhile, and every error that time cannot
- * resolve.
+ * resolve. Once `unwanted` has aborted, also any error if no try can have been applied.
  */
 export function commitUntilKnown(
   store: Pick<Store, "commit">,
   parts: readonly Part[],
   runtime: Runtime,
   signal: AbortSignal,
+  unwanted?: AbortSignal,
 ): Promise<PartResult[]> {
   let isResent = false;
   const commit = () => (isResent ? store.commit(parts).then(asResent) : store.commit(parts));
   return untilAnswered(commit, runtime, signal, (error) => {
     isResent ||= mayHaveLanded(error);
-    return isTemporary(error);
+    return isTemporary(error) && (isResent || !unwanted?.aborted);
   });
 }
 

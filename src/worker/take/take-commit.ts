@@ -92,7 +92,7 @@ export class TakeCommit {
       if (this.#reservations.some(({ entry }) => entry.permits?.costs)) await this.#charge();
       const entries = this.#undecided().map(({ entry }) => entry);
       if (entries.length === 0) return;
-      const answered = await this.#commit(entries);
+      const answered = await this.#commit(entries, signal);
       endTiming();
       const inDoubt = this.#applyAnswer(answered);
       if (inDoubt.length > 0) await this.#resolveDoubts(answered, inDoubt);
@@ -120,14 +120,15 @@ export class TakeCommit {
     }
   }
 
-  async #commit(entries: readonly ReadyEntry[]): Promise<Answered> {
+  /** Gives up after `stop` if the store keeps rejecting the take, as a full one does. */
+  async #commit(entries: readonly ReadyEntry[], stop: AbortSignal): Promise<Answered> {
     const { store, runtime, session, guards, takenBatches, arbiter } = this.#deps;
     const settingsRevision = (queue: string) => this.#pickedUnder.get(queue) ?? 0;
     const taker = { ...guards.current(), settingsRevision };
     const listId = takenBatches.begin();
     try {
       const take = takeBatch(taker, listId, entries, runtime.clock.now());
-      const results = await commitUntilKnown(store, take.parts, runtime, session.lost);
+      const results = await commitUntilKnown(store, take.parts, runtime, session.lost, stop);
       arbiter.storeTimes.noteTake(runtime.clock.monotonic() - this.#pickedAt);
       return { taker, listId, take, results };
     } catch (error) {

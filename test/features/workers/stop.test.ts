@@ -1,9 +1,10 @@
 import { expect, test } from "vitest";
+import { StoreFullError } from "../../../src/store/store-errors.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { isHeartbeatKey, WORKERS_RANGE } from "../../../src/task/keys/keyspace.ts";
 import { noteEvents } from "../../support/events.ts";
 import { defineHeldTask, defineQuickTask } from "../../support/tasks.ts";
-import { troubledApp } from "../../support/troubled-store.ts";
+import { troubledApp, writtenKeys } from "../../support/troubled-store.ts";
 import { createWorld, type World } from "../../support/world.ts";
 
 async function workersIn({ store }: World): Promise<string[]> {
@@ -32,6 +33,24 @@ test("stop: waits for what runs, takes nothing more and leaves", async () => {
   const ended = states.filter(({ state }) => state === "succeeded");
   expect(ended).toHaveLength(2);
   expect(await workersIn(world)).toEqual([]);
+});
+
+test("stop: does not wait for a take that a full store keeps rejecting", async () => {
+  await using world = createWorld();
+  const { task } = defineHeldTask("held");
+  const { app, store } = await troubledApp(world, [task]);
+  const handle = await task.delay(undefined, { id: "one" });
+  let rejected = 0;
+  store.trouble = (parts) => {
+    if (!writtenKeys(parts).includes("task/one#state")) return undefined;
+    rejected += 1;
+    return { at: "before", error: new StoreFullError("No space.", "no") };
+  };
+  const worker = app.createWorker();
+  await worker.start();
+  await world.until(() => rejected > 1);
+  await world.drive(worker.stop()).finally(() => (store.trouble = undefined));
+  expect(await handle.state()).toMatchObject({ state: "pending", attempt: 0 });
 });
 
 test("stop: needs no time once its last handler has ended", async () => {
