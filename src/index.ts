@@ -384,5 +384,6 @@ export {
   TaskNotLoadableError,
 } from "./worker/isolation/isolation-errors.ts";
 export type { IsolationOptions } from "./worker/isolation/isolation-options.ts";
+export type { WorkerReport } from "./worker/until-empty/report.ts";
 export { Worker } from "./worker/worker.ts";
 export type { WorkerOptions } from "./worker/worker-options.ts";

@@ -5,7 +5,8 @@ import * as why from "../broker/why/why.ts";
 import { DIAGNOSIS } from "../diagnosis/on-demand.ts";
 import * as diagnosis from "../diagnosis/periodic.ts";
 import * as life from "../worker/life.ts";
-import { LIFE } from "../worker/on-demand.ts";
+import { LIFE, UNTIL_EMPTY } from "../worker/on-demand.ts";
+import * as untilEmpty from "../worker/until-empty/until-empty.ts";
 import { ALERT_ROUNDS } from "./alerts/on-demand.ts";
 import * as alertRounds from "./alerts/rounds.ts";
 import * as erasure from "./erase/erase.ts";
@@ -22,6 +23,7 @@ export function preloadModules(): void {
   ERASURE.loaded = erasure;
   WHY.loaded = why;
   LIFE.loaded = life;
+  UNTIL_EMPTY.loaded = untilEmpty;
   LEADER.loaded = leader;
   DIAGNOSIS.loaded = diagnosis;
   ALERT_ROUNDS.loaded = alertRounds;

@@ -41,6 +41,12 @@ export interface StoreInbox {
    */
   pending(key: string, tx?: unknown): PendingDeposit | undefined;
 
+  /**
+   * Resolves when the deposits that were committed before the call are taken in, so that a range
+   * read sees them too. Absent if that needs no call.
+   */
+  takeIn?(): Promise<void>;
+
   /** Absent if the inbox cannot learn how a transaction ends, as in tests. */
   readonly requests?: StoreRequests | undefined;
 }

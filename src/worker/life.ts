@@ -71,6 +71,7 @@ import { NO_SLOT } from "./take/slot-handle.ts";
 import type { Slots } from "./take/slots.ts";
 import { TakenBatches } from "./take/taken-batches.ts";
 import { Taker, type TakerDeps } from "./take/taker.ts";
+import type { TakingParts } from "./until-empty/abilities.ts";
 import { wakePaused } from "./wake-paused.ts";
 import { concurrencyMax, type ResolvedWorkerOptions } from "./worker-options.ts";
 import type { WorkerServices } from "./worker-services.ts";
@@ -116,6 +117,8 @@ export class Life {
   reclaiming: Promise<void> | undefined;
   /** Whether the lease was lost because the store could not be reached. */
   endedInOutage = false;
+  /** The number of tasks that this life has taken so far. */
+  takenCount = 0;
   readonly #deps: LifeDeps;
   readonly #session: Session;
   /** Writes the worker's own record in the store. */
@@ -411,6 +414,31 @@ export class Life {
     return [...this.#executor.attempts].filter(({ isActive }) => isActive).length;
   }
 
+  /** Aborts when the lease is lost. */
+  get lost(): AbortSignal {
+    return this.#session.lost;
+  }
+
+  /** The components that decide what it takes; `undefined` while it is unable to take anything. */
+  get takingParts(): TakingParts | undefined {
+    if (this.lost.aborted || !this.#settings.known) return undefined;
+    return { ...this.#abilities, settings: this.#settings, taker: this.#taker };
+  }
+
+  /** Whether workflows have gone to sleep here, which may still have a branch in memory. */
+  get hasSleepers(): boolean {
+    return this.#executor.abandonedHandlers.hasSleepers;
+  }
+
+  /**
+   * Takes no further task from this moment on; the caller has to stop the worker next. That stop
+   * wakes no sleeping workflow, because the queues would then never stay empty.
+   */
+  endAsEmpty(): void {
+    this.#stopTaking.abort();
+    this.#executor.abandonedHandlers.forgetAll();
+  }
+
   /** Commits an enqueue of the app. This worker may take the new task at once. */
   readonly enqueue: NextTaker["enqueue"] = (part, commit) => this.#taker.next.enqueue(part, commit);
 
@@ -451,6 +479,7 @@ export class Life {
 
   /** Runs a taken task, and counts it while it runs if it is an idle task. */
   readonly #run: TakerDeps["run"] = (attempt, slot, reservation) => {
+    this.takenCount += 1;
     const run = this.#executor.run(attempt, slot, reservation);
     this.departure.note(attempt, run);
     if (!attempt.position.idle) return run;

@@ -36,11 +36,12 @@ import { encodeRecord } from "../task/records/records.ts";
 import { refuseInRunner } from "./isolation/in-runner.ts";
 import type { Isolation } from "./isolation/isolation.ts";
 import type { Life, WorkerDeps } from "./life.ts";
-import { LIFE } from "./on-demand.ts";
+import { LIFE, UNTIL_EMPTY } from "./on-demand.ts";
 import { Autoscaler } from "./scale/autoscaler.ts";
 import type { Commit } from "./take/next-taker.ts";
 import { OldHandlers } from "./take/old-handlers.ts";
 import { Slots } from "./take/slots.ts";
+import type { WorkerReport } from "./until-empty/report.ts";
 import { concurrencyMax, resolveWorkerOptions, type WorkerOptions } from "./worker-options.ts";
 import type { WorkerServices } from "./worker-services.ts";
 
@@ -208,12 +209,50 @@ export class Worker implements AsyncDisposable {
    */
   async run(options: { readonly signal?: AbortSignal } = {}): Promise<void> {
     requireKnownKeys("worker.run", options, ["signal"]);
-    const stop = () => this.#stop.abort();
-    await stoppedBySignals(this.#deps.runtime.clock, stop, options.signal, async () => {
-      if (!this.#stop.signal.aborted) await this.start();
-      await this.#allLivesEnded;
+    await this.#runUntil(() => this.#allLivesEnded, options.signal);
+  }
+
+  /**
+   * Like {@link run}, but also stops when none of its handlers runs, and nothing that it could take
+   * is ready or due within 5 s. Before that, it lets the Beat handle what was due at its start.
+   * Failed tasks are no error; the report counts them.
+   *
+   * ```ts
+   * const { reason, left } = await app.createWorker().runUntilEmpty();
+   * ```
+   *
+   * @throws StoreError when the store cannot be reached at the start, or later for 20 s while no
+   *   handler runs. Also throws what {@link run} throws.
+   */
+  async runUntilEmpty(options: { readonly signal?: AbortSignal } = {}): Promise<WorkerReport> {
+    requireKnownKeys("worker.runUntilEmpty", options, ["signal"]);
+    const { untilEmpty, readLeft } = UNTIL_EMPTY.loaded ?? (await UNTIL_EMPTY.load());
+    const { store, runtime } = this.#deps;
+    let report: WorkerReport = { reason: "stopped", left: undefined };
+    await this.#runUntil(async () => {
+      const life = () => this.#life as Life;
+      const hasActiveHandler = () => this.active > 0;
+      const stop = this.#stop.signal;
+      const reason = await untilEmpty({ store, runtime, stop, life, hasActiveHandler });
+      if (reason === "stopped") return;
+      const { queues } = this.#deps.options;
       await this.stop();
-      await this.#deps.ran?.();
+      report = { reason, left: await readLeft(store, queues, runtime.clock.now()) };
+    }, options.signal);
+    return report;
+  }
+
+  /** Starts the worker, and stops it when `wait` has settled, or at a stop signal. */
+  #runUntil(wait: () => Promise<void> | undefined, signal: AbortSignal | undefined): Promise<void> {
+    const stop = () => this.#stop.abort();
+    return stoppedBySignals(this.#deps.runtime.clock, stop, signal, async () => {
+      if (!this.#stop.signal.aborted) await this.start();
+      try {
+        await wait();
+      } finally {
+        await this.stop();
+        await this.#deps.ran?.();
+      }
       const error = this.#fatalError ?? this.#deps.layout?.error;
       if (error) throw error;
     });

@@ -1,6 +1,6 @@
 /**
  * `etask worker` loads the app module, creates a worker with the options from the flags, and runs
- * it until a stop signal arrives.
+ * it until a stop signal arrives or, with `--until-empty`, until it has nothing left to do.
  *
  * With `--watch`, this process only supervises: `watchFiles` runs the same command without that
  * flag in a child process, and restarts the child when a file changes. `isWatched` is true in the
@@ -22,6 +22,7 @@ import { LOG_LEVELS, startLog } from "../start-log.ts";
 import { catchStopSignals } from "../stop-signal.ts";
 import { isWatched, obeyWatcher, watchFiles } from "../watch-files.ts";
 import type { WorkerLogLevel } from "../worker-log.ts";
+import { logWorkerReport } from "../worker-report.ts";
 
 interface Options extends GlobalOptions {
   readonly queue?: readonly string[];
@@ -33,6 +34,7 @@ interface Options extends GlobalOptions {
   readonly http?: string;
   readonly logLevel: WorkerLogLevel;
   readonly watch?: true;
+  readonly untilEmpty?: true;
 }
 
 const EXAMPLES = `
@@ -48,6 +50,7 @@ Examples:
   $ etask worker --app dist/tasks.js --concurrency 20 --queue mail --queue default
   $ etask worker --app tasks.ts --concurrency 2..16
   $ etask worker --app tasks.ts --name media-1 --queue media
+  $ etask worker --app tasks.ts --until-empty
   $ etask worker --app lib/tasks.ts --env-file .env.local --watch
 `;
 
@@ -83,6 +86,7 @@ export function addWorker(program: Command, cli: Cli): void {
     .option("--no-statistics", "do not write per-minute statistics")
     .option("--no-beat", "do not run the Beat (scheduler) in this worker")
     .option("--http <address>", "serve health checks and metrics on PORT (localhost) or HOST:PORT")
+    .option("--until-empty", "exit when no task is running, ready, or due within 5s")
     .option("--watch", "restart when a loaded file changes; running tasks start over")
     .addOption(new Option("--log-level <level>", "log level").choices(LOG_LEVELS).default("info"))
     .addHelpText("after", EXAMPLES)
@@ -95,6 +99,9 @@ async function runWorker(cli: Cli, options: Options, read: FlagReader): Promise<
     throw new InvalidOptionsError(
       `--app is required: the module that exports the app or its tasks. ${missingAppAdvice(options)}`,
     );
+  }
+  if (watch && options.untilEmpty) {
+    throw new InvalidOptionsError("--until-empty exits, and --watch does not. Remove one of them.");
   }
   if (watch) {
     const files = [options.app, ...envFile, ...(envFilesFor(options)?.paths ?? [])];
@@ -116,7 +123,11 @@ async function runWorker(cli: Cli, options: Options, read: FlagReader): Promise<
   await using app = await openApp(cli, options, (own) => ({ ...own, ...flags }), warn);
   const worker = app.createWorker(workerOptions);
   await using _http = await serveHttp(app, address, log);
-  await worker.run({ signal: stop.signal });
+  if (options.untilEmpty) {
+    const report = await worker.runUntilEmpty({ signal: stop.signal });
+    logWorkerReport(log, report);
+    if (report.reason === "stalled") cli.exitCode = 1;
+  } else await worker.run({ signal: stop.signal });
 }
 
 function workerOptionsOf({ queue = [], queues = [], statistics, idle }: Options): WorkerOptions {

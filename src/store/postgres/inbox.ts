@@ -21,7 +21,7 @@ import { StoreClosedError } from "../store-errors.ts";
 import { OVERDUE_MS } from "./connection.ts";
 import type { Database } from "./database.ts";
 import { Deposits } from "./deposits.ts";
-import { RequestIntake } from "./request-intake.ts";
+import { RequestIntake, takeInAll } from "./request-intake.ts";
 import { TickStamps } from "./shared-ticks.ts";
 import { TICK_MS } from "./sql/maintenance.ts";
 import { transactionOf } from "./transaction.ts";
@@ -139,6 +139,11 @@ export class TickingInbox implements StoreInbox {
       return { value, isOpen, ended: ended.promise };
     }
     return undefined;
+  }
+
+  async takeIn(): Promise<void> {
+    if (this.#isClosed) throw new StoreClosedError();
+    await takeInAll(this.#database);
   }
 
   /** Postpones the regular tick, if the stamp shows that another process has just made it. */

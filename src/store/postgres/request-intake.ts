@@ -8,7 +8,7 @@ import { FOUND_MAX, hasEntriesSql, hasHadRowsSql, takeInAheadSql } from "./sql/w
 
 /** A snapshot in which no transaction has committed. */
 const BEGINNING = "1:1:";
-/** Most calls of `maintain` in one `takeIn`, in case requests keep coming. */
+/** Most calls of `maintain` in one {@link takeInAll}, in case requests keep coming. */
 const INTAKES_MAX = 2_000;
 
 /**
@@ -41,11 +41,7 @@ export class RequestIntake implements StoreRequests {
 
   readonly takeIn: () => Promise<void> = shared(async () => {
     const found = await (this.#mayCheckRowsOnly ? this.#checkRows() : this.#checkRowsAndEntries());
-    let more = found?.hasRows === true;
-    for (let round = 0; more && round < INTAKES_MAX; round += 1) {
-      ({ more } = await this.#database.maintain(prefixRange("")));
-    }
-    if (found && !more) this.#takenIn = found.at;
+    if (found && (!found.hasRows || (await takeInAll(this.#database)))) this.#takenIn = found.at;
   });
 
   readonly isWaiting: () => Promise<boolean> = shared(async () => {
@@ -107,6 +103,15 @@ export class RequestIntake implements StoreRequests {
     const at = { server: String(server), snapshot: String(snapshot) };
     return { hasRows: hasRows === "t", hasEntries: hasEntries === "t", at };
   }
+}
+
+/** Takes in all committed deposits and requests. Returns false if more keep coming. */
+export async function takeInAll(database: Database): Promise<boolean> {
+  for (let round = 0; round < INTAKES_MAX; round += 1) {
+    const { more } = await database.maintain(prefixRange(""));
+    if (!more) return true;
+  }
+  return false;
 }
 
 /** The condition that requests were committed since the snapshot `$2` of the server `$1`. */

@@ -54,6 +54,16 @@ export class AbandonedHandlers {
     this.#deps = deps;
   }
 
+  /** Whether a stop would have tasks to check for a wake. */
+  get hasSleepers(): boolean {
+    return this.#recentSleepers.size > 0;
+  }
+
+  /** Keeps the next stop from waking the tasks that have gone to sleep so far. */
+  forgetAll(): void {
+    this.#recentSleepers.clear();
+  }
+
   /** Notes that the task of this attempt goes to sleep. */
   note({ id, state: { worker, takenAt } }: Attempt): void {
     const since = elapsedMs(this.#deps.runtime.clock);

@@ -127,6 +127,11 @@ export class NextTaker {
     return committed;
   }
 
+  /** Whether a take is under way. */
+  get isTaking(): boolean {
+    return this.#pending.size > 0;
+  }
+
   /** Called when the worker stops. Resolves when no new task is being taken. */
   async close(): Promise<void> {
     while (this.#pending.size > 0) await Promise.all(this.#pending);

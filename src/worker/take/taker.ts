@@ -14,12 +14,21 @@ import { onAbort } from "../../base/async/aborted.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
 import { nextTurn } from "../../base/time/clock.ts";
 import { startedTogether } from "../../broker/moves/suspects.ts";
-import { takenTogether } from "../../broker/moves/take.ts";
+import { type ReadyEntry, takenTogether } from "../../broker/moves/take.ts";
 import type { Revision } from "../../store/store.ts";
+import { isSubqueueKey } from "../../task/keys/limit-keys.ts";
 import { Helping, type HelpingDeps } from "./arbiter/helping.ts";
 import type { OwnBusyFlag } from "./arbiter/own-busy-flag.ts";
 import { PermitRequester } from "./limits/permit-requester.ts";
-import { freeSlotsIn, fullQueues, hasSlotForIdle, isStrict } from "./may-start.ts";
+import {
+  freeSlotsIn,
+  fullQueues,
+  hasSlotForIdle,
+  isStrict,
+  NO_PERMIT,
+  obstacleTo,
+  type StartObstacle,
+} from "./may-start.ts";
 import { NextTaker } from "./next-taker.ts";
 import { type Picked, Picker, type Pressure, pickedMax } from "./picker.ts";
 import { Probation } from "./probation.ts";
@@ -111,6 +120,23 @@ export class Taker {
    */
   get wasRefused(): boolean {
     return this.#deps.guards.hasVoided;
+  }
+
+  /** Whether a take is under way. */
+  get isTaking(): boolean {
+    return this.#takes.size > 0 || this.next.isTaking;
+  }
+
+  /**
+   * What keeps a waiting task from starting here now. A task with limits counts as blocked if any
+   * task of its queue waits for a permit.
+   */
+  obstacleTo(task: ReadyEntry): StartObstacle | undefined {
+    const { batches, slots, followers } = this.#deps;
+    const obstacle = obstacleTo(task, this.#deps, batches.newTally(slots.free));
+    if (obstacle || !isSubqueueKey(task.key)) return obstacle;
+    const ofQueue = followers().filter(({ queue }) => queue === task.position.queue);
+    return ofQueue.some(({ window }) => window.lacksPermit) ? NO_PERMIT : undefined;
   }
 
   /** Wakes the loop: there may be something to take, or a free slot. */

@@ -1,0 +1,189 @@
+/**
+ * Reads from the store whether a worker that runs until its queues are empty has anything to wait
+ * for. The worker's memory cannot tell, because it follows only its own shards, and with a delay.
+ *
+ * The ranges are read in the direction in which tasks move: from users' transactions and schedules,
+ * over the index of due tasks, to the queues. So a task that moves between two reads is still seen.
+ */
+
+import { overdueState } from "../../broker/moves/overdue.ts";
+import { workersWithTraces } from "../../broker/moves/rescue-worker.ts";
+import { hasBuffered, isDue } from "../../schedule/next-step.ts";
+import { decodeSchedule } from "../../schedule/schedule-record.ts";
+import { PageReader } from "../../store/page-reader.ts";
+import { afterKey, type KeyRange, pagesOf } from "../../store/range.ts";
+import type { Entry, Store } from "../../store/store.ts";
+import { CALLS_RANGE } from "../../task/keys/call-keys.ts";
+import {
+  deadlineRange,
+  dueRange,
+  dueTime,
+  idOfDueKey,
+  isHeartbeatKey,
+  laterDueRange,
+  parseDeadlineKey,
+  SCHEDULES_RANGE,
+  workerKey,
+} from "../../task/keys/keyspace.ts";
+import { allSubqueuesRange, isSubqueueKey } from "../../task/keys/limit-keys.ts";
+import { ALL_QUEUES, isId } from "../../task/keys/names.ts";
+import { parseReadyKey, readyRange } from "../../task/keys/ready-keys.ts";
+import { REQUESTS_RANGE } from "../../task/keys/request-keys.ts";
+import { OVER_RANGE } from "../../task/keys/step-keys.ts";
+import { readOr, readRecords } from "../../task/read/task-reader.ts";
+import { continuesAt, currentState } from "../../task/records/current.ts";
+import { decodeDue } from "../../task/records/decode.ts";
+import { positionOf } from "../../task/records/position.ts";
+import { readReady } from "../take/read-ready.ts";
+import { serves, servesQueue, type TakingParts, whenCouldTake } from "./abilities.ts";
+
+const PAGE_SIZE = 200;
+
+/** One reason not to stop yet. */
+export interface Outstanding {
+  /**
+   * - `ready`: a task that the worker can take now, or a call from a committed transaction;
+   * - `due`: a task, deadline or schedule that the Beat has to handle;
+   * - `blocked`: work that waits for something else, such as a limit or an agent, maybe for long.
+   */
+  readonly kind: "ready" | "due" | "blocked";
+  /** Stays the same for as long as this work makes no progress. */
+  readonly id: string;
+  /** When it is due, if that may be in the future. */
+  readonly dueAt?: number;
+}
+
+/** What {@link findOutstanding} looks for. */
+export interface Search {
+  readonly store: Store;
+  readonly worker: TakingParts;
+  /** Everything that was due by this time counts, whichever queue it is for. */
+  readonly startedAt: number;
+  /** The worker's own tasks count if they are due by this time. */
+  readonly horizon: number;
+}
+
+/** Finds the first outstanding work of each source. */
+export async function findOutstanding(search: Search): Promise<Outstanding[]> {
+  const { store } = search;
+  const { queues } = search.worker.options;
+  await store.inbox?.takeIn?.();
+  const found = [
+    await findAny(store, REQUESTS_RANGE, "ready"),
+    ...(await findTicks(search)),
+    await findMissedDeadline(search),
+    await findDeadWorker(store),
+    // The Beat starts tasks when their agent has a free slot, or their earlier run has ended.
+    await findAny(store, CALLS_RANGE, "blocked"),
+    await findAny(store, OVER_RANGE, "blocked"),
+    await findDueAtStart(search),
+    await findDueSoon(search),
+  ];
+  const ranges = queues[0] === ALL_QUEUES ? [readyRange()] : queues.map((q) => readyRange(q));
+  for (const range of ranges) found.push(await findReady(search, range));
+  return found.filter((each) => each !== undefined);
+}
+
+async function* entriesOf(store: Store, range: KeyRange): AsyncGenerator<Entry, void> {
+  for await (const { entries } of pagesOf(new PageReader(store), range, { limit: PAGE_SIZE })) {
+    yield* entries.filter(({ key }) => !isHeartbeatKey(key));
+  }
+}
+
+function idOf({ key, modRevision }: Pick<Entry, "key" | "modRevision">): string {
+  return `${key}@${modRevision}`;
+}
+
+async function findAny(store: Store, range: KeyRange, kind: Outstanding["kind"]) {
+  // Two keys, because one may be the Beat's heartbeat.
+  const { entries } = await store.range(range, { limit: 2, keysOnly: true });
+  const entry = entries.find(({ key }) => !isHeartbeatKey(key));
+  return entry && { kind, id: idOf(entry) };
+}
+
+/** The schedules that were due at the start, or whose next run waits for an earlier one. */
+async function findTicks({ store, worker, startedAt }: Search): Promise<Outstanding[]> {
+  const found: Outstanding[] = [];
+  for await (const entry of entriesOf(store, SCHEDULES_RANGE)) {
+    const schedule = readOr(entry, decodeSchedule);
+    if (!schedule) continue;
+    const { task, queue } = schedule.definition;
+    if (isDue(schedule, startedAt)) found.push({ kind: "due", id: idOf(entry) });
+    else if (hasBuffered(schedule) && serves(worker, task, queue)) {
+      found.push({ kind: "blocked", id: idOf(entry) });
+    }
+  }
+  return found;
+}
+
+/** A task that the Beat has to end, which may start its hook or resume its parent. */
+async function findMissedDeadline({ store, startedAt }: Search): Promise<Outstanding | undefined> {
+  for await (const entry of entriesOf(store, deadlineRange(startedAt))) {
+    const id = parseDeadlineKey(entry.key)?.id;
+    // The Beat leaves some entries overdue on purpose, so only the task can tell.
+    const { task } = isId(id) ? await readRecords(store, id) : {};
+    if (task && overdueState(task, startedAt)) return { kind: "due", id: idOf(entry) };
+  }
+  return undefined;
+}
+
+/** A worker whose lease has expired, and whose tasks have yet to return to their queues. */
+async function findDeadWorker(store: Store): Promise<Outstanding | undefined> {
+  for await (const worker of workersWithTraces(store)) {
+    if (!(await store.get(workerKey(worker)))) return { kind: "blocked", id: worker };
+  }
+  return undefined;
+}
+
+async function findDueAtStart({ store, startedAt }: Search): Promise<Outstanding | undefined> {
+  for await (const entry of entriesOf(store, dueRange(startedAt))) {
+    if (isId(idOfDueKey(entry.key))) return { kind: "due", id: idOf(entry) };
+  }
+  return undefined;
+}
+
+/** The next delayed task, retry or sleeping workflow that this worker could take. */
+async function findDueSoon(search: Search): Promise<Outstanding | undefined> {
+  const { store, worker, startedAt, horizon } = search;
+  for await (const entry of entriesOf(store, laterDueRange(startedAt, horizon))) {
+    const due = readOr(entry, decodeDue);
+    // compat(data): an entry from before 0.5.0 does not name its queue.
+    if (!due || (due.queue !== undefined && !serves(worker, due.name, due.queue))) continue;
+    const { task } = await readRecords(store, due.id);
+    if (!task || !serves(worker, due.name, positionOf(task.spec, task.state).queue)) continue;
+    // A task that waits for an event has an entry too, which only makes the Beat check it.
+    const dueAt = continuesAt(currentState(task.spec, task.state));
+    if (dueAt === undefined || dueAt > horizon) continue;
+    return { kind: "due", id: idOf(entry), dueAt: dueTime(entry.key) ?? dueAt };
+  }
+  return undefined;
+}
+
+/** A waiting task that the worker could take now, or else one that it could take later. */
+async function findReady(search: Search, range: KeyRange): Promise<Outstanding | undefined> {
+  const { store, worker } = search;
+  let blocked: Outstanding | undefined;
+  const reader = new PageReader(store);
+  for (let start = range.start; start < range.end; ) {
+    const { entries, more } = await reader.range({ start, end: range.end }, { limit: PAGE_SIZE });
+    for (const entry of entries) {
+      if (entry.key < start) continue;
+      start = afterKey(entry.key);
+      const queue = parseReadyKey(entry.key)?.queue;
+      if (queue === undefined) continue;
+      if (!servesQueue(worker, queue)) {
+        start = readyRange(queue).end;
+        continue;
+      }
+      const task = readReady(entry);
+      const when = task ? whenCouldTake(worker, task) : "never";
+      if (when === "now") return { kind: "ready", id: idOf(entry) };
+      if (when === "never") continue;
+      blocked = { kind: "blocked", id: idOf(entry) };
+      // The worker answers the same for all of the queue's tasks with limits, which may be many.
+      if (isSubqueueKey(entry.key)) start = allSubqueuesRange(queue).end;
+    }
+    if (!more) break;
+  }
+  return blocked;
+}
