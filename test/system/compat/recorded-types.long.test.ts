@@ -41,7 +41,7 @@ test(
   2 * HANG_MS,
 );
 
-test("types: code of 0.5.0 meets only the changes that upgrading.md names", async () => {
+test("types: code of 0.5.0 meets only the changes that the changelog names", async () => {
   const before = readUserTypes(await buildRelease("0.5.0"));
   const changes = breakingChanges(before, readUserTypes(ROOT, { like: before }));
   const named = /(\.unique|^UniqueOptions)\.replace may now be of type string$/;
