@@ -8,6 +8,7 @@ const PAGES = [
   "CHANGELOG.md",
   "CONTRIBUTING.md",
   "SECURITY.md",
+  "proto/README.md",
   ...filesIn("docs", /\.md$/),
 ];
 

@@ -1,4 +1,4 @@
-"""Implements docs/guides/agents-in-other-languages.md, to test that such agents keep working.
+"""Implements proto/README.md, to test that such agents keep working.
 
 It needs grpcio and the stubs of agent.proto, and uses etcd's JSON gateway.
 
