@@ -18,7 +18,7 @@ interface KnownHazard extends Hazard {
 }
 
 const NEVER = Number.POSITIVE_INFINITY;
-const SAFE_HERE = "etask remains correct, because it relies only on guarded commits.";
+const SAFE_HERE = "etask remains correct, because it guards its writes and repeats stale reads.";
 
 /** From etcd's changelogs and advisories, as far as a task queue or its operator is affected. */
 const KNOWN: readonly KnownHazard[] = [
