@@ -18,8 +18,7 @@ export interface Page {
 
 /** The pages whose programs need an ORM and a database. `test/stores/postgres` runs them. */
 export const ORM_GUIDES: readonly string[] = [
-  "docs/guides/drizzle.md",
-  "docs/guides/prisma.md",
+  "docs/guides/transactions.md",
   "docs/guides/transactional-steps.md",
 ];
 

@@ -1,4 +1,4 @@
-/** The guides for Drizzle and Prisma, compiled and run as their pages print them. */
+/** The guides that use Drizzle and Prisma, compiled and run as their pages print them. */
 import { symlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { beforeAll, describe, expect, test } from "vitest";
@@ -14,6 +14,12 @@ import { connect } from "./support.ts";
 const LIBRARIES = join(ROOT, "test/stores/postgres/packages/node_modules");
 const PRISMA = join(LIBRARIES, "prisma/build/index.js");
 const TEST_MS_MAX = 600_000;
+
+/** The orders that the programs of each guide leave. */
+const ORDERS: Readonly<Record<string, readonly object[]>> = {
+  "docs/guides/transactions.md": [{ item: "book" }, { item: "pen" }],
+  "docs/guides/transactional-steps.md": [{ item: "book", shipped: true }],
+};
 
 beforeAll(ensureLibraries, TEST_MS_MAX);
 
@@ -64,7 +70,7 @@ describe.each(SETUPS.slice(0, 1))("$name", { timeout: TEST_MS_MAX }, (setup) => 
       worker.child.kill();
       await worker.ended;
     }
-    const { rows } = await client.query("select item, shipped from orders");
-    expect(rows).toEqual([{ item: "book", shipped: true }]);
+    const { rows } = await client.query("select * from orders order by id");
+    expect(rows).toMatchObject(ORDERS[path] ?? []);
   });
 });
