@@ -1,29 +1,25 @@
 import { execFile, spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
-import { readFile, writeFile } from "node:fs/promises";
+import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { expect, test } from "vitest";
 import { createApp } from "../../../src/index.ts";
-import { readPages } from "../../repo/docs/pages.ts";
-import { writeProject } from "../../repo/docs/project.ts";
+import { ROOT } from "../../repo/tidy/files.ts";
+import { openFolder } from "../../support/program.ts";
 import { openPage, startBrowser } from "./support.ts";
 
-const GUIDE = "docs/guides/multi-tenant.md";
+const EXAMPLE = join(ROOT, "examples/multi-tenant");
 const WAITING = "ingest: Waiting for a response, 44 % Cancel";
 const poll = <T>(read: () => T) => expect.poll(read);
 
-/** Writes the guide's files, and starts its server. */
-async function serveGuide() {
-  const pages = readPages().filter(({ path }) => path === GUIDE);
-  const project = await writeProject(pages);
-  const cwd = join(project.folder, GUIDE);
-  const html = pages[0]?.blocks.find(({ language }) => language === "html");
-  await writeFile(join(cwd, "page.html"), html?.text ?? "");
-  const [store, key] = [`embedded:${cwd}/store`, randomBytes(32).toString("base64")];
+/** Starts the example's server on a new store. */
+async function serveExample() {
+  const folder = await openFolder();
+  const [store, key] = [`embedded:${folder.path}`, randomBytes(32).toString("base64")];
   const options = {
-    cwd,
+    cwd: EXAMPLE,
     env: { ...process.env, ETASK_STORE: store, ETASK_KEY: key, PORT: "0", FORCE_COLOR: "0" },
   };
   const server = spawn(process.execPath, ["--import", "tsx", "server.ts"], options);
@@ -33,24 +29,24 @@ async function serveGuide() {
   return {
     store,
     output: () => output.join(""),
-    bytes: () => readFile(join(cwd, "store", "etask.mdb")),
+    bytes: () => readFile(join(folder.path, "etask.mdb")),
     run: async (file: string) =>
       (await promisify(execFile)(process.execPath, ["--import", "tsx", file], options)).stdout,
     async [Symbol.asyncDispose]() {
       server.kill("SIGKILL");
       await closed;
-      await project[Symbol.asyncDispose]();
+      await folder[Symbol.asyncDispose]();
     },
   };
 }
 
-test("the guide to multi-tenant apps goes as it says", async () => {
-  await using guide = await serveGuide();
+test("the multi-tenant example goes as examples/README.md says", async () => {
+  await using example = await serveExample();
   await using browser = await startBrowser();
-  await poll(guide.output).toMatch(/port: \d+ /);
+  await poll(example.output).toMatch(/port: \d+ /);
   await using opened = await openPage(
     browser,
-    `http://127.0.0.1:${/port: (\d+)/.exec(guide.output())?.[1]}/`,
+    `http://127.0.0.1:${/port: (\d+)/.exec(example.output())?.[1]}/`,
   );
   const { page, faults } = opened;
   const rows = () => page.getByRole("listitem").allInnerTexts();
@@ -61,8 +57,8 @@ test("the guide to multi-tenant apps goes as it says", async () => {
   }
 
   // Another tenant is neither held up nor shown.
-  expect(await guide.run("find.ts")).toBe("ingest tenant:globex order:A-19\n");
-  await using keyless = await createApp({ store: guide.store, logger: false });
+  expect(await example.run("find.ts")).toBe("ingest tenant:globex order:A-19\n");
+  await using keyless = await createApp({ store: example.store, logger: false });
   const others = async () => (await keyless.tasks.list({ tag: "tenant:globex" })).items;
   await poll(others).toMatchObject([{ asleep: true }]);
   await page.reload();
@@ -71,13 +67,13 @@ test("the guide to multi-tenant apps goes as it says", async () => {
   await page.getByRole("button", { name: "Cancel" }).last().dispatchEvent("click");
   await poll(rows).toEqual([WAITING, WAITING, expect.stringContaining("ingest: Cancelled")]);
 
-  const bytes = await guide.bytes();
+  const bytes = await example.bytes();
   const texts = ["tenant:acme", "contract.pdf", "payroll.pdf"];
   expect(texts.filter((text) => bytes.includes(text))).toEqual(["tenant:acme"]);
 
-  expect(await guide.run("erase.ts")).toBe("erased\n");
+  expect(await example.run("erase.ts")).toBe("erased\n");
   await poll(rows).toEqual([]);
-  await poll(() => guide.output().match(/deleted .*/g)).toEqual(
+  await poll(() => example.output().match(/deleted .*/g)).toEqual(
     Array(3).fill("deleted contract.pdf"),
   );
   expect(await others()).toMatchObject([{ asleep: true }]);
