@@ -47,25 +47,9 @@ test("hazards: versions that corrupt data or lack required features are refused"
   }
 });
 
-test("hazards: docs/reliability.md lists them all, with the versions that fix them", () => {
-  const rows = [...new Set(VERSIONS.flatMap(hazardsOf).map(({ hazard }) => hazard))].map(
-    (hazard) =>
-      `| ${hazard.slice(0, -1)} | ${LINES.map((line) => goneFrom(hazard, line)).join(" | ")} |`,
-  );
+test("hazards: the versions that docs/reliability.md recommends have none", () => {
   const doc = readFileSync(new URL("../../../docs/reliability.md", import.meta.url), "utf8");
-  const [, table = ""] = /^\| defect .*\n\|[-|]+\n((?:\|.*\n)+)/m.exec(doc) ?? [];
-  expect(table.trim().split("\n").sort()).toEqual(rows.sort());
+  const [, versions = ""] = /From (.+) on, etask knows of none/.exec(doc) ?? [];
+  expect(versions.split(/, | and /)).toEqual(["3.5.33", "3.6.14", "3.7.1"]);
+  expect(versions.split(/, | and /).flatMap(hazardsOf)).toEqual([]);
 });
-
-const LINES = ["3.4", "3.5", "3.6", "3.7"];
-const PATCHES = Array.from({ length: 100 }, (_, patch) => patch);
-const VERSIONS = LINES.flatMap((line) => PATCHES.map((patch) => `${line}.${patch}`));
-
-/** The first version of a release line in which the hazard is fixed. */
-function goneFrom(hazard: string, line: string): string {
-  const last = PATCHES.findLastIndex((patch) =>
-    hazardsOf(`${line}.${patch}`).some((known) => known.hazard === hazard),
-  );
-  if (last === -1) return "–";
-  return last === PATCHES.length - 1 ? "never" : `${line}.${last + 1}`;
-}
