@@ -44,9 +44,7 @@ describe.each(SETUPS.slice(0, 1))("$name", { timeout: TEST_MS_MAX }, (setup) => 
 
     await using database = await setup.start();
     await using client = await connect(database.url);
-    // The first step must create etask's schema itself. Another test runs the administrator's SQL.
-    const tables = blocksIn("sql").filter(({ text }) => !text.includes("etask_transactions"));
-    for (const { text } of tables) await client.query(text);
+    for (const { text } of blocksIn("sql")) await client.query(text);
 
     await using project = await writeProject(pages);
     const folder = join(project.folder, path);

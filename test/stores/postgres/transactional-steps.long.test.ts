@@ -640,8 +640,7 @@ describe.each([...SETUPS.slice(0, 1), ...SETUPS.slice(-1)])("$name", (setup) => 
     await admin("revoke create on database shop from shop");
     await using shop = await open((ctx) => ctx.transaction("book", pool, book));
     await expect(shop.result()).rejects.toThrow("As an administrator");
-    const [, section = ""] = textOf("docs/guides/transactional-steps.md").split("## The schema\n");
-    const [, schema] = section.split(/```\w*/);
+    const schema = textOf("examples/transactional-steps.sql");
     expect(schema).toContain(STEP_ROWS_SCHEMA);
     await admin(schema);
     expect(await shop.result("order-7")).toBe("seat");

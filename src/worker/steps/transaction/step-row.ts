@@ -39,7 +39,7 @@ const HAS_STORE = `${COUNT}.stores where store = $1::text`;
 const HAS_ROW = `${COUNT}.steps where id = $1::text::uuid and state = $2::text`;
 const INCOMPLETE_SCHEMA =
   "The schema etask_transactions lacks its function put. Create it as in " +
-  "docs/guides/transactional-steps.md.";
+  "etask's examples/transactional-steps.sql.";
 const GRANTS =
   "GRANT USAGE ON SCHEMA etask_transactions TO role; " +
   "GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA etask_transactions TO role";
@@ -372,7 +372,7 @@ function withAdvice(cause: unknown): unknown {
   }
   return new Error(
     `The role may not create or use the schema etask_transactions: ${reason}. ` +
-      "As an administrator, run the SQL in docs/guides/transactional-steps.md.",
+      "As an administrator, run etask's examples/transactional-steps.sql.",
     { cause },
   );
 }
