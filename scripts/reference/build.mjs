@@ -15,7 +15,7 @@ import { replaceQuery, tuneSearch } from "./search.mjs";
 const DECLARATIONS = ".cache/reference";
 /** For agents, which read text rather than pages. */
 const INDEX = "llms.txt";
-const PROJECT_PAGES = ["CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md"];
+const PROJECT_PAGES = ["CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md", "proto/README.md"];
 /** Its pages are about the source, and are not on the site. */
 const CONTRIBUTING = "contributing/";
 const LANGUAGES = ["console", "html", "http", "ini", "json", "nginx", "sh", "yaml"];

@@ -29,7 +29,8 @@ const BLOCK = /^( *```)(\w*).*\n([\s\S]*?)^\1$/gm;
 
 /** The pages that users read. */
 export function readPages(): readonly Page[] {
-  const paths = ["README.md", ...filesIn("docs", /\.md$/), "examples/README.md", "llms.txt"];
+  const others = ["CHANGELOG.md", "SECURITY.md", "examples/README.md", "proto/README.md"];
+  const paths = ["README.md", ...filesIn("docs", /\.md$/), ...others, "llms.txt"];
   return paths.map((path) => {
     const page = textOf(path);
     const blocks = [...page.matchAll(BLOCK)].map((match) => {
