@@ -25,7 +25,7 @@ export interface TaskFailure {
   readonly undoOf?: string;
   /** The error's `status` or `statusCode`, if that is a whole number from 1 to 999. */
   readonly status?: number;
-  /** The error is expected, so it causes no finding; see {@link FailureHints.noAlert}. */
+  /** The error is expected, so it causes no finding; see `FailureHints.noAlert`. */
   readonly noAlert?: boolean;
   /**
    * For a step or a task with `onFailed`: the error's own JSON fields, up to 4 KiB. Passwords of

@@ -109,7 +109,7 @@ interface CommonColumns {
   readonly default?: unknown;
 }
 
-/** One {@link OptionRow} for each option. The order is that of the stored settings. */
+/** One `OptionRow` for each option. The order is that of the stored settings. */
 export const OPTION_TABLE = {
   queue: {
     given: { delay: 1, remote: 1, cli: 1, start: 1, schedule: 1, step: 1, change: 1 },
