@@ -45,6 +45,8 @@ const CONTEXT_FIELDS = [
   "priority",
   "headers",
   "tags",
+  "schedule",
+  "tick",
   "attempt",
   "fence",
   "idempotencyKey",
@@ -109,6 +111,9 @@ export async function runHandler(
       ...fields,
       progress: progressTo(fields.progress),
       stream: (stream) => streams.writer(stream),
+      get tick() {
+        return fields.tick && new Date(fields.tick);
+      },
       get app() {
         if (fields.app) return fields.app;
         throw new InvalidOptionsError(`${name} uses ctx.app: pass the app option to runHandler.`);

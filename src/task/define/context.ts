@@ -24,6 +24,14 @@ export interface TaskContext<Progress = unknown> extends TaskSteps {
   readonly headers: Readonly<Record<string, string>>;
   /** Its tags, including those of its workflow. A `delay` in the handler inherits none of them. */
   readonly tags: readonly string[];
+  /** The name of the schedule that created the task; otherwise `undefined`. */
+  readonly schedule?: string | undefined;
+  /**
+   * For a run of a schedule, the time for which it was scheduled, without jitter; after
+   * `schedules.trigger`, the time of that call. It is the same in a retry, a replay and a late run.
+   * Any other task has `undefined`, also a delayed task, and the run's children and `onFailed`.
+   */
+  readonly tick?: Date | undefined;
   /** The number of this attempt, from 1. */
   readonly attempt: number;
   /**

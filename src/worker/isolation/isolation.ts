@@ -232,6 +232,8 @@ export class Isolation {
       priority,
       headers,
       tags,
+      schedule: context.schedule,
+      tickMs: context.tick?.getTime(),
       attempt,
       fence,
       isKeyedStep,

@@ -44,6 +44,9 @@ export interface RunCall extends TaskLocation, KeySource {
   readonly priority: number;
   readonly headers: Readonly<Record<string, string>>;
   readonly tags: readonly string[];
+  readonly schedule: string | undefined;
+  /** `ctx.tick`, in milliseconds since the epoch. */
+  readonly tickMs: number | undefined;
   readonly attempt: number;
   /** `ctx.fence`: the revision at which the worker took the task. */
   readonly fence: number;

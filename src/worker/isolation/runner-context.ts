@@ -89,6 +89,10 @@ export class RunnerContext {
       attempt,
       fence,
       isKeyedStep,
+      schedule: call.schedule,
+      get tick() {
+        return call.tickMs === undefined ? undefined : new Date(call.tickMs);
+      },
       get idempotencyKey() {
         return idempotencyKeyOf(call, { is: "task" });
       },

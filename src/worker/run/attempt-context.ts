@@ -179,6 +179,12 @@ export class AttemptContext
     return this.#run.spec?.schedule?.name;
   }
 
+  /** A new `Date` at each read, so that a handler or middleware cannot change it for others. */
+  get tick(): Date | undefined {
+    const schedule = this.#run.spec?.schedule;
+    return schedule && new Date(schedule.tick);
+  }
+
   /** The `traceparent` that a workflow's attempts share, or that a step has from its parent. */
   get trace(): string | undefined {
     const { attempt, spec } = this.#run;

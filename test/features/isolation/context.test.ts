@@ -37,6 +37,16 @@ each("isolation: %s: a handler knows its task, and its result is JSON", async (_
   }
 });
 
+each("isolation: %s: a handler knows its schedule and tick", async (_kind, task) => {
+  await using world = await startWorker([task]);
+  const input = { act: "tick" } as const;
+  await world.app.schedules.create("yearly", { task, input, cron: "@yearly" });
+  const run = await world.app.schedules.trigger("yearly");
+  const tickMs = Number((await run.state()).schedule?.tick);
+  expect(await run.result()).toEqual({ schedule: "yearly", tickMs });
+  expect(await (await task.delay(input)).result()).toEqual({});
+});
+
 each("isolation: %s: a handler has the key that the worker derives", async (_kind, task) => {
   const keys: string[] = [];
   const run: Middleware["run"] = (attempt, next) => {

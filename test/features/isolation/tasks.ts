@@ -59,6 +59,10 @@ const acts = {
     Object.assign(act, { text: "changed" });
     return ctx.idempotencyKey;
   },
+  tick: (_act: Act, ctx: TaskContext) => {
+    ctx.tick?.setTime(0);
+    return { schedule: ctx.schedule, tickMs: ctx.tick?.getTime() };
+  },
   keyed: (_act: Act, ctx: TaskContext & HttpContextFields) => ctx.isKeyedStep,
   store: (_act: Act, ctx: TaskContext) => ctx.store,
   sleep: (_act: Act, ctx: TaskContext) => ctx.sleep("a while", "1s"),

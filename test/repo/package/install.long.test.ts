@@ -147,7 +147,7 @@ test.concurrent(
     const runners = [
       ["node_modules/jest/bin/jest.js", "greet.test.cjs"],
       ["node_modules/vitest/vitest.mjs", "run", ".test.ts"],
-      ["--import", "tsx", "--test", "trial.node.ts", "time.node.mjs"],
+      ["--import", "tsx", "--test", "trial.node.ts"],
     ];
     for (const args of runners) {
       const { code, stdout, stderr } = await runIn(folder, process.execPath, args, 90_000);

@@ -1,6 +1,12 @@
 /** Code that compiles with 0.8.0, and must keep compiling. It never runs. */
 import "etask/env";
-import { type AlertOptions, type App, createApp, type RetryDivergence } from "etask";
+import {
+  type AlertOptions,
+  type App,
+  createApp,
+  type Middleware,
+  type RetryDivergence,
+} from "etask";
 
 const alerts: AlertOptions = { send: ({ text }) => text, messages: true };
 export const opened: Promise<App> = createApp({ alerts, replay: "strict" });
@@ -18,3 +24,5 @@ export async function pausedIds(app: App): Promise<string[]> {
   const { divergences = [] } = await app.tasks.retryMany({ name: "order" }, options);
   return divergences.map(({ id }) => id);
 }
+
+export const bySchedule: Middleware = { run: ({ schedule }, next) => next({ schedule }) };

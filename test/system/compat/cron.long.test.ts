@@ -1,10 +1,11 @@
-/** Cron expressions that the previous release refuses as options, and must read from the store. */
+/** Schedules that a Beat of the previous release runs. */
 import { expect, test } from "vitest";
 import * as current from "../../../src/index.ts";
 import { PREVIOUS_RELEASE } from "../../support/releases.ts";
 import { createWorld } from "../../support/world.ts";
 import { loadRelease } from "./load-release.ts";
 
+// It refuses these expressions as options, and must read them from the store.
 test("a Beat of the previous release runs a schedule with ? and 5/20 at its times", async () => {
   const old = await loadRelease(PREVIOUS_RELEASE);
   await using world = createWorld();
@@ -22,4 +23,24 @@ test("a Beat of the previous release runs a schedule with ? and 5/20 at its time
   await clock.advance("70m");
   await drive(older.close());
   expect(minutes).toEqual([5, 10, 25, 40, 45]);
+});
+
+test("a run that a Beat of the previous release has created knows its tick", async () => {
+  const old = await loadRelease(PREVIOUS_RELEASE);
+  await using world = createWorld();
+  const { clock, random, storage, drive } = world;
+  const seen: unknown[] = [];
+  const task = current.defineTask({
+    name: "report",
+    run: (_input: undefined, { schedule, tick }) => seen.push({ schedule, tick }),
+  });
+  const app = await world.app([task], { beat: false });
+  await drive(app.createWorker().start());
+  const older = await drive(old.createApp({ store: storage.open(), clock, random }));
+  const tick = new Date(clock.now() + 60_000);
+  await drive(older.schedules.create("once", { task: "report", at: tick, jitter: "1m" }));
+  older.createBeat().start();
+  await clock.advance("5m");
+  await drive(older.close());
+  expect(seen).toEqual([{ schedule: "once", tick }]);
 });
