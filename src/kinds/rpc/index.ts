@@ -23,3 +23,4 @@ export {
   RpcUnavailableError,
 } from "./rpc-errors.ts";
 export { type RpcTaskOptions, type RpcTlsOptions, rpcTask } from "./rpc-task.ts";
+export { type RpcCallOptions, RpcTask } from "./rpc-task-class.ts";

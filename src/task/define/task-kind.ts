@@ -5,5 +5,12 @@ export { asWorkerTrouble } from "../attempts/worker-trouble.ts";
 export type { AgentCalls, HttpContextFields, RpcContextFields, TaskContext } from "./context.ts";
 export { TASK_OPTIONS } from "./enqueue-options.ts";
 export { InvalidInputError, parseWith, requireSchema } from "./input.ts";
-export { type AgentWait, isDirective, isSnooze, type Snooze, snooze } from "./outcome.ts";
-export { type BaseTask, defineTask, type Handler, type TaskDefinition } from "./task.ts";
+export {
+  type AgentWait,
+  type Directive,
+  isDirective,
+  isSnooze,
+  type Snooze,
+  snooze,
+} from "./outcome.ts";
+export { BaseTask, defineTask, type Handler, type TaskDefinition } from "./task.ts";

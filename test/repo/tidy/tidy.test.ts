@@ -281,8 +281,8 @@ function banned(node: ts.Node): string | undefined {
   if (ts.isHeritageClause(node) && node.token === ts.SyntaxKind.ExtendsKeyword) {
     const [base] = ts.isClassLike(node.parent) ? node.types : [];
     const name = base?.expression.getText() ?? "Error";
-    // Users derive from BaseTask, so examples and tests do; a decorator of a store passes most on.
-    const meant = name.endsWith("Error") || name === "BaseTask" || name === "PassingStore";
+    // Users derive from the tasks, so examples and tests do; a decorator of a store passes most on.
+    const meant = name.endsWith("Error") || ["BaseTask", "RpcTask", "PassingStore"].includes(name);
     if (!meant) return `a class derived from ${name}`;
   }
   return undefined;

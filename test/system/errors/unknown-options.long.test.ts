@@ -240,7 +240,7 @@ const WITHOUT_ROW = {
     DashboardClient.act DashboardClient.call DashboardClient.get`,
   "is a callback": `
     BaseTask.mapError BaseTask.methods BaseTask.run ClaimOptions.* IdleOptions.* ManyOptions.*
-    BaseTask.onFailed LimitOptions.cost ReplayCheckOptions.*
+    BaseTask.onFailed LimitOptions.cost ReplayCheckOptions.* RpcTask.run
     Codec.* Middleware.* PurgeOptions.* RetryOptions.* TaskExtension.* Telemetry.* UndoOptions.*
     UndoIfUnsureOptions.* UniqueOptions.* action again base handleOf next options work
     BaseTask.tags KeyedOptions.tags encrypt().* db db.* use`,

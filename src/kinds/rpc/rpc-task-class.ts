@@ -1,0 +1,50 @@
+/**
+ * `RpcTask` is `rpcTask` for users who write their tasks as classes.
+ *
+ * A subclass of `BaseTask` that only calls the `run` of an `rpcTask` is no substitute. Producers
+ * and workers must know before the handler runs that a task calls an agent, and which one: to keep
+ * a node's tasks in order, to lend no permits, and to tell when an `atMostOnce` task has begun.
+ */
+import { requireKnownKeys } from "../../base/values/options.ts";
+import { BaseTask, type Directive, type TaskContext } from "../../task/define/task-kind.ts";
+import { type RpcTaskOptions, rpcTask } from "./rpc-task.ts";
+
+/** The options of {@link rpcTask} that describe the call, for the constructor of {@link RpcTask}. */
+export type RpcCallOptions<In = unknown, Out = unknown, Progress = unknown> = Pick<
+  RpcTaskOptions<In, In, Out, Progress>,
+  "agent" | "method" | "output" | "ifAbsent" | "beforeCall" | "tls"
+>;
+
+const CALL_OPTIONS = ["agent", "method", "output", "ifAbsent", "beforeCall", "tls"];
+
+/**
+ * The base class of tasks that behave like an {@link rpcTask}. The constructor takes the options of
+ * the call. The name, `input` and the task's options are fields, as in any `BaseTask`.
+ */
+export abstract class RpcTask<
+  In = unknown,
+  Out = unknown,
+  Progress = unknown,
+  Methods = unknown,
+> extends BaseTask<In, Out, Progress, Methods> {
+  readonly #call: BaseTask<In, Out, Progress>;
+
+  /** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed. */
+  constructor(options: RpcCallOptions<In, Out, Progress>) {
+    super();
+    requireKnownKeys("RpcTask", options, CALL_OPTIONS);
+    // The subclass has not set its name yet. Only the handler is used, which needs none.
+    this.#call = rpcTask({ ...options, name: "call" });
+    const { callsAgent, agentOf } = this.#call;
+    Object.assign(this, { callsAgent, agentOf });
+  }
+
+  /**
+   * Calls the agent, and returns the method's result, or a snooze if the task has to wait. An
+   * override must return that snooze. It runs again after each wait, and when another worker takes
+   * over the call, so a check that may refuse the call belongs in `beforeCall`.
+   */
+  async run(input: In, context: TaskContext<Progress>): Promise<Out | Directive> {
+    return await this.#call.run(input, context);
+  }
+}
