@@ -162,9 +162,10 @@ export function unloadable(error: unknown): unknown {
 
 function bundledError(what: string, cause?: unknown): PackageBundledError {
   return new PackageBundledError(
-    `etask is part of a bundle and ${what} Leave it out of the bundle (esbuild: ` +
-      "--external:etask; webpack: externals; Next: serverExternalPackages; Nitro: traceDeps), and " +
-      "install it where the program runs.",
+    `etask is part of a bundle and ${what} Add etask to the dependencies in the program's own ` +
+      "package.json, also in a monorepo, and install it where the program runs. Then build again, " +
+      "leaving it out of the bundle (esbuild: --external:etask; webpack: externals; Next: " +
+      "serverExternalPackages; Nitro: traceDeps; Vite: the dependency is enough).",
     cause === undefined ? undefined : { cause },
   );
 }

@@ -6,6 +6,7 @@ import { run } from "../../../scripts/setup.mjs";
 import { readPages } from "../docs/pages.ts";
 import { type Generated, generate, nestApp, nextApp, svelteKitApp } from "./generated.ts";
 import { type Frameworks, INSTALL_MS_MAX, installFrameworks } from "./installed.ts";
+import { createMonorepo, type Monorepo, WORKER_ONLY } from "./monorepo.ts";
 import { POLLING, Terminals, tryRoutes } from "./running.ts";
 import { addFiles, type Section, sectionOf, writeFiles } from "./sections.ts";
 import { WebApp } from "./web-app.ts";
@@ -189,19 +190,60 @@ test("frameworks: what only enqueues ends, and a worker does it later", async ()
   expect(await terminals.stop(), terminals.text).toEqual([0]);
 });
 
+const NPM_WORKSPACE = {
+  "package.json": '{ "private": true, "type": "module", "workspaces": ["packages/*"] }',
+  "packages/web/package.json": '{ "type": "module", "dependencies": { "@shop/tasks": "*" } }',
+  "packages/web/enqueue.ts": `
+    import { shrink } from "@shop/tasks";
+    const task = await shrink.delay({ file: "cat.jpg" });
+    console.log(await task.result({ timeout: "10m" }));
+  `,
+};
+
 test("frameworks: in a monorepo, the server never loads what only the worker needs", async () => {
-  const { files, commands } = sectionOf("A monorepo");
-  const path = "packages/tasks/resize.ts";
-  const resize = `${files[path]}\nconsole.log("a large library");\n`;
-  const folder = await project("monorepo", { ...files, [path]: resize });
-  const [install = [], worker = [], producer = []] = commands;
-  expect(await run(install[0] ?? "", install.slice(1), { cwd: folder })).toBe(0);
+  const { files } = sectionOf("A monorepo");
+  const folder = await project("monorepo", { ...files, ...WORKER_ONLY, ...NPM_WORKSPACE });
+  expect(await run("npm", ["install"], { cwd: folder })).toBe(0);
   await using terminals = new Terminals(folder);
   await terminals.run(["tsc", "--noEmit"]);
-  terminals.start(worker);
-  expect(await terminals.run(producer)).toBe("small-cat.jpg\n");
+  terminals.start(["etask", "worker", "--app", "packages/tasks/tasks.ts"]);
+  expect(await terminals.run(["tsx", "packages/web/enqueue.ts"])).toBe("small-cat.jpg\n");
   expect(terminals.text).toContain("a large library");
   expect(await terminals.stop(), terminals.text).toEqual([0]);
+});
+
+describe("a monorepo with pnpm and React Router", () => {
+  let monorepo: Monorepo;
+
+  beforeAll(async () => {
+    monorepo = await createMonorepo(frameworks);
+  }, INSTALL_MS_MAX);
+
+  afterAll(() => monorepo?.[Symbol.asyncDispose]());
+
+  test.each(["development", "built"] as const)(
+    "frameworks: the %s server enqueues for the worker of the shared package",
+    async (kind) => {
+      await using worker = monorepo.startWorker();
+      await using server = await monorepo.startServer(kind);
+      await tryRoutes(server.url, server.terminals);
+      expect(worker.text).toContain("a large library");
+      expect(server.terminals.text).not.toContain("a large library");
+    },
+  );
+
+  test("frameworks: without etask in the server's package, the error's advice helps", async () => {
+    await monorepo.inWeb("pnpm remove etask");
+    await using failing = await monorepo.startServer("built");
+    const status = async () => (await fetch(`${failing.url}/tasks/unknown`)).status;
+    await expect.poll(status, POLLING).toBe(500);
+    const advice = /Add etask to the dependencies in the program's own package\.json.* Vite/;
+    await expect.poll(() => failing.terminals.text, POLLING).toMatch(advice);
+
+    await monorepo.inWeb("pnpm add ../../etask-*.tgz");
+    await using repaired = await monorepo.startServer("built");
+    await repaired.terminals.answers(repaired.url);
+  });
 });
 
 /** A service that closes its connection as soon as Nest lets it, and is slow to answer. */

@@ -13,6 +13,8 @@ const INSTALLED: Readonly<Record<string, string>> = {
   etask: "etask/dist/cli/main.js",
   nest: "@nestjs/cli/bin/nest.js",
   next: "next/dist/bin/next",
+  "react-router": "@react-router/dev/bin.cjs",
+  "react-router-serve": "@react-router/serve/bin.cjs",
   "svelte-check": "svelte-check/bin/svelte-check",
   vite: "vite/bin/vite.js",
   vitest: "vitest/vitest.mjs",

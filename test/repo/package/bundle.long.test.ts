@@ -35,7 +35,7 @@ test("bundle of esbuild, esm: it posts alerts with the installed HTTP client", a
 });
 
 test.each([
-  ["embedded:./store", /PackageBundledError: .*esbuild: --external:etask; webpack/],
+  ["embedded:./store", /PackageBundledError: .*own package.json.*--external:etask; .*Vite/],
   ["etcd://127.0.0.1:1", /ECONNREFUSED/],
 ])("bundle: without the package, %s says what it needs", async (store, reason) => {
   const empty = await packed.install([]);
