@@ -9,7 +9,7 @@ import { requireKnownKeys } from "../../base/values/options.ts";
 import { BaseTask, type Directive, type TaskContext } from "../../task/define/task-kind.ts";
 import { type RpcTaskOptions, rpcTask } from "./rpc-task.ts";
 
-/** The options of {@link rpcTask} that describe the call, for the constructor of {@link RpcTask}. */
+/** What the constructor of {@link RpcTask} takes: the options that describe the call. */
 export type RpcCallOptions<In = unknown, Out = unknown, Progress = unknown> = Pick<
   RpcTaskOptions<In, In, Out, Progress>,
   "agent" | "method" | "output" | "ifAbsent" | "beforeCall" | "tls"
