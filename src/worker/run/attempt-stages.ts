@@ -128,7 +128,6 @@ export async function runStages(
       // The workflow stays open, so that its running functions record results for their undos.
       if (cancelled) return cancelled;
       run.workflow.close(false);
-      // The result of `ctx.map` is read lazily, so turn it into an array.
       result = await expandMapResults(result);
     }
 
@@ -141,8 +140,7 @@ export async function runStages(
     // The error may ask to pause the task's limit. An error in a replay may pause the workflow.
     if (run.spec?.limits) await pauseLimit(deps.store, deps.runtime, run.spec, error);
     const paused = isReplay(run) && (await pausedReplay(run, error));
-    if (paused) return paused;
-    return outcomeOfStageError(run, deps, error);
+    return paused || outcomeOfStageError(run, deps, error);
   }
 }
 
