@@ -385,7 +385,7 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
   {
     rule: 13,
     bug: "a bad deploy fails a workflow",
-    edits: [edit("src/worker/run/attempt-stages.ts", "if (paused) return paused;", ";")],
+    edits: [edit("src/worker/run/attempt-stages.ts", "return paused || ", "return ")],
     shownBy: { mode: "rollback", seeds: [2, 7] },
   },
   {
