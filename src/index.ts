@@ -361,7 +361,7 @@ export type {
   TaskView,
 } from "./task/read/view.ts";
 export type { TaskStats, TaskStatsOptions, WorkPeriod } from "./task/read/work-series.ts";
-export type { TimeSummary, WorkSummary } from "./task/read/work-summary.ts";
+export type { TimeBounds, TimeSummary, WorkSummary } from "./task/read/work-summary.ts";
 export type { FailReason } from "./task/records/entry-records.ts";
 export type { LimitKind, LimitNumber } from "./task/records/limit-record.ts";
 export { SchemaVersionError } from "./task/records/meta.ts";

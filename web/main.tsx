@@ -3,7 +3,7 @@ import { render } from "preact";
 import { useLayoutEffect } from "preact/hooks";
 import { secondary } from "./pages/loaded.ts";
 import { OverviewPage } from "./pages/overview.tsx";
-import { QueuePage, QueuesPage } from "./pages/queues.tsx";
+import { QueuesPage } from "./pages/queues.tsx";
 import { TaskPage } from "./pages/task.tsx";
 import { TasksPage } from "./pages/tasks.tsx";
 import { Beside } from "./parts/beside.tsx";
@@ -34,8 +34,6 @@ function primaryPage(page: string, name: string) {
       return <TaskPage id={name} />;
     case "queues":
       return <QueuesPage />;
-    case "queue":
-      return <QueuePage name={name} />;
     default:
       return undefined;
   }
@@ -50,6 +48,8 @@ function secondaryPage(page: string, name: string) {
       return <pages.ErrorsPage />;
     case "error":
       return <pages.ErrorPage group={name} />;
+    case "queue":
+      return <pages.QueuePage name={name} />;
     case "limits":
       return <pages.LimitsPage />;
     case "limit":

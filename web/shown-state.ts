@@ -6,10 +6,11 @@ import type { ShownState } from "../src/task/read/summary.ts";
 export function shownStateOf({
   state,
   asleep,
+  awake,
   stopping,
-}: Pick<TaskRow, "state" | "asleep" | "stopping">): ShownState {
+}: Pick<TaskRow, "state" | "asleep" | "awake" | "stopping">): ShownState {
   if (stopping) return "stopping";
-  return asleep && state === "scheduled" ? "in progress" : state;
+  return asleep || awake ? "in progress" : state;
 }
 
 /** The word for a state, and the state whose shape and colour it has. */

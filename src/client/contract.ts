@@ -67,6 +67,8 @@ export interface TaskRow {
    */
   readonly asleep?: true | undefined;
   readonly waitsFor?: string | undefined;
+  /** Like `asleep`, but its handler stays in memory, so its state is `running`. */
+  readonly awake?: true | undefined;
   /** A failure has stopped its `ctx.map`, and it waits only for the tasks that had started. */
   readonly stopping?: true | undefined;
   readonly worker: string | undefined;
@@ -74,6 +76,10 @@ export interface TaskRow {
   readonly startedAt: string | undefined;
   readonly finishedAt: string | undefined;
   readonly dueAt: string | undefined;
+  /** If it runs or is a workflow in progress: since when. */
+  readonly activeSince?: string | undefined;
+  /** If it has ended: how long its last attempt took, including a workflow's waits. */
+  readonly durationMs?: number | undefined;
   /** The beginning of its input as JSON. */
   readonly input: string | undefined;
   /** A short form of the error of the task, or of its last attempt. */
@@ -185,6 +191,8 @@ export interface HistoryRow {
   readonly at: string | undefined;
   /** The changed values; `null`: removed. */
   readonly changed: Readonly<Record<string, string | number | null | undefined>>;
+  /** Set if the new `state` is that of a workflow that waits. */
+  readonly shownState?: "in progress";
 }
 
 /** The changes of a task in the last minutes, oldest first. */
@@ -289,6 +297,7 @@ export interface ErrorList extends ShownMoment {
 /** The work done in a period. */
 export interface WorkDone {
   readonly succeeded: number;
+  /** Includes steps, even if their workflow caught the error. */
   readonly failed: number;
   /** Failed attempts that were retried. */
   readonly retried: number;
@@ -299,6 +308,14 @@ export interface WorkDone {
    */
   readonly wait: readonly [number, number] | undefined;
   readonly run: readonly [number, number] | undefined;
+  readonly waitBounds?: PercentileBounds | undefined;
+  readonly runBounds?: PercentileBounds | undefined;
+}
+
+/** The least and the most that the true median and 95th percentile can be, in seconds. */
+export interface PercentileBounds {
+  readonly median: readonly [number, number];
+  readonly p95: readonly [number, number];
 }
 
 /** The work done in the minute or hour that starts at `at`. */
@@ -322,6 +339,7 @@ export interface StatSeries extends ShownMoment {
 export interface KindWork extends WorkDone {
   /** For workflows: the median and 95th percentile of the seconds from enqueue to end. */
   readonly lasted?: readonly [number, number] | undefined;
+  readonly lastedBounds?: PercentileBounds | undefined;
   /** The exact means, in seconds. */
   readonly meanWait?: number | undefined;
   readonly meanRun?: number | undefined;

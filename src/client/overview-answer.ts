@@ -5,6 +5,7 @@
  */
 
 import type { Arrived } from "../base/async/arrived.ts";
+import type { QueueCounts } from "../broker/queues/queue-counts.ts";
 import type { QueueLoad, QueueView } from "../broker/queues/queue-view.ts";
 import type { Fix } from "../broker/why/fix.ts";
 import type { HeldTasks, WhyReason } from "../broker/why/reason.ts";
@@ -58,8 +59,10 @@ export interface Overview extends ShownMoment {
   /** The worst first; empty if nothing needs attention. */
   readonly concerns: readonly Concern[];
   readonly waiting: number;
+  /** Includes workflows that wait in memory for their steps, and use no slot. */
   readonly running: number;
   readonly slots: number;
+  readonly slotsInUse?: number;
   readonly workers: number;
   readonly scheduled: number;
   readonly failed: number;
@@ -85,6 +88,8 @@ export type QueueRow = Arrived<QueueLoad> & { readonly held?: readonly Arrived<H
 /** All queues. */
 export interface QueueList extends ShownMoment {
   readonly rows: readonly (QueueRow & Arrived<QueueView>)[];
+  /** The counts of all queues together. */
+  readonly total?: QueueCounts;
 }
 
 /** The names that a user can choose from; `kinds` are the names of task types. */

@@ -17,6 +17,7 @@ export type TreeTask = Pick<
   | "attempt"
   | "progress"
   | "asleep"
+  | "awake"
   | "stopping"
   | "createdAt"
   | "startedAt"

@@ -4,6 +4,7 @@
  */
 import type { Arrived } from "../base/async/arrived.ts";
 import type { LostWorkerView, WorkerView } from "../broker/queues/worker-view.ts";
+import type { ShownState } from "../task/read/summary.ts";
 import type { TaskState } from "../task/records/state.ts";
 
 /** A task that a worker runs. */
@@ -12,6 +13,8 @@ export interface HeldTask {
   readonly name: string;
   /** When the worker took it. */
   readonly since: string | undefined;
+  /** Its state as the dashboard names it. Only a `running` task uses a slot. */
+  readonly shownState?: ShownState | undefined;
 }
 
 /** What a worker did in the last 15 minutes with one kind of task. */
@@ -42,6 +45,7 @@ export interface WorkerPace extends Omit<KindDone, "name" | "othersMs"> {
 /** A live worker. */
 export type WorkerRow = Arrived<WorkerView> & {
   readonly pace?: WorkerPace;
+  readonly slotsInUse?: number;
   /** The 5 or fewer tasks that it has been running for the longest time. */
   readonly tasks?: readonly HeldTask[];
 };
@@ -52,5 +56,7 @@ export type LostWorkerRow = Arrived<LostWorkerView> & {
     readonly id: string;
     readonly name: string | undefined;
     readonly state: TaskState | "removed";
+    /** Its state as the dashboard names it. */
+    readonly shownState?: ShownState | undefined;
   }[];
 };

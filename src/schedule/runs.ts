@@ -10,6 +10,7 @@
 import { readBounded } from "../store/bounded-reads.ts";
 import type { Store } from "../store/store.ts";
 import { kindsKnownTo, readWorkers } from "../task/read/live-workers.ts";
+import { type ShownState, shownStateOf } from "../task/read/summary.ts";
 import { readTask } from "../task/read/task-reader.ts";
 import { currentState } from "../task/records/current.ts";
 import { isFinal, type TaskState } from "../task/records/state.ts";
@@ -18,6 +19,8 @@ import type { RunRecord, ScheduleRecord } from "./schedule-record.ts";
 /** A run with the present state of its task. */
 export interface RunNow extends RunRecord {
   readonly state: TaskState | "removed";
+  /** Its state as the dashboard names it, unless it has ended. */
+  readonly shownState?: ShownState;
   /** The type of its task, unless that has ended. */
   readonly task?: string;
   /** The run waits, its task type is no longer the schedule's, and no live worker has that type. */
@@ -34,7 +37,8 @@ async function readRun(store: Store, run: RunRecord): Promise<RunNow> {
   const task = await readTask(store, run.id);
   if (!task) return { ...run, end: "removed", state: "removed" };
   const { state } = currentState(task.spec, task.state);
-  return isFinal(state) ? { ...run, end: state, state } : { ...run, state, task: task.spec.name };
+  if (isFinal(state)) return { ...run, end: state, state };
+  return { ...run, state, shownState: shownStateOf(task), task: task.spec.name };
 }
 
 /** Whether a run is still waiting, and has a task type that the schedule no longer uses. */
@@ -60,6 +64,6 @@ export async function withOrphans(
 
 /** Strips the looked-up fields from a run, so that it can be stored. */
 export function runRecord(now: RunNow): RunRecord {
-  const { state: _state, task: _task, isOrphan: _isOrphan, ...run } = now;
+  const { state: _state, shownState: _shown, task: _task, isOrphan: _isOrphan, ...run } = now;
   return run;
 }

@@ -7,6 +7,7 @@ import type { PauseView } from "../broker/queues/queue-view.ts";
 import type { Revision } from "../store/store.ts";
 import type { ResolvedDebounce } from "../task/define/claim.ts";
 import { keyText } from "../task/keys/key-text.ts";
+import type { ShownState } from "../task/read/summary.ts";
 import {
   dateOf,
   type SettingsView,
@@ -85,6 +86,8 @@ export interface RunView {
   readonly id: string;
   /** The state of its task; `"removed"` if that was removed before its end was seen. */
   readonly state: TaskState | "removed";
+  /** Its state as the dashboard names it, if that differs. */
+  readonly shownState?: ShownState;
   /** Whether it was triggered by hand. */
   readonly triggered: boolean;
 }
@@ -139,8 +142,9 @@ export function scheduleView(
   };
 }
 
-function runView({ tick, id, state, triggered = false }: RunNow): RunView {
-  return { tick: new Date(tick), id, state, triggered };
+function runView({ tick, id, state, shownState, triggered = false }: RunNow): RunView {
+  const run = { tick: new Date(tick), id, state, triggered };
+  return shownState && shownState !== state ? { ...run, shownState } : run;
 }
 
 /** Converts the key of a throttle or debounce from its stored form back to the user's text. */

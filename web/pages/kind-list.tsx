@@ -1,5 +1,6 @@
 /** The table of task types: their statistics for a period, and the change since the one before. */
 import type { ComponentChildren } from "preact";
+import { rangeInOneUnit } from "../../src/base/time/duration.ts";
 import type { KindList, KindPeriod, KindRow } from "../../src/client/index.ts";
 import { useAnswer } from "../answers.ts";
 import { Answer, Heading, Table } from "../parts/basics.tsx";
@@ -27,17 +28,17 @@ interface Column {
 const COLUMNS: readonly Column[] = [
   { sort: "name", title: "Task", cell: ({ name }) => <KindLink name={name} /> },
   countColumn("succeeded", "Succeeded"),
-  countColumn("failed", "Failed"),
+  countColumn("failed", "Failed, incl. steps"),
   countColumn("retried", "Retried"),
-  timeColumn("wait", "Wait time", "meanWait"),
-  timeColumn("run", "Run time"),
+  timeColumn("wait", "Mean wait", "meanWait"),
+  timeColumn("run", "Mean run time", "meanRun"),
   {
     sort: "change",
     title: "Change in run time",
     value: (kind) => factorOf(kind, "meanRun"),
     cell: (kind) => <RunChange of={kind} />,
   },
-  timeColumn("lasted", "Total time", "meanLasted"),
+  timeColumn("lasted", "Mean total time", "meanLasted"),
   {
     sort: "workers",
     title: "Workers",
@@ -64,6 +65,7 @@ export function KindsPage() {
             {list.period && <Period of={list.period} now={list.now} />}
             <Slower of={list} />
             <KindTable rows={list.rows} label={`Task types,${when}`} />
+            <Legend />
           </>
         )}
       </Answer>
@@ -78,11 +80,21 @@ function Period({ of, now }: { readonly of: KindPeriod; readonly now: string }) 
     <>
       <p class="faint">
         From {dateText(of.since)} to {of.until < now ? dateText(of.until) : "now"}, compared with
-        the {length} before. Times are given as median / 95th percentile, to within a factor of 2.5.
-        Changes compare exact means.
+        the {length} before.
       </p>
       {gap && <p class="note">{gap}</p>}
     </>
+  );
+}
+
+function Legend() {
+  return (
+    <p class="faint">
+      Means are exact. The median and the 95th percentile (p95) lie within the ranges shown. Total
+      time is from a workflow's enqueue to its end. Failed includes steps whose error was caught,
+      and tasks that were retried or removed since; <a href={linkInRange("errors")}>Errors</a> lists
+      the tasks that are still failed.
+    </p>
   );
 }
 
@@ -199,17 +211,23 @@ function countColumn(field: "succeeded" | "failed" | "retried", title: string): 
   return { sort: field, title, value: (kind) => kind[field], cell };
 }
 
-function timeColumn(field: "wait" | "run" | "lasted", title: string, mean?: Mean): Column {
+/** The exact mean, and below it the ranges of the percentiles. */
+function timeColumn(field: "wait" | "run" | "lasted", title: string, mean: Mean): Column {
   const cell = (kind: KindRow) => {
-    const factor = mean && changeOf(kind, mean);
+    const [seconds, bounds] = [kind[mean], kind[`${field}Bounds`]];
+    if (seconds === undefined || !bounds) return <span class="faint">–</span>;
+    // The change in run time has a column of its own.
+    const factor = field !== "run" && changeOf(kind, mean);
     return (
       <>
-        <Times of={kind[field]} />
+        {durationText(seconds * 1_000)}
         {factor && <small> {factorText(factor, "longer", "shorter")}</small>}
+        <small> median {boundsText(bounds.median)}</small>
+        <small> p95 {boundsText(bounds.p95)}</small>
       </>
     );
   };
-  return { sort: field, title, value: (kind) => kind[field]?.[0], cell };
+  return { sort: field, title, value: (kind) => kind[mean], cell };
 }
 
 function RunChange({ of: kind }: { readonly of: KindRow }) {
@@ -248,19 +266,9 @@ function factorText(factor: number, more: string, less: string): string {
   return factor > 1 ? `${factor.toFixed(1)}× ${more}` : `${(1 / factor).toFixed(1)}× ${less}`;
 }
 
-/** The shortest and the longest times are known only as bounds. */
-function quantileText(seconds: number): string {
-  if (seconds <= 0.005) return "≤ 5 ms";
-  return `${seconds === 7_200 ? "> " : ""}${durationText(seconds * 1_000)}`;
-}
-
-/** The median and the 95th percentile. */
-function Times({ of }: { readonly of: readonly [number, number] | undefined }) {
-  if (!of) return <span class="faint">–</span>;
-  const [half, most] = of.map(quantileText);
-  return (
-    <span title="median and 95th percentile">
-      {half} <span class="faint">/ {most}</span>
-    </span>
-  );
+/** Two times in seconds as a range, such as `100–250 ms`; as one time if they are the same. */
+function boundsText([least, most]: readonly [number, number]): string {
+  const [from, to, unit] = rangeInOneUnit(Math.round(least * 1_000), Math.round(most * 1_000));
+  const range = from === to ? to : `${from}–${to}`;
+  return unit === "ms" ? `${range} ms` : `${range}${unit}`;
 }

@@ -2,6 +2,7 @@ import type { Overview } from "../../src/client/index.ts";
 import { useAnswer } from "../answers.ts";
 import { Answer, CommandTemplate, Heading, Tile } from "../parts/basics.tsx";
 import { linkTo } from "../state.ts";
+import { countText } from "../tab-counts.ts";
 import { Concerns } from "./concerns.tsx";
 import { secondary } from "./loaded.ts";
 import { QueueTable } from "./queues.tsx";
@@ -13,7 +14,7 @@ export function OverviewPage() {
     <>
       <Heading>Overview</Heading>
       <Answer of={overview}>
-        {({ concerns, waiting, running, slots, scheduled, failed, workers, nodes }) => (
+        {({ concerns, waiting, running, slots, slotsInUse, scheduled, failed, workers, nodes }) => (
           <div class="glance">
             <div class="tiles">
               <Tile
@@ -24,7 +25,7 @@ export function OverviewPage() {
               <Tile
                 name="Running"
                 value={running}
-                of={slots}
+                more={`${countText(slotsInUse)} of ${countText(slots)} slots in use`}
                 link={linkTo("tasks", undefined, { tab: "running" })}
               />
               <Tile
@@ -32,7 +33,7 @@ export function OverviewPage() {
                 value={scheduled}
                 link={linkTo("tasks", undefined, { tab: "scheduled" })}
               />
-              <Tile name="Failed" value={failed} link={linkTo("errors")} />
+              <Tile name="Failed" value={failed} more="excl. steps" link={linkTo("errors")} />
               <Tile name="Workers" value={workers} link={linkTo("workers")} />
               {nodes && <NodesTile of={nodes} />}
             </div>

@@ -7,6 +7,7 @@ import { Json } from "../parts/json.tsx";
 import { PauseButtons } from "../parts/pause-buttons.tsx";
 import { Tags } from "../parts/tags.tsx";
 import { Ago, Clock, dateText, durationText } from "../parts/time.tsx";
+import { lookOf } from "../shown-state.ts";
 import { linkTo, may, past } from "../state.ts";
 
 type Schedule = ScheduleList["rows"][number];
@@ -73,16 +74,19 @@ function Runs({ of: { runs } }: { readonly of: Schedule }) {
   if (runs.length === 0) return <span class="faint">none yet</span>;
   return (
     <span class="runs">
-      {runs.map(({ id, tick, state }) => (
-        <a
-          key={id}
-          class={`state ${state}`}
-          href={linkTo("task", id)}
-          title={`${dateText(tick)}: ${state}`}
-        >
-          <span class="hidden">{`${state}, ${dateText(tick)}`}</span>
-        </a>
-      ))}
+      {runs.map(({ id, tick, state, shownState = state }) => {
+        const look = shownState === "removed" ? { state, word: state } : lookOf(shownState);
+        return (
+          <a
+            key={id}
+            class={`state ${look.state}`}
+            href={linkTo("task", id)}
+            title={`${dateText(tick)}: ${look.word}`}
+          >
+            <span class="hidden">{`${look.word}, ${dateText(tick)}`}</span>
+          </a>
+        );
+      })}
     </span>
   );
 }
@@ -131,9 +135,9 @@ export function SchedulePage({ name }: { readonly name: string }) {
               <section aria-labelledby="last">
                 <h2 id="last">Last runs</h2>
                 <ol class="plain">
-                  {schedule.runs.toReversed().map(({ id, tick, state }) => (
+                  {schedule.runs.toReversed().map(({ id, tick, state, shownState = state }) => (
                     <li key={id}>
-                      <State of={state} />{" "}
+                      <State of={shownState} />{" "}
                       <a href={linkTo("task", id)}>
                         <Clock at={tick} />
                       </a>

@@ -16,7 +16,7 @@ export { KindPage } from "./kinds.tsx";
 export { LimitPage, LimitsPage } from "./limits.tsx";
 export { NodePage } from "./node.tsx";
 export { NodesPage } from "./nodes.tsx";
-export { QueueSettings, SettingsFacts } from "./queue-settings.tsx";
+export { QueuePage } from "./queue.tsx";
 export { confirmRemedy } from "./remedy.ts";
 export { SchedulePage, SchedulesPage } from "./schedules.tsx";
 export { Streams } from "./streams.tsx";

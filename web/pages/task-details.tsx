@@ -35,12 +35,12 @@ export function History({ of: { id, revision } }: { readonly of: Task }) {
       {found.value && (
         <ol class="history">
           {!found.value.complete && <li class="faint">Earlier changes are no longer available.</li>}
-          {found.value.rows.map(({ revision: at, at: time, changed }) => (
+          {found.value.rows.map(({ revision: at, at: time, changed, shownState }) => (
             <li key={at}>
               <a href={linkTo("task", id, { at: String(at) })} title={`as of revision ${at}`}>
                 {time ? <Clock at={time} /> : `revision ${at}`}
               </a>{" "}
-              {Object.entries(changed)
+              {Object.entries(shownState ? { ...changed, state: shownState } : changed)
                 .filter(([, value]) => value !== null)
                 .map(([name, value]) => `${name} ${value}`)
                 .join(", ") || "no longer due"}

@@ -1,4 +1,4 @@
-import type { TaskAnswer, TaskRow } from "../../src/client/index.ts";
+import type { TaskAnswer } from "../../src/client/index.ts";
 import { act } from "../acting.ts";
 import { ask, useAnswer } from "../answers.ts";
 import { shortId } from "../ids.ts";
@@ -10,6 +10,7 @@ import { Json } from "../parts/json.tsx";
 import { retryTask } from "../parts/retry-plan.tsx";
 import { Tags } from "../parts/tags.tsx";
 import { Clock, durationText, Since } from "../parts/time.tsx";
+import { shownStateOf } from "../shown-state.ts";
 import { linkTo, linkToTask, may, past } from "../state.ts";
 import { secondary } from "./loaded.ts";
 import { Summary } from "./task-summary.tsx";
@@ -40,7 +41,8 @@ export function TaskPage({
         {task ? task.name : "Task"}
       </Heading>
       <p class="subject">
-        {task && <State {...stateOf(own?.task ?? task)} />} <code>{id}</code> <Copy text={id} />
+        {task && <State of={shownStateOf(own?.task ?? task)} />} <code>{id}</code>{" "}
+        <Copy text={id} />
         {task && (
           <>
             {" "}
@@ -131,10 +133,6 @@ function Records({
       <History of={task} />
     </>
   );
-}
-
-function stateOf({ state, asleep, stopping }: Pick<TaskRow, "state" | "asleep" | "stopping">) {
-  return { of: state, asleep, stopping };
 }
 
 /** Waiting and running times on one line. */

@@ -1,10 +1,12 @@
 import type { TaskQuery, TaskRow, TaskTab } from "../../src/client/index.ts";
+import { useAnswer } from "../answers.ts";
 import { meant } from "../names.ts";
 import { Answer, CommandTemplate, Heading } from "../parts/basics.tsx";
 import { Filters, PerhapsGone, SEARCHED, Searching, tasksText } from "../parts/filters.tsx";
 import { Renew, type StillRow, useStillTasks } from "../parts/still.tsx";
 import { TaskTable } from "../parts/task-table.tsx";
 import { hasRange, linkHere, linkInRange, range, route } from "../state.ts";
+import { type TabCounts, tabCounts } from "../tab-counts.ts";
 import { secondary } from "./loaded.ts";
 
 const TABS: readonly (readonly [tab: TaskTab, name: string, empty: string])[] = [
@@ -22,10 +24,11 @@ const PAGE = 50;
 
 /** Lists of all tasks. */
 export function TasksPage() {
+  const { answer } = useAnswer("queues", {});
   return (
     <>
       <Heading aside={<Range />}>Tasks</Heading>
-      <Tasks />
+      <Tasks counts={answer && tabCounts(answer.rows, answer.total)} />
     </>
   );
 }
@@ -45,10 +48,13 @@ export function Tasks({
   queue,
   name,
   group,
+  counts,
 }: {
   readonly queue?: string;
   readonly name?: string;
   readonly group?: string;
+  /** The sizes of the lists, which apply only without a filter. */
+  readonly counts?: TabCounts | undefined;
 }) {
   const { query } = route.value;
   const text = (name: string) => query.get(name) ?? undefined;
@@ -81,7 +87,7 @@ export function Tasks({
       {!group && (
         <>
           {(queue ?? name) && hasRange.value && <Range />}
-          <Tabs of={tab} />
+          <Tabs of={tab} counts={isFiltered ? undefined : counts} />
           <Filters tab={tab} withQueue={queue === undefined} withName={name === undefined} />
         </>
       )}
@@ -134,6 +140,11 @@ export function Tasks({
                 <Renew text={renewText(rows, newer, tab)} renew={list.renew} />
               </TaskTable>
             )}
+            {(tab === "running" || tab === "scheduled") && rows.some(isInProgress) && (
+              <p class="faint">
+                Includes workflows in progress, which use no slot while they wait.
+              </p>
+            )}
             {unsorted && (
               <p class="faint">
                 Too many ids have no timestamp, so older tasks are sorted by id. Those of earlier
@@ -168,7 +179,13 @@ export function Tasks({
   );
 }
 
-function Tabs({ of: tab }: { readonly of: TaskTab }) {
+function Tabs({
+  of: tab,
+  counts,
+}: {
+  readonly of: TaskTab;
+  readonly counts: TabCounts | undefined;
+}) {
   return (
     <nav class="tabs" aria-label="Lists">
       {TABS.map(([each, name]) => (
@@ -181,10 +198,15 @@ function Tabs({ of: tab }: { readonly of: TaskTab }) {
           aria-current={each === tab ? "page" : undefined}
         >
           {name}
+          {counts?.[each] && <span class="count"> {counts[each]}</span>}
         </a>
       ))}
     </nav>
   );
+}
+
+function isInProgress({ asleep, awake }: StillRow): boolean {
+  return asleep ?? awake ?? false;
 }
 
 /** The states of the tasks in a list, where it has only one. */

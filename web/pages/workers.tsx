@@ -1,13 +1,23 @@
+import { counted } from "../../src/base/text/counted.ts";
 import type { LostWorkerRow, WorkerRow } from "../../src/client/index.ts";
 import { useAnswer } from "../answers.ts";
 import { shortId } from "../ids.ts";
 import { Answer, CommandTemplate, Heading, State, Table } from "../parts/basics.tsx";
 import { Ago, durationText, Since } from "../parts/time.tsx";
-import { slotsInUse } from "../slots.ts";
+import { releaseText } from "../parts/work.tsx";
 import { linkTo } from "../state.ts";
 
 /** A worker is slow from this many times the others' running time on. */
 const SLOW = 2;
+
+const WORKER_COLUMNS = [
+  "Slots in use",
+  "Running now",
+  "Per minute",
+  "Mean run time",
+  "Failed, incl. steps",
+  "Started",
+];
 
 /** The live workers, and those that were lost. */
 export function WorkersPage() {
@@ -26,7 +36,10 @@ export function WorkersPage() {
             ) : (
               <>
                 <WorkerTable rows={rows} />
-                <p class="faint">Rates, times and failures cover the last 15 minutes.</p>
+                <p class="faint">
+                  Rates, times and failures cover the last 15 minutes. Workflows in progress use no
+                  slot while they wait.
+                </p>
               </>
             )}
             {rows.map((row) => (
@@ -52,19 +65,22 @@ function nameAmong(rows: readonly WorkerRow[], { id, name, pid }: Omit<WorkerRow
 
 function WorkerTable({ rows }: { readonly rows: readonly WorkerRow[] }) {
   const byName = rows.toSorted((a, b) => (`${a.name} ${a.id}` < `${b.name} ${b.id}` ? -1 : 1));
+  const withRelease = rows.some(({ release }) => release);
+  const head = ["Worker", ...(withRelease ? ["Release"] : []), ...WORKER_COLUMNS];
   return (
-    <Table
-      label="Workers"
-      name="workers"
-      head={["Worker", "Slots", "Running now", "Per minute", "Run time", "Failed", "Started"]}
-    >
+    <Table label="Workers" name="workers" head={head}>
       {byName.map(({ pace, ...worker }) => (
         <tr key={worker.id}>
           <th scope="row">
             <a href={linkTo("worker", worker.id)}>{nameAmong(rows, worker)}</a>
           </th>
+          {withRelease && (
+            <td class="words" title={worker.release}>
+              {worker.release ? releaseText(worker.release) : <span class="faint">–</span>}
+            </td>
+          )}
           <td class="number">
-            {slotsInUse(worker)} / {worker.concurrency}
+            {worker.slotsInUse} / {worker.concurrency}
           </td>
           <td class="words">
             <RunsNow of={worker} />
@@ -82,15 +98,23 @@ function WorkerTable({ rows }: { readonly rows: readonly WorkerRow[] }) {
 }
 
 /** What it has run for longest: if something hangs, it is that. */
-function RunsNow({ of: { tasks = [], running } }: { readonly of: WorkerRow }) {
-  const [first] = tasks;
-  if (!first) return <span class="faint">nothing</span>;
+function RunsNow({ of: { tasks = [], running, awake = 0 } }: { readonly of: WorkerRow }) {
+  if (running === 0) return <span class="faint">nothing</span>;
+  const first = tasks.find(({ shownState }) => shownState === "running");
+  // `awake` may be a few seconds old.
+  const inProgress = Math.min(awake, running - (first ? 1 : 0));
+  const others = running - inProgress - (first ? 1 : 0);
+  const rest = [
+    others > 0 && (first ? `${others} more` : counted(others, "task")),
+    inProgress > 0 && `${counted(inProgress, "workflow")} in progress`,
+  ].filter(Boolean);
+  if (!first) return <span class="faint">{rest.join(", ")}</span>;
   return (
     <>
       <a href={linkTo("task", first.id)}>{first.name}</a>{" "}
       <span class="faint">
         {first.since && <Since at={first.since} />}
-        {running > 1 && `, ${running - 1} more`}
+        {rest.map((text) => `, ${text}`)}
       </span>
     </>
   );
@@ -163,9 +187,9 @@ function LostWorkers({ rows }: { readonly rows: readonly LostWorkerRow[] }) {
 function Became({ of: { became, count } }: { readonly of: LostWorkerRow }) {
   return (
     <span class="became">
-      {became.map(({ id, name, state }) => (
+      {became.map(({ id, name, state, shownState = state }) => (
         <span key={id}>
-          <a href={linkTo("task", id)}>{name ?? id}</a> <State of={state} />
+          <a href={linkTo("task", id)}>{name ?? id}</a> <State of={shownState} />
         </span>
       ))}
       {count > became.length && <span class="faint">{count - became.length} more</span>}
@@ -217,7 +241,7 @@ function Others() {
 function LiveWorker({ of }: { readonly of: WorkerRow }) {
   const { host, pid, version, startedAt, queues, running, concurrency, pace, tasks = [] } = of;
   const facts = {
-    Slots: `${slotsInUse(of)} of ${concurrency} in use`,
+    Slots: `${of.slotsInUse} of ${concurrency} in use`,
     Host: `${host}, process ${pid}`,
     Started: <Ago at={startedAt} />,
     "Tasks per minute": rateText(pace?.perMinute),
@@ -243,13 +267,16 @@ function LiveWorker({ of }: { readonly of: WorkerRow }) {
       </dl>
       {tasks.length > 0 && (
         <>
-          <h2>Running now</h2>
-          <Table label="Running now" head={["Task", "For", "Id"]}>
-            {tasks.map(({ id, name, since }) => (
+          <h2>Current tasks</h2>
+          <Table label="Current tasks" head={["Task", "State", "For", "Id"]}>
+            {tasks.map(({ id, name, since, shownState }) => (
               <tr key={id}>
                 <th scope="row">
                   <a href={linkTo("task", id)}>{name}</a>
                 </th>
+                <td>
+                  <State of={shownState ?? "removed"} />
+                </td>
                 <td>{since && <Since at={since} />}</td>
                 <td class="cut">
                   <code title={id}>{shortId(id)}</code>
@@ -276,7 +303,14 @@ function KindsDone({ of: { kinds } }: { readonly of: Required<WorkerRow>["pace"]
   return (
     <Table
       label="Done"
-      head={["Task type", "Tasks", "Run time", "On other workers", "Failed", "Retried"]}
+      head={[
+        "Task type",
+        "Attempts",
+        "Mean run time",
+        "On other workers",
+        "Failed, incl. steps",
+        "Retried",
+      ]}
     >
       {kinds.map(({ name, count, runMs, othersMs, failed, retried }) => (
         <tr key={name}>

@@ -1,24 +1,15 @@
 import { signal } from "@preact/signals";
 import type { ComponentChildren } from "preact";
 import { useEffect, useLayoutEffect, useRef } from "preact/hooks";
-import type { TaskState } from "../../src/client/index.ts";
+import type { ShownState } from "../../src/task/read/summary.ts";
 import type { Shown } from "../answers.ts";
-import { lookOf, shownStateOf } from "../shown-state.ts";
+import { lookOf } from "../shown-state.ts";
 import { lost } from "../state.ts";
 
 /** A state as a word with a shape; the colour is only an addition. */
-export function State({
-  of,
-  asleep,
-  stopping,
-}: {
-  readonly of: TaskState | "removed";
-  /** It is a workflow that waits for a step. */
-  readonly asleep?: true | undefined;
-  readonly stopping?: true | undefined;
-}) {
+export function State({ of }: { readonly of: ShownState | "removed" }) {
   if (of === "removed") return <span class="state removed">removed</span>;
-  const { state, word } = lookOf(shownStateOf({ state: of, asleep, stopping }));
+  const { state, word } = lookOf(of);
   return <span class={`state ${state}`}>{word}</span>;
 }
 
@@ -102,23 +93,18 @@ function Refusal({ message }: { readonly message: string }) {
 export function Tile({
   name,
   value,
-  of,
   more,
   link,
 }: {
   readonly name: string;
   readonly value: number;
-  readonly of?: number;
   readonly more?: string;
   readonly link: string;
 }) {
   return (
     <a class="tile" href={link}>
       <span class="name">{name}</span>
-      <span class="value">
-        {value.toLocaleString("en")}
-        {of === undefined ? null : <small> / {of.toLocaleString("en")}</small>}
-      </span>
+      <span class="value">{value.toLocaleString("en")}</span>
       {more && <span class="name">{more}</span>}
     </a>
   );

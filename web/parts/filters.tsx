@@ -1,5 +1,5 @@
 /** What selects tasks for a list, and what is said of a search. */
-import { useEffect, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useState } from "preact/hooks";
 import type { TaskTab } from "../../src/client/index.ts";
 import { TASK_STATES } from "../../src/task/records/state.ts";
 import { knowsNodes, names, readNames } from "../names.ts";
@@ -10,7 +10,7 @@ import { Ago } from "./time.tsx";
 /** Lists with further filters. */
 export const SEARCHED: readonly TaskTab[] = ["recent", "all"];
 
-/** The fields above a list of tasks. */
+/** The fields above a list of tasks. The rare ones are folded away until one of them is set. */
 export function Filters({
   tab,
   withQueue,
@@ -22,15 +22,12 @@ export function Filters({
 }) {
   const searches = SEARCHED.includes(tab);
   const { query } = route.value;
-  const fields = [
-    ...(withQueue ? [["queue", "Queue"]] : []),
-    ...(withName ? [["name", "Task"]] : []),
+  const rare = [
     ["tag", "Tag"],
     ...(query.has("node") || (knowsNodes.value && may("payloads")) ? [["node", "Node"]] : []),
     ...(query.has("agent") ? [["agent", "Agent"]] : []),
     ...(searches
       ? [
-          ["text", "Contains"],
           ["prefix", "Id starts with"],
           ["error", "Error"],
         ]
@@ -38,48 +35,61 @@ export function Filters({
   ] as [string, string][];
   useEffect(readNames, []);
   const [isOpen, setOpen] = useState(false);
-  const active = [...fields, ...(searches ? [["state", "State"] as const] : [])]
+  const active = [...rare, ...(searches ? [["state", "State"] as const] : [])]
     .flatMap(([name, label]) => (query.get(name) ? `${label}: ${query.get(name)}` : []))
     .concat(query.get("roots") === "true" ? "Top-level only" : []);
+  const isActive = active.length > 0;
+  useLayoutEffect(() => {
+    if (isActive) setOpen(true);
+  }, [isActive]);
   return (
     <form class="filters" onSubmit={(event) => event.preventDefault()}>
+      {withQueue && <Field name="queue" label="Queue" />}
+      {withName && <Field name="name" label="Task" />}
+      {searches && <Field name="text" label="Contains" />}
       <button type="button" class="fold" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
-        {["Filters", ...active].join(" · ")}
+        {["More filters", ...(isOpen ? [] : active)].join(" · ")}
       </button>
-      {fields.map(([name, label]) => (
-        <Field key={name} name={name} label={label} />
-      ))}
+      <div class="filters rare" hidden={!isOpen}>
+        {rare.map(([name, label]) => (
+          <Field key={name} name={name} label={label} />
+        ))}
+        {searches && <StateField />}
+        <label>
+          Top-level only
+          <input
+            type="checkbox"
+            checked={query.get("roots") === "true"}
+            onChange={({ currentTarget: { checked } }) =>
+              setQuery({ roots: checked ? "true" : undefined, cursor: undefined })
+            }
+          />
+        </label>
+      </div>
       <Names id="queues" of={names.value?.queues} />
       <Names id="names" of={names.value?.kinds} />
-      {searches && (
-        <label>
-          State
-          <select
-            value={query.get("state") ?? ""}
-            onChange={({ currentTarget: { value } }) =>
-              setQuery({ state: value || undefined, cursor: undefined })
-            }
-          >
-            <option value="">any</option>
-            {TASK_STATES.map((state) => (
-              <option key={state} value={state}>
-                {state === "pending" ? "waiting" : state}
-              </option>
-            ))}
-          </select>
-        </label>
-      )}
-      <label>
-        Top-level only
-        <input
-          type="checkbox"
-          checked={query.get("roots") === "true"}
-          onChange={({ currentTarget: { checked } }) =>
-            setQuery({ roots: checked ? "true" : undefined, cursor: undefined })
-          }
-        />
-      </label>
     </form>
+  );
+}
+
+function StateField() {
+  return (
+    <label>
+      State
+      <select
+        value={route.value.query.get("state") ?? ""}
+        onChange={({ currentTarget: { value } }) =>
+          setQuery({ state: value || undefined, cursor: undefined })
+        }
+      >
+        <option value="">any</option>
+        {TASK_STATES.map((state) => (
+          <option key={state} value={state}>
+            {state === "pending" ? "waiting" : state}
+          </option>
+        ))}
+      </select>
+    </label>
   );
 }
 

@@ -4,13 +4,14 @@ import type { ComponentChildren } from "preact";
 import type { TaskRow, TaskTab } from "../../src/client/index.ts";
 import { shortId } from "../ids.ts";
 import { useOwnKeys } from "../keys.ts";
+import { shownStateOf } from "../shown-state.ts";
 import { linkTo, may, past } from "../state.ts";
 import { Bar, State, Table } from "./basics.tsx";
 import { besideOnClick, openTask, showBeside } from "./beside.tsx";
 import { Bulk, retryTasks } from "./bulk.tsx";
 import type { StillRow } from "./still.tsx";
 import { Tags } from "./tags.tsx";
-import { Ago, Since } from "./time.tsx";
+import { Ago, durationText, Since } from "./time.tsx";
 
 /** The id of the task whose row has the focus, or which is shown beside the list. */
 function currentId(): string | undefined {
@@ -89,6 +90,7 @@ export function TaskTable({
             : []),
           ...["State", "Task", "Id", "Queue", ...(withNode ? ["Node"] : [])],
           tab === "scheduled" ? "Due" : "When",
+          "Duration",
           tab === "workflows" ? "Waiting for" : "Input or error",
         ]}
       >
@@ -120,7 +122,7 @@ function Row({
   readonly isChosen: boolean;
   readonly choose: ((id: string) => void) | undefined;
 }) {
-  const { id, name, state, asleep, attempt } = row;
+  const { id, name, attempt } = row;
   const isOpen = openTask() === id;
   return (
     <tr
@@ -140,7 +142,7 @@ function Row({
         </td>
       )}
       <td class="is">
-        <State of={state} asleep={asleep} stopping={row.stopping} />
+        <State of={isThere(row) ? shownStateOf(row) : "removed"} />
         {row.finishedAt === undefined && !row.stopping && row.progress !== undefined && (
           <Bar percent={row.progress} label={`Progress of ${id}`} />
         )}
@@ -160,7 +162,11 @@ function Row({
       </td>
       {withNode && <NodeCell of={row} />}
       <td class="when">
-        <When of={row} />
+        <Ago at={timeOf(row, tab)} />
+      </td>
+      <td class="duration">
+        {row.activeSince && isThere(row) && <Since at={row.activeSince} />}
+        {row.durationMs !== undefined && durationText(row.durationMs)}
       </td>
       <td class="cut" title={row.error ?? row.input}>
         <About of={row} tab={tab} />
@@ -183,16 +189,9 @@ function About({ of: row, tab }: { readonly of: StillRow; readonly tab: TaskTab 
   return row.error ? <span class="bad">{row.error}</span> : <code>{row.input}</code>;
 }
 
-function When({ of: row }: { readonly of: StillRow }) {
-  switch (row.state) {
-    case "running":
-      return row.startedAt ? <Since at={row.startedAt} /> : null;
-    case "scheduled":
-      if (row.asleep) return <Ago at={row.createdAt} />;
-      return row.dueAt ? <Ago at={row.dueAt} /> : null;
-    case "pending":
-      return <Ago at={row.createdAt} />;
-    default:
-      return <Ago at={row.finishedAt} />;
-  }
+/** When it is due, or else when it ended, started or was created. */
+function timeOf(row: StillRow, tab: TaskTab): string | undefined {
+  const { state, asleep, dueAt, finishedAt, activeSince, createdAt } = row;
+  const showsDue = state === "scheduled" && (!asleep || tab === "scheduled");
+  return showsDue ? dueAt : (finishedAt ?? activeSince ?? createdAt);
 }

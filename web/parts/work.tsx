@@ -54,7 +54,7 @@ function linkToWork(from: number, to: number, whose: Whose): string {
 }
 
 /** Shortens a commit hash as Git does. */
-function releaseText(release: string): string {
+export function releaseText(release: string): string {
   return release.replace(/\b([\da-f]{7})[\da-f]{33,}\b/, "$1");
 }
 
@@ -138,9 +138,9 @@ function Plots({ of: { points, everyMs = MINUTE_MS, releases = [], now }, whose 
           series={[
             { name: "mean", colour: "accent", values: pick((point) => point[mean]), fill: true },
             {
-              name: "≈ 95th percentile",
+              name: "95th percentile, at most",
               colour: "warn",
-              values: pick((point) => point[time]?.[1]),
+              values: pick((point) => point[`${time}Bounds`]?.p95[1]),
             },
           ]}
         />

@@ -95,5 +95,15 @@ export function ageText(ms: number): string {
   return `${Math.floor(seconds / 86_400)}d`;
 }
 
+/**
+ * A range of times in one unit, as `from`, `to` and the unit: `[100, 250, "ms"]`. It is rounded
+ * outwards, so that it contains every time of the given range.
+ */
+export function rangeInOneUnit(minMs: number, maxMs: number): [number, number, string] {
+  const units = Object.entries(UNIT_MS);
+  const [unit, unitMs] = units.find(([, each]) => maxMs >= 10 * each) ?? ["ms", 1];
+  return [Math.floor(minMs / unitMs), Math.ceil(maxMs / unitMs), unit];
+}
+
 /** Longest time for which anything is kept, delayed or awaited. */
 export const TEN_YEARS_MS: number = 3_650 * 86_400_000;

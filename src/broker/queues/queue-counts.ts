@@ -42,26 +42,56 @@ export interface QueueCounts {
   readonly failedExact: boolean;
 }
 
-/** Adds the counts to these views. `maxEntries` is a multiple of 1,000, the size of a page. */
+/** Adds the counts to these views. */
 export async function withCounts<View extends { readonly queue: string }>(
   store: Store,
   now: number,
   views: readonly View[],
-  maxEntries: number = ENTRIES_MAX,
 ): Promise<(View & QueueCounts)[]> {
   if (views.length === 0) return [];
   const only = views.length === 1 ? views[0]?.queue : undefined;
+  const { ofQueue } = await readCounts(store, now, ENTRIES_MAX, only);
+  return views.map((view) => ({ ...view, ...ofQueue(view.queue) }));
+}
+
+/** The counts of each queue, and their total. */
+export interface StoreCounts {
+  readonly ofQueue: (queue: string) => QueueCounts;
+  readonly total: QueueCounts;
+}
+
+/**
+ * Counts scheduled tasks, and the failed tasks of all queues or `only` of one. `maxEntries` is a
+ * multiple of 1,000, the size of a page.
+ */
+export async function readCounts(
+  store: Store,
+  now: number,
+  maxEntries: number,
+  only?: string,
+): Promise<StoreCounts> {
   const [scheduled, failed] = await Promise.all([
     countScheduled(store, now, maxEntries),
     countFailed(store, only, maxEntries),
   ]);
-  return views.map((view) => ({
-    ...view,
-    scheduled: scheduled.counts.get(view.queue) ?? 0,
-    scheduledExact: scheduled.exact,
-    failed: failed.counts.get(view.queue) ?? 0,
-    failedExact: failed.isExact(view.queue),
-  }));
+  return {
+    ofQueue: (queue) => ({
+      scheduled: scheduled.counts.get(queue) ?? 0,
+      scheduledExact: scheduled.exact,
+      failed: failed.counts.get(queue) ?? 0,
+      failedExact: failed.isExact(queue),
+    }),
+    total: {
+      scheduled: sumOf(scheduled.counts),
+      scheduledExact: scheduled.exact,
+      failed: sumOf(failed.counts),
+      failedExact: failed.isWhole,
+    },
+  };
+}
+
+function sumOf(counts: ReadonlyMap<string, number>): number {
+  return [...counts.values()].reduce((sum, count) => sum + count, 0);
 }
 
 function add(counts: Map<string, number>, queue: string | undefined): void {
@@ -88,7 +118,7 @@ async function countFailed(store: Store, only: string | undefined, maxEntries: n
   }
   // A count is exact if the scan has passed the queue's whole range without skipping.
   const isExact = (queue: string) => !truncated.has(queue) && failedRange(queue).end <= start;
-  return { counts, isExact };
+  return { counts, isExact, isWhole: truncated.size === 0 && start >= range.end };
 }
 
 async function countScheduled(store: Store, now: number, maxEntries: number) {

@@ -102,11 +102,12 @@ export async function whyRunning(
   }
   if (hasWorker) {
     const since = state?.takenAt === undefined ? "" : ` for ${ageText(now - state.takenAt)}`;
+    const activity = summary.steps ? "in progress" : "running";
     const where = worker
       ? `on ${locationText(worker)}`
       : `on worker ${state?.worker}, which lost its lease and has reclaimed it`;
     const agent = redacted.agent === undefined ? "" : `, on agent ${redacted.agent}`;
-    const text = `Attempt ${state?.attempt} has been running${since} ${where}${agent}`;
+    const text = `Attempt ${state?.attempt} has been ${activity}${since} ${where}${agent}`;
     const show = hasSteps(state) ? (`etask tasks tree ${id}` as const) : undefined;
     reasons.push(because("running", text, show ?? `etask tasks log ${id} --follow`));
   }

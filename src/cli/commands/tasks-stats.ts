@@ -2,14 +2,15 @@
  * Prints the result of `etask tasks stats` as a table: one row per period with the numbers of
  * attempts and their waiting and running times, then the totals and the releases that started.
  */
-import { ageText } from "../../base/time/duration.ts";
+import { ageText, rangeInOneUnit } from "../../base/time/duration.ts";
 import type { TaskStats, TimeSummary, WorkSummary } from "../../index.ts";
 import type { Cli } from "../cli.ts";
 import type { Presentation } from "../operation-commands.ts";
 
 /** `etask tasks stats` */
 export const SHOW_STATS: Presentation = {
-  notes: "Means are exact. The 95th percentiles (P95) are right to a factor of 2.5.",
+  notes:
+    "Means are exact. A 95th percentile (P95) lies within the range shown. FAILED includes steps.",
   examples: ["--since 24h --name mail.send", "--since 7d --every 1d", "--since 2d --until 1d"],
   render: printStats,
 };
@@ -37,5 +38,8 @@ function cellsOf({ succeeded, failed, retried, wait, run }: WorkSummary): string
 
 function timesOf(times: TimeSummary | undefined): string[] {
   if (!times) return ["-", "-"];
-  return [times.meanMs, times.p95Ms].map((ms) => (ms < 10_000 ? `${ms}ms` : ageText(ms)));
+  const { meanMs, p95Bounds } = times;
+  const [from, to, unit] = rangeInOneUnit(p95Bounds.minMs, p95Bounds.maxMs);
+  const mean = meanMs < 10_000 ? `${meanMs}ms` : ageText(meanMs);
+  return [mean, from === to ? `${to}${unit}` : `${from}-${to}${unit}`];
 }

@@ -384,6 +384,7 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
       "snoozed": {"type":"number","format":"double"},
       "waitsFor": {"type":"string"},
       "asleep": {"type":"boolean"},
+      "awake": {"type":"boolean"},
       "stopping": {"type":"boolean"},
       "attempts": {"type":"array","items":{"$ref":"#/components/schemas/AttemptView"}},
       "input": {},
@@ -799,14 +800,24 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
     },
     "required": ["id","name","queue","reason","attempt","error","failedAt"]
   },
+  "TimeBounds": {
+    "type": "object",
+    "properties": {
+      "minMs": {"type":"number","format":"double"},
+      "maxMs": {"type":"number","format":"double"}
+    },
+    "required": ["minMs","maxMs"]
+  },
   "TimeSummary": {
     "type": "object",
     "properties": {
       "meanMs": {"type":"number","format":"double"},
       "medianMs": {"type":"number","format":"double"},
-      "p95Ms": {"type":"number","format":"double"}
+      "p95Ms": {"type":"number","format":"double"},
+      "medianBounds": {"$ref":"#/components/schemas/TimeBounds"},
+      "p95Bounds": {"$ref":"#/components/schemas/TimeBounds"}
     },
-    "required": ["meanMs","medianMs","p95Ms"]
+    "required": ["meanMs","medianMs","p95Ms","medianBounds","p95Bounds"]
   },
   "WorkPeriod": {
     "type": "object",
@@ -1257,6 +1268,20 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
           "removed",
           "running",
           "scheduled",
+          "succeeded"
+        ]
+      },
+      "shownState": {
+        "type": "string",
+        "enum": [
+          "cancelled",
+          "expired",
+          "failed",
+          "in progress",
+          "pending",
+          "running",
+          "scheduled",
+          "stopping",
           "succeeded"
         ]
       },

@@ -30,7 +30,8 @@ export const HISTORY: View = {
       if (Object.keys(changed).length === 0) continue;
       // Only the last of several progress reports in a row is shown.
       if (isProgress(changed) && isProgress(rows.at(-1)?.changed)) rows.pop();
-      rows.push({ revision, at, changed });
+      const isInProgress = "state" in changed && (task?.asleep || task?.awake);
+      rows.push({ revision, at, changed, ...(isInProgress && { shownState: "in progress" }) });
     }
     const complete = rows.length <= ROWS_MAX && history.complete;
     return { rows: rows.slice(-ROWS_MAX), complete, ...momentOf(deps) } satisfies HistoryAnswer;

@@ -4,9 +4,9 @@
  */
 import { MINUTE_MS } from "../../base/time/minute.ts";
 import { requireInteger } from "../../base/values/options.ts";
-import type { StatPoint, StatSeries, WorkDone } from "../../client/contract.ts";
+import type { PercentileBounds, StatPoint, StatSeries, WorkDone } from "../../client/contract.ts";
 import { readTaskStats } from "../../task/read/work-series.ts";
-import type { TimeSummary, WorkSummary } from "../../task/read/work-summary.ts";
+import type { TimeBounds, TimeSummary, WorkSummary } from "../../task/read/work-summary.ts";
 import { momentOf, type View } from "./view.ts";
 
 const MINUTES_MAX = 30 * 24 * 60;
@@ -35,7 +35,21 @@ export const STATS: View = {
 
 /** A summary as it is sent. */
 export function workOf({ succeeded, failed, retried, wait, run }: WorkSummary): WorkDone {
-  return { succeeded, failed, retried, wait: quantiles(wait), run: quantiles(run) };
+  return {
+    succeeded,
+    failed,
+    retried,
+    wait: quantiles(wait),
+    run: quantiles(run),
+    waitBounds: boundsOf(wait),
+    runBounds: boundsOf(run),
+  };
+}
+
+/** The bounds of the median and the 95th percentile in seconds. */
+export function boundsOf(times: TimeSummary | undefined): PercentileBounds | undefined {
+  const inSeconds = ({ minMs, maxMs }: TimeBounds) => [minMs / 1_000, maxMs / 1_000] as const;
+  return times && { median: inSeconds(times.medianBounds), p95: inSeconds(times.p95Bounds) };
 }
 
 /** Median and 95th percentile in seconds. */

@@ -28,15 +28,28 @@ export function rowOf(view: TaskView, { redact }: ViewDeps): TaskRow {
     idle: task.when === "idle",
     progress: task.progress?.percent,
     ...(task.asleep && { asleep: task.asleep, waitsFor: task.waitsFor }),
+    ...(task.awake && { awake: task.awake, waitsFor: task.waitsFor }),
     ...(task.stopping && { stopping: task.stopping }),
     // A custom `redact` may copy the task through JSON, which has no dates.
     createdAt: view.createdAt.toISOString(),
     startedAt: view.startedAt?.toISOString(),
     finishedAt: view.finishedAt?.toISOString(),
     dueAt: view.dueAt?.toISOString(),
+    ...durationOf(view),
     input: input && shortened(input, INPUT_SHOWN_MAX),
     error: error && shortError(error),
   };
+}
+
+/** The time of the attempt that is under way, or that ended the task. */
+function durationOf(task: TaskView): Pick<TaskRow, "activeSince" | "durationMs"> {
+  // The attempt of a workflow that is asleep is not listed.
+  if (task.asleep) return { activeSince: (task.firstStartedAt ?? task.startedAt)?.toISOString() };
+  const last = task.attempts.at(-1);
+  if (!last) return {};
+  if (!last.endedAt) return { activeSince: last.startedAt.toISOString() };
+  if (!task.finishedAt) return {};
+  return { durationMs: Math.max(0, last.endedAt.getTime() - last.startedAt.getTime()) };
 }
 
 /** An error in one line. */

@@ -86,6 +86,7 @@ function taskOf(tree: TaskTree, deps: ViewDeps, isItem: boolean): TreeTask {
     name: row.name,
     state: row.state,
     asleep: row.asleep,
+    awake: row.awake,
     stopping: row.stopping,
     attempt: row.attempt,
     progress: row.progress,

@@ -3,8 +3,9 @@
 import { INSTANT_MS_MAX } from "../../base/time/date.ts";
 import { systemRandom } from "../../base/values/random.ts";
 import { hasNodes } from "../../broker/nodes/list.ts";
-import { withCounts } from "../../broker/queues/queue-counts.ts";
+import { readCounts } from "../../broker/queues/queue-counts.ts";
 import { listQueues, type QueueLoad } from "../../broker/queues/queue-view.ts";
+import { viewWorkers } from "../../broker/queues/worker-view.ts";
 import { viewHeldWork } from "../../broker/why/why-queue.ts";
 import type { HealthAnswer } from "../../client/contract.ts";
 import type { FailedCount, NameList, Overview, QueueList } from "../../client/overview-answer.ts";
@@ -12,6 +13,7 @@ import { causesFirst, examineStore, examineWork } from "../../diagnosis/examine.
 import type { Finding } from "../../diagnosis/finding.ts";
 import { countIn } from "../../store/range.ts";
 import { dueRange, failedRange } from "../../task/keys/keyspace.ts";
+import { slotsInUse } from "../slots.ts";
 import { concernsOf } from "./concerns.ts";
 import { ERRORS } from "./errors.ts";
 import { HISTORY } from "./history.ts";
@@ -41,6 +43,7 @@ const OVERVIEW: View = {
       waiting: sum(({ waiting }) => waiting),
       running: sum(({ running }) => running),
       slots: workers.reduce((all, { concurrency }) => all + concurrency, 0),
+      slotsInUse: viewWorkers(workers, work.running).reduce((all, one) => all + slotsInUse(one), 0),
       workers: workers.filter(({ concurrency }) => concurrency > 0).length,
       scheduled: await countIn(store, dueRange(INSTANT_MS_MAX)),
       failed: await countIn(store, failedRange()),
@@ -60,8 +63,9 @@ export const QUEUES: View = {
   maxAgeMs: 2_000,
   read: async (deps) => {
     const { queues } = await viewHeldWork(deps.store, deps.now);
-    const rows = await withCounts(deps.store, deps.now, queues, COUNTED_MAX);
-    return { rows: asSent(rows), ...momentOf(deps) } satisfies QueueList;
+    const { ofQueue, total } = await readCounts(deps.store, deps.now, COUNTED_MAX);
+    const rows = queues.map((load) => ({ ...load, ...ofQueue(load.queue) }));
+    return { rows: asSent(rows), total, ...momentOf(deps) } satisfies QueueList;
   },
 };
 

@@ -13,7 +13,9 @@ import type { LostWorkerView, Store } from "../../index.ts";
 import { readAgents } from "../../kinds/rpc/list-agents.ts";
 import { readBounded } from "../../store/bounded-reads.ts";
 import { readEachWorker } from "../../task/read/read-statistics.ts";
+import { shownStateOf } from "../../task/read/summary.ts";
 import { readTask } from "../../task/read/task-reader.ts";
+import { slotsInUse } from "../slots.ts";
 import { paceOf } from "../worker-pace.ts";
 import { asSent, momentOf, type View } from "./view.ts";
 
@@ -37,10 +39,16 @@ export const WORKERS: View = {
     const rows = await readBounded(store, liveWorkers, async (worker, store) => {
       const minutes = Math.ceil((until - worker.startedAt.getTime()) / MINUTE_MS);
       const runningTasks = running.tasks.filter((task) => task.worker === worker.id);
+      const tasks = await longestRunning(store, runningTasks);
+      // The tasks are newer than the worker's own count.
+      const waiting = tasks.filter(({ shownState }) => shownState === "in progress").length;
+      const awake = Math.min(worker.running, Math.max(worker.awake ?? 0, waiting));
       return {
         ...worker,
+        ...(awake > 0 && { awake }),
+        slotsInUse: slotsInUse({ ...worker, awake }),
         pace: paceOf(done, worker.id, Math.min(Math.max(0, minutes), STATISTICS_MINUTES)),
-        tasks: await longestRunning(store, runningTasks),
+        tasks,
       };
     });
     const { items: lost } = await app.workers.lost(past);
@@ -68,7 +76,8 @@ function longestRunning(
   const first = runningTasks.toSorted((a, b) => timeOf(a) - timeOf(b)).slice(0, TASKS_MAX);
   return readBounded(store, first, async ({ id, takenAt }, store) => {
     const task = await readTask(store, id);
-    return { id, name: task?.spec.name ?? id, since: takenAt?.toISOString() };
+    const shownState = task && shownStateOf(task);
+    return { id, name: task?.spec.name ?? id, since: takenAt?.toISOString(), shownState };
   });
 }
 
@@ -77,7 +86,7 @@ async function withTaskStates(store: Store, worker: LostWorkerView): Promise<Los
   const became = await readBounded(store, ids, async (id, store) => {
     const task = await readTask(store, id);
     const state = task ? (task.state?.state ?? "pending") : ("removed" as const);
-    return { id, name: task?.spec.name, state };
+    return { id, name: task?.spec.name, state, shownState: task && shownStateOf(task) };
   });
   return { ...asSent(worker), became };
 }

@@ -52,14 +52,14 @@ export function summaryOf(task: SummedRecords): TaskSummary {
   return { status: statusOf(task, state, steps, until), waitsFor, until, steps };
 }
 
-/** A state as the dashboard names it. A workflow that sleeps is not merely `scheduled`. */
+/** A state as the dashboard names it. A workflow that waits, asleep or awake, is `in progress`. */
 export type ShownState = TaskState | "in progress" | "stopping";
 
 /** The state of a task as the dashboard names it. */
 export function shownStateOf(task: SummedRecords): ShownState {
-  const { state, asleep } = currentState(task.spec, task.state);
-  if (summaryOf(task).steps?.stopping) return "stopping";
-  return state === "scheduled" && asleep ? "in progress" : state;
+  const { steps } = summaryOf(task);
+  if (steps) return steps.stopping ? "stopping" : "in progress";
+  return currentState(task.spec, task.state).state;
 }
 
 /**

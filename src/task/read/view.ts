@@ -83,6 +83,8 @@ export interface TaskView<Progress = unknown> extends SettingsView {
   readonly waitsFor: string | undefined;
   /** It is in progress, and waits for the step in `waitsFor`. */
   readonly asleep?: true;
+  /** Like `asleep`, but its handler stays in memory, so its state is `running`. It uses no slot. */
+  readonly awake?: true;
   /** A failure has stopped its `ctx.map`, and it waits only for the tasks that had started. */
   readonly stopping?: true;
   /** The last attempts, at most 21, in order. */
@@ -231,6 +233,7 @@ export function viewOf({ spec, state, progress, cancel, ...rest }: ViewedRecords
     snoozed: snoozesOf(current),
     waitsFor,
     ...(waitOf(current) === "steps" && { asleep: true as const }),
+    ...(steps && current.state === "running" && { awake: true as const }),
     ...(steps?.stopping && { stopping: true as const }),
     attempts: attemptViews(rest.attempts ?? [], current, lateExit),
     input: shownPayload(spec.input),

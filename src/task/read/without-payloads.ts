@@ -13,7 +13,7 @@ export function withoutPayloads({ lateResult: _payload, ...task }: TaskView): Ta
     node: undefined,
     waitsForNode: undefined,
     // The names of steps are no payload, the reason of a snooze is.
-    waitsFor: task.asleep ? task.waitsFor : undefined,
+    waitsFor: task.asleep || task.awake ? task.waitsFor : undefined,
     progress: task.progress && { ...task.progress, detail: undefined },
     error: nameOf(task.error),
     attempts: task.attempts.map(({ agent: _named, ...attempt }) => ({

@@ -9,6 +9,15 @@ export interface TimeSummary {
   readonly meanMs: number;
   readonly medianMs: number;
   readonly p95Ms: number;
+  /** The true median and 95th percentile lie within these bounds. */
+  readonly medianBounds: TimeBounds;
+  readonly p95Bounds: TimeBounds;
+}
+
+/** The least and the most that a time can be. */
+export interface TimeBounds {
+  readonly minMs: number;
+  readonly maxMs: number;
 }
 
 /** The attempts that ended in a period. A time is absent if none was measured. */
@@ -52,33 +61,38 @@ export class WorkCounter {
 function summaryOf(times: TimeCounter): TimeSummary | undefined {
   const total = times.counts.reduce((sum, count) => sum + count, 0);
   if (total === 0) return undefined;
+  const [median, p95] = [quantileOf(times, total, 0.5), quantileOf(times, total, 0.95)];
   return {
     meanMs: Math.round(times.sumMs / total),
-    medianMs: quantileMs(times, total, 0.5),
-    p95Ms: quantileMs(times, total, 0.95),
+    medianMs: median.estimateMs,
+    p95Ms: p95.estimateMs,
+    medianBounds: median.bounds,
+    p95Bounds: p95.bounds,
   };
 }
 
 /**
- * Estimates a quantile from a histogram; `share` is 0.5 for the median.
+ * Bounds and estimates a quantile from a histogram; `share` is 0.5 for the median.
  *
- * It finds the bucket of that quantile, and returns the geometric mean of the bucket's bounds. The
- * upper bound is capped by the longest time. No bucket spans more than a factor of 6, so the
- * estimate is wrong by less than a factor of 2.5. The first and the last bucket have only one
- * bound, which is returned.
+ * The bounds are those of the quantile's bucket, narrowed by the longest time and the sum. The
+ * estimate is their geometric mean. No bucket spans more than a factor of 6, so it is wrong by less
+ * than a factor of 2.5. In the first bucket it is the upper bound, and in the last one 2 hours.
  */
-function quantileMs({ counts, maxMs, sumMs }: TimeCounter, total: number, share: number): number {
+function quantileOf({ counts, maxMs, sumMs }: TimeCounter, total: number, share: number) {
   const rank = Math.ceil(total * share);
   let before = 0;
   const bucket = counts.findIndex((count) => {
     before += count;
     return before >= rank;
   });
-  const [from, bound] = [TIME_BUCKETS_S[bucket - 1], TIME_BUCKETS_S[bucket]];
-  if (bound === undefined) return (from ?? 0) * 1_000;
-  const to = Math.min(bound, maxMs / 1_000);
-  // The sum gives another lower bound: even if all later times were the longest one, the first
-  // `rank` times must make up the rest of the sum.
-  const least = Math.min(to, (sumMs - (total - rank) * maxMs) / rank / 1_000);
-  return Math.round(Math.sqrt(Math.max(from ?? to, least) * to) * 1_000);
+  const bucketStartMs = (TIME_BUCKETS_S[bucket - 1] ?? 0) * 1_000;
+  const bucketEndMs = (TIME_BUCKETS_S[bucket] ?? Infinity) * 1_000;
+  const most = Math.min(bucketEndMs, maxMs);
+  // Even if all later times were the longest one, the first `rank` times must make up the rest of
+  // the sum.
+  const leastBySum = (sumMs - (total - rank) * maxMs) / rank;
+  const least = Math.min(most, Math.max(bucketStartMs, leastBySum));
+  const bounds = { minMs: Math.floor(least), maxMs: Math.ceil(most) };
+  if (bucketEndMs === Infinity) return { bounds, estimateMs: bucketStartMs };
+  return { bounds, estimateMs: Math.round(bucket === 0 ? most : Math.sqrt(least * most)) };
 }

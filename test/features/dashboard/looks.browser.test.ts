@@ -17,7 +17,7 @@ test("on a phone, last week's plots lead to an hour's tasks, whose filters are f
   await page.getByText("Release 9fceb02:").waitFor();
   await page.getByRole("img", { name: "Run time" }).locator("canvas").waitFor();
   await page.getByText("Most work:").getByRole("link").click();
-  const fold = page.getByRole("button", { name: "Filters · Queue: mail" });
+  const fold = page.getByRole("button", { name: "More filters" });
   await fold.waitFor();
   expect(decodeURIComponent(page.url())).toContain(`until=${new Date(at + HOUR_MS).toISOString()}`);
   expect(await page.getByLabel("Id starts with").isVisible()).toBe(false);

@@ -36,7 +36,7 @@ test.each([1_280, 390])("tasks and steps name their nodes at %i px", async (widt
     expect(await page.evaluate(JUDGE)).toEqual({ violations: [], tooWide: 0 });
   };
   await sees("waits for rack=z");
-  if (width < 400) await page.getByRole("button", { name: "Filters" }).click();
+  await page.getByRole("button", { name: "More filters" }).click();
   await page.getByRole("searchbox", { name: "Node", exact: true }).fill("b1");
   await page.keyboard.press("Enter");
   await expect.poll(() => page.locator("tr[data-id]").count()).toBe(1);

@@ -82,7 +82,7 @@ const stories = {
     await using watched = await openPage(browser, served.url);
     const { page } = watched;
     await page.getByRole("link", { name: "Tasks", exact: true }).click();
-    await page.getByRole("link", { name: "Waiting", exact: true }).click();
+    await page.getByRole("link", { name: /^Waiting \d+$/ }).click();
     await page.getByRole("link", { name: "waits" }).click();
     await page.getByText(/All slots are busy/).waitFor();
     calls[1]?.end.resolve({ sectors: 7 });

@@ -1,0 +1,142 @@
+/** The page of one queue. */
+import type { QueueList, StatSeries } from "../../src/client/index.ts";
+import { act } from "../acting.ts";
+import { useAnswer } from "../answers.ts";
+import { Answer, CommandTemplate, Heading } from "../parts/basics.tsx";
+import { confirm, REASON } from "../parts/confirm.tsx";
+import { Help, ReasonText } from "../parts/help.tsx";
+import { Numbers } from "../parts/numbers.tsx";
+import { PauseButtons } from "../parts/pause-buttons.tsx";
+import { Ago, Since } from "../parts/time.tsx";
+import { Work } from "../parts/work.tsx";
+import { linkTo, may, past } from "../state.ts";
+import { countText, tabCounts } from "../tab-counts.ts";
+import { QueueSettings, SettingsFacts } from "./queue-settings.tsx";
+import { type Queue, waitsSince } from "./queues.tsx";
+import { Tasks } from "./tasks.tsx";
+
+/** One queue: its workers, its settings, its waiting tasks. */
+export function QueuePage({ name }: { readonly name: string }) {
+  const queues = useAnswer("queues", {});
+  const stats = useAnswer("stats", { minutes: LATELY, queue: name });
+  const found = queues.answer?.rows.find(({ queue }) => queue === name);
+  return (
+    <>
+      <Heading aside={found && <QueueActions of={found} />}>Queue {name}</Heading>
+      <Answer of={queues}>
+        {() => <QueueFacts name={name} of={found} stats={stats.answer?.points} />}
+      </Answer>
+      <Work queue={name} />
+      <Tasks queue={name} counts={found && tabCounts([found], found)} />
+    </>
+  );
+}
+
+/** What the queue's pause and its lack of workers do not say already. */
+function isNew({ reason: { code } }: NonNullable<Queue["held"]>[number]): boolean {
+  return code !== "paused" && code !== "no-worker";
+}
+
+/** Minutes over which the pace of a queue is measured. */
+const LATELY = 15;
+
+/** How many tasks have ended a minute lately. */
+function rateOf(points: StatSeries["points"] = []): number {
+  const ended = points.slice(-LATELY).map(({ succeeded, failed }) => succeeded + failed);
+  return ended.reduce((sum, each) => sum + each, 0) / LATELY;
+}
+
+function QueueFacts({
+  name,
+  of,
+  stats,
+}: {
+  readonly name: string;
+  readonly of: QueueList["rows"][number] | undefined;
+  readonly stats: StatSeries["points"] | undefined;
+}) {
+  if (!of)
+    return <p class="note">This queue has no waiting or running tasks, and no worker serves it.</p>;
+  const { paused, workers, waiting, running, slots, held = [] } = of;
+  const since = waitsSince(of);
+  const rate = rateOf(stats);
+  return (
+    <>
+      <Numbers
+        of={[
+          ["Waiting", waiting, since && <>the oldest for {<Since at={since} />}</>],
+          ["Running", countText(running, of.runningExact)],
+          ["Scheduled", countText(of.scheduled, of.scheduledExact)],
+          ["Failed", countText(of.failed, of.failedExact), "excl. steps"],
+          ["Workers", workers, `with ${slots} ${slots === 1 ? "slot" : "slots"}`],
+          [
+            "Done per minute",
+            rate < 10 ? Math.round(rate * 10) / 10 : Math.round(rate),
+            `over the last ${LATELY} minutes`,
+          ],
+        ]}
+      />
+      {paused && (
+        <p class="note warn">
+          Paused <Ago at={paused.at} />
+          {paused.by ? ` by ${paused.by}` : ""}
+          {paused.reason ? `: ${paused.reason}` : ""}.{" "}
+          {running === 0 ? "None of its tasks are running." : `Tasks still running: ${running}.`}
+        </p>
+      )}
+      {workers === 0 && waiting > 0 && !paused && (
+        <p class="note bad">
+          No worker serves this queue. Start one:{" "}
+          <CommandTemplate text={`etask worker --app FILE --queue ${name}`} />
+        </p>
+      )}
+      {held.filter(isNew).map(({ reason, count, atLeast, first, since, waitFor }) => (
+        <p key={waitFor} class="note warn">
+          {atLeast && "At least "}
+          <a href={linkTo("task", first)}>{count.toLocaleString("en")}</a>{" "}
+          {count === 1 ? "task is waiting" : "tasks are waiting"} for {waitFor},{" "}
+          {count > 1 && "the oldest "}for <Since at={since} />. <ReasonText of={reason} />.{" "}
+          <Help of={reason} queue={name} />
+        </p>
+      ))}
+      <SettingsFacts of={of} />
+      <QueueSettings of={of} />
+    </>
+  );
+}
+
+function QueueActions({ of }: { readonly of: Queue }) {
+  const { queue, paused, revision, waiting } = of;
+  if (past.value !== undefined) return null;
+  const pause = async () => {
+    const reason = await confirm({
+      title: `Pause ${queue}?`,
+      text: "No new tasks will start. Running tasks continue, and this page shows when they are done.",
+      yes: "Pause",
+      field: REASON,
+    });
+    if (reason !== undefined) act({ action: "pause", queue, reason, revision }, "is paused");
+  };
+  const purge = async () => {
+    const title = `Remove ${waiting.toLocaleString("en")} waiting tasks?`;
+    const text = "They are permanently removed and will not run.";
+    const sure = await confirm({ title, text, yes: "Remove them", typed: queue });
+    if (sure !== undefined) act({ action: "purge", queue }, "purged");
+  };
+  return (
+    <div class="actions">
+      {may("pause") && (
+        <PauseButtons
+          isPaused={paused !== undefined}
+          pause={pause}
+          resume={() => act({ action: "resume", queue, revision }, "resumed")}
+        />
+      )}
+      {may("purge") && (
+        <button type="button" disabled={waiting === 0} onClick={purge}>
+          Purge
+        </button>
+      )}
+    </div>
+  );
+}
