@@ -222,8 +222,12 @@ function timeColumn(field: "wait" | "run" | "lasted", title: string, mean: Mean)
       <>
         {durationText(seconds * 1_000)}
         {factor && <small> {factorText(factor, "longer", "shorter")}</small>}
-        <small> median {boundsText(bounds.median)}</small>
-        <small> p95 {boundsText(bounds.p95)}</small>
+        {(["median", "p95"] as const).map((name) => (
+          <small key={name}>
+            {" "}
+            {name} <span>{boundsText(bounds[name])}</span>
+          </small>
+        ))}
       </>
     );
   };
