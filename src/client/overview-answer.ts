@@ -5,7 +5,6 @@
  */
 
 import type { Arrived } from "../base/async/arrived.ts";
-import type { QueueCounts } from "../broker/queues/queue-counts.ts";
 import type { QueueLoad, QueueView } from "../broker/queues/queue-view.ts";
 import type { Fix } from "../broker/why/fix.ts";
 import type { HeldTasks, WhyReason } from "../broker/why/reason.ts";
@@ -89,7 +88,7 @@ export type QueueRow = Arrived<QueueLoad> & { readonly held?: readonly Arrived<H
 export interface QueueList extends ShownMoment {
   readonly rows: readonly (QueueRow & Arrived<QueueView>)[];
   /** The counts of all queues together. */
-  readonly total?: QueueCounts;
+  readonly total?: Pick<QueueView, "scheduled" | "scheduledExact" | "failed" | "failedExact">;
 }
 
 /** The names that a user can choose from; `kinds` are the names of task types. */

@@ -20,7 +20,7 @@ import { hoursBetween } from "../../task/read/work-series.ts";
 import { WorkCounter } from "../../task/read/work-summary.ts";
 import { type KindStatistics, Statistics } from "../../task/records/statistics.ts";
 import { rangeIn, resolveRange } from "../time-range.ts";
-import { boundsOf, quantiles, workOf } from "./stats.ts";
+import { percentileBounds, quantiles, workOf } from "./stats.ts";
 import { momentOf, type View, type ViewDeps } from "./view.ts";
 
 /** `GET api/kinds?since=&until=` */
@@ -127,7 +127,7 @@ function summaryOf(statistics: readonly KindStatistics[]): KindWork {
   return {
     ...workOf(summary),
     lasted: quantiles(lasted),
-    lastedBounds: boundsOf(lasted),
+    lastedBounds: percentileBounds(lasted),
     meanWait: wait && wait.meanMs / 1_000,
     meanRun: run && run.meanMs / 1_000,
     meanLasted: lasted && lasted.meanMs / 1_000,

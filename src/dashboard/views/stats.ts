@@ -41,13 +41,13 @@ export function workOf({ succeeded, failed, retried, wait, run }: WorkSummary): 
     retried,
     wait: quantiles(wait),
     run: quantiles(run),
-    waitBounds: boundsOf(wait),
-    runBounds: boundsOf(run),
+    waitBounds: percentileBounds(wait),
+    runBounds: percentileBounds(run),
   };
 }
 
 /** The bounds of the median and the 95th percentile in seconds. */
-export function boundsOf(times: TimeSummary | undefined): PercentileBounds | undefined {
+export function percentileBounds(times: TimeSummary | undefined): PercentileBounds | undefined {
   const inSeconds = ({ minMs, maxMs }: TimeBounds) => [minMs / 1_000, maxMs / 1_000] as const;
   return times && { median: inSeconds(times.medianBounds), p95: inSeconds(times.p95Bounds) };
 }
