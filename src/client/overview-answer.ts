@@ -58,8 +58,10 @@ export interface Overview extends ShownMoment {
   /** The worst first; empty if nothing needs attention. */
   readonly concerns: readonly Concern[];
   readonly waiting: number;
+  /** Includes workflows that wait in memory for their steps, and use no slot. */
   readonly running: number;
   readonly slots: number;
+  readonly slotsInUse?: number;
   readonly workers: number;
   readonly scheduled: number;
   readonly failed: number;
@@ -85,6 +87,8 @@ export type QueueRow = Arrived<QueueLoad> & { readonly held?: readonly Arrived<H
 /** All queues. */
 export interface QueueList extends ShownMoment {
   readonly rows: readonly (QueueRow & Arrived<QueueView>)[];
+  /** The counts of all queues together. */
+  readonly total?: Pick<QueueView, "scheduled" | "scheduledExact" | "failed" | "failedExact">;
 }
 
 /** The names that a user can choose from; `kinds` are the names of task types. */
