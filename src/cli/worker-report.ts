@@ -10,7 +10,7 @@ export function logWorkerReport(log: Logger, { reason, left }: WorkerReport): vo
   if (reason === "no-beat") {
     log.warn(
       { reason },
-      "no Beat has started the tasks or schedules that are due; run etask doctor",
+      "tasks or schedules are due, but no Beat has acted; omit --no-beat, or run etask doctor",
     );
   } else if (reason === "stalled") {
     log.error({ reason }, "tasks are ready, but none has started for 20s; run etask doctor");

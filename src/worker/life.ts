@@ -425,9 +425,14 @@ export class Life {
     return { ...this.#abilities, settings: this.#settings, taker: this.#taker };
   }
 
-  /** Whether workflows have gone to sleep here, which may still have a branch in memory. */
-  get hasSleepers(): boolean {
-    return this.#executor.abandonedHandlers.hasSleepers;
+  /** Whether a handler goes on although its attempt has ended, as after a hard timeout. */
+  get hasZombies(): boolean {
+    return this.#executor.handlers.length > this.running;
+  }
+
+  /** Whether a workflow has just gone to sleep here, and so may still have a branch in memory. */
+  hasSleptWithin(ms: number): boolean {
+    return this.#executor.abandonedHandlers.hasSleptWithin(ms);
   }
 
   /**

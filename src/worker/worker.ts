@@ -221,8 +221,8 @@ export class Worker implements AsyncDisposable {
    * const { reason, left } = await app.createWorker().runUntilEmpty();
    * ```
    *
-   * @throws StoreError when the store cannot be reached at the start, or later for 20 s while no
-   *   handler runs. Also throws what {@link run} throws.
+   * @throws StoreError when the store cannot be reached at the start, or later for 20 s or more
+   *   while no handler runs. Also throws what {@link run} throws.
    */
   async runUntilEmpty(options: { readonly signal?: AbortSignal } = {}): Promise<WorkerReport> {
     requireKnownKeys("worker.runUntilEmpty", options, ["signal"]);

@@ -54,9 +54,10 @@ export class AbandonedHandlers {
     this.#deps = deps;
   }
 
-  /** Whether a stop would have tasks to check for a wake. */
-  get hasSleepers(): boolean {
-    return this.#recentSleepers.size > 0;
+  /** Whether a task has gone to sleep here in the last `ms`, and has not resumed here. */
+  hasSleptWithin(ms: number): boolean {
+    const oldest = elapsedMs(this.#deps.runtime.clock) - ms;
+    return [...this.#recentSleepers.values()].some(({ since }) => since > oldest);
   }
 
   /** Keeps the next stop from waking the tasks that have gone to sleep so far. */

@@ -6,6 +6,7 @@
  * over the index of due tasks, to the queues. So a task that moves between two reads is still seen.
  */
 
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { overdueState } from "../../broker/moves/overdue.ts";
 import { workersWithTraces } from "../../broker/moves/rescue-worker.ts";
 import { hasBuffered, isDue } from "../../schedule/next-step.ts";
@@ -17,7 +18,6 @@ import { CALLS_RANGE } from "../../task/keys/call-keys.ts";
 import {
   deadlineRange,
   dueRange,
-  dueTime,
   idOfDueKey,
   isHeartbeatKey,
   laterDueRange,
@@ -37,6 +37,8 @@ import { positionOf } from "../../task/records/position.ts";
 import { readReady } from "../take/read-ready.ts";
 import { serves, servesQueue, type TakingParts, whenCouldTake } from "./abilities.ts";
 
+/** The worker stays for tasks that are due within this time, and as long for blocked ones. */
+export const SOON_MS = 5_000;
 const PAGE_SIZE = 200;
 
 /** One reason not to stop yet. */
@@ -50,7 +52,7 @@ export interface Outstanding {
   /** Stays the same for as long as this work makes no progress. */
   readonly id: string;
   /** When it is due, if that may be in the future. */
-  readonly dueAt?: number;
+  readonly dueAt?: number | undefined;
 }
 
 /** What {@link findOutstanding} looks for. */
@@ -59,8 +61,7 @@ export interface Search {
   readonly worker: TakingParts;
   /** Everything that was due by this time counts, whichever queue it is for. */
   readonly startedAt: number;
-  /** The worker's own tasks count if they are due by this time. */
-  readonly horizon: number;
+  readonly now: number;
 }
 
 /** Finds the first outstanding work of each source. */
@@ -69,18 +70,18 @@ export async function findOutstanding(search: Search): Promise<Outstanding[]> {
   const { queues } = search.worker.options;
   await store.inbox?.takeIn?.();
   const found = [
-    await findAny(store, REQUESTS_RANGE, "ready"),
+    await findRequest(store),
     ...(await findTicks(search)),
-    await findMissedDeadline(search),
+    await findDeadline(search),
     await findDeadWorker(store),
     // The Beat starts tasks when their agent has a free slot, or their earlier run has ended.
-    await findAny(store, CALLS_RANGE, "blocked"),
-    await findAny(store, OVER_RANGE, "blocked"),
+    await findBlocked(store, CALLS_RANGE),
+    await findBlocked(store, OVER_RANGE),
     await findDueAtStart(search),
     await findDueSoon(search),
   ];
   const ranges = queues[0] === ALL_QUEUES ? [readyRange()] : queues.map((q) => readyRange(q));
-  for (const range of ranges) found.push(await findReady(search, range));
+  for (const range of ranges) found.push(...(await findReady(search, range)));
   return found.filter((each) => each !== undefined);
 }
 
@@ -94,35 +95,50 @@ function idOf({ key, modRevision }: Pick<Entry, "key" | "modRevision">): string 
   return `${key}@${modRevision}`;
 }
 
-async function findAny(store: Store, range: KeyRange, kind: Outstanding["kind"]) {
-  // Two keys, because one may be the Beat's heartbeat.
-  const { entries } = await store.range(range, { limit: 2, keysOnly: true });
-  const entry = entries.find(({ key }) => !isHeartbeatKey(key));
-  return entry && { kind, id: idOf(entry) };
+async function findRequest(store: Store): Promise<Outstanding | undefined> {
+  const [entry] = (await store.range(REQUESTS_RANGE, { limit: 1, keysOnly: true })).entries;
+  return entry && { kind: "ready", id: idOf(entry) };
 }
 
-/** The schedules that were due at the start, or whose next run waits for an earlier one. */
+/** The work in a range of keys. It makes progress while their number changes. */
+async function findBlocked(store: Store, range: KeyRange): Promise<Outstanding | undefined> {
+  // Two keys, because one may be the Beat's heartbeat.
+  const { entries, count } = await store.range(range, { limit: 2, keysOnly: true, count: true });
+  if (entries.every(({ key }) => isHeartbeatKey(key))) return undefined;
+  return { kind: "blocked", id: `${range.start}#${count}` };
+}
+
+/**
+ * The schedules that were due at the start or, for this worker, soon after it; later runs do not
+ * count, or a frequent schedule would never let it stop. Also runs that wait for an earlier one.
+ */
 async function findTicks({ store, worker, startedAt }: Search): Promise<Outstanding[]> {
   const found: Outstanding[] = [];
   for await (const entry of entriesOf(store, SCHEDULES_RANGE)) {
     const schedule = readOr(entry, decodeSchedule);
     if (!schedule) continue;
-    const { task, queue } = schedule.definition;
-    if (isDue(schedule, startedAt)) found.push({ kind: "due", id: idOf(entry) });
-    else if (hasBuffered(schedule) && serves(worker, task, queue)) {
-      found.push({ kind: "blocked", id: idOf(entry) });
-    }
+    const isOwn = serves(worker, schedule.definition.task, schedule.definition.queue);
+    if (isDue(schedule, isOwn ? startedAt + SOON_MS : startedAt)) {
+      found.push({ kind: "due", id: idOf(entry), dueAt: schedule.nextTick });
+    } else if (isOwn && hasBuffered(schedule)) found.push({ kind: "blocked", id: idOf(entry) });
   }
   return found;
 }
 
-/** A task that the Beat has to end, which may start its hook or resume its parent. */
-async function findMissedDeadline({ store, startedAt }: Search): Promise<Outstanding | undefined> {
-  for await (const entry of entriesOf(store, deadlineRange(startedAt))) {
-    const id = parseDeadlineKey(entry.key)?.id;
+/** A task that the Beat has to end, which may start its undos or its hook, or resume its parent. */
+async function findDeadline(search: Search): Promise<Outstanding | undefined> {
+  const { store, worker, startedAt, now } = search;
+  for await (const entry of entriesOf(store, deadlineRange(now + SOON_MS))) {
+    const { id, at } = parseDeadlineKey(entry.key) ?? {};
     // The Beat leaves some entries overdue on purpose, so only the task can tell.
     const { task } = isId(id) ? await readRecords(store, id) : {};
-    if (task && overdueState(task, startedAt)) return { kind: "due", id: idOf(entry) };
+    if (!task) continue;
+    const isOwn = serves(worker, task.spec.name, positionOf(task.spec, task.state).queue);
+    // If another worker runs the task, it ends the task itself.
+    const countsSoon = isOwn && task.state?.state !== "running";
+    if (overdueState(task, countsSoon ? now + SOON_MS : startedAt)) {
+      return { kind: "due", id: idOf(entry), dueAt: at };
+    }
   }
   return undefined;
 }
@@ -144,7 +160,8 @@ async function findDueAtStart({ store, startedAt }: Search): Promise<Outstanding
 
 /** The next delayed task, retry or sleeping workflow that this worker could take. */
 async function findDueSoon(search: Search): Promise<Outstanding | undefined> {
-  const { store, worker, startedAt, horizon } = search;
+  const { store, worker, startedAt, now } = search;
+  const horizon = now + SOON_MS;
   for await (const entry of entriesOf(store, laterDueRange(startedAt, horizon))) {
     const due = readOr(entry, decodeDue);
     // compat(data): an entry from before 0.5.0 does not name its queue.
@@ -154,15 +171,15 @@ async function findDueSoon(search: Search): Promise<Outstanding | undefined> {
     // A task that waits for an event has an entry too, which only makes the Beat check it.
     const dueAt = continuesAt(currentState(task.spec, task.state));
     if (dueAt === undefined || dueAt > horizon) continue;
-    return { kind: "due", id: idOf(entry), dueAt: dueTime(entry.key) ?? dueAt };
+    return { kind: "due", id: idOf(entry), dueAt };
   }
   return undefined;
 }
 
-/** A waiting task that the worker could take now, or else one that it could take later. */
-async function findReady(search: Search, range: KeyRange): Promise<Outstanding | undefined> {
+/** A waiting task that the worker could take now, or else what it could take later. */
+async function findReady(search: Search, range: KeyRange): Promise<Outstanding[]> {
   const { store, worker } = search;
-  let blocked: Outstanding | undefined;
+  const blockedQueues = new Set<string>();
   const reader = new PageReader(store);
   for (let start = range.start; start < range.end; ) {
     const { entries, more } = await reader.range({ start, end: range.end }, { limit: PAGE_SIZE });
@@ -177,13 +194,16 @@ async function findReady(search: Search, range: KeyRange): Promise<Outstanding |
       }
       const task = readReady(entry);
       const when = task ? whenCouldTake(worker, task) : "never";
-      if (when === "now") return { kind: "ready", id: idOf(entry) };
+      if (when === "now") return [{ kind: "ready", id: idOf(entry) }];
       if (when === "never") continue;
-      blocked = { kind: "blocked", id: idOf(entry) };
+      blockedQueues.add(queue);
       // The worker answers the same for all of the queue's tasks with limits, which may be many.
       if (isSubqueueKey(entry.key)) start = allSubqueuesRange(queue).end;
     }
     if (!more) break;
   }
-  return blocked;
+  const found = await mapConcurrent([...blockedQueues], (queue) =>
+    findBlocked(store, readyRange(queue)),
+  );
+  return found.filter((each) => each !== undefined);
 }

@@ -12,14 +12,13 @@ import { withCounts } from "../../broker/queues/queue-counts.ts";
 import { listQueues, type QueueView } from "../../broker/queues/queue-view.ts";
 import type { Store } from "../../store/store.ts";
 import { StoreError, StoreUnavailableError } from "../../store/store-errors.ts";
+import { redactStoreUrl } from "../../store/store-url.ts";
 import { takesFrom } from "../../task/keys/names.ts";
 import { currentRevision } from "../../task/read/current-revision.ts";
 import type { TakingParts } from "./abilities.ts";
-import { findOutstanding, type Outstanding } from "./outstanding.ts";
+import { findOutstanding, type Outstanding, SOON_MS } from "./outstanding.ts";
 import type { WorkerReport } from "./report.ts";
 
-/** The worker stays for tasks that are due within this time, and as long for blocked ones. */
-const SOON_MS = 5_000;
 /** How long the Beat or the store may make no progress. It allows for a takeover by a new Beat. */
 const NO_PROGRESS_MS = 20_000;
 const POLL_MS = 100;
@@ -34,8 +33,10 @@ export interface WatchedLife {
   readonly running: number;
   /** The number of tasks that it has taken so far. */
   readonly takenCount: number;
-  /** Whether workflows have gone to sleep in it, and so may still do I/O outside of a step. */
-  readonly hasSleepers: boolean;
+  /** Whether a handler goes on although its attempt has ended. */
+  readonly hasZombies: boolean;
+  /** Whether a workflow has just gone to sleep in it, and may still do I/O outside of a step. */
+  hasSleptWithin(ms: number): boolean;
   endAsEmpty(): void;
 }
 
@@ -85,17 +86,20 @@ export async function readLeft(
   return views.filter((view) => view.waiting + view.scheduled + view.running + view.failed > 0);
 }
 
-/** Checks repeatedly whether the worker may stop. Times are monotonic, except for `#startedAt`. */
+/**
+ * Checks repeatedly whether the worker may stop. Its waits count only *idle time*, in which the
+ * worker has no task. So a long handler does not use them up, and unrelated tasks do not renew them.
+ */
 class EmptinessCheck {
   readonly #deps: UntilEmptyDeps;
   readonly #startedAt: number;
-  /** The life and its count of tasks at the last check. A change of either means that it worked. */
-  #last: { readonly life: WatchedLife; readonly takenCount: number } | undefined;
-  #workedAt = 0;
-  /** When each piece of outstanding work was first seen or, if that is later, when it is due. */
-  #expectedAt = new Map<string, number>();
-  /** Reading the store again is pointless before this time, unless the worker works meanwhile. */
-  #nextSearchAt = 0;
+  /** What the last check has seen. If the life or its count has changed since, it has worked. */
+  #last: { life: WatchedLife; takenCount: number; isRunning: boolean; at: number } | undefined;
+  #idleMs = 0;
+  /** By the id of each outstanding piece of work, the idle time at which the wait for it ends. */
+  #waitEnds = new Map<string, number>();
+  /** Before this idle time, another search is pointless unless the worker has worked. */
+  #nextSearchMs = 0;
 
   constructor(deps: UntilEmptyDeps) {
     this.#deps = deps;
@@ -109,63 +113,59 @@ class EmptinessCheck {
     if (hasActiveHandler()) return undefined;
     const life = this.#deps.life();
     const worker = life.takingParts;
-    if (!worker) {
-      throw new StoreUnavailableError("The worker has lost its connection to the store.", "no");
-    }
+    if (!worker) throw lostConnection(store);
     const bounds = { signals: [stop, life.lost] };
-    if (hasWorked) {
+    if (hasWorked || life.hasSleptWithin(SOON_MS) || this.#idleMs < this.#nextSearchMs) {
       // An outcome may be waiting for a store that is gone, which only a read reveals.
       if (life.running > 0) await within(currentRevision(store), bounds);
       return undefined;
     }
-    if (runtime.clock.monotonic() < this.#nextSearchAt) return undefined;
 
-    const searchedAt = runtime.clock.monotonic();
-    const times = { startedAt: this.#startedAt, horizon: runtime.clock.now() + SOON_MS };
+    const searchedMs = this.#idleMs;
+    const times = { startedAt: this.#startedAt, now: runtime.clock.now() };
     const found = await within(findOutstanding({ store, worker, ...times }), bounds);
     // No `await` may follow: a task that is taken after this check would be cut off by the stop.
     if (!found || this.#noteWork()) return undefined;
-    const hasReady = found.some(({ kind }) => kind === "ready");
-    if (worker.taker.isTaking && !hasReady) found.push({ kind: "ready", id: "take" });
-    if (life.hasSleepers) found.push({ kind: "blocked", id: "sleepers" });
-    if (this.#mustWaitFor(found, searchedAt)) return undefined;
+    const has = (kind: Outstanding["kind"]) => found.some((each) => each.kind === kind);
+    if (worker.taker.isTaking && !has("ready")) found.push({ kind: "ready", id: "take" });
+    if (life.hasZombies) found.push({ kind: "blocked", id: "zombies" });
+    if (this.#mustWaitFor(found, searchedMs)) return undefined;
     life.endAsEmpty();
-    if (found.some(({ kind }) => kind === "ready")) return "stalled";
-    return found.some(({ kind }) => kind === "due") ? "no-beat" : "empty";
+    if (has("ready")) return "stalled";
+    return has("due") ? "no-beat" : "empty";
   }
 
-  /** Returns whether the worker has had a task since the last call. */
+  /** Returns whether the worker has had a task since the last call. If not, counts that time. */
   #noteWork(): boolean {
     const life = this.#deps.life();
     const { takenCount, running } = life;
-    const isUnchanged = this.#last?.life === life && this.#last.takenCount === takenCount;
-    if (isUnchanged && running === 0) return false;
-    this.#last = { life, takenCount };
-    this.#workedAt = this.#deps.runtime.clock.monotonic();
-    this.#nextSearchAt = 0;
-    return true;
+    const at = this.#deps.runtime.clock.monotonic();
+    const last = this.#last;
+    this.#last = { life, takenCount, isRunning: running > 0, at };
+    const wasIdle = last?.life === life && last.takenCount === takenCount && !last.isRunning;
+    if (wasIdle) this.#idleMs += at - last.at;
+    else this.#nextSearchMs = 0;
+    return !wasIdle;
   }
 
-  /** Whether any of the work still had time to make progress when its search began. */
-  #mustWaitFor(found: readonly Outstanding[], searchedAt: number): boolean {
-    const { clock } = this.#deps.runtime;
-    const [now, wall] = [clock.monotonic(), clock.now()];
-    const expected = found.filter(({ kind }) => kind !== "blocked");
-    const firstSeen = (dueAt = wall) => now + Math.max(0, dueAt - wall);
-    this.#expectedAt = new Map(
-      expected.map(({ id, dueAt }) => [id, this.#expectedAt.get(id) ?? firstSeen(dueAt)]),
-    );
-    if (expected.length > 0) {
-      const lastAt = [...this.#expectedAt.values()].reduce((a, b) => Math.max(a, b));
-      // A long search is repeated less often, so that it leaves the store time for the work.
-      this.#nextSearchAt = Math.max(lastAt, now + (now - searchedAt));
-      if (searchedAt < Math.max(lastAt, this.#workedAt) + NO_PROGRESS_MS) return true;
+  /** Whether the wait for any of the work had not ended when its search began. */
+  #mustWaitFor(found: readonly Outstanding[], searchedMs: number): boolean {
+    const now = this.#deps.runtime.clock.now();
+    const known = this.#waitEnds;
+    this.#waitEnds = new Map();
+    // A long search is repeated less often, so that it leaves the store time for the work.
+    this.#nextSearchMs = this.#idleMs + (this.#idleMs - searchedMs);
+    for (const { kind, id, dueAt = now } of found) {
+      const dueMs = this.#idleMs + Math.max(0, dueAt - now);
+      const endMs = known.get(id) ?? dueMs + (kind === "blocked" ? SOON_MS : NO_PROGRESS_MS);
+      this.#waitEnds.set(id, endMs);
+      this.#nextSearchMs = Math.max(this.#nextSearchMs, kind === "blocked" ? endMs : dueMs);
     }
-
-    const blockedUntil = this.#workedAt + SOON_MS;
-    const hasBlocked = found.length > expected.length;
-    if (!hasBlocked || searchedAt >= blockedUntil) return false;
-    this.#nextSearchAt = blockedUntil;
-    return true;
+    return [...this.#waitEnds.values()].some((endMs) => searchedMs < endMs);
   }
+}
+
+function lostConnection({ url }: Store): StoreUnavailableError {
+  const store = url ? redactStoreUrl(url) : "its store";
+  return new StoreUnavailableError(`The worker has lost its connection to ${store}.`, "no");
 }

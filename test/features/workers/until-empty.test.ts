@@ -198,12 +198,55 @@ test.each([
   expect(ran).toHaveLength(runs);
 });
 
-test("until empty: a frequent schedule does not keep it alive", async () => {
+test("until empty: a frequent schedule does not keep it alive, even beside blocked work", async () => {
   await using world = createWorld();
-  const { task } = defineNoted("a");
-  const app = await world.app([task]);
+  const { task, ran } = defineNoted("a");
+  const limited = defineNoted("limited", { limit: { starts: "1/1h" } }).task;
+  const sleeper = defineTask({ name: "sleeper", run: (_: number, ctx) => ctx.sleep("s", "1h") });
+  const app = await world.app([task, limited, sleeper]);
+  await limited.delayMany([1, 2]);
+  await sleeper.delay(1);
   await app.schedules.create("often", { task, input: 1, every: "1s" });
-  expect((await workOff(world, app)).ms).toBeLessThan(3_000);
+  expect((await workOff(world, app)).ms).toBeLessThan(20_000);
+  expect(ran.length).toBeGreaterThanOrEqual(5);
+});
+
+test("until empty: a blocked key does not end the wait for one that makes progress", async () => {
+  await using world = createWorld();
+  const { task, ran } = defineNoted("a", { limit: { starts: "1/3s", key: String } });
+  const app = await world.app([task]);
+  await task.delayMany(["a", "b", "b", "b", "b", "b", "c"]);
+  await app.limits.pause("a", { key: "a" });
+  await app.limits.pause("a", { key: "c" });
+  expect((await workOff(world, app)).left).toMatchObject([{ waiting: 2 }]);
+  expect(ran).toHaveLength(5);
+});
+
+test("until empty: a schedule and a deadline count if they are due within 5 s", async () => {
+  await using world = createWorld();
+  const { task, ran } = defineNoted("a");
+  const sleeper = defineTask({ name: "sleeper", run: (_: number, ctx) => ctx.sleep("s", "1h") });
+  const app = await world.app([task, sleeper]);
+  await app.schedules.create("once", { task, input: 1, at: new Date(world.clock.now() + 4_500) });
+  await workOff(world, app);
+  expect(ran).toEqual([1]);
+  const handle = await sleeper.delay(1, { totalTimeout: "9s" });
+  await workOff(world, app, { awake: 0 });
+  expect(await handle.state()).toMatchObject({ state: "failed" });
+});
+
+test.each([
+  [5_000, 1],
+  [600_000, 0],
+])("until empty: a handler of %d ms gets 5 s after its hard timeout", async (ms, count) => {
+  await using world = createWorld();
+  const ended: number[] = [];
+  const run = () => world.clock.sleep(ms).then(() => void ended.push(ms));
+  const task = defineTask({ name: "a", timeout: { soft: "1s", hard: "2s" }, run });
+  const app = await world.app([task]);
+  await task.delay();
+  expect((await workOff(world, app)).left).toMatchObject([{ failed: 1 }]);
+  expect(ended).toHaveLength(count);
 });
 
 test("until empty: it waits for a Beat in another process, which expires a task", async () => {
