@@ -314,6 +314,8 @@ export interface StatSeries extends ShownMoment {
   readonly points: readonly StatPoint[];
   /** The time from one point to the next. The last hour may be incomplete. */
   readonly everyMs?: number;
+  /** When the store's oldest statistics begin, of any queue; absent if it has none. */
+  readonly firstAt?: string | undefined;
   /** When the first worker of each release started. */
   readonly releases?: readonly { readonly release: string; readonly at: string }[];
 }

@@ -7,6 +7,7 @@
  */
 import { groupBy } from "../base/collections/group-by.ts";
 import { commonMessage } from "../base/text/common-message.ts";
+import { sharedMessage } from "../base/text/shared-message.ts";
 import type { DeadLetter, Store } from "../index.ts";
 import { readBounded } from "../store/bounded-reads.ts";
 import { redactedDeadLetter } from "../task/query/dead-letter.ts";
@@ -57,14 +58,28 @@ export async function groupFailures(
 
 function groupOf(last: DeadLetter, failures: readonly DeadLetter[]): FailureGroup {
   const { name, error } = last;
-  const key = JSON.stringify([name, error.code ?? error.name, groupMessage(error)]);
+  const key = JSON.stringify([
+    name,
+    error.code ?? error.name,
+    withCause(commonMessage(error.message), error),
+  ]);
   return { key, last, failures };
 }
 
-/** The message of an error's group, with the code of its cause. */
-export function groupMessage({ message, cause }: DeadLetter["error"]): string {
-  const common = commonMessage(message);
-  return cause?.code && !common.includes(cause.code) ? `${common} (${cause.code})` : common;
+/** The words that all messages of a group share, with the code of their cause. */
+export function groupMessage({ last, failures }: FailureGroup, { mayHideData }: Redaction): string {
+  const { error } = last;
+  if (!mayHideData) {
+    const messages = [last, ...failures].map((failure) => failure.error.message);
+    return withCause(sharedMessage(messages), error);
+  }
+  // Only `last` was redacted. That the others share its names or numbers may itself be a secret.
+  const isAlone = failures.length === 1;
+  return withCause(isAlone ? sharedMessage([error.message]) : commonMessage(error.message), error);
+}
+
+function withCause(message: string, { cause }: DeadLetter["error"]): string {
+  return cause?.code && !message.includes(cause.code) ? `${message} (${cause.code})` : message;
 }
 
 /** Merges groups with the same key. */

@@ -14,7 +14,7 @@ import { notice } from "../acting.ts";
 import { shortId } from "../ids.ts";
 import { confirm } from "../parts/confirm.tsx";
 import { Checks, readPlan } from "../parts/retry-plan.tsx";
-import { client, may, past } from "../state.ts";
+import { client, may } from "../state.ts";
 
 /** Unlike its code, the name of an error is shown to users without the right `payloads`. */
 const DIVERGED = "ReplayDivergedError";
@@ -29,17 +29,14 @@ interface Preview {
   readonly cautions?: readonly string[];
 }
 
-/** The button on a workflow's page. */
-export function AcceptCode({ of: task }: { readonly of: TaskAnswer["task"] }) {
-  if (task.finishedAt || task.error?.name !== DIVERGED) return null;
-  if (past.value !== undefined || !may("retry")) return null;
-  return (
-    <div class="actions">
-      <button type="button" onClick={() => review(previewOf([task]))}>
-        Accept code
-      </button>
-    </div>
-  );
+/** Whether a divergence has paused this workflow, and the user may accept its code. */
+export function mayAcceptCode({ finishedAt, error }: TaskAnswer["task"]): boolean {
+  return !finishedAt && error?.name === DIVERGED && may("retry");
+}
+
+/** Accepts the code for one workflow, if the user agrees. */
+export function acceptCode(task: TaskAnswer["task"]): Promise<void> {
+  return review(previewOf([task]));
 }
 
 /** The buttons above a list that shows such a workflow. */

@@ -3,24 +3,15 @@ import { notice } from "../acting.ts";
 import { ask } from "../answers.ts";
 import { shortId } from "../ids.ts";
 import { confirm, REASON } from "../parts/confirm.tsx";
-import { client, may, past } from "../state.ts";
+import { client } from "../state.ts";
 
 type Task = TaskAnswer["task"];
 
 /** Ends a workflow without running its code, after showing the undos that this skips. */
-export function CancelWithoutUndos({ of: task }: { readonly of: Task }) {
-  if (task.finishedAt || past.value !== undefined || !may("cancel")) return null;
-  const click = () =>
-    confirmAndCancel(task).catch((error: Error) => {
-      notice.value = { text: error.message, bad: true };
-    });
-  return (
-    <div class="actions">
-      <button type="button" onClick={click}>
-        End without undos
-      </button>
-    </div>
-  );
+export function cancelWithoutUndos(task: Task): Promise<void> {
+  return confirmAndCancel(task).catch((error: Error) => {
+    notice.value = { text: error.message, bad: true };
+  });
 }
 
 async function confirmAndCancel({ id, name, parent }: Task): Promise<void> {
@@ -33,6 +24,7 @@ async function confirmAndCancel({ id, name, parent }: Task): Promise<void> {
     field: REASON,
     yes: "End task",
     no: "Don’t end",
+    isDangerous: true,
   });
   if (reason === undefined) return;
   const input = { id, undo: false, ...(reason && { reason }) };

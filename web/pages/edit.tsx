@@ -3,7 +3,6 @@ import { actOrSay } from "../acting-in-forms.ts";
 import { COUNT, JSON_VALUE, TEXT } from "../parts/field-types.ts";
 import { type Draft, type Field, FieldForm, type Values } from "../parts/fields.tsx";
 import { mayRetry } from "../parts/retry-plan.tsx";
-import { may, past } from "../state.ts";
 
 type Task = TaskAnswer["task"];
 
@@ -11,13 +10,13 @@ type Task = TaskAnswer["task"];
 export function Edit({
   of: task,
   inputRedacted,
+  done,
 }: {
   readonly of: Task;
   readonly inputRedacted: boolean;
+  readonly done: () => void;
 }) {
   const waits = task.state === "pending" || task.state === "scheduled";
-  if (task.state === "running" || past.value !== undefined) return null;
-  if (!may("edit") || !may("payloads") || !(waits || may("retry"))) return null;
   const input: Field = {
     ...{ name: "input", label: "Input (JSON)", type: JSON_VALUE, value: task.input },
     // An input can be replaced, but not removed.
@@ -36,14 +35,15 @@ export function Edit({
       return (error as Error).message;
     }
     const request = { tasks: [{ id: task.id, revision }], change: changed as TaskEdit };
-    return actOrSay(
+    const refusal = await actOrSay(
       { action: waits ? "edit" : "retry", ...request },
       waits ? "changed" : "retried",
     );
+    if (refusal === undefined) done();
+    return refusal;
   };
   return (
-    <details class="edit">
-      <summary>{waits ? "Edit" : "Retry with changes"}</summary>
+    <>
       {inputRedacted && (
         <p class="faint">Parts of the input are hidden from you, so you cannot edit it here.</p>
       )}
@@ -53,6 +53,6 @@ export function Edit({
         save={save}
         revision={task.revision}
       />
-    </details>
+    </>
   );
 }

@@ -150,7 +150,7 @@ function RetryGroup({
   const retry = async () => {
     const which = search ? ` match “${search}” and` : "";
     const when = rangeText(range.value);
-    const text = `All ${name} tasks that${which} failed${when} with ${error}: ${message}`;
+    const text = `All ${name} tasks that${which} failed${when} with an error like ${error}: ${message}`;
     // The times of the failures that were counted, which do not move while the dialog is open.
     const counted = { text: search, ...(hasRange.value && { since: first, until: last }) };
     const request = { action: "retryGroup", group: key, ...counted, ...SAFE_ONLY } as const;

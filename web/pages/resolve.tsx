@@ -1,49 +1,20 @@
-import { useSignal } from "@preact/signals";
-import { useEffect, useRef } from "preact/hooks";
 import type { TaskAnswer, TreeAnswer } from "../../src/client/index.ts";
 import { notice } from "../acting.ts";
 import { REASON } from "../parts/confirm.tsx";
 import { JSON_VALUE, TEXT } from "../parts/field-types.ts";
 import { type Draft, type Field, FieldForm, type Values } from "../parts/fields.tsx";
 import { confirmPlan, readPlan } from "../parts/retry-plan.tsx";
-import { client, may, past, route, setQuery } from "../state.ts";
+import { client } from "../state.ts";
 
 /** A failed task, with its steps once they are loaded. */
 interface ResolveProps {
   readonly of: TaskAnswer["task"];
   readonly steps: TreeAnswer["steps"] | undefined;
+  readonly done: () => void;
 }
 
 /** Gives a failed task or step the result that the user has found out. */
-export function Resolve(props: ResolveProps) {
-  const isOpen = useSignal(false);
-  const toggle = () => {
-    isOpen.value = !isOpen.value;
-  };
-  // The question before a retry links to this form.
-  const button = useRef<HTMLButtonElement>(null);
-  const isLinked = route.value.query.get("form") === "resolve";
-  useEffect(() => {
-    if (!isLinked) return;
-    isOpen.value = true;
-    button.current?.scrollIntoView({ block: "center" });
-    button.current?.focus();
-    setQuery({ form: undefined });
-  }, [isLinked]);
-  if (past.value !== undefined || !may("retry") || !may("edit")) return null;
-  return (
-    <div class="edit">
-      <p>
-        <button ref={button} type="button" aria-expanded={isOpen.value} onClick={toggle}>
-          Resolve…
-        </button>
-      </p>
-      {isOpen.value && <ResolveForm {...props} />}
-    </div>
-  );
-}
-
-function ResolveForm({ of: { id, name, revision, parent }, steps = [] }: ResolveProps) {
+export function Resolve({ of: { id, name, revision, parent }, steps = [], done }: ResolveProps) {
   const fields: readonly Field[] = [
     ...stepFields(steps),
     { name: "result", label: "Result (JSON)", type: JSON_VALUE, empty: "null if it has none" },
@@ -60,6 +31,7 @@ function ResolveForm({ of: { id, name, revision, parent }, steps = [] }: Resolve
       if (!(await confirmPlan(plan, question))) return "It was not resolved.";
       await client.value.call("tasks.resolve", input);
       notice.value = { text: `Resolved ${what}.` };
+      done();
       return undefined;
     } catch (error) {
       return (error as Error).message;

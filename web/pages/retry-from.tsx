@@ -9,17 +9,20 @@ export function RetryFrom({
   of: { id, finishedAt, parent, revision },
   steps = [],
   only,
+  done,
 }: {
   readonly of: TaskAnswer["task"];
   readonly steps: TreeAnswer["steps"] | undefined;
   /** The step, if there is no choice. */
   readonly only?: string;
+  readonly done?: () => void;
 }) {
   const chosen = useSignal<string | undefined>(undefined);
   const own = steps.filter(({ lost, undoes }) => !lost && undoes === undefined);
   const from =
     only ?? chosen.value ?? (own.find(({ state }) => state === "failed") ?? own.at(-1))?.name;
-  if (!finishedAt || parent || from === undefined) return null;
+  if (from === undefined) return <p class="faint">It has no step to retry from.</p>;
+  if (!finishedAt || parent) return null;
   if (past.value !== undefined || !may("retry")) return null;
   const retry = async () => {
     const text = "This step runs again, and so does every step that started after it.";
@@ -29,6 +32,7 @@ export function RetryFrom({
       if (!(await confirmPlan(plan, { title: `Retry from ${from}?`, text, yes: "Retry" }))) return;
       await client.value.call("tasks.retry", input);
       notice.value = { text: `Retried from ${from}.` };
+      done?.();
     } catch (error) {
       notice.value = { text: (error as Error).message, bad: true };
     }
@@ -45,7 +49,7 @@ export function RetryFrom({
     chosen.value = currentTarget.value;
   };
   return (
-    <div class="actions retry-from">
+    <div class="actions">
       <select aria-label="Step to retry from" value={from} onChange={choose}>
         {own.map(({ name }) => (
           <option key={name} value={name}>

@@ -4,6 +4,7 @@ import { useAnswer } from "../answers.ts";
 import { Answer, CommandTemplate, Heading, State, Table } from "../parts/basics.tsx";
 import { confirm, REASON } from "../parts/confirm.tsx";
 import { Json } from "../parts/json.tsx";
+import { Menu } from "../parts/menu.tsx";
 import { PauseButtons } from "../parts/pause-buttons.tsx";
 import { Tags } from "../parts/tags.tsx";
 import { Ago, Clock, dateText, durationText } from "../parts/time.tsx";
@@ -196,9 +197,9 @@ function ScheduleActions({
         resume={() => act({ action: "resumeSchedule", schedule, revision }, "resumed")}
       />
       {!declared && (
-        <button type="button" onClick={() => removeSchedule(schedule)}>
-          Remove
-        </button>
+        <Menu
+          items={[{ label: "Remove", run: () => removeSchedule(schedule), isDangerous: true }]}
+        />
       )}
     </div>
   );

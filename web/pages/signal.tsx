@@ -2,17 +2,18 @@ import type { TaskAnswer, TreeAnswer } from "../../src/client/index.ts";
 import { notice } from "../acting.ts";
 import { JSON_VALUE, TEXT } from "../parts/field-types.ts";
 import { type Field, FieldForm, type Values } from "../parts/fields.tsx";
-import { client, may, past } from "../state.ts";
+import { client } from "../state.ts";
 
 /** Sends a signal to a workflow that has not ended; the one that it waits for is filled in. */
 export function SendSignal({
-  to: { id, finishedAt },
+  to: { id },
   steps = [],
+  done,
 }: {
   readonly to: TaskAnswer["task"];
   readonly steps: TreeAnswer["steps"] | undefined;
+  readonly done: () => void;
 }) {
-  if (finishedAt || past.value !== undefined || !may("edit")) return null;
   const awaited = steps.find(
     ({ kind, state, lost }) => kind === "signal" && state === "open" && !lost,
   );
@@ -24,15 +25,11 @@ export function SendSignal({
     try {
       await client.value.call("tasks.signal", { id, signal, value });
       notice.value = { text: `Signal ${signal} sent.` };
+      done();
       return undefined;
     } catch (error) {
       return (error as Error).message;
     }
   };
-  return (
-    <details class="edit">
-      <summary>Send a signal</summary>
-      <FieldForm id="signal" fields={fields} yes="Send" save={save} />
-    </details>
-  );
+  return <FieldForm id="signal" fields={fields} yes="Send" save={save} />;
 }

@@ -1,15 +1,17 @@
-/** The top of a task's page: the cause in a line, then labelled facts, then what to do. */
+/** The top of a task's page: the cause in one sentence, then labelled facts, then what to do. */
 import type { TaskAnswer } from "../../src/client/index.ts";
+import { splitFirstSentence } from "../first-sentence.ts";
 import { shortId } from "../ids.ts";
 import { Bar, Command, CommandTemplate } from "../parts/basics.tsx";
 import { Facts } from "../parts/facts.tsx";
-import { Help, ReasonText } from "../parts/help.tsx";
+import { buttonOf, Help, ReasonText } from "../parts/help.tsx";
 import { linkTo, past } from "../state.ts";
 
 type Task = TaskAnswer["task"];
-type Reasons = TaskAnswer["why"]["reasons"];
+type Reason = TaskAnswer["why"]["reasons"][number];
 
 const LATE_RESULT_LENGTH_MAX = 500;
+const ON_THE_PAGE = /^etask tasks (?:get|tree|log|retry|signal) (\S+)/;
 
 /** Explains the state of a task. */
 export function Summary({
@@ -20,16 +22,26 @@ export function Summary({
   readonly why: TaskAnswer["why"];
 }) {
   const [first] = reasons;
-  const headline = <ReasonText of={first} text={first.headline} />;
-  const cause = first.cause && shortId(first.cause);
+  const { headline = first.text, cause } = first;
   // That it has failed is already shown above, so the line is spent on why.
-  const [intro, rest] = cause && first.code === "failed" ? [cause, headline] : [headline, cause];
+  const [intro, then] = cause && first.code === "failed" ? [cause, headline] : [headline, cause];
+  const [lead, rest] = splitFirstSentence(intro);
+  const folded = reasons.filter((reason) => task.finishedAt || isOnThisPage(reason, task));
   return (
     <section class={`why ${first.severity ?? ""}`} aria-label="Explanation">
       <p class="lead">
-        <strong>{intro}</strong>
+        <strong>
+          <ReasonText of={first} text={lead} />
+        </strong>
       </p>
-      {rest && <p>{rest}</p>}
+      {[rest, then].map(
+        (text) =>
+          text && (
+            <p key={text}>
+              <ReasonText of={first} text={text} />
+            </p>
+          ),
+      )}
       <Facts of={factsOf(task)} />
       {reasons.map((reason) => (
         <div key={reason.text} class="advice">
@@ -39,12 +51,18 @@ export function Summary({
             </p>
           )}
           {reason === first && first.details?.map((text) => <p key={text}>{shortId(text)}.</p>)}
-          {!task.finishedAt && <Help of={reason} queue={task.queue} />}
+          {!folded.includes(reason) && <Help of={reason} queue={task.queue} />}
         </div>
       ))}
-      {task.finishedAt && past.value === undefined && <Commands of={reasons} />}
+      {past.value === undefined && <Commands of={folded} />}
     </section>
   );
+}
+
+/** Whether the command of a reason shows or does only what the task's page does. */
+function isOnThisPage(reason: Reason, { id }: Task): boolean {
+  const [, subject] = ON_THE_PAGE.exec(reason.remedy ?? "") ?? [];
+  return subject === id && !buttonOf(reason);
 }
 
 function factsOf(task: Task) {
@@ -88,8 +106,8 @@ function Progress({ of: { progress, finishedAt } }: { readonly of: Task }) {
   );
 }
 
-/** The page has buttons for a task that has ended, so the commands are folded. */
-function Commands({ of: reasons }: { readonly of: Reasons }) {
+/** Commands for which the page has buttons or sections. */
+function Commands({ of: reasons }: { readonly of: readonly Reason[] }) {
   const commands = new Set(reasons.flatMap(({ command }) => command ?? []));
   const all = new Set([...commands, ...reasons.flatMap(({ remedy }) => remedy ?? [])]);
   if (all.size === 0) return null;

@@ -1,13 +1,9 @@
 import type { TaskAnswer, TaskRow } from "../../src/client/index.ts";
-import { act } from "../acting.ts";
 import { ask, useAnswer } from "../answers.ts";
 import { shortId } from "../ids.ts";
 import { Answer, Copy, Heading, State } from "../parts/basics.tsx";
-import { cancelTask } from "../parts/cancel-task.ts";
-import { confirm } from "../parts/confirm.tsx";
 import { download } from "../parts/download.ts";
 import { Json } from "../parts/json.tsx";
-import { retryTask } from "../parts/retry-plan.tsx";
 import { Tags } from "../parts/tags.tsx";
 import { Clock, durationText, Since } from "../parts/time.tsx";
 import { linkTo, linkToTask, may, past } from "../state.ts";
@@ -15,6 +11,8 @@ import { secondary } from "./loaded.ts";
 import { Summary } from "./task-summary.tsx";
 
 type Task = TaskAnswer["task"];
+type TaskError = NonNullable<Task["error"]>;
+type Why = TaskAnswer["why"];
 
 /** One task: the cause of its state, its facts, its history, its input and result. */
 export function TaskPage({
@@ -31,11 +29,13 @@ export function TaskPage({
   const tree = useAnswer("tree", root === undefined ? undefined : { id: root });
   // Beside its steps, a task is shown as it was when they were read.
   const own = hasSteps ? tree.answer : undefined;
+  const later = typeof secondary.value === "object" ? secondary.value : undefined;
+  const shown = past.value === undefined && answer.answer;
   return (
     <>
       <Heading
         isBeside={isBeside}
-        aside={answer.answer && past.value === undefined && <TaskActions of={answer.answer} />}
+        aside={later && shown && <later.TaskActions key={id} of={shown} />}
       >
         {task ? task.name : "Task"}
       </Heading>
@@ -68,19 +68,12 @@ export function TaskPage({
         <Tags of={task?.tags} />
       </p>
       <Answer of={answer}>
-        {({ task: found, cut, inputRedacted = false, why, actionLog }) => (
+        {({ task: found, cut, why, actionLog }) => (
           <>
             <Summary of={found} why={own?.why ?? why} />
-            {(hasSteps || found.parent) && typeof secondary.value === "object" && (
-              <secondary.value.Workflow of={found} hasSteps={hasSteps} answer={tree} />
-            )}
-            {typeof secondary.value === "object" && (
-              <secondary.value.TaskForms
-                key={id}
-                of={found}
-                hasSteps={hasSteps}
-                steps={own?.steps}
-              />
+            {later && shown && <later.TaskForm key={id} of={shown} steps={own?.steps} />}
+            {later && (hasSteps || found.parent) && (
+              <later.Workflow of={found} hasSteps={hasSteps} answer={tree} />
             )}
             <Attempts of={found} />
             <Actions of={actionLog} />
@@ -93,13 +86,8 @@ export function TaskPage({
             <div class="columns">
               <Payload title="Input" part="input" task={found} cut={cut.input} />
               <Payload title="Result" part="result" task={found} cut={cut.result} />
-              {found.error && <Failure of={found.error} />}
+              {found.error && <Failure of={found.error} why={own?.why ?? why} />}
             </div>
-            {cut.input === 0 &&
-              !(found.parent && found.finishedAt) &&
-              typeof secondary.value === "object" && (
-                <secondary.value.Edit of={found} inputRedacted={inputRedacted} />
-              )}
             <Records of={found} started={own?.task.startedAt} />
           </>
         )}
@@ -189,22 +177,26 @@ function Attempts({ of: task }: { readonly of: Task }) {
   );
 }
 
-function Failure({
-  of: { name, message, code, stack, cause },
-}: {
-  readonly of: NonNullable<Task["error"]>;
-}) {
+/** Whether the explanation at the top of the page has said what an error's message says. */
+function isExplained({ message }: TaskError, { reasons: [first] }: Why): boolean {
+  if (first.code === "key-missing" || (first.code === "replay-failed" && !first.cause)) return true;
+  // It has only one line of the output of a program, and only the start of a long message.
+  const isWhole = !message.trim().includes("\n") && !first.cause?.endsWith("…");
+  return first.cause !== undefined && isWhole;
+}
+
+function Failure({ of: error, why }: { readonly of: TaskError; readonly why: Why }) {
+  const { name, message, code, stack, cause } = error;
+  const text = `${name}${code ? ` (${code})` : ""}${message && `: ${message}`}`;
+  const isFolded = message !== "" && isExplained(error, why);
   return (
     <section aria-labelledby="error">
       <h2 id="error">Error</h2>
-      <p class="bad message">
-        {name}
-        {code ? ` (${code})` : ""}
-        {message && `: ${message}`}
-      </p>
-      {(stack || cause) && (
+      {!isFolded && <p class="bad message">{text}</p>}
+      {(isFolded || stack || cause) && (
         <details>
-          <summary>Stack trace</summary>
+          <summary>{stack || cause ? "Stack trace" : "Message"}</summary>
+          {isFolded && <p class="message">{text}</p>}
           <pre>{stack}</pre>
           {cause && (
             <pre>
@@ -248,63 +240,5 @@ function Payload({
         </p>
       )}
     </section>
-  );
-}
-
-/**
- * The same buttons in the same places whatever the state: a task may end while somebody reaches for
- * "Cancel". Those that do not apply are disabled.
- */
-function TaskActions({ of: { task, why, hasSteps = false } }: { readonly of: TaskAnswer }) {
-  const { id, name, state, asleep, revision, parent, atMostOnce } = task;
-  const fixes = why.reasons.flatMap(({ fix }) => (fix?.action === "retry" ? fix : []));
-  const isDangerous = atMostOnce || fixes.some(({ dangerous }) => dangerous);
-  const isAdvised = !isDangerous && fixes.some(({ dryRun }) => !dryRun);
-  const open = ["pending", "scheduled", "running"].includes(state);
-  const tasks = [{ id, revision }];
-  const retry = () => retryTask(task, { isDangerous });
-  const remove = async () => {
-    const text = "The task is permanently deleted, with its log and its result.";
-    const sure = await confirm({ title: `Remove ${name} ${shortId(id)}?`, text, yes: "Remove" });
-    if (sure !== undefined) act({ action: "remove", tasks }, "removed");
-  };
-  const canRunNow = state === "scheduled" && !asleep && may("edit");
-  return (
-    <div class="actions">
-      {canRunNow && (
-        <button
-          type="button"
-          class="strong"
-          onClick={() => act({ action: "run", tasks }, "queued")}
-        >
-          Run now
-        </button>
-      )}
-      {!canRunNow && !parent && may("retry") && (
-        <button
-          type="button"
-          class={state === "failed" && isAdvised ? "strong" : ""}
-          disabled={open}
-          onClick={retry}
-        >
-          {state === "succeeded" ? "Run again" : "Retry"}
-        </button>
-      )}
-      {may("cancel") && (
-        <button
-          type="button"
-          disabled={!open}
-          onClick={() => cancelTask({ id, name, state }, hasSteps)}
-        >
-          Cancel
-        </button>
-      )}
-      {/* A step is removed together with its task, and a task not before its steps have ended. */}
-      {!parent && may("remove") && (
-        <button type="button" disabled={hasSteps ? open : state === "running"} onClick={remove}>
-          Remove
-        </button>
-      )}
-    </div>
   );
 }

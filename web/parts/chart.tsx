@@ -187,6 +187,11 @@ const SECONDS = [
   ...[10, 30, 60, 120, 300, 600, 1_800, 3_600, 7_200, 21_600, 86_400, 604_800, 8_640_000],
 ];
 
+/** The same for the time axis, whose labels have no seconds. */
+const TIME_STEPS = [
+  1, 2, 5, 10, 15, 30, 60, 120, 180, 360, 720, 1_440, 2_880, 7_200, 14_400, 21_600,
+].map((minutes) => minutes * 60);
+
 function optionsOf(target: HTMLElement, unit: string, series: readonly Series[]): uPlot.Options {
   // Resolved by the browser, because it depends on the colour scheme.
   const colour = (name: string, alpha = 1) => {
@@ -214,6 +219,7 @@ function optionsOf(target: HTMLElement, unit: string, series: readonly Series[])
         ...axis,
         size: 24,
         space: 70,
+        incrs: TIME_STEPS,
         grid: { show: false },
         values: (_plot, ticks) => ticks.map((tick) => timeTickText(new Date(tick * 1_000))),
       },

@@ -1,6 +1,7 @@
 /** The work of the last minutes, hours or days as plots, which lead to the tasks of any moment. */
 import type { StatSeries } from "../../src/client/index.ts";
 import { useAnswer } from "../answers.ts";
+import { minutesIn, plottedPoints } from "../plotted-points.ts";
 import { linkHere, linkTo, route } from "../state.ts";
 import { Answer } from "./basics.tsx";
 import { Chart, periodText } from "./chart.tsx";
@@ -42,7 +43,13 @@ export function Work({ queue, name }: Whose) {
         </nav>
         {stats.answer && <Peaks of={stats.answer} whose={whose} />}
       </div>
-      <Answer of={stats}>{(series) => <Plots of={series} whose={whose} />}</Answer>
+      <Answer
+        of={stats}
+        isEmpty={({ firstAt }) => firstAt === undefined}
+        empty="No statistics yet. Workers record them after each minute in which they ran tasks."
+      >
+        {(series) => <Plots of={series} whose={whose} />}
+      </Answer>
     </section>
   );
 }
@@ -101,18 +108,19 @@ const TIMES = [
 ] as const;
 
 /** The plots themselves. A click leads to the tasks of that period, a drag to those of several. */
-function Plots({ of: { points, everyMs = MINUTE_MS, releases = [], now }, whose }: Plotted) {
+function Plots({ of: series, whose }: Plotted) {
+  const { everyMs = MINUTE_MS, releases = [], now } = series;
+  const points = plottedPoints(series);
+  const startMs = Date.parse(points[0]?.at ?? now);
   const pick = (of: (point: Point) => number | undefined) =>
     points.map((point) => of(point) ?? null);
-  // A rate, so that the current hour does not look like a drop.
   const rate = (count: "succeeded" | "retried" | "failed") =>
-    pick((point) => {
-      const ms = Math.min(everyMs, Date.parse(now) - Date.parse(point.at));
-      return Number((point[count] / Math.floor(ms / MINUTE_MS)).toFixed(3));
-    });
+    pick((point) => Number((point[count] / minutesIn(point, series)).toFixed(3)));
   const shared = {
     times: points.map(({ at }) => at),
-    marks: releases.map(({ at, release }) => ({ at: Date.parse(at), text: releaseText(release) })),
+    marks: releases
+      .map(({ at, release }) => ({ at: Date.parse(at), text: releaseText(release) }))
+      .filter(({ at }) => at >= startMs),
     open: (from: number, to: number) => {
       location.hash = linkToWork(from, to + everyMs, whose);
     },

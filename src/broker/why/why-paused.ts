@@ -7,7 +7,6 @@
 import { ageText } from "../../base/time/duration.ts";
 import { shown } from "../../base/values/options.ts";
 import type { Store } from "../../store/store.ts";
-import { failureText } from "../../task/failure.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../../task/read/view.ts";
 import { isUndoing } from "../../task/records/current.ts";
@@ -18,7 +17,7 @@ import {
   rollbackText,
 } from "../../task/steps/divergence-text.ts";
 import { readHistoryNotes } from "../../task/steps/step-record.ts";
-import { because, type WhyReason, withDetails } from "./reason.ts";
+import { because, type WhyReason, withDetails, withError } from "./reason.ts";
 
 /** Whether a paused task waits for the encryption key of its data. */
 export function pausedForKey({ error }: TaskView): boolean {
@@ -49,10 +48,9 @@ export async function whyPaused(
     return withDetails(because("replay-failed", text, show), [exits]);
   }
   const text =
-    "It is paused, because a replay threw at a point that the workflow had already passed" +
-    `${error ? `: ${failureText(error)}` : ""}. Roll back or fix the deploy. The next replay is ` +
-    next;
-  return because("replay-failed", text, show);
+    "It is paused, because a replay threw at a point that the workflow had already passed";
+  const advice = ["Roll back or fix the deploy", `The next replay is ${next}`];
+  return withDetails(withError(because("replay-failed", text, show), error), advice);
 }
 
 /** The code that ran the last replay. */

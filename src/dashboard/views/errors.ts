@@ -15,6 +15,7 @@ import {
   groupFailures,
   groupMessage,
 } from "../failure-groups.ts";
+import type { Redaction } from "../redaction.ts";
 import { rangeIn, resolveRange } from "../time-range.ts";
 import { momentOf, type View } from "./view.ts";
 
@@ -40,7 +41,7 @@ export const ERRORS: View = {
         .filter(({ last }) => matchesSearch(last))
         .sort((a, b) => (sort === "size" ? b.failures.length - a.failures.length : 0))
         .slice(0, GROUPS_SHOWN_MAX)
-        .map((group) => answerOf(group, bucketOf));
+        .map((group) => answerOf(group, bucketOf, deps));
     return {
       groups: await groupsOf(failed),
       retrying: { groups: await groupsOf(retrying), complete: !retried.more },
@@ -66,7 +67,11 @@ function bucketsIn(failures: readonly DeadLetter[]): (at: Date) => number {
   return (at) => Math.floor(((at.getTime() - since) / spanMs) * HISTOGRAM_BUCKETS);
 }
 
-function answerOf(group: FailureGroup, bucketOf: (at: Date) => number): ErrorGroup {
+function answerOf(
+  group: FailureGroup,
+  bucketOf: (at: Date) => number,
+  redaction: Redaction,
+): ErrorGroup {
   const { key, last, failures } = group;
   const times = new Array<number>(HISTOGRAM_BUCKETS).fill(0);
   let first = last.failedAt;
@@ -79,7 +84,7 @@ function answerOf(group: FailureGroup, bucketOf: (at: Date) => number): ErrorGro
     key,
     name: last.name,
     error: last.error.code ?? last.error.name,
-    message: groupMessage(last.error),
+    message: groupMessage(group, redaction),
     count: failures.length,
     first: first.toISOString(),
     last: last.failedAt.toISOString(),

@@ -5,6 +5,7 @@
 import { MINUTE_MS } from "../../base/time/minute.ts";
 import { requireInteger } from "../../base/values/options.ts";
 import type { StatPoint, StatSeries, WorkDone } from "../../client/contract.ts";
+import { readStatisticsStart } from "../../task/read/read-statistics.ts";
 import { readTaskStats } from "../../task/read/work-series.ts";
 import type { TimeSummary, WorkSummary } from "../../task/read/work-summary.ts";
 import { momentOf, type View } from "./view.ts";
@@ -29,7 +30,10 @@ export const STATS: View = {
       }),
     );
     const releases = stats.releases.map(({ release, at }) => ({ release, at: at.toISOString() }));
-    return { points, releases, everyMs: stats.everyMs, ...momentOf(deps) } satisfies StatSeries;
+    const firstMs = await readStatisticsStart(store, stats.until.getTime());
+    const firstAt = firstMs === undefined ? undefined : new Date(firstMs).toISOString();
+    const { everyMs } = stats;
+    return { points, releases, everyMs, firstAt, ...momentOf(deps) } satisfies StatSeries;
   },
 };
 

@@ -5,7 +5,14 @@
 
 import { type KeyRange, pagesOf } from "../../store/range.ts";
 import type { Store } from "../../store/store.ts";
-import { minuteOfStatKey, minuteStatRange, workerOfStatKey } from "../keys/stat-keys.ts";
+import {
+  HOUR_MS,
+  hourStatRange,
+  minuteOfStatKey,
+  minuteStatRange,
+  timeOfStatKey,
+  workerOfStatKey,
+} from "../keys/stat-keys.ts";
 import {
   decodeStatistics,
   type KindStatistics,
@@ -64,6 +71,22 @@ async function readEach<Group>(
     statistics.add(record);
   }
   return new Map([...found].map(([group, { kinds }]) => [group, kinds]));
+}
+
+/** When the oldest statistics before `toMs` begin; `undefined` if there are none. Reads two keys. */
+export async function readStatisticsStart(store: Store, toMs: number): Promise<number | undefined> {
+  const firstIn = async (range: KeyRange) => {
+    const [entry] = (await store.range(range, { limit: 1, keysOnly: true })).entries;
+    const at = entry && timeOfStatKey(entry.key);
+    return Number.isFinite(at) ? at : undefined;
+  };
+  const [minute, hour] = await Promise.all([
+    firstIn(minuteStatRange(0, toMs)),
+    firstIn(hourStatRange(0, toMs)),
+  ]);
+  if (minute === undefined || hour === undefined) return minute ?? hour;
+  // While the minutes of the first hour are kept, they are more exact.
+  return minute < hour + HOUR_MS ? minute : hour;
 }
 
 /** The readable records in a range of minutes or hours. */

@@ -2,7 +2,7 @@
 import axe from "axe-core";
 import { expect, test } from "vitest";
 import { divergedOrders } from "../../support/diverged-orders.ts";
-import { goTo, JUDGE, openPage, serveDashboard, startBrowser } from "./support.ts";
+import { choose, goTo, JUDGE, openPage, serveDashboard, startBrowser } from "./support.ts";
 
 test("the page shows a divergence first, and accepts only the one that it has shown", async () => {
   const { order, pause, rename, finish } = divergedOrders();
@@ -16,7 +16,8 @@ test("the page shows a divergence first, and accepts only the one that it has sh
   const { page } = watched;
   const dialog = page.getByRole("dialog");
   const open = async (name: string, ...shown: string[]) => {
-    await page.getByRole("button", { name, exact: true }).click();
+    if (page.url().includes("#/task/")) await choose(page, name);
+    else await page.getByRole("button", { name, exact: true }).click();
     await expect
       .poll(() => dialog.locator("h3, dd").allTextContents())
       .toEqual([...shown, "charge", "charge"]);

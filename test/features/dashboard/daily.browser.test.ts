@@ -7,7 +7,7 @@ import { createClient } from "../../../src/client/index.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { defineQuickTask } from "../../support/tasks.ts";
 import { createWrongClock } from "../../support/wrong-clock.ts";
-import { failAll, goTo, openPage, serveDashboard, startBrowser } from "./support.ts";
+import { choose, failAll, goTo, openPage, serveDashboard, startBrowser } from "./support.ts";
 
 const mail = defineTask({
   name: "mail",
@@ -138,7 +138,7 @@ const stories = {
     await page.getByText("copied").waitFor();
     const copied = await page.evaluate("navigator.clipboard.readText()");
     expect(JSON.parse(String(copied))).toEqual({ order: 7, lines });
-    await page.getByText("Edit", { exact: true }).click();
+    await choose(page, "Edit…");
     await page.getByLabel("Input (JSON)").fill('{ "order": 7, }');
     await page.getByRole("button", { name: "Save" }).click();
     await page.getByText(/not valid JSON\. Expected .* at position 14/).waitFor();

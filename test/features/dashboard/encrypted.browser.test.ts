@@ -4,7 +4,7 @@ import { createClient } from "../../../src/client/index.ts";
 import { createMemoryStorage } from "../../../src/store/memory/index.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { KEY_A, withKeys } from "../encryption/keys.ts";
-import { failAll, goTo, openPage, serveDashboard, startBrowser } from "./support.ts";
+import { choose, failAll, goTo, openPage, serveDashboard, startBrowser } from "./support.ts";
 
 const pay = defineTask({
   name: "pay",
@@ -56,11 +56,14 @@ test("a dashboard shows data only with the key, and can retry and cancel without
   await page.getByRole("heading", { name: "Errors" }).waitFor();
   await goTo(page, "task/p2");
   await page.getByText("This task is encrypted.").waitFor();
+  await page.getByRole("button", { name: "More" }).click();
+  await page.getByText("Retry with changes").waitFor();
   expect(await page.getByText(/Resolve/).count()).toBe(0);
-  await page.getByText("Retry with changes").click();
+  await page.keyboard.press("Escape");
+  await choose(page, "Retry with changes…");
   await page.getByLabel("Priority").fill("9");
   expect(await page.getByLabel("Input (JSON)").count()).toBe(0);
-  await page.locator("details.edit").getByRole("button", { name: "Retry" }).click();
+  await page.locator(".task-form").getByRole("button", { name: "Retry" }).click();
   await expect.poll(() => keyed.app.tasks.get("p2")).toMatchObject({ priority: 9, input: "other" });
   expect(watched.faults).toEqual([]);
 });

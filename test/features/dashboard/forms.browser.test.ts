@@ -3,7 +3,7 @@ import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { defineSignal } from "../../../src/task/define/signal.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
-import { openPage, serveDashboard, startBrowser } from "./support.ts";
+import { choose, openPage, serveDashboard, startBrowser } from "./support.ts";
 
 const CARD = "4111111111111111";
 
@@ -60,7 +60,7 @@ const stories = {
     await served.app.enqueue("charge", { card: CARD }, { id: "a" });
     await using watched = await openPage(browser, `${served.url}#/task/a`);
     const { page } = watched;
-    await page.getByText("Edit", { exact: true }).click();
+    await choose(page, "Edit…");
     await page.getByText("Parts of the input are hidden from you").waitFor();
     expect(await page.locator("textarea").count()).toBe(0);
     await page.getByLabel("Priority").fill("9");
@@ -75,7 +75,7 @@ const stories = {
     await app.enqueue("ship", { order: 1 }, { id: "a" });
     await using watched = await openPage(browser, `${served.url}#/task/a`);
     const { page } = watched;
-    await page.getByText("Edit", { exact: true }).click();
+    await choose(page, "Edit…");
     const input = page.getByLabel("Input (JSON)");
     await input.fill('{ "order": 12345678901234567891 }');
     await press(page, "Save");
@@ -118,7 +118,7 @@ const stories = {
     const task = await order.delay(undefined, { id: "order-7" });
     await using watched = await openPage(browser, `${served.url}#/task/order-7`);
     const { page } = watched;
-    await page.getByText("Send a signal").click();
+    await press(page, "Send a signal…");
     await expect
       .poll(() => page.getByLabel("Signal", { exact: true }).inputValue())
       .toBe("approved");
@@ -139,6 +139,7 @@ const stories = {
     await (await order.delay(undefined, { id: "order-7" })).result();
     await using watched = await openPage(browser, `${served.url}#/task/order-7`);
     const { page } = watched;
+    await choose(page, "Retry from a step…");
     await page.getByLabel("Step to retry from").selectOption("ship");
     await page.getByRole("button", { name: "Retry from this step" }).click();
     await press(page, "Retry");

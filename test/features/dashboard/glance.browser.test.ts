@@ -10,7 +10,7 @@ import { defineTask } from "../../../src/task/define/task.ts";
 import { LONG_LEASE_MS } from "../../support/leases.ts";
 import { defineHeldTask } from "../../support/tasks.ts";
 import { createWrongClock } from "../../support/wrong-clock.ts";
-import { failAll, JUDGE, openPage, serveDashboard, startBrowser } from "./support.ts";
+import { choose, failAll, JUDGE, openPage, serveDashboard, startBrowser } from "./support.ts";
 
 let browser: Browser;
 beforeAll(async () => {
@@ -149,7 +149,7 @@ test("glance: a failed format leads with cause and facts, and its retry asks fir
   expect(await page.locator("button.strong:visible").count()).toBe(0);
   await page.evaluate(axe.source);
   expect(await page.evaluate(JUDGE)).toEqual({ violations: [], tooWide: 0 });
-  await page.getByRole("button", { name: "Retry", exact: true }).click();
+  await choose(page, "Retry");
   const yes = page.getByRole("dialog").getByRole("button", { name: /^Retry/ });
   expect(await yes.getAttribute("class")).toBe("danger");
   await page.keyboard.press("Enter");

@@ -2,7 +2,7 @@
 import axe from "axe-core";
 import { expect, test } from "vitest";
 import { defineSignal, defineTask } from "../../../src/index.ts";
-import { goTo, JUDGE, openPage, serveDashboard, startBrowser } from "./support.ts";
+import { choose, goTo, JUDGE, openPage, serveDashboard, startBrowser } from "./support.ts";
 
 test("the page lists the undos that would be skipped, and asks first", async () => {
   const undo = () => {};
@@ -36,13 +36,13 @@ test("the page lists the undos that would be skipped, and asks first", async () 
   const click = (name: string) => page.getByRole("button", { name, exact: true }).click();
   const listed = () => page.getByRole("dialog").getByRole("listitem").allTextContents();
   await goTo(page, "task/o1");
-  await click("End without undos");
+  await choose(page, "End without undos");
   await expect.poll(listed).toEqual(["charge", "reserve", "van in o1/ship"]);
   await page.evaluate(axe.source);
   expect(await page.evaluate(JUDGE)).toEqual({ violations: [], tooWide: 0 });
   await click("Don’t end");
 
-  await click("End without undos");
+  await choose(page, "End without undos");
   await page.getByLabel("Reason").fill("refunded by hand");
   expect((await tasks.get("o1"))?.finishedAt).toBeUndefined();
   await click("End task");

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { defineTask } from "../../../src/index.ts";
 import { defineFailingDeploy } from "../../support/failed-deploy.ts";
 import { defineFailingRefund } from "../../support/failed-refund.ts";
-import { failAll, JUDGE, openPage, serveDashboard, startBrowser } from "./support.ts";
+import { choose, failAll, JUDGE, openPage, serveDashboard, startBrowser } from "./support.ts";
 
 let browser: Browser;
 beforeAll(async () => {
@@ -30,14 +30,14 @@ test("recovery: a retry shows its plan, and waits for the answer", async () => {
   await using watched = await openPage(browser, `${served.url}#/task/risky`);
   const { page } = watched;
   const dialog = page.getByRole("dialog");
-  await press(page, "Retry");
+  await choose(page, "Retry");
   await dialog.getByText("Warning:").waitFor();
   expect(await dialog.locator("dd").allTextContents()).toEqual(["vm, check", "install"]);
   await page.evaluate(axe.source);
   expect(await page.evaluate(JUDGE)).toEqual({ violations: [], tooWide: 0 });
   await press(dialog, "Cancel");
   expect(await served.app.tasks.get("risky")).toMatchObject({ state: "failed" });
-  await press(page, "Retry");
+  await choose(page, "Retry");
   await press(dialog, "Retry anyway");
   await page.getByText("risky retried.").waitFor();
   expect(watched.faults).toEqual([]);
@@ -71,7 +71,7 @@ test("recovery: the retry of work that may be done asks, and leads to Resolve", 
   await using watched = await openPage(browser, `${served.url}#/task/once-1`);
   const { page } = watched;
   const dialog = page.getByRole("dialog");
-  await press(page, "Retry");
+  await choose(page, "Retry");
   await dialog.getByText("Caution:").waitFor();
   await page.evaluate(axe.source);
   expect(await page.evaluate(JUDGE)).toEqual({ violations: [], tooWide: 0 });
@@ -131,8 +131,8 @@ test("recovery: the failed step is resolved with the result that is typed", asyn
   await using served = await serveFailures();
   await using watched = await openPage(browser, `${served.url}#/task/safe`);
   const { page } = watched;
-  await page.getByLabel("Step to retry from").waitFor();
-  await press(page, "Resolve…");
+  await choose(page, "Resolve…");
+  await page.getByLabel("Step to resolve").waitFor();
   expect(await page.getByLabel("Step to resolve").inputValue()).toBe("check");
   await page.getByLabel("Result (JSON)").fill('{ "healthy": true }');
   await press(page, "Continue");

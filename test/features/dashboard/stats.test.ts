@@ -2,7 +2,9 @@ import { expect, test } from "vitest";
 import { createClient } from "../../../src/client/index.ts";
 import { openMemoryStore } from "../../../src/store/memory/index.ts";
 import { HOUR_MS, hourStatKey, minuteStatKey } from "../../../src/task/keys/stat-keys.ts";
+import { readStatisticsStart } from "../../../src/task/read/read-statistics.ts";
 import { readTaskStats } from "../../../src/task/read/work-series.ts";
+import { minutesIn, plottedPoints } from "../../../web/plotted-points.ts";
 import { writeRelease, writeWork } from "../../support/past-work.ts";
 import { serveDashboard } from "./support.ts";
 
@@ -34,6 +36,38 @@ test("stats: a range has only its own work and releases", async () => {
     { at: new Date("2030-01-30"), succeeded: 2, failed: 0, run: { meanMs: 245 } },
   ]);
   expect(releases.map(({ release }) => release)).toEqual(["v60", "v37", "v36", "v13"]);
+});
+
+test("stats: they begin with the first minute, or else with the first hour", async () => {
+  await using store = await openMemoryStore();
+  await writeRelease(store, "v1", ago(9));
+  expect(await readStatisticsStart(store, NOW)).toBeUndefined();
+  await writeWork(store, minuteStatKey(ago(1.5), "a"));
+  await writeWork(store, hourStatKey(ago(1.5)));
+  expect(await readStatisticsStart(store, NOW)).toBe(Date.parse("2030-01-31T10:31Z"));
+  await writeWork(store, hourStatKey(ago(5)));
+  expect(await readStatisticsStart(store, NOW)).toBe(Date.parse("2030-01-31T07:00Z"));
+});
+
+test("stats: a young store's charts begin with its data, and an old one's show idle time", async () => {
+  const chartOf = async (keys: readonly string[], minutes: number) => {
+    await using served = await serveDashboard([], {}, { beat: false });
+    for (const key of keys) await writeWork(served.app.store, key);
+    const series = await createClient({ url: served.url }).get("stats", { minutes });
+    return { series, points: plottedPoints(series) };
+  };
+  const recent = minuteStatKey(Date.now() - HOUR_MS / 6, "a");
+  const young = await chartOf([recent], 60);
+  expect(young.series.points).toHaveLength(60);
+  expect(young.points[0]).toMatchObject({ at: young.series.firstAt, succeeded: 1 });
+  const old = await chartOf([recent, hourStatKey(Date.now() - 50 * HOUR_MS)], 60);
+  expect(old.points).toHaveLength(60);
+  const { series, points } = await chartOf([recent], 24 * 60);
+  expect(points).toHaveLength(2);
+  // The rate of the first hour is that of the minutes in which the store existed.
+  const sinceMs = Date.parse(series.now) - Date.parse(series.firstAt ?? "");
+  const busy = points.filter(({ succeeded }) => succeeded > 0);
+  expect(busy.map((point) => minutesIn(point, series) <= sinceMs / 60_000)).toEqual([true]);
 });
 
 test("stats: HTTP serves a week, and refuses what is not kept", async () => {

@@ -5,7 +5,7 @@ import { systemClock } from "../../../src/base/time/clock.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { defineHeldTask } from "../../support/tasks.ts";
 import { createWrongClock } from "../../support/wrong-clock.ts";
-import { failAll, openPage, serveDashboard, startBrowser } from "./support.ts";
+import { choose, failAll, openPage, serveDashboard, startBrowser } from "./support.ts";
 
 const mail = defineTask({
   name: "mail",
@@ -30,21 +30,20 @@ const stories = {
     const button = (name: string) => page.getByRole("button", { name, exact: true });
     const state = (name: string) => page.locator(".subject").getByText(name).waitFor();
     await state("running");
-    const positions = await positionsOf(button("Retry"), button("Cancel"), button("Remove"));
-    expect(await button("Retry").isDisabled()).toBe(true);
+    const positions = await positionsOf(button("Cancel"), button("More"));
+    expect(await button("Retry").count()).toBe(0);
     calls[0]?.end.resolve("paid");
     await state("succeeded");
-    const again = button("Run again");
-    expect(await positionsOf(again, button("Cancel"), button("Remove"))).toEqual(positions);
-    expect(await again.getAttribute("class")).not.toBe("strong");
-    await again.click();
+    expect(await positionsOf(button("Cancel"), button("More"))).toEqual(positions);
+    await choose(page, "Run again");
     await page.getByText(/It has already succeeded\. The handler's side effects/).waitFor();
     await page.getByRole("dialog").getByRole("button", { name: "Cancel" }).click();
-    await again.click();
+    await choose(page, "Run again");
     await page.getByRole("dialog").getByRole("button", { name: "Run again" }).click();
     await expect.poll(() => calls.length).toBe(2);
     calls[1]?.end.reject(new Error("The bank is closed"));
     await expect.poll(() => button("Retry").getAttribute("class")).toBe("strong");
+    expect(await positionsOf(button("Cancel"), button("More"))).toEqual(positions);
     expect(watched.faults).toEqual([]);
   },
   '"Resume" keeps its place and its queue, or asks first': async (browser: Browser) => {
@@ -143,7 +142,9 @@ const stories = {
     await group("on fire").waitFor();
     expect(await positionsOf(group("gone"), group("full"))).toEqual(positions);
     await group("full").getByRole("button", { name: "Retry all" }).click();
-    await page.getByText("All mail tasks that failed with Error: The mailbox is full").waitFor();
+    await page
+      .getByText("All mail tasks that failed with an error like Error: The mailbox is full")
+      .waitFor();
     await page.getByRole("dialog").getByRole("button", { name: "Retry all" }).click();
     await expect.poll(() => group("full").getByRole("button").isDisabled()).toBe(true);
     expect(await positionsOf(group("gone"), group("full"))).toEqual(positions);

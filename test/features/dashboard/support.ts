@@ -112,6 +112,12 @@ export const JUDGE = `(async () => {
   };
 })()`;
 
+/** Chooses an action from the menu "More". */
+export async function choose(page: Page, name: string): Promise<void> {
+  await page.getByRole("button", { name: "More", exact: true }).click();
+  await page.locator(".menu").getByRole("button", { name, exact: true }).click();
+}
+
 /** Goes to a page by its link and waits until it has its answers. */
 export async function goTo(page: Page, hash: string): Promise<void> {
   await page.evaluate(`location.hash = ${JSON.stringify(`#/${hash}`)}`);

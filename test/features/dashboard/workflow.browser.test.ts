@@ -79,6 +79,7 @@ async function followsIt(browser: Browser): Promise<void> {
   await row.getByRole("link", { name: "box" }).click();
   await page.getByRole("heading", { name: "Steps of o1/ship" }).waitFor();
   expect(await row.getAttribute("aria-current")).toBe("true");
+  await page.getByRole("button", { name: "More", exact: true }).click({ force: true });
   expect(await page.getByRole("button", { name: "Remove" }).count()).toBe(0);
   calls[1]?.end.resolve(undefined);
   await row.getByText("succeeded").waitFor();
