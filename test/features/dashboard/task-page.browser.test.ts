@@ -72,11 +72,12 @@ test("task page: each state has one sentence, and highlights only safe help", as
     await app.enqueue("pay", 0, { id: "unique", unique: "key" }),
     await app.enqueue("pay", 0, { id: "once", atMostOnce: true }),
   ]);
-  const worker = app.createWorker({ queues: ["default"], awake: 0, drain: 0 });
+  await app.createWorker({ queues: ["default"], awake: 0 }).start();
+  const worker = app.createWorker({ queues: ["lost"], drain: 0 });
   await worker.start();
   for (const { name } of WORKFLOWS) await app.enqueue(name, 0, { id: name });
   await app.enqueue("retried", 0, { id: "backoff" });
-  await app.enqueue("held", 0, { id: "unknown" });
+  await app.enqueue("held", 0, { id: "unknown", queue: "lost" });
   await app.enqueue("pay", 0, { id: "waiting", queue: "other" });
   for (const id of ["later", "cancelled"]) await app.enqueue("pay", 0, { id, in: "1h" });
   await app.tasks.cancel("cancelled");
