@@ -73,7 +73,7 @@ async function readEach<Group>(
   return new Map([...found].map(([group, { kinds }]) => [group, kinds]));
 }
 
-/** When the oldest statistics before `toMs` begin; `undefined` if there are none. Reads two keys. */
+/** When the oldest statistics before `toMs` begin, if there are any. Reads two keys. */
 export async function readStatisticsStart(store: Store, toMs: number): Promise<number | undefined> {
   const firstIn = async (range: KeyRange) => {
     const [entry] = (await store.range(range, { limit: 1, keysOnly: true })).entries;
