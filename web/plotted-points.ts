@@ -4,6 +4,14 @@ import type { StatPoint, StatSeries } from "../src/client/index.ts";
 const MINUTE_MS = 60_000;
 /** A line needs two. */
 const POINTS_MIN = 2;
+/** The longest span that the server has by the minute. */
+const FINE_MINUTES_MAX = 180;
+
+/** The span to ask for instead, if a series is by the hour although all its data is recent. */
+export function finerMinutes({ everyMs, firstAt = "", now }: StatSeries): number | undefined {
+  const isYoung = Date.parse(now) - Date.parse(firstAt) < FINE_MINUTES_MAX * MINUTE_MS;
+  return isYoung && everyMs !== MINUTE_MS ? FINE_MINUTES_MAX : undefined;
+}
 
 /** Leaves out the time before the store's first statistics. Later idle time stays visible. */
 export function plottedPoints({

@@ -196,7 +196,7 @@ function Failure({ of: error, why }: { readonly of: TaskError; readonly why: Why
       {(isFolded || stack || cause) && (
         <details>
           <summary>{stack || cause ? "Stack trace" : "Message"}</summary>
-          {isFolded && <p class="message">{text}</p>}
+          {isFolded && !stack?.startsWith(text) && <p class="message">{text}</p>}
           <pre>{stack}</pre>
           {cause && (
             <pre>

@@ -1,7 +1,7 @@
 /** The work of the last minutes, hours or days as plots, which lead to the tasks of any moment. */
 import type { StatSeries } from "../../src/client/index.ts";
 import { useAnswer } from "../answers.ts";
-import { minutesIn, plottedPoints } from "../plotted-points.ts";
+import { finerMinutes, minutesIn, plottedPoints } from "../plotted-points.ts";
 import { linkHere, linkTo, route } from "../state.ts";
 import { Answer } from "./basics.tsx";
 import { Chart, periodText } from "./chart.tsx";
@@ -25,7 +25,10 @@ interface Whose {
 /** Plots of a time that one can choose. */
 export function Work({ queue, name }: Whose) {
   const minutes = route.value.query.get("minutes") ?? "60";
-  const stats = useAnswer("stats", { minutes: Number(minutes) || 60, queue, name });
+  const chosen = useAnswer("stats", { minutes: Number(minutes) || 60, queue, name });
+  const finer = chosen.answer && finerMinutes(chosen.answer);
+  const byMinute = useAnswer("stats", finer ? { minutes: finer, queue, name } : undefined);
+  const stats = finer ? byMinute : chosen;
   const whose = { ...(queue && { queue }), ...(name && { name }) };
   return (
     <section aria-label="Work done">

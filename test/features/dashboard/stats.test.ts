@@ -4,7 +4,7 @@ import { openMemoryStore } from "../../../src/store/memory/index.ts";
 import { HOUR_MS, hourStatKey, minuteStatKey } from "../../../src/task/keys/stat-keys.ts";
 import { readStatisticsStart } from "../../../src/task/read/read-statistics.ts";
 import { readTaskStats } from "../../../src/task/read/work-series.ts";
-import { minutesIn, plottedPoints } from "../../../web/plotted-points.ts";
+import { finerMinutes, minutesIn, plottedPoints } from "../../../web/plotted-points.ts";
 import { writeRelease, writeWork } from "../../support/past-work.ts";
 import { serveDashboard } from "./support.ts";
 
@@ -64,6 +64,7 @@ test("stats: a young store's charts begin with its data, and an old one's show i
   expect(old.points).toHaveLength(60);
   const { series, points } = await chartOf([recent], 24 * 60);
   expect(points).toHaveLength(2);
+  expect([series, young.series, old.series].map(finerMinutes)).toEqual([180, undefined, undefined]);
   // The rate of the first hour is that of the minutes in which the store existed.
   const sinceMs = Date.parse(series.now) - Date.parse(series.firstAt ?? "");
   const busy = points.filter(({ succeeded }) => succeeded > 0);
