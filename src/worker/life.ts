@@ -415,13 +415,13 @@ export class Life {
   }
 
   /** Aborts when the lease is lost. */
-  get lost(): AbortSignal {
+  get leaseLost(): AbortSignal {
     return this.#session.lost;
   }
 
   /** The components that decide what it takes; `undefined` while it is unable to take anything. */
   get takingParts(): TakingParts | undefined {
-    if (this.lost.aborted || !this.#settings.known) return undefined;
+    if (this.leaseLost.aborted || !this.#settings.known) return undefined;
     return { ...this.#abilities, settings: this.#settings, taker: this.#taker };
   }
 

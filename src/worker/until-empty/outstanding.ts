@@ -56,7 +56,7 @@ export interface Outstanding {
 }
 
 /** What {@link findOutstanding} looks for. */
-export interface Search {
+interface OutstandingSearch {
   readonly store: Store;
   readonly worker: TakingParts;
   /** Everything that was due by this time counts, whichever queue it is for. */
@@ -65,7 +65,7 @@ export interface Search {
 }
 
 /** Finds the first outstanding work of each source. */
-export async function findOutstanding(search: Search): Promise<Outstanding[]> {
+export async function findOutstanding(search: OutstandingSearch): Promise<Outstanding[]> {
   const { store } = search;
   const { queues } = search.worker.options;
   await store.inbox?.takeIn?.();
@@ -112,7 +112,7 @@ async function findBlocked(store: Store, range: KeyRange): Promise<Outstanding |
  * The schedules that were due at the start or, for this worker, soon after it; later runs do not
  * count, or a frequent schedule would never let it stop. Also runs that wait for an earlier one.
  */
-async function findTicks({ store, worker, startedAt }: Search): Promise<Outstanding[]> {
+async function findTicks({ store, worker, startedAt }: OutstandingSearch): Promise<Outstanding[]> {
   const found: Outstanding[] = [];
   for await (const entry of entriesOf(store, SCHEDULES_RANGE)) {
     const schedule = readOr(entry, decodeSchedule);
@@ -126,7 +126,7 @@ async function findTicks({ store, worker, startedAt }: Search): Promise<Outstand
 }
 
 /** A task that the Beat has to end, which may start its undos or its hook, or resume its parent. */
-async function findDeadline(search: Search): Promise<Outstanding | undefined> {
+async function findDeadline(search: OutstandingSearch): Promise<Outstanding | undefined> {
   const { store, worker, startedAt, now } = search;
   for await (const entry of entriesOf(store, deadlineRange(now + SOON_MS))) {
     const { id, at } = parseDeadlineKey(entry.key) ?? {};
@@ -151,7 +151,10 @@ async function findDeadWorker(store: Store): Promise<Outstanding | undefined> {
   return undefined;
 }
 
-async function findDueAtStart({ store, startedAt }: Search): Promise<Outstanding | undefined> {
+async function findDueAtStart({
+  store,
+  startedAt,
+}: OutstandingSearch): Promise<Outstanding | undefined> {
   for await (const entry of entriesOf(store, dueRange(startedAt))) {
     if (isId(idOfDueKey(entry.key))) return { kind: "due", id: idOf(entry) };
   }
@@ -159,7 +162,7 @@ async function findDueAtStart({ store, startedAt }: Search): Promise<Outstanding
 }
 
 /** The next delayed task, retry or sleeping workflow that this worker could take. */
-async function findDueSoon(search: Search): Promise<Outstanding | undefined> {
+async function findDueSoon(search: OutstandingSearch): Promise<Outstanding | undefined> {
   const { store, worker, startedAt, now } = search;
   const horizon = now + SOON_MS;
   for await (const entry of entriesOf(store, laterDueRange(startedAt, horizon))) {
@@ -177,7 +180,7 @@ async function findDueSoon(search: Search): Promise<Outstanding | undefined> {
 }
 
 /** A waiting task that the worker could take now, or else what it could take later. */
-async function findReady(search: Search, range: KeyRange): Promise<Outstanding[]> {
+async function findReady(search: OutstandingSearch, range: KeyRange): Promise<Outstanding[]> {
   const { store, worker } = search;
   const blockedQueues = new Set<string>();
   const reader = new PageReader(store);

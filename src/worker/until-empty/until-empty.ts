@@ -28,7 +28,7 @@ export interface WatchedLife {
   /** `undefined` without a lease, and until the settings of its queues are known. */
   readonly takingParts: TakingParts | undefined;
   /** Aborts when its lease is lost, which also happens if the store stops answering. */
-  readonly lost: AbortSignal;
+  readonly leaseLost: AbortSignal;
   /** The number of its tasks whose outcomes are not stored yet. */
   readonly running: number;
   /** The number of tasks that it has taken so far. */
@@ -88,7 +88,7 @@ export async function readLeft(
 
 /**
  * Checks repeatedly whether the worker may stop. Its waits count only *idle time*, in which the
- * worker has no task. So a long handler does not use them up, and unrelated tasks do not renew them.
+ * worker has no task. So a long handler does not use them up, and other tasks do not renew them.
  */
 class EmptinessCheck {
   readonly #deps: UntilEmptyDeps;
@@ -114,7 +114,7 @@ class EmptinessCheck {
     const life = this.#deps.life();
     const worker = life.takingParts;
     if (!worker) throw lostConnection(store);
-    const bounds = { signals: [stop, life.lost] };
+    const bounds = { signals: [stop, life.leaseLost] };
     if (hasWorked || life.hasSleptWithin(SOON_MS) || this.#idleMs < this.#nextSearchMs) {
       // An outcome may be waiting for a store that is gone, which only a read reveals.
       if (life.running > 0) await within(currentRevision(store), bounds);
