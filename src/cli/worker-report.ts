@@ -15,7 +15,7 @@ export function logWorkerReport(log: Logger, { reason, left }: WorkerReport): vo
   } else if (reason === "stalled") {
     log.error({ reason }, "tasks are ready, but none has started for 20s; run etask doctor");
   } else {
-    log.info({ reason }, left.length > 0 ? "nothing more to take" : "no tasks are left");
+    log.info({ reason }, left.length > 0 ? "nothing more to take" : "its queues are empty");
   }
 }
 

@@ -221,13 +221,13 @@ export class Session implements AsyncDisposable {
     else {
       this.#cancelCheck = this.#runtime.clock.after(leftMs + 1, () => {
         this.#checkRenewals();
-        if (!this.#ownKey?.areQuiet) this.#checkKey();
+        if (!this.#ownKey?.areQuiet) this.checkKey();
       });
     }
   }
 
   /** Reads the key. Ends the session if the key is gone, and restores its value if that differs. */
-  async #checkKey(): Promise<void> {
+  async checkKey(): Promise<void> {
     const value = this.#value;
     const page = await this.#store.range(keyRange(this.key), { limit: 1 }).catch(() => undefined);
     if (!page) return;

@@ -157,6 +157,8 @@ export class TakeCommit {
     const { taker, listId, take } = answered;
     const doubts = { take, held: inDoubt, lost: session.lost };
     const settled = await settleRefused(store, runtime, taker, doubts);
+    // Otherwise the worker would repeat refused takes until the next renewal of its lease.
+    if (settled.hasSessionEnded && !session.lost.aborted) void session.checkKey();
     // The refusal has revealed newer guards and permits than this worker knew.
     guards.noteVoidedAt(settled.refusedAt);
     permits.applyReads(settled.found, settled.foundAt);

@@ -5,6 +5,7 @@ import type { Part } from "../../../src/store/part.ts";
 import { PassingStore } from "../../../src/store/passing-store.ts";
 import { InvalidCommitError } from "../../../src/store/store-errors.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
+import { noteEvents } from "../../support/events.ts";
 import { holdStore } from "../../support/held-store.ts";
 import { startMortalWorker } from "../../support/mortal-worker.ts";
 import { defineHeldTask } from "../../support/tasks.ts";
@@ -26,6 +27,24 @@ test("a take that was applied, but whose repetition is refused, leaves no task b
   await world.clock.advance(20_000);
   expect(store.trouble).toBeUndefined();
   expect(ran.sort()).toEqual(["a", "b"]);
+});
+
+test("a take that is refused for a lost session ends that session at once", async () => {
+  await using world = createWorld();
+  const work = defineTask({ name: "work", limit: { running: 1 }, run: () => "done" });
+  const { app, store } = await troubledApp(world, [work]);
+  const worker = app.createWorker({ leaseTtl: "10m" });
+  await worker.start();
+  await world.clock.advance(1_000);
+  using lost = noteEvents("etask:worker:lease-lost");
+  const key = `worker/${worker.id}`;
+  await world.store.revoke((await world.store.get(key))?.lease as never);
+  const before = store.commits.length;
+  const handle = await world.drive(work.delay());
+  await world.clock.advance(3_000);
+  expect(lost.seen).toHaveLength(1);
+  expect(await handle.state()).toMatchObject({ state: "succeeded" });
+  expect(store.commits.length - before).toBeLessThan(30);
 });
 
 /** Holds back the takes of the task "a". */
