@@ -100,10 +100,11 @@ function checkDebounce({ journal, claim, orders, tasks, joins }: Keyed, verdicts
     if (!run) continue;
     const firstAt = task.order?.call.from ?? 0;
     const dueAt = Math.max(call.from, Math.min(call.from + claim.ms, firstAt + claim.maxWaitMs));
-    // An edit gives the task a new time; `time-check.ts` judges that one.
-    const isMoved = callsOf(journal, "edit")
-      .filter((edit) => edit.subject === task.id && edit.options.in !== undefined)
-      .some((edit) => overlaps(effectOf(journal, edit), { from: call.from, until: run.from }));
+    // An edit or a manual retry gives the task a new time; `time-check.ts` judges that one.
+    const edits = callsOf(journal, "edit").filter(({ options }) => options.in !== undefined);
+    const isMoved = [...edits, ...callsOf(journal, "retry")]
+      .filter(({ subject }) => subject === task.id)
+      .some((move) => overlaps(effectOf(journal, move), { from: call.from, until: run.from }));
     verdicts.expect("keys: debounce", task.id, isMoved || dueAt - run.from <= ROUNDING_MS, () => [
       `it started at ${timeText(run.from)}, although a call joined it at ${timeText(call.from)}`,
       clockExcuse(journal, { from: firstAt, until: run.from }, dueAt - run.from),

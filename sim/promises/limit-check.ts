@@ -154,8 +154,9 @@ function zombieExcuse(
   at: number,
   most: number,
 ): Excuse | false {
-  const isZombie = ({ until, phase, process }: Run) =>
-    until > phase.until &&
+  // If the store is slow, an aborted handler may end before that record lands.
+  const isZombie = ({ until, abortedAt = NEVER, phase, process }: Run) =>
+    (until > phase.until || abortedAt <= at) &&
     lateExcuse({ from: at, until: phase.until }, RECORDING_MS, disturbances(journal, [process]));
   return busy.filter((run) => !isZombie(run)).length <= most && "zombie";
 }

@@ -69,6 +69,7 @@ export const EXCUSES = {
   "undo in a race": ["guides/undo.md", "it has 10 s to end, like a step"],
   "start margin": ["guides/limits.md", "counts for its period plus a margin"],
   "reserved budget": ["guides/limits.md", "The budget reserves room for it"],
+  "cancelled tasks": ["guides/limits.md", "A key can lose one turn"],
   "lost history": ["errors.md", "continues with the task's current state"],
   deploy: ["guides/changing-workflows.md", "until older workflows have ended, or its undo fails"],
 } as const;

@@ -16,6 +16,8 @@ import { extended, longest, overlaps, type Span, timeText, within } from "./span
 import { groupBy, hasStarted, isWorkflow } from "./tasks.ts";
 import type { Verdicts } from "./verdicts.ts";
 
+/** Tasks that leave a queue within this time may look like the takes of two workers. */
+const AT_ONCE_MS = 1_000;
 /** Takes that are sent together may arrive in any order. */
 const TOGETHER_MS = 15;
 /** With several workers, a task may be passed by those that are "a few seconds" younger. */
@@ -208,9 +210,8 @@ function checkRoundRobin(
   const mayBeOwn = (phase: Phase) =>
     groupsOf(phase).some((group) => own.includes(group)) ||
     (isPlain(left) && mayHaveKeptPermits(phase));
-  const ownStarts = capacity.waits
-    .filter((wait) => wait.queue === left.queue && mayBeOwn(wait))
-    .map(({ until }) => until);
+  const ownWaits = capacity.waits.filter((wait) => wait.queue === left.queue && mayBeOwn(wait));
+  const ownStarts = ownWaits.map(({ until }) => until);
   const others = passes.filter(
     ({ taken }) =>
       !mayBeOwn(taken) && !mayHaveKeptPermits(taken) && !isOlderAndPlain(capacity, taken, left),
@@ -235,12 +236,21 @@ function checkRoundRobin(
             `${keysOf(taken).join() || "tasks without a key"} had two turns, up to ${taken.task.id}`,
           (isShort && hasPeers(capacity, pass) && "several workers") ||
             (rule === "turns: keys" && hasWaitedForBudget(capacity, taken) && "reserved budget") ||
+            (rule === "turns: keys" && from === firstPass && lostTurn(ownWaits, from)) ||
             excuseFor(capacity, pass, from) ||
             (isPlain(taken) && ageExcuse(capacity, pass)),
         ];
       });
     }
   }
+}
+
+/** A key loses one turn if its last two tasks left the queue together, and without a start. */
+function lostTurn(waits: readonly Phase[], before: number): Excuse | false {
+  const ended = waits.filter(({ until }) => until < before).sort((a, b) => b.until - a.until);
+  const [last, previous] = ended;
+  if (!last || !previous || last.next?.holder || previous.next?.holder) return false;
+  return last.until - previous.until <= AT_ONCE_MS && "cancelled tasks";
 }
 
 function hasWaitedForBudget(capacity: Capacity, taken: Phase): boolean {
