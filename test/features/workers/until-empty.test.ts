@@ -198,6 +198,27 @@ test.each([
   expect(ran).toHaveLength(runs);
 });
 
+test("until empty: with bufferOne, a retry that is left costs no later run", async () => {
+  await using world = createWorld();
+  const ran: string[] = [];
+  const task = defineTask({
+    name: "a",
+    retry: { attempts: 2, delay: "1m" },
+    run(_: number, { tick, attempt }) {
+      ran.push(`${tick?.getTime()}/${attempt}`);
+      if (ran.length === 1) throw new Error("no");
+    },
+  });
+  const app = await world.app([task]);
+  const first = world.clock.now() + 1_000;
+  const start = new Date(first);
+  await app.schedules.create("s", { task, input: 1, every: "1h", start, overlap: "bufferOne" });
+  await workOff(world, app);
+  await world.clock.advance(3_600_000);
+  await workOff(world, app);
+  expect(ran).toEqual([`${first}/1`, `${first}/2`, `${first + 3_600_000}/1`]);
+});
+
 test("until empty: a frequent schedule does not keep it alive, even beside blocked work", async () => {
   await using world = createWorld();
   const { task, ran } = defineNoted("a");
