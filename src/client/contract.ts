@@ -71,6 +71,8 @@ export interface TaskRow {
   readonly awake?: true | undefined;
   /** A failure has stopped its `ctx.map`, and it waits only for the tasks that had started. */
   readonly stopping?: true | undefined;
+  /** Its replay has failed, and it waits for a fix of its code. Its state is `scheduled`. */
+  readonly paused?: true | undefined;
   readonly worker: string | undefined;
   readonly createdAt: string;
   readonly startedAt: string | undefined;

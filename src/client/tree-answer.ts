@@ -18,6 +18,7 @@ export type TreeTask = Pick<
   | "progress"
   | "asleep"
   | "awake"
+  | "paused"
   | "stopping"
   | "createdAt"
   | "startedAt"

@@ -13,6 +13,7 @@ import type { TaskAnswer, TaskQuery, TaskRow } from "../../src/client/index.ts";
 import { notice } from "../acting.ts";
 import { shortId } from "../ids.ts";
 import { confirm } from "../parts/confirm.tsx";
+import type { MenuItem } from "../parts/menu.tsx";
 import { Checks, readPlan } from "../parts/retry-plan.tsx";
 import { client, may } from "../state.ts";
 
@@ -39,35 +40,24 @@ export function acceptCode(task: TaskAnswer["task"]): Promise<void> {
   return review(previewOf([task]));
 }
 
-/** The buttons above a list that shows such a workflow. */
-export function AcceptCodeInBulk({
-  rows,
-  picked,
-  filter,
-}: {
-  readonly rows: readonly TaskRow[];
-  readonly picked: readonly TaskRow[];
-  readonly filter: TaskQuery;
-}) {
-  if (!may("retry") || !rows.some(isDiverged)) return null;
+/** The entries for the menu above a list that shows such a workflow. */
+export function acceptCodeItems(
+  rows: readonly TaskRow[],
+  picked: readonly TaskRow[],
+  filter: TaskQuery,
+): MenuItem[] {
+  if (!may("retry") || !rows.some(isDiverged)) return [];
   // The server selects paused workflows by itself, and cannot act on what was found by a text.
   const { tab: _tab, state: _state, text, group, ...selection } = filter;
-  return (
-    <>
-      <button
-        type="button"
-        disabled={!picked.some(isDiverged)}
-        onClick={() => review(previewOf(picked))}
-      >
-        Accept code
-      </button>
-      {!text && !group && (
-        <button type="button" class="quiet" onClick={() => review(previewMatching(selection))}>
-          Accept code for all that match
-        </button>
-      )}
-    </>
-  );
+  const items: MenuItem[] = [];
+  if (picked.some(isDiverged)) {
+    items.push({ label: "Accept code", run: () => review(previewOf(picked)), isDangerous: true });
+  }
+  if (!text && !group) {
+    const run = () => review(previewMatching(selection));
+    items.push({ label: "Accept code for all that match", run, isDangerous: true });
+  }
+  return items;
 }
 
 function isDiverged({ finishedAt, error = "" }: TaskRow): boolean {

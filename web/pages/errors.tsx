@@ -44,6 +44,9 @@ export function ErrorsPage() {
   return (
     <>
       <Heading aside={<RangePicker />}>Errors</Heading>
+      <p class="faint">
+        Tasks that have failed or will be retried. A failed workflow counts once, without its steps.
+      </p>
       <form class="filters" onSubmit={(event) => event.preventDefault()}>
         <label>
           Find

@@ -12,9 +12,11 @@ type Node = NodeAnswer["node"];
 /** One node with its calls, waiting tasks and permits. */
 export function NodePage({ name }: { readonly name: string }) {
   const shown = useAnswer("node", { name });
+  const found = shown.answer?.node;
+  const mayDrain = found?.recordsCalls && may("pause");
   return (
     <>
-      <Heading>Node {name}</Heading>
+      <Heading aside={mayDrain && <DrainButtons of={found} />}>Node {name}</Heading>
       <Answer of={shown}>
         {({ node, agent, isRebooting = false, needsDrain }) => (
           <>
@@ -85,7 +87,6 @@ function Status({
           workflows: <Command text={`etask agents forget ${name}`} />
         </p>
       )}
-      {may("pause") && node.recordsCalls && <DrainButtons of={node} />}
     </>
   );
 }

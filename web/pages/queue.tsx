@@ -5,6 +5,7 @@ import { useAnswer } from "../answers.ts";
 import { Answer, CommandTemplate, Heading } from "../parts/basics.tsx";
 import { confirm, REASON } from "../parts/confirm.tsx";
 import { Help, ReasonText } from "../parts/help.tsx";
+import { Menu } from "../parts/menu.tsx";
 import { Numbers } from "../parts/numbers.tsx";
 import { PauseButtons } from "../parts/pause-buttons.tsx";
 import { Ago, Since } from "../parts/time.tsx";
@@ -133,9 +134,7 @@ function QueueActions({ of }: { readonly of: Queue }) {
         />
       )}
       {may("purge") && (
-        <button type="button" disabled={waiting === 0} onClick={purge}>
-          Purge
-        </button>
+        <Menu items={waiting > 0 ? [{ label: "Purge", run: purge, isDangerous: true }] : []} />
       )}
     </div>
   );

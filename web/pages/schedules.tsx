@@ -105,7 +105,8 @@ export function SchedulePage({ name }: { readonly name: string }) {
         {({ schedule, next }) => (
           <>
             <p>
-              Runs <strong>{schedule.task}</strong> {rhythmText(schedule)} in{" "}
+              Runs <strong>{schedule.task}</strong> {schedule.cron && "at "}
+              {rhythmText(schedule)} in{" "}
               <a href={linkTo("queue", schedule.queue)}>{schedule.queue}</a>.
               {schedule.declared && ` Declared by the app ${schedule.declared.app}`}
               {schedule.declared?.droppedAt && ", whose code no longer declares it: remove it"}

@@ -1,12 +1,11 @@
 /** The pages and forms that the first render does not need. They load after it. */
-export { actOnMatching } from "../parts/bulk-matching.ts";
+export { BulkMore } from "../parts/bulk-more.tsx";
 export { askAboutCautioned } from "../parts/cautioned.tsx";
 export { Log } from "../parts/log.tsx";
 export { fixedRange, RangePicker } from "../parts/range.tsx";
 export { Shortcuts } from "../parts/shortcuts.tsx";
 export { Work } from "../parts/work.tsx";
 export { Workflow } from "../parts/workflow.tsx";
-export { AcceptCodeInBulk } from "./accept-code.tsx";
 export { ActionList } from "./action-log.tsx";
 export { ErrorPage, ErrorsPage } from "./errors.tsx";
 export { HealthPage } from "./health.tsx";

@@ -245,10 +245,11 @@ function LiveWorker({ of }: { readonly of: WorkerRow }) {
     Host: `${host}, process ${pid}`,
     Started: <Ago at={startedAt} />,
     "Tasks per minute": rateText(pace?.perMinute),
-    Queues: queues.map((queue) => (
-      <a key={queue} href={linkTo("queue", queue)}>
-        {queue}{" "}
-      </a>
+    Queues: queues.map((queue, index) => (
+      <span key={queue}>
+        {index > 0 && ", "}
+        <a href={linkTo("queue", queue)}>{queue}</a>
+      </span>
     )),
     Version: version,
     ...(of.release && { Release: of.release }),

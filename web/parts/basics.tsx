@@ -1,16 +1,15 @@
 import { signal } from "@preact/signals";
 import type { ComponentChildren } from "preact";
 import { useEffect, useLayoutEffect, useRef } from "preact/hooks";
-import type { ShownState } from "../../src/task/read/summary.ts";
 import type { Shown } from "../answers.ts";
-import { lookOf } from "../shown-state.ts";
+import { lookOf, type NamedState } from "../shown-state.ts";
 import { lost } from "../state.ts";
 
 /** A state as a word with a shape; the colour is only an addition. */
-export function State({ of }: { readonly of: ShownState | "removed" }) {
+export function State({ of }: { readonly of: NamedState | "removed" }) {
   if (of === "removed") return <span class="state removed">removed</span>;
   const { state, word } = lookOf(of);
-  return <span class={`state ${state}`}>{word}</span>;
+  return <span class={`state ${state}${of === "paused" ? " paused" : ""}`}>{word}</span>;
 }
 
 /** A progress bar. */

@@ -52,7 +52,7 @@ export function wordsFor({ action, label }: Deed): { readonly yes: string; reado
 }
 
 /** Acts on these tasks, after a question if that may do harm. */
-async function actOn(picked: readonly TaskRow[], request: Deed): Promise<void> {
+export async function actOn(picked: readonly TaskRow[], request: Deed): Promise<void> {
   const { action, label, done } = request;
   if (action === "retry" && picked.length === 1) return retryTask(picked[0] as TaskRow);
   const tasks = picked.map(({ id, revision }) => ({ id, revision }));
@@ -70,11 +70,6 @@ async function actOn(picked: readonly TaskRow[], request: Deed): Promise<void> {
 /** Retries these tasks as the button does. */
 export async function retryTasks(picked: readonly TaskRow[]): Promise<void> {
   if (may("retry") && picked.length > 0) await actOn(picked, RETRY);
-}
-
-async function actOnMatching(filter: object, request: Deed): Promise<void> {
-  if (typeof secondary.value !== "object") return;
-  await secondary.value.actOnMatching(filter, request);
 }
 
 /** The buttons above a list. */
@@ -100,30 +95,20 @@ export function Bulk({
       <span class="faint">
         {picked.length === 0 ? "None selected" : `${picked.length} selected`}
       </span>
-      {deeds.map((request) => (
-        <button
-          key={request.action}
-          type="button"
-          disabled={picked.length === 0}
-          onClick={() => actOn(picked, request)}
-        >
-          {request.label}
-        </button>
-      ))}
-      {canMeanAll &&
-        typeof secondary.value === "object" &&
-        deeds.map((request) => (
+      {deeds
+        .filter(({ action }) => action !== "remove")
+        .map((request) => (
           <button
             key={request.action}
             type="button"
-            class="quiet"
-            onClick={() => actOnMatching(filter, request)}
+            disabled={picked.length === 0}
+            onClick={() => actOn(picked, request)}
           >
-            {request.label} all that match
+            {request.label}
           </button>
         ))}
       {typeof secondary.value === "object" && (
-        <secondary.value.AcceptCodeInBulk rows={rows} picked={picked} filter={filter} />
+        <secondary.value.BulkMore {...{ rows, picked, filter, deeds, canMeanAll }} />
       )}
     </div>
   );

@@ -9,7 +9,16 @@ export interface MenuItem {
 }
 
 /** The button "More", which opens a list of actions. Escape, or a click elsewhere, closes it. */
-export function Menu({ id, items }: { readonly id?: string; readonly items: readonly MenuItem[] }) {
+export function Menu({
+  id,
+  label,
+  items,
+}: {
+  readonly id?: string;
+  /** Tells it from another menu on the page, for screen readers. */
+  readonly label?: string;
+  readonly items: readonly MenuItem[];
+}) {
   const [isOpen, setOpen] = useState(false);
   const frame = useRef<HTMLDivElement>(null);
   const button = useRef<HTMLButtonElement>(null);
@@ -48,6 +57,7 @@ export function Menu({ id, items }: { readonly id?: string; readonly items: read
         id={id}
         ref={button}
         type="button"
+        aria-label={label}
         aria-expanded={isOpen}
         disabled={items.length === 0}
         onClick={() => setOpen(!isOpen)}

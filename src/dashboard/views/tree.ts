@@ -88,6 +88,7 @@ function taskOf(tree: TaskTree, deps: ViewDeps, isItem: boolean): TreeTask {
     asleep: row.asleep,
     awake: row.awake,
     stopping: row.stopping,
+    paused: row.paused,
     attempt: row.attempt,
     progress: row.progress,
     error: row.error,

@@ -16,8 +16,7 @@ test("the page shows a divergence first, and accepts only the one that it has sh
   const { page } = watched;
   const dialog = page.getByRole("dialog");
   const open = async (name: string, ...shown: string[]) => {
-    if (page.url().includes("#/task/")) await choose(page, name);
-    else await page.getByRole("button", { name, exact: true }).click();
+    await choose(page, name, page.url().includes("#/task/") ? "More" : "More for tasks");
     await expect
       .poll(() => dialog.locator("h3, dd").allTextContents())
       .toEqual([...shown, "charge", "charge"]);

@@ -5,6 +5,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { type Call, defineHeldTask } from "../../support/tasks.ts";
 import {
+  choose,
   failAll,
   goTo,
   JUDGE,
@@ -246,7 +247,7 @@ const stories = {
     await using _served = served;
     await using watched = await openPage(browser, `${served.url}#/tasks?tab=failed`);
     const { page } = watched;
-    await page.getByRole("button", { name: "Remove all that match" }).click();
+    await choose(page, "Remove all that match", "More for tasks");
     await page.getByText("Remove 2 tasks?").waitFor();
     await page.evaluate('location.hash = "#/queues"');
     await page.getByRole("heading", { name: "Queues" }).waitFor();

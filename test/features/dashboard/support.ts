@@ -113,8 +113,8 @@ export const JUDGE = `(async () => {
 })()`;
 
 /** Chooses an action from the menu "More". */
-export async function choose(page: Page, name: string): Promise<void> {
-  await page.getByRole("button", { name: "More", exact: true }).click();
+export async function choose(page: Page, name: string, menu = "More"): Promise<void> {
+  await page.getByRole("button", { name: menu, exact: true }).click();
   await page.locator(".menu").getByRole("button", { name, exact: true }).click();
 }
 

@@ -1,7 +1,7 @@
 /** Finding a customer's tasks, in a real browser. */
 import axe from "axe-core";
 import { expect, test } from "vitest";
-import { goTo, JUDGE, openPage, serveDashboard, startBrowser } from "./support.ts";
+import { choose, goTo, JUDGE, openPage, serveDashboard, startBrowser } from "./support.ts";
 
 const ODD = " <img src=x>, a?b&token=#\n\u001b ";
 
@@ -23,7 +23,7 @@ test("a tag is typed or clicked, and tabs and actions keep it", async () => {
   await expect.poll(ids).toEqual(["a2"]);
   await page.getByRole("link", { name: "Waiting", exact: true }).click();
   await page.getByRole("link", { name: "Waiting" }).and(page.locator("[aria-current]")).waitFor();
-  await page.getByRole("button", { name: "Cancel all that match" }).click();
+  await choose(page, "Cancel all that match", "More for tasks");
   await page.getByText("All matching tasks with the tag “ <img src=x>").waitFor();
   await page.getByRole("button", { name: "Cancel tasks" }).click();
   await page.getByText("1 cancelled.").waitFor();

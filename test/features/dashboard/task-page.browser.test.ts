@@ -119,9 +119,12 @@ test("task page: a paused workflow says its cause once, and highlights no button
   );
   expect((await page.locator("main").innerText()).match(/where the history/g)).toHaveLength(1);
   expect(await dangersOf(page)).toEqual(["Accept code", "End without undos"]);
+  await expect.poll(() => page.locator(".subject .state").innerText()).toBe("paused");
   await page.getByRole("button", { name: "More" }).click();
   await page.evaluate(axe.source);
   expect(await page.evaluate(JUDGE)).toEqual({ violations: [], tooWide: 0 });
+  await goTo(page, "tasks?tab=scheduled");
+  await expect.poll(() => page.locator('[data-id="o1"] .state').innerText()).toBe("paused");
   expect(watched.faults).toEqual([]);
 });
 
@@ -178,4 +181,27 @@ test("a schedule is removed from its menu, and a store without statistics says s
   await goTo(page, "schedule/bills");
   await choose(page, "Remove");
   await page.getByRole("dialog").getByText("Remove bills?").waitFor();
+});
+
+test("a queue's tasks are removed or purged from menus, which fit a phone", async () => {
+  await using served = await serveDashboard([pay]);
+  const { app } = served;
+  for (const id of ["a", "b"]) await app.enqueue("pay", undefined, { id });
+  await using watched = await openPage(browser, `${served.url}#/queue/default`, { width: 360 });
+  const { page } = watched;
+  const dialog = page.getByRole("dialog");
+  await page.getByLabel("Select a", { exact: true }).check();
+  expect(await page.getByRole("button", { name: /^(Purge|Remove|Cancel all)/ }).count()).toBe(0);
+  await page.getByRole("button", { name: "More for tasks" }).click();
+  expect((await page.locator(".menu ul").boundingBox())?.x).toBeGreaterThanOrEqual(0);
+  await page.keyboard.press("Escape");
+  await choose(page, "Remove", "More for tasks");
+  await dialog.getByRole("button", { name: "Remove" }).click();
+  await expect.poll(() => app.tasks.get("a")).toBeUndefined();
+  expect(await app.tasks.get("b")).toBeDefined();
+
+  await choose(page, "Purge");
+  await dialog.getByRole("textbox").fill("default");
+  await dialog.getByRole("button", { name: "Remove them" }).click();
+  await expect.poll(() => app.tasks.get("b")).toBeUndefined();
 });

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { HOUR_MS, hourStatKey } from "../../../src/task/keys/stat-keys.ts";
 import { writeWork } from "../../support/past-work.ts";
 import { serveFailures } from "./past-failures.ts";
-import { goTo, openPage, startBrowser } from "./support.ts";
+import { choose, goTo, openPage, startBrowser } from "./support.ts";
 
 test("the morning after: one range leads through errors, task types and tasks", async () => {
   await using served = await serveFailures();
@@ -51,9 +51,9 @@ test("the morning after: one range leads through errors, task types and tasks", 
 
   await go(/^Tasks$/);
   await page.getByRole("link", { name: "Failed", exact: true }).click();
-  await page.getByRole("button", { name: "Remove all that match" }).waitFor();
+  await page.getByRole("button", { name: "Retry all that match" }).waitFor();
   await expect.poll(() => page.locator("tbody tr").count()).toBe(1);
-  await page.getByRole("button", { name: "Remove all that match" }).click();
+  await choose(page, "Remove all that match", "More for tasks");
   await dialog.getByText(/^All matching tasks that failed between .* such as late\./).waitFor();
   await dialog.getByRole("button", { name: "Remove all" }).click();
   await page.getByText("1 removed.").waitFor();
