@@ -146,7 +146,7 @@ await runMain(async () => {
     const { port } = server.address();
     for (const [name, hash, height, colorScheme] of [
       ["overview", "overview", 900, "light"],
-      ["task", `task/${first.id}`, 675, "light"],
+      ["task", `task/${first.id}`, 660, "light"],
       ["workflow", `task/${order.id}?steps=timeline`, 675, "dark"],
       ["nodes", "nodes", 590, "light"],
     ]) {
