@@ -191,7 +191,7 @@ function About({ of: row, tab }: { readonly of: StillRow; readonly tab: TaskTab 
 
 /** When it is due, or else when it ended, started or was created. */
 function timeOf(row: StillRow, tab: TaskTab): string | undefined {
-  const { state, asleep, dueAt, finishedAt, activeSince, createdAt } = row;
-  const showsDue = state === "scheduled" && (!asleep || tab === "scheduled");
+  const { state, asleep, paused, dueAt, finishedAt, activeSince, createdAt } = row;
+  const showsDue = state === "scheduled" && ((!asleep && !paused) || tab === "scheduled");
   return showsDue ? dueAt : (finishedAt ?? activeSince ?? createdAt);
 }

@@ -123,8 +123,10 @@ test("task page: a paused workflow says its cause once, and highlights no button
   await page.getByRole("button", { name: "More" }).click();
   await page.evaluate(axe.source);
   expect(await page.evaluate(JUDGE)).toEqual({ violations: [], tooWide: 0 });
-  await goTo(page, "tasks?tab=scheduled");
-  await expect.poll(() => page.locator('[data-id="o1"] .state').innerText()).toBe("paused");
+  await goTo(page, "tasks?tab=workflows");
+  await expect
+    .poll(() => page.locator('[data-id="o1"]').innerText())
+    .toMatch(/^\s*paused\b.* ago\s.*a fix of its code/s);
   expect(watched.faults).toEqual([]);
 });
 
@@ -187,7 +189,8 @@ test("a queue's tasks are removed or purged from menus, which fit a phone", asyn
   await using served = await serveDashboard([pay]);
   const { app } = served;
   for (const id of ["a", "b"]) await app.enqueue("pay", undefined, { id });
-  await using watched = await openPage(browser, `${served.url}#/queue/default`, { width: 360 });
+  const phone = { width: 360, colorScheme: "light" } as const;
+  await using watched = await openPage(browser, `${served.url}#/queue/default`, phone);
   const { page } = watched;
   const dialog = page.getByRole("dialog");
   await page.getByLabel("Select a", { exact: true }).check();
