@@ -111,9 +111,6 @@ export async function runHandler(
       ...fields,
       progress: progressTo(fields.progress),
       stream: (stream) => streams.writer(stream),
-      get tick() {
-        return fields.tick && new Date(fields.tick);
-      },
       get app() {
         if (fields.app) return fields.app;
         throw new InvalidOptionsError(`${name} uses ctx.app: pass the app option to runHandler.`);

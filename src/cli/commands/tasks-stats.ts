@@ -37,7 +37,7 @@ function cellsOf({ succeeded, failed, retried, wait, run }: WorkSummary): string
 }
 
 function timesOf(times: TimeSummary | undefined): string[] {
-  if (!times) return ["-", "-"];
+  if (!times?.p95Bounds) return ["-", "-"];
   const { meanMs, p95Bounds } = times;
   const [from, to, unit] = rangeInOneUnit(p95Bounds.minMs, p95Bounds.maxMs);
   const mean = meanMs < 10_000 ? `${meanMs}ms` : ageText(meanMs);

@@ -817,7 +817,7 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
       "medianBounds": {"$ref":"#/components/schemas/TimeBounds"},
       "p95Bounds": {"$ref":"#/components/schemas/TimeBounds"}
     },
-    "required": ["meanMs","medianMs","p95Ms","medianBounds","p95Bounds"]
+    "required": ["meanMs","medianMs","p95Ms"]
   },
   "WorkPeriod": {
     "type": "object",

@@ -53,7 +53,8 @@ export function workOf({ succeeded, failed, retried, wait, run }: WorkSummary): 
 /** The bounds of the median and the 95th percentile in seconds. */
 export function percentileBounds(times: TimeSummary | undefined): PercentileBounds | undefined {
   const inSeconds = ({ minMs, maxMs }: TimeBounds) => [minMs / 1_000, maxMs / 1_000] as const;
-  return times && { median: inSeconds(times.medianBounds), p95: inSeconds(times.p95Bounds) };
+  if (!times?.medianBounds || !times.p95Bounds) return undefined;
+  return { median: inSeconds(times.medianBounds), p95: inSeconds(times.p95Bounds) };
 }
 
 /** Median and 95th percentile in seconds. */

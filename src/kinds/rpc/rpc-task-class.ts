@@ -5,6 +5,7 @@
  * and workers must know before the handler runs that a task calls an agent, and which one: to keep
  * a node's tasks in order, to lend no permits, and to tell when an `atMostOnce` task has begun.
  */
+import { InvalidOptionsError } from "../../base/errors.ts";
 import { requireKnownKeys } from "../../base/values/options.ts";
 import { BaseTask, type Directive, type TaskContext } from "../../task/define/task-kind.ts";
 import { type RpcTaskOptions, rpcTask } from "./rpc-task.ts";
@@ -35,8 +36,11 @@ export abstract class RpcTask<
     requireKnownKeys("RpcTask", options, CALL_OPTIONS);
     // The subclass has not set its name yet. Only the handler is used, which needs none.
     this.#call = rpcTask({ ...options, name: "call" });
-    const { callsAgent, agentOf } = this.#call;
-    Object.assign(this, { callsAgent, agentOf });
+    const agentOf = (input: never) => {
+      this.#refuseCallMembers();
+      return this.#call.agentOf?.(input);
+    };
+    Object.assign(this, { callsAgent: true, agentOf });
   }
 
   /**
@@ -45,6 +49,17 @@ export abstract class RpcTask<
    * over the call, so a check that may refuse the call belongs in `beforeCall`.
    */
   async run(input: In, context: TaskContext<Progress>): Promise<Out | Directive> {
+    this.#refuseCallMembers();
     return await this.#call.run(input, context);
+  }
+
+  /** Such a member would have no effect. The constructor cannot check: fields are set after it. */
+  #refuseCallMembers(): void {
+    const member = CALL_OPTIONS.find((option) => option in this);
+    if (member === undefined) return;
+    throw new InvalidOptionsError(
+      `${this.name} has a member ${member}, which RpcTask ignores. Pass it to the constructor: ` +
+        `super({ ${member}: … }).`,
+    );
   }
 }

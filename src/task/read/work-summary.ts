@@ -9,9 +9,9 @@ export interface TimeSummary {
   readonly meanMs: number;
   readonly medianMs: number;
   readonly p95Ms: number;
-  /** The true median and 95th percentile lie within these bounds. */
-  readonly medianBounds: TimeBounds;
-  readonly p95Bounds: TimeBounds;
+  /** The true median and 95th percentile lie within these bounds, which etask always sets. */
+  readonly medianBounds?: TimeBounds;
+  readonly p95Bounds?: TimeBounds;
 }
 
 /** The least and the most that a time can be. */

@@ -93,6 +93,9 @@ export class RunnerContext {
       get tick() {
         return call.tickMs === undefined ? undefined : new Date(call.tickMs);
       },
+      set tick(value) {
+        Object.defineProperty(this, "tick", { value, writable: true });
+      },
       get idempotencyKey() {
         return idempotencyKeyOf(call, { is: "task" });
       },

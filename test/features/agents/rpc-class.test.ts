@@ -65,3 +65,16 @@ test("RpcTask: the constructor refuses a bad option, and one that is a field", (
   expect(() => new Format({ method: "no method" })).toThrow(/^method /);
   expect(() => new Format({ queue: "disks" } as never)).toThrow(/queue/);
 });
+
+test("RpcTask: an option of the call is refused as a member", async () => {
+  class Checked extends Format {
+    beforeCall() {}
+  }
+  class Parsed extends Format {
+    readonly output = z.string();
+  }
+  const task = new Checked();
+  await using _fleet = await openFleet([task]);
+  await expect(task.delay(sdb)).rejects.toThrow("super({ beforeCall: … })");
+  await expect(new Parsed().run(sdb, {} as TaskContext)).rejects.toThrow("a member output");
+});
