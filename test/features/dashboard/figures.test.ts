@@ -30,8 +30,8 @@ test("figures: the true percentiles lie within their bounds, also in records wit
         });
         for (const each of [kinds, old]) {
           const { run } = new WorkCounter().add(each).summary;
-          const median = [run?.medianBounds.minMs, sorted[10], run?.medianBounds.maxMs];
-          const p95 = [run?.p95Bounds.minMs, sorted[19], run?.p95Bounds.maxMs];
+          const median = [run?.medianBounds?.minMs, sorted[10], run?.medianBounds?.maxMs];
+          const p95 = [run?.p95Bounds?.minMs, sorted[19], run?.p95Bounds?.maxMs];
           for (const three of [median, p95])
             expect(three.toSorted((a = 0, b = 0) => a - b)).toEqual(three);
         }
