@@ -51,6 +51,8 @@ export interface Outstanding {
   readonly kind: "ready" | "due" | "blocked";
   /** Stays the same for as long as this work makes no progress. */
   readonly id: string;
+  /** For the blocked work in a range of keys, whose `id` never changes: the number of keys. */
+  readonly count?: number | undefined;
   /** When it is due, if that may be in the future. */
   readonly dueAt?: number | undefined;
 }
@@ -100,12 +102,11 @@ async function findRequest(store: Store): Promise<Outstanding | undefined> {
   return entry && { kind: "ready", id: idOf(entry) };
 }
 
-/** The work in a range of keys. It makes progress while their number changes. */
 async function findBlocked(store: Store, range: KeyRange): Promise<Outstanding | undefined> {
   // Two keys, because one may be the Beat's heartbeat.
   const { entries, count } = await store.range(range, { limit: 2, keysOnly: true, count: true });
   if (entries.every(({ key }) => isHeartbeatKey(key))) return undefined;
-  return { kind: "blocked", id: `${range.start}#${count}` };
+  return { kind: "blocked", id: range.start, count };
 }
 
 /**

@@ -96,8 +96,9 @@ class EmptinessCheck {
   /** What the last check has seen. If the life or its count has changed since, it has worked. */
   #last: { life: WatchedLife; takenCount: number; isRunning: boolean; at: number } | undefined;
   #idleMs = 0;
-  /** By the id of each outstanding piece of work, the idle time at which the wait for it ends. */
-  #waitEnds = new Map<string, number>();
+  /** The waits for outstanding work by its id, each with the idle time at which it ends. */
+  #waits = new Map<string, { readonly endMs: number; readonly count: number | undefined }>();
+  #hasWorkedSinceSearch = false;
   /** Before this idle time, another search is pointless unless the worker has worked. */
   #nextSearchMs = 0;
 
@@ -115,7 +116,8 @@ class EmptinessCheck {
     const worker = life.takingParts;
     if (!worker) throw lostConnection(store);
     const bounds = { signals: [stop, life.leaseLost] };
-    if (hasWorked || life.hasSleptWithin(SOON_MS) || this.#idleMs < this.#nextSearchMs) {
+    const isSearchDue = this.#hasWorkedSinceSearch || this.#idleMs >= this.#nextSearchMs;
+    if (hasWorked || life.hasSleptWithin(SOON_MS) || !isSearchDue) {
       // An outcome may be waiting for a store that is gone, which only a read reveals.
       if (life.running > 0) await within(currentRevision(store), bounds);
       return undefined;
@@ -144,24 +146,28 @@ class EmptinessCheck {
     this.#last = { life, takenCount, isRunning: running > 0, at };
     const wasIdle = last?.life === life && last.takenCount === takenCount && !last.isRunning;
     if (wasIdle) this.#idleMs += at - last.at;
-    else this.#nextSearchMs = 0;
+    else this.#hasWorkedSinceSearch = true;
     return !wasIdle;
   }
 
   /** Whether the wait for any of the work had not ended when its search began. */
   #mustWaitFor(found: readonly Outstanding[], searchedMs: number): boolean {
     const now = this.#deps.runtime.clock.now();
-    const known = this.#waitEnds;
-    this.#waitEnds = new Map();
+    const earlier = this.#waits;
+    this.#waits = new Map();
     // A long search is repeated less often, so that it leaves the store time for the work.
     this.#nextSearchMs = this.#idleMs + (this.#idleMs - searchedMs);
-    for (const { kind, id, dueAt = now } of found) {
+    for (const { kind, id, count, dueAt = now } of found) {
       const dueMs = this.#idleMs + Math.max(0, dueAt - now);
-      const endMs = known.get(id) ?? dueMs + (kind === "blocked" ? SOON_MS : NO_PROGRESS_MS);
-      this.#waitEnds.set(id, endMs);
+      const wait = earlier.get(id);
+      // Other processes change a count too, and must not keep this worker alive.
+      const isNew = !wait || (wait.count !== count && this.#hasWorkedSinceSearch);
+      const endMs = isNew ? dueMs + (kind === "blocked" ? SOON_MS : NO_PROGRESS_MS) : wait.endMs;
+      this.#waits.set(id, { endMs, count });
       this.#nextSearchMs = Math.max(this.#nextSearchMs, kind === "blocked" ? endMs : dueMs);
     }
-    return [...this.#waitEnds.values()].some((endMs) => searchedMs < endMs);
+    this.#hasWorkedSinceSearch = false;
+    return [...this.#waits.values()].some(({ endMs }) => searchedMs < endMs);
   }
 }
 

@@ -232,6 +232,21 @@ test("until empty: a frequent schedule does not keep it alive, even beside block
   expect(ran.length).toBeGreaterThanOrEqual(5);
 });
 
+test("until empty: blocked work that others keep changing does not keep it alive", async () => {
+  await using world = createWorld();
+  const { task } = defineNoted("a", { limit: { starts: "1/1h" } });
+  const app = await world.app([task]);
+  await task.delayMany([1, 2]);
+  let isDone = false;
+  const done = app.createWorker().runUntilEmpty();
+  void done.then(() => (isDone = true));
+  for (let second = 0; second < 8; second += 1) {
+    await world.drive(task.delay(second));
+    await world.clock.advance(1_000);
+  }
+  expect(isDone).toBe(true);
+});
+
 test("until empty: a blocked key does not end the wait for one that makes progress", async () => {
   await using world = createWorld();
   const { task, ran } = defineNoted("a", { limit: { starts: "1/3s", key: String } });
