@@ -14,7 +14,7 @@ const SHARING =
   /^test\/features\/(failure|fan-out|fleets|limits|queues|recovery|results|retention|workflows)\//;
 
 /** Unit tests that depend on the path of a source file, or load it twice. */
-const UNIT_OF_FILES = /^src\/.*\/(init-project|origin-modules|outside|strays)\.test/;
+const UNIT_OF_FILES = /^src\/.*\/(init-project|origin-modules|outside|unhandled-errors)\.test/;
 /**
  * Unit tests load the sources, so they need no build. A run of all tests has a build anyway, and is
  * faster if they use its modules too. scripts/test.mjs sets the variable.

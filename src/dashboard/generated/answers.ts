@@ -385,6 +385,7 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
       "waitsFor": {"type":"string"},
       "asleep": {"type":"boolean"},
       "awake": {"type":"boolean"},
+      "paused": {"type":"boolean"},
       "stopping": {"type":"boolean"},
       "attempts": {"type":"array","items":{"$ref":"#/components/schemas/AttemptView"}},
       "input": {},

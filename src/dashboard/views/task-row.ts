@@ -2,16 +2,10 @@ import { shortened } from "../../base/text/printable.ts";
 import type { TaskRow } from "../../client/contract.ts";
 import type { TaskFailure, TaskView } from "../../index.ts";
 import { awaitedNodeText } from "../../task/nodes/node-names.ts";
-import { PAUSE_MARKERS } from "../../task/records/current.ts";
 import type { ViewDeps } from "./view.ts";
 
 const INPUT_SHOWN_MAX = 200;
 const ERROR_SHOWN_MAX = 200;
-
-/** A handler may snooze with the same reason, but then it has no error. */
-function isPausedForCode({ waitsFor, asleep, awake, error }: TaskView): boolean {
-  return waitsFor === PAUSE_MARKERS.code && !asleep && !awake && error !== undefined;
-}
 
 /** A task as shown in a list. */
 export function rowOf(view: TaskView, { redact }: ViewDeps): TaskRow {
@@ -36,7 +30,7 @@ export function rowOf(view: TaskView, { redact }: ViewDeps): TaskRow {
     ...(task.asleep && { asleep: task.asleep, waitsFor: task.waitsFor }),
     ...(task.awake && { awake: task.awake, waitsFor: task.waitsFor }),
     ...(task.stopping && { stopping: task.stopping }),
-    ...(isPausedForCode(view) && { paused: true as const, waitsFor: task.waitsFor }),
+    ...(view.paused && { paused: view.paused, waitsFor: task.waitsFor }),
     // A custom `redact` may copy the task through JSON, which has no dates.
     createdAt: view.createdAt.toISOString(),
     startedAt: view.startedAt?.toISOString(),

@@ -178,8 +178,9 @@ function changeOf(
   }
   const entry: Entry = {
     key,
-    // Copied, because the caller may reuse its buffer, as with any other driver.
-    value: new Uint8Array(write.value),
+    // Copied, because the caller may reuse its buffer, as with any other driver. The `slice` of a
+    // Buffer would not copy; this one does, and returns the same class.
+    value: Uint8Array.prototype.slice.call(write.value),
     createRevision: before?.createRevision ?? modRevision,
     modRevision,
     version: (before?.version ?? 0) + 1,

@@ -17,6 +17,7 @@ import {
   loopRound,
   snoozesOf,
   waitOf,
+  waitsForFix,
 } from "../records/current.ts";
 import type {
   AttemptOutcome,
@@ -85,6 +86,8 @@ export interface TaskView<Progress = unknown> extends SettingsView {
   readonly asleep?: true;
   /** Like `asleep`, but its handler stays in memory, so its state is `running`. It uses no slot. */
   readonly awake?: true;
+  /** Its replay has failed, so it waits for a fix of its code. Its state is `scheduled`. */
+  readonly paused?: true;
   /** A failure has stopped its `ctx.map`, and it waits only for the tasks that had started. */
   readonly stopping?: true;
   /** The last attempts, at most 21, in order. */
@@ -234,6 +237,7 @@ export function viewOf({ spec, state, progress, cancel, ...rest }: ViewedRecords
     waitsFor,
     ...(waitOf(current) === "steps" && { asleep: true as const }),
     ...(steps && current.state === "running" && { awake: true as const }),
+    ...(waitsForFix(current) && { paused: true as const }),
     ...(steps?.stopping && { stopping: true as const }),
     attempts: attemptViews(rest.attempts ?? [], current, lateExit),
     input: shownPayload(spec.input),

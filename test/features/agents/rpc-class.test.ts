@@ -67,14 +67,9 @@ test("RpcTask: the constructor refuses a bad option, and one that is a field", (
 });
 
 test("RpcTask: an option of the call is refused as a member", async () => {
-  class Checked extends Format {
-    beforeCall() {}
-  }
-  class Parsed extends Format {
-    readonly output = z.string();
-  }
-  const task = new Checked();
+  const task = Object.assign(new Format(), { beforeCall() {} });
   await using _fleet = await openFleet([task]);
   await expect(task.delay(sdb)).rejects.toThrow("super({ beforeCall: … })");
-  await expect(new Parsed().run(sdb, {} as TaskContext)).rejects.toThrow("a member output");
+  const parsed = Object.assign(new Format(), { output: z.string() });
+  await expect(parsed.run(sdb, {} as TaskContext)).rejects.toThrow("a member output");
 });
