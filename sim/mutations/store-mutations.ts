@@ -46,7 +46,7 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/coordination/commit-until-known.ts",
-        find: "    return isTemporary(error);",
+        find: "    return isTemporary(error) && (isResent || !unwanted?.aborted);",
         replace: "    return false;",
       },
       {

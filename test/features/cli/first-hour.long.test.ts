@@ -40,7 +40,7 @@ async function initProject(node: string, store: string) {
   const project = await makeProject({ ".env.local": `ETASK_STORE=${store}\n` }, node);
   expect(await project.etask("init")).toMatchObject({ code: 0 });
   await symlink(join(ROOT, "node_modules/tsx"), project.path("node_modules/tsx"));
-  for (const name of ["tasks.ts", "producer.ts", "signal-records.ts"]) {
+  for (const name of ["tasks.ts", "producer.ts", "mail.ts"]) {
     await writeFile(project.path(name), await programInManual(name));
   }
   return project;
@@ -72,7 +72,7 @@ describe.each(NODES)("the first hour with Node %s", (version) => {
     };
     try {
       await nextStart();
-      const [copied, mailed] = await Promise.all([tsx("producer.ts"), tsx("signal-records.ts")]);
+      const [copied, mailed] = await Promise.all([tsx("producer.ts"), tsx("mail.ts")]);
       expect(copied).toContain("succeeded 100");
       expect(mailed).toContain("sent to anna@example.com in attempt 3");
       const [, id] = /enqueued as (\w+)/.exec(copied) ?? [];
