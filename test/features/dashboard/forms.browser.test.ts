@@ -118,7 +118,7 @@ const stories = {
     const task = await order.delay(undefined, { id: "order-7" });
     await using watched = await openPage(browser, `${served.url}#/task/order-7`);
     const { page } = watched;
-    await press(page, "Send a signal…");
+    await page.getByRole("button", { name: "Send a signal…" }).click();
     await expect
       .poll(() => page.getByLabel("Signal", { exact: true }).inputValue())
       .toBe("approved");
