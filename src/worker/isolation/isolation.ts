@@ -233,7 +233,7 @@ export class Isolation {
       headers,
       tags,
       schedule: context.schedule,
-      tickMs: context.tick?.getTime(),
+      tickMs: context.tick instanceof Date ? context.tick.getTime() : undefined,
       attempt,
       fence,
       isKeyedStep,
