@@ -50,6 +50,13 @@ export class TaskBatches {
     return remaining;
   }
 
+  /** Whether a gathering batch of this queue has space for another task. */
+  hasSpaceIn(queue: string): boolean {
+    return [...this.#open.values()].some(
+      (open) => open.queue === queue && open.batch.remaining > 0,
+    );
+  }
+
   /** Starts an empty tally, whose tasks may use `slotsMax` slots and the open batches. */
   newTally(slotsMax: number): SlotTally {
     const spaces = new Map<string, BatchSpace>();

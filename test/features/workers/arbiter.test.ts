@@ -272,3 +272,28 @@ test("turns: after its part of a long backlog, a worker takes that of a full one
   // Its own part is about half. The order is approximate, so a few may be passed.
   expect(started.indexOf("new")).toBeGreaterThan(350);
 });
+
+test("turns: a batch in a queue's last slot takes a full peer's tasks by priority", async () => {
+  await using world = createWorld();
+  const batches: string[][] = [];
+  const index = batched({ name: "index" }, { size: 12, wait: "1m" }, (items: string[]) => {
+    batches.push(items);
+    return items.map(() => null);
+  });
+  const hold = defineTask({
+    name: "hold",
+    run: (_: null, ctx) => world.clock.sleep(600_000, ctx.signal),
+  });
+  const { producer } = await start(world, [index, hold], [{}, {}]);
+  await producer.queues.set("default", { concurrency: 1 });
+  await hold.delay(null);
+  await world.clock.advance(500);
+  await index.delay("first");
+  await world.clock.advance(5_000);
+
+  await index.delayMany(Array(8).fill("urgent"), { priority: 9 });
+  await world.clock.advance(3_000);
+  await index.delayMany(Array(40).fill("later"), { priority: 0 });
+  await world.until(() => batches.length > 0);
+  expect(batches[0]?.filter((item) => item === "urgent")).toHaveLength(8);
+});

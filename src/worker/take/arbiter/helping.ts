@@ -58,7 +58,7 @@ const NO_TASK = "~";
 export interface HelpingDeps extends StartDeps {
   readonly store: Store;
   readonly arbiter: Arbiter;
-  readonly batches: Pick<TaskBatches, "remaining">;
+  readonly batches: Pick<TaskBatches, "remaining" | "hasSpaceIn">;
   readonly following: Pick<
     Followers,
     "followers" | "others" | "areOthersQuiet" | "searchedAt" | "helped" | "help" | "stopHelping"
@@ -171,9 +171,12 @@ export class Helping {
     return this.#schedule?.others === this.#deps.following.others ? this.#schedule.dueAt : LONG_AGO;
   }
 
-  /** Whether this worker may start tasks at that position when it has a slot. */
+  /** Whether this worker may start tasks at that position, in a slot or in an open batch. */
   #mayStartAt({ queue, order }: Hint): boolean {
-    return freeSlotsIn(queue, this.#deps) > 0 && (!isIdleOrder(order) || this.#deps.hasHeadroom());
+    const { batches, hasHeadroom } = this.#deps;
+    const free = freeSlotsIn(queue, this.#deps);
+    const hasRoom = free > 0 || (free === 0 && batches.hasSpaceIn(queue));
+    return hasRoom && (!isIdleOrder(order) || hasHeadroom());
   }
 
   /**
