@@ -50,6 +50,9 @@ function textOf(bytes: Uint8Array): string {
   throw new RecordMalformedError("The record is not valid UTF-8.");
 }
 
+/** An escape from `\u0050` to `\u007f`, the range of all characters of `__proto__`. */
+const PROTO_ESCAPE = /\\u00[5-7]/;
+
 function parseJson(text: string): unknown {
   let value: unknown;
   try {
@@ -58,7 +61,7 @@ function parseJson(text: string): unknown {
     throw new RecordMalformedError("The record is not valid JSON.", { cause: error });
   }
   // The walk is costly, so it needs a reason: the name itself, or an escape that may be part of it.
-  if (text.includes("__proto__") || text.includes("\\u00")) rejectProto(value);
+  if (text.includes("__proto__") || PROTO_ESCAPE.test(text)) rejectProto(value);
   return value;
 }
 
