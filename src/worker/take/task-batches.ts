@@ -50,11 +50,11 @@ export class TaskBatches {
     return remaining;
   }
 
-  /** Whether a gathering batch of this queue has space for another task. */
-  hasSpaceIn(queue: string): boolean {
-    return [...this.#open.values()].some(
-      (open) => open.queue === queue && open.batch.remaining > 0,
-    );
+  /** Whether a task needs no slot, because the open batch of its kind has space for it. */
+  canJoin(entry: ReadyEntry): boolean {
+    const kind = this.#kindOf(entry);
+    const open = kind && this.#open.get(kind.name);
+    return open !== undefined && open.batch.remaining > 0;
   }
 
   /** Starts an empty tally, whose tasks may use `slotsMax` slots and the open batches. */

@@ -297,3 +297,20 @@ test("turns: a batch in a queue's last slot takes a full peer's tasks by priorit
   await world.until(() => batches.length > 0);
   expect(batches[0]?.filter((item) => item === "urgent")).toHaveLength(8);
 });
+
+test("turns: an urgent task that fits no batch does not stop the batches of peers", async () => {
+  await using world = createWorld();
+  const index = batched({ name: "index" }, { size: 20, wait: "10m" }, (items: null[]) => items);
+  const mail = defineTask({ name: "mail", run: () => {} });
+  const { producer } = await start(world, [index, mail], [{}, {}, {}]);
+  await producer.queues.set("default", { concurrency: 1 });
+  await index.delayMany(Array(18).fill(null));
+  await world.clock.advance(500);
+  const urgent = await mail.delay(undefined, { priority: 9 });
+  await world.clock.advance(5_000);
+  expect((await urgent.state()).state).toBe("pending");
+
+  await index.delayMany(Array(90).fill(null));
+  await world.clock.advance(5_000);
+  expect((await urgent.state()).state).toBe("succeeded");
+});

@@ -58,7 +58,7 @@ const NO_TASK = "~";
 export interface HelpingDeps extends StartDeps {
   readonly store: Store;
   readonly arbiter: Arbiter;
-  readonly batches: Pick<TaskBatches, "remaining" | "hasSpaceIn">;
+  readonly batches: Pick<TaskBatches, "remaining" | "canJoin">;
   readonly following: Pick<
     Followers,
     "followers" | "others" | "areOthersQuiet" | "searchedAt" | "helped" | "help" | "stopHelping"
@@ -73,6 +73,8 @@ export interface HelpingDeps extends StartDeps {
 interface Hint {
   readonly queue: string;
   readonly order: string;
+  /** The task at that position, if one is known. */
+  readonly task?: ReadyEntry | undefined;
   /** Until this monotonic time, the tasks are left to their owner. */
   readonly validFrom: number;
   /** Set if this is no task's position, but the point at which the search stopped reading. */
@@ -171,11 +173,11 @@ export class Helping {
     return this.#schedule?.others === this.#deps.following.others ? this.#schedule.dueAt : LONG_AGO;
   }
 
-  /** Whether this worker may start tasks at that position, in a slot or in an open batch. */
-  #mayStartAt({ queue, order }: Hint): boolean {
+  /** Whether this worker may start the task at that position, in a slot or in an open batch. */
+  #mayStartAt({ queue, order, task }: Hint): boolean {
     const { batches, hasHeadroom } = this.#deps;
     const free = freeSlotsIn(queue, this.#deps);
-    const hasRoom = free > 0 || (free === 0 && batches.hasSpaceIn(queue));
+    const hasRoom = free > 0 || (free === 0 && task !== undefined && batches.canJoin(task));
     return hasRoom && (!isIdleOrder(order) || hasHeadroom());
   }
 
@@ -247,8 +249,11 @@ export class Helping {
       }
       // The search under way omits this shard, and would erase its hint when it ends.
       if (this.#searchingSince !== undefined) return;
-      const order = follower.window.headOrder ?? follower.window.knownBefore;
-      if (order !== undefined) this.#hints.push({ queue: shard.queue, order, validFrom: LONG_AGO });
+      const { head: task, headOrder, knownBefore } = follower.window;
+      const order = headOrder ?? knownBefore;
+      if (order !== undefined) {
+        this.#hints.push({ queue: shard.queue, order, task, validFrom: LONG_AGO });
+      }
       following.stopHelping(shard);
     }
   }
@@ -347,10 +352,11 @@ export class Helping {
       if (ownShare && isInShare(ownShare, task.record.id)) continue;
       const order = readyOrder(task.key);
       if (task.modRevision <= this.#waitedUpTo)
-        return [...hints, { queue, order, validFrom: LONG_AGO }];
+        return [...hints, { queue, order, task, validFrom: LONG_AGO }];
       // A new task may have arrived just after the last search. So it is left to its owner only
       // until shortly after this search was due.
-      if (hints.length === 0) hints.push({ queue, order, validFrom: this.#dueAt + STAGGER_MS });
+      if (hints.length === 0)
+        hints.push({ queue, order, task, validFrom: this.#dueAt + STAGGER_MS });
     }
     if (horizon < shard.end)
       hints.push({ queue, order: readyOrder(horizon), validFrom: LONG_AGO, isHorizon: true });
