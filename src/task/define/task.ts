@@ -107,7 +107,7 @@ export abstract class BaseTask<In = unknown, Out = unknown, Progress = unknown, 
 
   /**
    * Replaces the error that `run` threw before it is recorded; `undefined` keeps it. An error can
-   * carry {@link FailureHints}, which control further attempts.
+   * carry `FailureHints`, which control further attempts.
    */
   mapError?(error: unknown, context: TaskContext<Progress>): unknown;
 
@@ -179,7 +179,7 @@ export abstract class BaseTask<In = unknown, Out = unknown, Progress = unknown, 
    *
    * @throws TaskEndedError (`TASK_ENDED`) when the task has failed; retry or remove it first.
    * @throws TaskCancellingError (`TASK_CANCELLING`) while it is being cancelled or undone.
-   * @throws like {@link BaseTask.delay}. With a `signalId`, repeating the call is safe.
+   * @throws like `delay`. With a `signalId`, repeating the call is safe.
    */
   async signalOrStart<Value>(
     input: In,
