@@ -11,6 +11,8 @@ import { type Packed, pack, ROOT, runIn } from "./installed.ts";
 // of their own. By git they get what is committed.
 
 const INSTALL_MS_MAX = 600_000;
+/** The runners' default of 5 s is too short on a busy machine. */
+const TIMEOUT_FLAG = `--testTimeout=${HANG_MS}`;
 
 const TASKS = `
   import { defineTask } from "etask";
@@ -129,7 +131,7 @@ async function expectNoOpenHandles(folder: string): Promise<void> {
     (path) => `test("${path}", () => void require("etask${path.slice(1)}"));`,
   );
   await writeFile(join(folder, "imports.test.cjs"), imports.join("\n"));
-  const args = ["node_modules/jest/bin/jest.js", "--detectOpenHandles", ".test.cjs"];
+  const args = ["node_modules/jest/bin/jest.js", "--detectOpenHandles", TIMEOUT_FLAG, ".test.cjs"];
   const { code, stdout, stderr } = await runIn(folder, process.execPath, args, INSTALL_MS_MAX);
   expect(code, stdout + stderr).toBe(0);
   expect(stdout + stderr).not.toContain("open handle");
@@ -145,8 +147,8 @@ test.concurrent(
       await writeFile(join(folder, name), text);
     }
     const runners = [
-      ["node_modules/jest/bin/jest.js", "greet.test.cjs"],
-      ["node_modules/vitest/vitest.mjs", "run", ".test.ts"],
+      ["node_modules/jest/bin/jest.js", TIMEOUT_FLAG, "greet.test.cjs"],
+      ["node_modules/vitest/vitest.mjs", "run", TIMEOUT_FLAG, ".test.ts"],
       ["--import", "tsx", "--test", "trial.node.ts"],
     ];
     for (const args of runners) {
