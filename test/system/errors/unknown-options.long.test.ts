@@ -202,7 +202,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ["answer", go, 1, BAD],
     ["callback", "a", BAD],
   ],
-  Worker: [["run start stop", BAD]],
+  Worker: [["run runUntilEmpty start stop", BAD]],
   Beat: [["run start stop", BAD]],
   Agent: [["run stop", BAD]],
   AgentCall: [["endsAgent", BAD]],
