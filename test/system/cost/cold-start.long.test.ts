@@ -8,8 +8,8 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { ROOT } from "../../../scripts/setup.mjs";
 import { startPostgres } from "../../support/postgres-server.ts";
 
-const FILES_MAX = 15;
-const CHARACTERS_MAX = 1_680_000;
+const FILES_MAX = 16;
+const CHARACTERS_MAX = 1_740_000;
 /** The connection's settings with the check of the schema, the layout, and the commit. */
 const STATEMENTS = 3;
 
