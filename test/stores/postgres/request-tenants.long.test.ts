@@ -258,7 +258,7 @@ async function stuckIn({ store }: { store: Parameters<typeof diagnose>[0] }, ms:
   return (await diagnose(store, clock)).filter(({ code }) => code === "request-stuck");
 }
 
-test("requests: one without progress is a finding, whose remedy removes it", SOON, async () => {
+test("requests: one without progress is a finding, whose name removes it", SOON, async () => {
   await using shop = await openShop({ codec });
   const { app } = shop;
   await shop.echo.delay(1, { id: "kept" });
@@ -271,7 +271,7 @@ test("requests: one without progress is a finding, whose remedy removes it", SOO
   await shop.echo.handle(await shop.enqueue("echo", 1)).result();
   const [finding] = await stuckIn(app, 61_000);
   expect(finding?.message).toContain(`enqueue for task ${id}`);
-  const named = /codec\. .*: etask tasks remove (\S+)$/.exec(finding?.advice ?? "")?.[1] as string;
+  const named = /codec\. That request is named (\S+): /.exec(finding?.advice ?? "")?.[1] as string;
   expect([await app.tasks.remove(named), await app.tasks.remove(named)]).toEqual([true, false]);
   expect(await stuckIn(app, 61_000)).toEqual([]);
 
