@@ -56,6 +56,25 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
     ],
     caughtBy: ["W1", "W6"],
     when: "A worker dies, its workflow is cancelled, and then its request to start a task arrives.",
+    plan: definePlan({
+      steps: [
+        {
+          at: 500,
+          act: flow(1, [
+            all(
+              { kind: "function", moves: ["dawdle"] },
+              { kind: "task", moves: ["work"] },
+              { kind: "task", moves: ["work"] },
+            ),
+          ]),
+        },
+        { at: 1_000, act: { kind: "cancel", id: "t1", graceMs: 0 } },
+      ],
+      incidents: [
+        { at: 0, kind: "late", on: "+task/t1/0.1#spec", ms: 8_000 },
+        { at: 700, kind: "kill", actor: "worker", ms: 20_000 },
+      ],
+    }),
   },
   {
     name: "handed over without catching up",

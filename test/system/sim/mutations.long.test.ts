@@ -12,7 +12,6 @@ import {
 } from "../../../sim/mutations/run-mutation.ts";
 import { findingText } from "../../../sim/oracle/finding.ts";
 import { runSeeds } from "../../../sim/seeds.ts";
-import { all, definePlan, flow } from "../../../sim/world/define-plan.ts";
 
 /** They decide latencies and the order of events. */
 const SEEDS = [1, 2, 3, 4, 5];
@@ -21,24 +20,8 @@ function found({ findings }: AnyReport): string {
   return findings[0] ? findingText(findings[0]) : "nothing";
 }
 
-const WORKS = { kind: "task", moves: ["work"] } as const;
-/** The searched seeds do not reach this bug, which needs several children in one commit. */
-const LATE_START = definePlan({
-  steps: [
-    { at: 500, act: flow(1, [all({ kind: "function", moves: ["dawdle"] }, WORKS, WORKS)]) },
-    { at: 1_000, act: { kind: "cancel", id: "t1", graceMs: 0 } },
-  ],
-  incidents: [
-    { at: 0, kind: "late", on: "+task/t1/0.1#spec", ms: 8_000 },
-    { at: 700, kind: "kill", actor: "worker", ms: 20_000 },
-  ],
-});
-const BUGS = MUTATIONS.map((bug) =>
-  bug.name === "begun by who has lost the task" ? { ...bug, plan: LATE_START } : bug,
-);
-
-const SCRIPTED = BUGS.filter(isScripted);
-const SEARCHED = BUGS.filter((mutation) => !isScripted(mutation));
+const SCRIPTED = MUTATIONS.filter(isScripted);
+const SEARCHED = MUTATIONS.filter((mutation) => !isScripted(mutation));
 
 /** Some bugs have the same plan, which needs only one run without a bug. */
 const CONTROLS = SCRIPTED.filter(
