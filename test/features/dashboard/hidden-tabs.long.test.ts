@@ -86,7 +86,8 @@ async function serveSite() {
       ${script};
       globalThis.isLoaded = true;
     })`);
-    await page.waitForFunction("globalThis.isLoaded", undefined, { polling: 20 });
+    // `waitForFunction` polls with `eval`, which the dashboard's content security policy refuses.
+    await expect.poll(() => page.evaluate("globalThis.isLoaded")).toBe(true);
     return page;
   };
   await app.createWorker({ drain: 0 }).start();

@@ -81,7 +81,8 @@ test("a caller carries out the earlier requests of the same transaction first", 
   await shop.client.query("commit");
   await shop.sync.delay(5, { unique: "k" });
   const { items } = await shop.app.tasks.list({ state: "pending" });
-  expect(items.map(({ id }) => id)).toEqual(ids);
+  // The list is sorted by id, and SQL's ids of one millisecond are in random order.
+  expect(items.map(({ id }) => id)).toEqual(ids.toSorted());
 });
 
 test("inputs that only mention a type, a key or an operation do not count as one", async () => {
