@@ -425,6 +425,11 @@ export class Life {
     return { ...this.#abilities, settings: this.#settings, taker: this.#taker };
   }
 
+  /** The time until it fails the `atMostOnce` tasks of lost workers, if it has spared any. */
+  get graceLeftMs(): number | undefined {
+    return this.#rescuer.graceLeftMs;
+  }
+
   /** Whether a handler goes on although its attempt has ended, as after a hard timeout. */
   get hasZombies(): boolean {
     return this.#executor.handlers.length > this.running;

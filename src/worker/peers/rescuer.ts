@@ -71,6 +71,12 @@ export class Rescuer {
     this.#startedAt = deps.runtime.clock.monotonic();
   }
 
+  /** The time until the last grace ends; `undefined` if all spared tasks have been claimed back. */
+  get graceLeftMs(): number | undefined {
+    const ends = [...this.#spared.keys()].flatMap((worker) => this.#vanished.get(worker)?.at ?? []);
+    return ends.length > 0 ? Math.max(...ends) - this.#deps.runtime.clock.monotonic() : undefined;
+  }
+
   /** Schedules the rescue for a worker that is gone. `known` is its last record, if seen. */
   vanished(worker: string, known: WorkerRecord | undefined = this.#spared.get(worker)): void {
     const wait = this.#deps.roster.prefersRescue(worker)

@@ -35,6 +35,8 @@ export interface WatchedLife {
   readonly takenCount: number;
   /** Whether a handler goes on although its attempt has ended. */
   readonly hasZombies: boolean;
+  /** The time until it fails the `atMostOnce` tasks of lost workers, if it has spared any. */
+  readonly graceLeftMs: number | undefined;
   /** Whether a workflow has just gone to sleep in it, and may still do I/O outside of a step. */
   hasSleptWithin(ms: number): boolean;
   endAsEmpty(): void;
@@ -131,6 +133,11 @@ class EmptinessCheck {
     const has = (kind: Outstanding["kind"]) => found.some((each) => each.kind === kind);
     if (worker.taker.isTaking && !has("ready")) found.push({ kind: "ready", id: "take" });
     if (life.hasZombies) found.push({ kind: "blocked", id: "zombies" });
+    // Each new worker counts this grace from its own start, so it would never end among short runs.
+    const { graceLeftMs } = life;
+    if (graceLeftMs !== undefined) {
+      found.push({ kind: "blocked", id: "grace", dueAt: runtime.clock.now() + graceLeftMs });
+    }
     if (this.#mustWaitFor(found, searchedMs)) return undefined;
     life.endAsEmpty();
     if (has("ready")) return "stalled";

@@ -327,6 +327,44 @@ test("until empty: it runs the task of a worker that has died earlier", async ()
   expect(ran).toHaveLength(1);
 });
 
+test.each(["10s", "60s"] as const)(
+  "until empty: it fails the atMostOnce task of a dead worker whose lease was %s",
+  async (leaseTtl) => {
+    await using world = createWorld();
+    const held = defineHeldTask("a", { atMostOnce: true });
+    const dead = await troubledApp(world, [held.task]);
+    await dead.app.createWorker({ drain: 0, leaseTtl }).start();
+    const { id } = await held.task.delay();
+    await world.until(() => held.calls.length === 1);
+    dead.store.away = true;
+    await world.clock.advance(120_000);
+    const { task, ran } = defineNoted("a", { atMostOnce: true });
+    const app = await world.app([task]);
+    const report = await workOff(world, app);
+    expect(report).toMatchObject({ reason: "empty", left: [{ running: 0, failed: 1 }] });
+    expect((await app.tasks.get(id))?.error?.code).toBe("OUTCOME_UNKNOWN");
+    expect(ran).toEqual([]);
+  },
+);
+
+test("until empty: it does not wait for an atMostOnce task that was claimed back", async () => {
+  await using world = createWorld();
+  const held = defineHeldTask("a", { atMostOnce: true });
+  const other = await troubledApp(world, [held.task]);
+  await other.app.createWorker({ drain: 0 }).start();
+  const handle = await held.task.delay();
+  await world.until(() => held.calls.length === 1);
+  other.store.away = true;
+  await world.clock.advance(30_000);
+  other.store.away = false;
+  await world.clock.advance(2_000);
+  const { reason, left, ms } = await workOff(world, await world.app([defineNoted("a").task]));
+  expect({ reason, left }).toMatchObject({ reason: "empty", left: [{ running: 1 }] });
+  expect(ms).toBeLessThan(7_000);
+  held.calls[0]?.end.resolve(1);
+  expect(await world.drive(handle.result())).toBe(1);
+});
+
 test("until empty: an unreachable store is an error, and a brief outage is none", async () => {
   await using world = createWorld();
   const { task, calls } = defineHeldTask("a");
