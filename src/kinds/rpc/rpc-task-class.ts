@@ -30,10 +30,17 @@ export abstract class RpcTask<
 > extends BaseTask<In, Out, Progress, Methods> {
   readonly #call: BaseTask<In, Out, Progress>;
 
-  /** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed. */
+  /** @throws InvalidOptionsError (`INVALID_OPTIONS`) for a bad option, or an override of `run`. */
   constructor(options: RpcCallOptions<In, Out, Progress>) {
     super();
     requireKnownKeys("RpcTask", options, CALL_OPTIONS);
+    if (new.target.prototype.run !== RpcTask.prototype.run) {
+      throw new InvalidOptionsError(
+        `${new.target.name || "A subclass"} overrides run, which RpcTask does not allow: run also ` +
+          "returns when the task has to wait for its agent. Put a check into beforeCall, and " +
+          "further work into a workflow that runs this task as a step.",
+      );
+    }
     // The subclass has not set its name yet. Only the handler is used, which needs none.
     this.#call = rpcTask({ ...options, name: "call" });
     const agentOf = (input: never) => {
@@ -44,9 +51,8 @@ export abstract class RpcTask<
   }
 
   /**
-   * Calls the agent, and returns the method's result, or a snooze if the task has to wait. An
-   * override must return that snooze. It runs again after each wait, and when another worker takes
-   * over the call, so a check that may refuse the call belongs in `beforeCall`.
+   * Calls the agent, and returns the method's result, or a snooze if the task has to wait. It
+   * cannot be overridden, because code after `super.run` would run without the call.
    */
   async run(input: In, context: TaskContext<Progress>): Promise<Out | Directive> {
     this.#refuseCallMembers();

@@ -15,16 +15,16 @@ interface Disk {
 
 class Format extends RpcTask<Disk, string> {
   readonly name = "disk.format";
+  override readonly input = z.object({
+    node: z.string(),
+    device: z.string().transform((device) => `/dev/${device}`),
+  });
   override readonly priority = 8;
   override readonly atMostOnce = true;
   override readonly whileDrained = true;
 
   constructor(more: Partial<RpcCallOptions<Disk, string>> = {}) {
     super({ agent: ({ node }) => node, method: "format", ...more });
-  }
-
-  override run(disk: Disk, ctx: TaskContext) {
-    return super.run({ ...disk, device: `/dev/${disk.device}` }, ctx);
   }
 }
 
@@ -64,6 +64,16 @@ test("RpcTask: the options of the call apply", async () => {
 test("RpcTask: the constructor refuses a bad option, and one that is a field", () => {
   expect(() => new Format({ method: "no method" })).toThrow(/^method /);
   expect(() => new Format({ queue: "disks" } as never)).toThrow(/queue/);
+});
+
+test("RpcTask: an override of run is refused, since it would go on without the call", () => {
+  class Marking extends Format {
+    override async run(disk: Disk, ctx: TaskContext) {
+      await super.run(disk, ctx);
+      return "formatted";
+    }
+  }
+  expect(() => new Marking()).toThrow(/^Marking overrides run.*beforeCall.*workflow/);
 });
 
 test("RpcTask: an option of the call is refused as a member", async () => {
