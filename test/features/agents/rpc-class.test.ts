@@ -67,13 +67,16 @@ test("RpcTask: the constructor refuses a bad option, and one that is a field", (
 });
 
 test("RpcTask: an override of run is refused, since it would go on without the call", () => {
-  class Marking extends Format {
+  class Marking extends RpcTask<Disk, string> {
+    readonly name = "disk.format";
+
     override async run(disk: Disk, ctx: TaskContext) {
       await super.run(disk, ctx);
       return "formatted";
     }
   }
-  expect(() => new Marking()).toThrow(/^Marking overrides run.*beforeCall.*workflow/);
+  const create = () => new Marking({ agent: "node-1", method: "format" });
+  expect(create).toThrow(/^Marking overrides run.*beforeCall.*workflow/);
 });
 
 test("RpcTask: an option of the call is refused as a member", async () => {
