@@ -14,13 +14,13 @@ import { BOB, DEPLOYS, paying, plain } from "./deploys.ts";
 const releases: Record<string, Release> = { current: CURRENT };
 
 beforeAll(async () => {
-  for (const version of ["0.5.0", "0.6.0", "0.7.0", PREVIOUS_RELEASE] as const) {
+  for (const version of ["0.5.0", "0.6.0", "0.7.0", "0.8.0", PREVIOUS_RELEASE] as const) {
     const agents = await import(`${await buildRelease(version)}/dist/ai/index.js`);
     releases[version] = { ...(await loadRelease(version)), ...agents };
   }
 }, 2 * HANG_MS);
 
-describe.each(["current", PREVIOUS_RELEASE, "0.7.0", "0.6.0", "0.5.0"])(
+describe.each(["current", PREVIOUS_RELEASE, "0.8.0", "0.7.0", "0.6.0", "0.5.0"])(
   "recorded by %s",
   (version) => {
     const start = (...[code, plan]: Parameters<typeof startDeployed>) =>

@@ -22,7 +22,7 @@ async function compile(release: string, root: string) {
   return runIn(folder, process.execPath, [tsc, ...flags, "code.mts"], COMPILE_MS_MAX);
 }
 
-test.each(["0.5.0", "0.6.0", "0.7.0", "0.8.0"] as const)(
+test.each(["0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0"] as const)(
   "types: code that compiles with %s still compiles",
   async (release) => {
     for (const root of [await buildRelease(release), ROOT]) {

@@ -18,7 +18,7 @@ const labels = { zone: "b" };
 
 type Release = "old" | "new";
 
-const OLDER = [PREVIOUS_RELEASE, "0.7.0", "0.6.0", "0.5.0", "0.4.0"] as const;
+const OLDER = [PREVIOUS_RELEASE, "0.8.0", "0.7.0", "0.6.0", "0.5.0", "0.4.0"] as const;
 
 beforeAll(async () => {
   for (const version of OLDER) await buildRelease(version);

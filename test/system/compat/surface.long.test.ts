@@ -14,7 +14,7 @@ async function surfaceOf(folder: string): Promise<ReadonlySet<string>> {
 }
 
 // The previous release has all the names of the earlier ones.
-const EARLIER = extent<Version[]>([], ["0.4.0", "0.5.0", "0.6.0", "0.7.0"]);
+const EARLIER = extent<Version[]>([], ["0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0"]);
 const RELEASES = [...EARLIER, PREVIOUS_RELEASE] as const;
 
 let now: ReadonlySet<string>;
