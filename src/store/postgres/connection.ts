@@ -20,7 +20,7 @@ import { isOlderVersion } from "../../base/version.ts";
 import { StoreRefusedError } from "../store-errors.ts";
 import { Execution, type Parameter, type PreparedStatement, type Row } from "./execution.ts";
 import { sqlStateOf } from "./failure.ts";
-import { QUERY_SETTINGS } from "./sql/common.ts";
+import { SESSION_SETTINGS } from "./sql/common.ts";
 
 /** A connection that is silent for this long during a statement may be dead. */
 export const OVERDUE_MS = 3_000;
@@ -32,7 +32,9 @@ const CLOSE_MS = 1_000;
  * reach other clients, so the SQL functions also set what they need, for their own transaction.
  */
 const SETTINGS = JSON.stringify({
-  ...QUERY_SETTINGS,
+  ...SESSION_SETTINGS,
+  // With a forced generic plan, `pg_stat_statements` would count only our first commit.
+  plan_cache_mode: "auto",
   statement_timeout: "0",
   transaction_timeout: "0",
   idle_session_timeout: "0",

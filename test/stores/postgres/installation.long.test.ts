@@ -91,7 +91,9 @@ describe.each(SETUPS.filter(({ isPooled }) => !isPooled))("$name", (setup) => {
     }
 
     await sql(installSql("etask_old"));
+    // An upgrade drops nothing, so it leaves `publish_alone`, which nothing calls.
     const naming = `select proname from pg_proc where pronamespace = 'etask_old'::regnamespace
+      and proname <> 'publish_alone'
       and pg_get_functiondef(oid) ~ '"etask"|\\metask\\.(etask''|tasks|steps|request\\()'`;
     expect(await sql(naming)).toEqual([]);
     expect(await enqueue(renamed, ["c"], old)).toEqual([]);

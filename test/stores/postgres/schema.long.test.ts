@@ -43,7 +43,7 @@ describe.each(SETUPS)("$name", (setup) => {
     await using tx = await begin(db.url);
     const deposited = await before.job.delay(1, { tx });
     await using upgraded = await open(db.url);
-    expect(await db.server.sql("select etask.functions_version() v", "shop")).toEqual([{ v: 8 }]);
+    expect(await db.server.sql("select etask.functions_version() v", "shop")).toEqual([{ v: 9 }]);
     await tx.query("COMMIT");
     expect(await deposited.result()).toBe(1);
     await Promise.all([before.runs(), upgraded.runs()]);

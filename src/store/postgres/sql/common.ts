@@ -16,39 +16,49 @@ export const RAISED = {
 } as const;
 
 /**
- * The settings for our statements. They force index scans and cached plans, because statistics are
- * always out of date for tables that grow and shrink within seconds. A wait for a locked table
- * times out. Each value is spelled as `current_setting` returns it.
+ * The settings that a direct connection has for its whole session. They force index scans, because
+ * statistics are always out of date for tables that grow and shrink within seconds. A wait for a
+ * locked table times out. Each value is spelled as `current_setting` returns it.
  */
-export const QUERY_SETTINGS = {
+export const SESSION_SETTINGS = {
   enable_seqscan: "off",
   enable_bitmapscan: "off",
   jit: "off",
-  plan_cache_mode: "force_generic_plan",
   lock_timeout: "2500ms",
 } as const;
 
-function joined(sql: (name: string, value: string) => string, separator: string): string {
-  return Object.entries(QUERY_SETTINGS)
-    .map(([name, value]) => sql(name, value))
-    .join(separator);
-}
+/**
+ * The settings inside our functions and procedures, which also force cached plans. A session must
+ * not do that: `pg_stat_statements` counts a CALL only once for each plan.
+ */
+export const QUERY_SETTINGS: Readonly<Record<string, string>> = {
+  ...SESSION_SETTINGS,
+  plan_cache_mode: "force_generic_plan",
+};
 
 /**
  * The SET clauses that give a function the {@link QUERY_SETTINGS}. Every function that a client or
  * a procedure calls needs them; the functions that it calls in turn inherit them.
  */
-export const FUNCTION_SETTINGS: string = joined((name, value) => `set ${name} = '${value}'`, " ");
+export const FUNCTION_SETTINGS: string = Object.entries(QUERY_SETTINGS)
+  .map(([name, value]) => `set ${name} = '${value}'`)
+  .join(" ");
 
-const LACKS_SETTING = joined((name, value) => `current_setting('${name}') <> '${value}'`, " or ");
-const SET_ALL = joined((name, value) => `set_config('${name}', '${value}', true)`, " || ");
+const LACKS_SESSION_SETTING = Object.entries(SESSION_SETTINGS)
+  .map(([name, value]) => `current_setting('${name}') <> '${value}'`)
+  .join(" or ");
+const SET_ALL = Object.entries(QUERY_SETTINGS)
+  .map(([name, value]) => `set_config('${name}', '${value}', true)`)
+  .join(" || ");
 
 /**
  * PL/pgSQL that sets them until the transaction ends, for procedures, which cannot have SET
- * clauses. It checks first: a connection without a pooler has the settings already, and a
- * transaction that changes no setting is cheaper. It needs a variable `unused`.
+ * clauses. It checks first: a connection without a pooler has all but one already, and each change
+ * costs time. It needs a variable `unused`.
  */
-export const TRANSACTION_SETTINGS: string = `if ${LACKS_SETTING} then unused := ${SET_ALL}; end if;`;
+export const TRANSACTION_SETTINGS: string = `if ${LACKS_SESSION_SETTING} then unused := ${SET_ALL};
+    else unused := set_config('plan_cache_mode', '${QUERY_SETTINGS.plan_cache_mode}', true);
+    end if;`;
 
 /** The start of a procedure that writes. Only a new transaction can choose its isolation level. */
 export const READ_COMMITTED = `if current_setting('transaction_isolation') <> 'read committed' then

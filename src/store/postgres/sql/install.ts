@@ -2,7 +2,7 @@
  * # How a schema is installed and upgraded
  *
  * One statement creates whatever is missing. It is atomic, and holds a lock against other installs.
- * compat(live, 0.8): an upgrade runs beside processes of the previous release, and beside open
+ * compat(live, 0.9): an upgrade runs beside processes of the previous release, and beside open
  * transactions of the application:
  *
  * - Functions are replaced in place, with the same parameters. So they keep their owner and grants.
@@ -35,7 +35,7 @@ import { hasOldViewSql, replaceViewSql } from "./views.ts";
 import { writingSql } from "./writing.ts";
 
 /** Version of the functions. Those of a later release serve this one too, and are left alone. */
-export const FUNCTIONS_VERSION = 8;
+export const FUNCTIONS_VERSION = 9;
 
 /** From this version on, no timeout of a role cuts the wait for a replica short. */
 export const UNTIMED_VERSION = 2;

@@ -38,7 +38,6 @@ export function publishAloneSql(s: string, isAlone: string, head: string, then: 
 
 /** The type `untimed`, and the functions that publish. Watches listen to `channel`. */
 export function durabilitySql(s: string, channel: string): string {
-  const isAlone = `is_free and ${newestIn(`${s}.durable`)} = previous`;
   return `
 -- A parameter of this type switches statement_timeout off for its statement, also behind a pooler.
 -- A procedure cannot do that, because its timer is running by then. But parameters are checked
@@ -58,15 +57,6 @@ create or replace function ${s}.require_flush() returns text language plpgsql as
 begin
   return set_config('client_min_messages', 'warning', true) ||
     case when not ${WAITS_FOR_FLUSH} then set_config('synchronous_commit', 'on', true) end;
-end $$;
-
--- compat(live, 0.8): its procedure "commit" calls this, and may be running during the upgrade.
-create or replace function ${s}.publish_alone(is_free boolean, previous bigint, head bigint)
-returns boolean language plpgsql ${FUNCTION_SETTINGS} as $$
-declare unused text;
-begin
-  ${publishAloneSql(s, isAlone, "head", "return true;")}
-  return false;
 end $$;
 
 -- Returns when "head" and the current transaction are durable, and tells the watches.

@@ -1,16 +1,17 @@
-/** A PostgreSQL schema with version 7 of the SQL functions, as 0.7.0 and 0.8.0 install it. */
+/** A PostgreSQL schema with version 8 of the SQL functions, as the previous release installs it. */
 import { beforeAll, expect, test } from "vitest";
 import * as current from "../../../src/index.ts";
 import { FUNCTIONS_VERSION } from "../../../src/store/postgres/sql/install.ts";
 import { connect } from "../../stores/postgres/support.ts";
 import { newStoreIn, postgresForFile } from "../../support/postgres-harness.ts";
+import { PREVIOUS_RELEASE } from "../../support/releases.ts";
 import { loadRelease } from "./load-release.ts";
 
 const server = postgresForFile();
 
 let old: typeof current;
 beforeAll(async () => {
-  old = await loadRelease("0.8.0");
+  old = await loadRelease(PREVIOUS_RELEASE);
 });
 
 async function install() {
@@ -21,8 +22,8 @@ async function install() {
 
 test.each([
   { role: "its owner", login: "admin@", version: FUNCTIONS_VERSION },
-  { role: "a role that cannot upgrade it", login: "shop:shop@", version: 7 },
-])("schema of 0.8.0: $role carries out the requests that wait", async ({ login, version }) => {
+  { role: "a role that cannot upgrade it", login: "shop:shop@", version: 8 },
+])("previous schema: $role carries out the requests that wait", async ({ login, version }) => {
   const { store, schema } = await install();
   await server().sql(`select ${schema}.enqueue('order', '"tea"', '{"id": "paid"}');
     select ${schema}.signal('paid', 'payment', '3');
@@ -45,12 +46,13 @@ test.each([
   expect(await server().sql(`select ${schema}.functions_version() v`)).toEqual([{ v: version }]);
 });
 
-test("schema of 0.8.0: once opened, it has the functions of a new schema", async () => {
+test("previous schema: once opened, it has the functions of a new schema", async () => {
   const { store, schema } = await install();
   const functionsOnceOpened = async () => {
     await (await current.openStore(store)).close();
+    // An upgrade drops nothing, so it leaves this function, which nothing calls.
     return server().sql(`select pg_get_functiondef(oid) from pg_proc
-      where pronamespace = '${schema}'::regnamespace order by 1`);
+      where pronamespace = '${schema}'::regnamespace and proname <> 'publish_alone' order by 1`);
   };
   const upgraded = await functionsOnceOpened();
   expect(upgraded).not.toEqual([]);
@@ -58,7 +60,7 @@ test("schema of 0.8.0: once opened, it has the functions of a new schema", async
   expect(upgraded).toEqual(await functionsOnceOpened());
 });
 
-test("schema of 0.8.0: its worker carries out our cancel with tx and undo", async () => {
+test("previous schema: its worker carries out our cancel with tx and undo", async () => {
   const { store } = await install();
   await using app = await current.createApp({ store, logger: false });
   const handle = await app.tasks.enqueue("order", null, { in: "1d" });
@@ -71,4 +73,19 @@ test("schema of 0.8.0: its worker carries out our cancel with tx and undo", asyn
   await using older = await old.createApp({ store, tasks, logger: false });
   await older.createWorker().start();
   expect(await older.tasks.handle(handle.id).settle()).toMatchObject({ state: "cancelled" });
+});
+
+test("previous schema: its release works on a new schema, and changes no function", async () => {
+  const store = newStoreIn(server().url);
+  const schema = new URL(store).searchParams.get("schema");
+  await using app = await current.createApp({ store, logger: false });
+  const functions = () =>
+    server().sql(`select proname, xmin::text from pg_proc
+      where pronamespace = '${schema}'::regnamespace order by oid`);
+  const installed = await functions();
+  const tasks = [old.defineTask({ name: "order", run: (item: string) => item })];
+  await using older = await old.createApp({ store, tasks, logger: false });
+  await older.createWorker().start();
+  expect(await (await app.tasks.enqueue("order", "tea")).result()).toBe("tea");
+  expect(await functions()).toEqual(installed);
 });
