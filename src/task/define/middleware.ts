@@ -74,7 +74,10 @@ export interface AttemptReport {
    * refused the outcome, because the task was taken away from this attempt.
    */
   readonly outcome: AttemptEnding | "lost";
-  /** The error that the handler threw, with its name, message, code, stack and cause. */
+  /**
+   * The error that the handler threw, with its name, message, code, stack and cause. For a failed
+   * step it is a `StepFailedError`, as in a `catch`.
+   */
   readonly error?: Error;
   /** How long the task waited although it was ready; only for first attempts. */
   readonly waitedMs?: number | undefined;

@@ -3,7 +3,6 @@
 import { hasListeners, publish } from "../../base/events/events.ts";
 import { isTimelineFollowed } from "../../base/events/timeline.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
-import { rebuildError } from "../../task/failure.ts";
 import { hasSnoozedOrSlept, hasSteps } from "../../task/records/current.ts";
 import type { AttemptEnding } from "../../task/records/statistics.ts";
 import { isRoutinePause } from "../../task/steps/paused.ts";
@@ -11,6 +10,7 @@ import type { RecentOutcomes } from "../peers/recent-outcomes.ts";
 import type { AttemptRun } from "./attempt-run.ts";
 import { addOutcomeToTimeline, type RecordedOutcome } from "./attempt-timeline.ts";
 import type { MinuteStatistics } from "./minute-statistics.ts";
+import { reportedError } from "./reported-error.ts";
 
 /** `statistics` and `recent` are `undefined` if the worker keeps no statistics. */
 export interface ReportDeps {
@@ -42,7 +42,7 @@ export function reportOutcome(
   const routine = isDeployPause(outcome, endedAt - (state.pausedAt ?? endedAt));
   const countsAs = routine ? undefined : successOrFailure(outcome);
   if (countsAs) recent?.note(spec ?? ready, run.acceptingAgent, countsAs, endedAt);
-  report?.({ outcome: ending, ...waited, ...(failure && { error: rebuildError(failure) }) });
+  report?.({ outcome: ending, ...waited, ...(failure && { error: reportedError(run, failure) }) });
   if (outcome.kind === "snoozed" && outcome.pausedBy && outcome.pause === "code") {
     const { delayMs, pausedBy } = outcome;
     const paused = { id, name, delayMs, failure: pausedBy };

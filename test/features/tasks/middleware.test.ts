@@ -1,6 +1,13 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { expect, test } from "vitest";
-import { type AttemptReport, createApp, type Middleware, snooze } from "../../../src/index.ts";
+import {
+  type AttemptReport,
+  createApp,
+  FinalError,
+  type Middleware,
+  StepFailedError,
+  snooze,
+} from "../../../src/index.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { noteEvents } from "../../support/events.ts";
 import { dropSessions } from "../../support/sessions.ts";
@@ -310,4 +317,46 @@ test.each([
   [{ telemetry: true }, "telemetry must be an object with functions enqueue or run or observe"],
 ])("middleware: %j is refused before the store is opened", async (options, message) => {
   await expect(createApp({ store: "memory:", ...options } as never)).rejects.toThrow(message);
+});
+
+test.each([
+  { kind: "function", undo: false },
+  { kind: "function", undo: true },
+  { kind: "task", undo: false },
+  { kind: "task", undo: true },
+])("middleware: it gets a failed $kind as a catch does (undo: $undo)", async ({ kind, undo }) => {
+  await using world = createWorld();
+  const decline = () => {
+    throw Object.assign(new Error("Declined."), { final: true, declineCode: "stolen" });
+  };
+  const charge = defineTask({ name: "charge", run: decline });
+  let caught: unknown;
+  const order = defineTask({
+    name: "order",
+    async run(_: undefined, ctx) {
+      await ctx.step("reserve", () => {}, undo ? { undo() {} } : {});
+      try {
+        await (kind === "task" ? ctx.run(charge) : ctx.step("charge", decline));
+      } catch (error) {
+        caught = error;
+        throw undo ? error : new FinalError("No order.", { cause: error });
+      }
+    },
+  });
+  let reported: Error | undefined;
+  const reporter: Middleware = {
+    async run({ name }, next) {
+      const { outcome, error } = await next();
+      if (name === "order" && outcome === "failed") reported = error;
+    },
+  };
+  const app = await world.app([order, charge], { middleware: [reporter] });
+  await app.createWorker().start();
+  await world.drive((await order.delay(undefined, { id: "o" })).settle());
+  await world.until(() => reported !== undefined);
+  const ofStep = undo ? reported : reported?.cause;
+  expect(ofStep).toBeInstanceOf(StepFailedError);
+  expect(ofStep).toEqual(caught);
+  const id = kind === "task" ? "o/charge" : undefined;
+  expect(ofStep).toMatchObject({ step: "charge", id, cause: { declineCode: "stolen" } });
 });

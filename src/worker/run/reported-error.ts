@@ -1,0 +1,36 @@
+/**
+ * Rebuilds the error that middleware gets from an attempt's stored failure. That failure lacks some
+ * of what a `catch` sees of a failed step, so the rest comes from the workflow's history. The
+ * thrown error itself would not do: after undos, another attempt than the one that threw reports it.
+ */
+
+import { StepFailedError } from "../../task/define/steps.ts";
+import { rebuildError, type TaskFailure } from "../../task/failure.ts";
+import { factsIn } from "../../task/failure-facts.ts";
+import type { AttemptRun } from "./attempt-run.ts";
+
+/** The error for a failure. Each failed step among its causes is a `StepFailedError` again. */
+export function reportedError(run: AttemptRun, failure: TaskFailure): Error {
+  const { code, step, cause, message, stack } = failure;
+  if (code === "STEP_FAILED" && step !== undefined && cause) {
+    const { name = step, error = cause, id } = recordedStep(run, step) ?? {};
+    return Object.assign(new StepFailedError(name, error, id), { message, stack });
+  }
+  const error = rebuildError(failure);
+  if (cause) error.cause = reportedError(run, cause);
+  return error;
+}
+
+/** What the history has of the step that a failure names, perhaps in a shortened form. */
+function recordedStep({ attempt, journal, workflow }: AttemptRun, step: string) {
+  for (const [key, { record }] of journal?.recordsOf("") ?? []) {
+    const recordedName = record.name ?? key;
+    if (factsIn({ step: recordedName }).step !== step) continue;
+    const child = journal?.tasks.get(key);
+    const error = record.error ?? child?.state?.error;
+    if (!error && !child) continue;
+    const name = workflow?.steps.get(key)?.renaming?.name ?? recordedName;
+    return { name, error, id: child && `${attempt.id}/${key}` };
+  }
+  return undefined;
+}
