@@ -9,7 +9,7 @@
  * decides whether the tick runs anyway, is skipped, or is buffered to run after that end.
  */
 import { computedAtOf, nextUnhandledTick } from "./next-tick.ts";
-import { tickId, withRun } from "./run-part.ts";
+import { ON_TIME_MS, tickId, withRun } from "./run-part.ts";
 import { type RunNow, runRecord } from "./runs.ts";
 import {
   BUFFERED_MAX,
@@ -19,9 +19,6 @@ import {
   type SkipReason,
 } from "./schedule-record.ts";
 import { lastTickUpTo, ticksFrom } from "./timing.ts";
-
-/** Largest delay that does not count as missed; long enough for another Beat to take over. */
-const ON_TIME_MS = 10_000;
 
 /** Most missed runs that are counted in one step. */
 const MISSED_COUNTED_MAX = 1_000;

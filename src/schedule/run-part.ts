@@ -26,6 +26,9 @@ import {
   settingsOfRuns,
 } from "./schedule-record.ts";
 
+/** Largest delay that does not count as missed; long enough for another Beat to take over. */
+export const ON_TIME_MS = 10_000;
+
 /** `{schedule}@{tick in ISO 8601}`: the same for every Beat, so a tick has only one task. */
 export function tickId(schedule: string, tick: number): string {
   return `${schedule}@${new Date(tick).toISOString()}`;
@@ -75,7 +78,8 @@ export function runPart(
   const request = withAdditions(requestOf(name, definition, run, startAt), added);
   const { sequence, now: createdAt, salt } = context;
   const seed = salt === undefined ? undefined : seedOfTick(salt, run.id, definition.task);
-  const { spec, bytes } = encodeSpec(request, { sequence, createdAt }, seed);
+  const throttleFrom = isOnTime(next, run, createdAt) ? run.tick : undefined;
+  const { spec, bytes } = encodeSpec(request, { sequence, createdAt, throttleFrom }, seed);
   const enqueue = enqueuePart(spec, bytes);
   const [, ...claimKeys] = enqueue.otherwise ?? [];
   const key = scheduleKey(name);
@@ -85,6 +89,18 @@ export function runPart(
     writes: [put(key, encodeSchedule(next)), ...enqueue.writes],
     otherwise: [taskKey(run.id, "spec"), key, ADMISSION_KEY, ...claimKeys],
   };
+}
+
+/**
+ * Whether a run's `throttle` counts from its tick. Otherwise a period as long as the schedule's would
+ * skip each tick that the Beat handles faster than the one before. A run is late once the next tick
+ * is due or the period is over, so that a Beat which catches up is still throttled.
+ */
+function isOnTime({ definition, nextTick }: ScheduleRecord, run: RunRecord, now: number): boolean {
+  const { throttle } = definition;
+  if (!throttle || run.triggered || (nextTick !== undefined && nextTick <= now)) return false;
+  const lateMs = now - run.tick;
+  return lateMs <= ON_TIME_MS && lateMs < throttle.perMs;
 }
 
 /**

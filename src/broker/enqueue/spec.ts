@@ -42,6 +42,8 @@ export interface SpecStamp {
    * its id can have meant this task; 0 if the id was generated.
    */
   readonly requestedAt?: number;
+  /** When the period of a `throttle` begins, if that is before `createdAt`. */
+  readonly throttleFrom?: number | undefined;
 }
 
 /**
@@ -143,7 +145,7 @@ export function specOf(request: EnqueueRequest, stamp: SpecStamp, seed?: Seed): 
   if (deadlineAt !== undefined) spec.deadlineAt = deadlineAt;
   if (isDated(request)) spec.dated = 1;
   if (request.schedule) spec.schedule = request.schedule;
-  if (claim) Object.assign(spec, claimMembers(claim, stamp.createdAt));
+  if (claim) Object.assign(spec, claimMembers(claim, stamp));
   if (request.parent) spec.parent = request.parent;
   if (seed) Object.assign(spec, seed);
   if (request.byUndo) spec.byUndo = 1;
@@ -173,7 +175,7 @@ export function idOf({ options }: EnqueueRequest, sequence: string): string {
 /** The fields of a spec that describe the task's claim. */
 function claimMembers(
   claim: ResolvedClaim,
-  now: number,
+  { createdAt, throttleFrom = createdAt }: SpecStamp,
 ): Pick<SpecRecord, "unique" | "replace" | "throttle" | "debounce"> {
   const { kind, key } = claim;
   switch (kind) {
@@ -181,9 +183,9 @@ function claimMembers(
       if (!claim.replace) return { unique: key };
       return { replace: claim.always ? { key, always: 1 } : { key } };
     case "throttle":
-      return { throttle: { key, until: now + claim.perMs } };
+      return { throttle: { key, until: throttleFrom + claim.perMs } };
     case "debounce":
-      return { debounce: { key, latestAt: now + claim.maxWaitMs } };
+      return { debounce: { key, latestAt: createdAt + claim.maxWaitMs } };
   }
 }
 

@@ -52,3 +52,42 @@ test("schedules: what a schedule says to be unique goes before its task's own cl
   await s.world.clock.advance(21_000);
   expect(s.skipped("own")).toEqual([[20, "unique"]]);
 });
+
+/** A schedule of every 10 s, whose task has a throttle of the same period. */
+async function setupThrottled(catchUp: "last" | "1h" = "last") {
+  const task = defineTask({ name: "t", throttle: { key: "k", per: "10s" }, run() {} });
+  const bundle = await createScheduleWorld([task]);
+  await bundle.app.schedules.create("s", { task, every: "10s", overlap: "allow", catchUp });
+  const start = bundle.world.clock.now();
+  /** Lets a Beat run for a moment, so many seconds after the start. */
+  const handleAt = async (seconds: number) => {
+    await bundle.world.clock.advance(start + seconds * 1_000 - bundle.world.clock.now());
+    const ticker = bundle.tick();
+    await bundle.world.clock.advance(1);
+    await ticker.stop();
+  };
+  return { ...bundle, task, handleAt };
+}
+
+test("schedules: a throttle of the same period skips no tick, however the Beat's delay varies", async () => {
+  await using s = await setupThrottled();
+  for (const seconds of [10.9, 20.5, 30, 42, 50]) await s.handleAt(seconds);
+  expect(s.ticked("s")).toEqual([10, 20, 30, 40, 50]);
+  expect(await s.task.delay()).toMatchObject({ id: s.idAt("s", 50), created: false });
+});
+
+test("schedules: a caught-up run counts its throttle from its creation", async () => {
+  await using s = await setupThrottled("1h");
+  await s.handleAt(605);
+  await s.handleAt(610);
+  expect(s.ticked("s")).toEqual([10]);
+  expect(s.skipped("s")).toHaveLength(60);
+});
+
+test("schedules: a triggered run counts its throttle from its creation", async () => {
+  await using s = await setupThrottled();
+  await s.world.clock.advance("3s");
+  await s.app.schedules.trigger("s");
+  await s.handleAt(10);
+  expect(s.skipped("s")).toEqual([[10, "throttle"]]);
+});
