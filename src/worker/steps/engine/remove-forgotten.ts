@@ -7,6 +7,7 @@
  * Every delete is guarded by `attemptHolds`, so it fails if the attempt has lost its task.
  */
 
+import { idPrefixAt } from "../../../base/time/ids.ts";
 import { cancelTask } from "../../../broker/moves/cancel.ts";
 import { deferredOutcome, untilHookEnded } from "../../../broker/moves/defer.ts";
 import { awaitedHooks, stopHooks } from "../../../broker/retry/stop-hooks.ts";
@@ -20,6 +21,7 @@ import { taskAsRead } from "../../../task/changes/change.ts";
 import {
   mailRange,
   mapInputsRange,
+  receiptKey,
   receiptsRange,
   recordKey,
   signalIdsRange,
@@ -43,6 +45,11 @@ const SIGNAL_RECORDS_KEPT = 1_000;
 /** Older ones are deleted in every n-th round (run after `again()`), or after many signals. */
 const PRUNE_EVERY_ROUNDS = 64;
 const MANY_SIGNALS = 100;
+/**
+ * The receipt of a signal without an id is needed only while its sender may resend the commit. Every
+ * few rounds, those beyond this age go. The last few of them stay, for a sender that is paused.
+ */
+const RECEIPTS = { ageMs: 15 * 60_000, everyRounds: 8, kept: 8 };
 
 /**
  * Removes the forgotten steps, and returns whether nothing is left of them. A child task stays,
@@ -55,7 +62,7 @@ export async function removeForgotten(
   host: StepsHost,
   forgotten: ReadonlyMap<string, StoredStep>,
 ): Promise<boolean> {
-  const { store, attempt, spec } = host;
+  const { store, attempt } = host;
   const guards = [attemptHolds(attempt)];
   const kinds = [...forgotten.values()].map(({ record }) => record.kind);
   const hasChildren = kinds.includes("task") || kinds.includes("tasks");
@@ -73,21 +80,36 @@ export async function removeForgotten(
     if (!keptSteps.has(key)) keys.push(recordKey(attempt.id, key));
   }
   const signalCount = kinds.filter((kind) => kind === "signal").length;
-  if (roundOf(spec) % PRUNE_EVERY_ROUNDS === 0 || signalCount >= MANY_SIGNALS) {
-    for (const range of [signalIdsRange(attempt.id), receiptsRange(attempt.id)]) {
-      for (const key of await oldKeysIn(store, range)) keys.push(key);
-    }
-  }
+  for (const key of await needlessSignalRecords(host, signalCount)) keys.push(key);
   const deletes = keys.map((key) => ({ guards: [], writes: [del(key)] }));
   await commitFenced(host, deletes);
   return keptSteps.size === 0;
 }
 
-/** The keys of a range without its newest {@link SIGNAL_RECORDS_KEPT}. */
-async function oldKeysIn(store: Store, range: KeyRange): Promise<string[]> {
+/** The keys to delete in this round, after one that has waited for `signalCount` signals. */
+async function needlessSignalRecords(host: StepsHost, signalCount: number): Promise<Set<string>> {
+  const { store, attempt, spec, runtime } = host;
+  const round = roundOf(spec);
+  const receipts = receiptsRange(attempt.id);
+  const found: string[][] = [];
+  const prunesAll = round % PRUNE_EVERY_ROUNDS === 0 || signalCount >= MANY_SIGNALS;
+  if (prunesAll) {
+    found.push(await oldKeysIn(store, signalIdsRange(attempt.id), SIGNAL_RECORDS_KEPT));
+    found.push(await oldKeysIn(store, receipts, SIGNAL_RECORDS_KEPT));
+  }
+  if (prunesAll || (signalCount > 0 && round % RECEIPTS.everyRounds === 0)) {
+    // The key of a receipt ends with a sequence, which begins with the time.
+    const end = receiptKey(attempt.id, idPrefixAt(runtime.clock.now() - RECEIPTS.ageMs));
+    found.push(await oldKeysIn(store, { start: receipts.start, end }, RECEIPTS.kept));
+  }
+  return new Set(found.flat());
+}
+
+/** The keys of a range without the `kept` that were written last. */
+async function oldKeysIn(store: Store, range: KeyRange, kept: number): Promise<string[]> {
   const { entries } = await listAll(store, range);
   const newestFirst = entries.toSorted((one, other) => other.modRevision - one.modRevision);
-  return newestFirst.slice(SIGNAL_RECORDS_KEPT).map(({ key }) => key);
+  return newestFirst.slice(kept).map(({ key }) => key);
 }
 
 /** Removes the children of forgotten steps. Returns the keys of the steps whose children stay. */
