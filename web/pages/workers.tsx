@@ -1,4 +1,5 @@
 import { counted } from "../../src/base/text/counted.ts";
+import { isOlderVersion } from "../../src/base/version.ts";
 import type { LostWorkerRow, WorkerRow } from "../../src/client/index.ts";
 import { useAnswer } from "../answers.ts";
 import { shortId } from "../ids.ts";
@@ -47,7 +48,7 @@ export function WorkersPage() {
             ))}
             {versions.size > 1 && (
               <p class="note warn">
-                Workers run different versions of etask: {[...versions].toSorted().join(", ")}.
+                Workers run different versions of etask: {oldestFirst(versions).join(", ")}.
               </p>
             )}
             {lost.length > 0 && <LostWorkers rows={lost} />}
@@ -329,4 +330,8 @@ function KindsDone({ of: { kinds } }: { readonly of: Required<WorkerRow>["pace"]
       ))}
     </Table>
   );
+}
+
+function oldestFirst(versions: ReadonlySet<string>): string[] {
+  return [...versions].toSorted((one, other) => (isOlderVersion(one, other) ? -1 : 1));
 }
