@@ -33,11 +33,8 @@ const lately = (name: MetricName, where = ""): string => `increase(${name}${wher
 const ALL_FAILED = `sum by (task) (${lately("etask_attempts_total", '{outcome="failed"}')})`;
 /** Failures whose error has `noAlert`, which must not trigger an alert. */
 const ROUTINE = `sum by (task) (${lately("etask_routine_failures_total")})`;
-/**
- * The failures that count: all but the routine ones. compat(live, 0.8): an older process does not
- * report routine failures, so `or` falls back to all failures.
- */
-const FAILED = `(${ALL_FAILED} - ${ROUTINE} or ${ALL_FAILED})`;
+/** The failures that count: all but the routine ones. */
+const FAILED = `(${ALL_FAILED} - ${ROUTINE})`;
 const ENDED = `sum by (task) (${lately("etask_attempts_total", '{outcome=~"succeeded|failed"}')})`;
 const STORE_CALLS: MetricName = "etask_store_call_seconds";
 const LEADING: MetricName = "etask_beat_leading";

@@ -67,6 +67,7 @@ const CASES: Readonly<Record<string, readonly [fires: World, quiet: World]>> = {
   EtaskFailing: [
     {
       'etask_attempts_total{task="t",outcome="failed"}': "0+2x30",
+      'etask_routine_failures_total{task="t"}': "0x30",
       'etask_attempts_total{task="t",outcome="succeeded"}': "0+10x30",
       'etask_attempts_total{task="t",outcome="retry"}': "0+1000x30",
     },
@@ -74,6 +75,7 @@ const CASES: Readonly<Record<string, readonly [fires: World, quiet: World]>> = {
       'etask_attempts_total{task="card",outcome="failed"}': "0+20x30",
       'etask_routine_failures_total{task="card"}': "0+20x30",
       'etask_attempts_total{task="t",outcome="failed"}': "0+2x30",
+      'etask_routine_failures_total{task="t"}': "0x30",
       'etask_attempts_total{task="t",outcome="succeeded"}': "0+1000x30",
     },
   ],
