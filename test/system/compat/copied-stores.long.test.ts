@@ -19,6 +19,7 @@ import { defineHalfWay050 } from "./half-way-050-tasks.ts";
 import { defineHalfWay060 } from "./half-way-060-tasks.ts";
 import { defineHalfWay070 } from "./half-way-070-tasks.ts";
 import { defineHalfWay080 } from "./half-way-080-tasks.ts";
+import { defineHalfWay090 } from "./half-way-090-tasks.ts";
 import { defineHalfWay } from "./half-way-tasks.ts";
 import { leftBy } from "./left-records.ts";
 
@@ -168,6 +169,12 @@ const STORES: Readonly<Record<string, Stored>> = {
       mail: succeeded("mail is posted"),
       paused: { state: "cancelled" },
     },
+  },
+  "0.9.0": {
+    write: workflowsOf("067bea87"),
+    options: (did) => ({ tasks: defineHalfWay090(etask, { did, isRepaired: true }) }),
+    act: async () => {},
+    ends: { trip: succeeded("UNDO_FAILED") },
   },
 };
 

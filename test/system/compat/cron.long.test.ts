@@ -5,7 +5,6 @@ import { PREVIOUS_RELEASE } from "../../support/releases.ts";
 import { createWorld } from "../../support/world.ts";
 import { loadRelease } from "./load-release.ts";
 
-// It refuses these expressions as options, and must read them from the store.
 test("a Beat of the previous release runs a schedule with ? and 5/20 at its times", async () => {
   const old = await loadRelease(PREVIOUS_RELEASE);
   await using world = createWorld();

@@ -48,10 +48,13 @@ test("types: code of 0.5.0 meets only the changes that the changelog names", asy
   expect(changes.filter((change) => !named.test(change))).toEqual([]);
 });
 
-test.each(["0.6.0", "0.7.0"] as const)("types: code of %s meets no change", async (release) => {
-  const before = readUserTypes(await buildRelease(release));
-  expect(breakingChanges(before, readUserTypes(ROOT, { like: before }))).toEqual([]);
-});
+test.each(["0.6.0", "0.7.0", "0.8.0"] as const)(
+  "types: code of %s meets no change",
+  async (release) => {
+    const before = readUserTypes(await buildRelease(release));
+    expect(breakingChanges(before, readUserTypes(ROOT, { like: before }))).toEqual([]);
+  },
+);
 
 test("types: the comparison finds breaking members, and allows harmless ones", () => {
   const added: Readonly<Record<string, string>> = {
