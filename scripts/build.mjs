@@ -52,7 +52,6 @@ const OWN_IMPORT = /\bimport\("(\.[^"]+)"\)/g;
 /** How the compiler writes an `import()` whose argument is no literal. */
 const COMPUTED_IMPORT = /\bimport(?=\(__rewriteRelativeImportExtension)/g;
 const ANY_LOADER = "(url) => import(/* webpackIgnore: true */ url)";
-const SOURCE_MAP_LINE = /^\/\/# sourceMappingURL/m;
 const UNBUILT = 'etask is not built: run "npm run build" in its folder';
 
 /**
@@ -176,7 +175,9 @@ async function joinModules(modules, work) {
       platform: "node",
       target: "node20",
       packages: "external",
-      sourcemap: true,
+      // The maps are for our own tools, and are not packed. No file refers to its map, because a
+      // process that has source maps enabled, as under tsx, would keep them all in memory.
+      sourcemap: "external",
       logLevel: "warning",
       plugins: [...plugins, withoutDocComments],
     });
@@ -231,10 +232,7 @@ async function moveDynamicImports(folder) {
     const exports = loaders.map((loader, index) => `export const ${names[index]} = ${loader};\n`);
     await writeFile(join(folder, small), isCommonJsText(small) + exports.join(""));
     const imports = `import { ${names.join(", ")} } from "./${small}";\n`;
-    await writeFile(
-      join(folder, name),
-      moved.replace(SOURCE_MAP_LINE, (line) => imports + line),
-    );
+    await writeFile(join(folder, name), moved + imports);
   }
 }
 
@@ -407,9 +405,7 @@ async function writeTraced(work) {
   ];
   await writeFile(join(ROOT, work, "traced.cjs"), `${lines.join("\n")}\n`);
   await writeFile(join(ROOT, work, "untraced.cjs"), "");
-  const index = join(ROOT, work, "index.js");
-  const text = await readFile(index, "utf8");
-  await writeFile(index, text.replace(SOURCE_MAP_LINE, '() => import("#traced");\n$&'));
+  await appendFile(join(ROOT, work, "index.js"), '() => import("#traced");\n');
 }
 
 /**

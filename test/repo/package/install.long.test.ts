@@ -1,6 +1,6 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtemp, readFile, rm, symlink, writeFile } from "node:fs/promises";
+import { mkdtemp, readdir, readFile, rm, symlink, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
@@ -96,9 +96,12 @@ test.concurrent(
 );
 
 test.concurrent(
-  "install: the git address does the main job",
+  "install: the git address does the main job, and brings no source maps",
   async () => {
-    await expectMainJob(await install(`git+file://${ROOT}`));
+    const folder = await install(`git+file://${ROOT}`);
+    await expectMainJob(folder);
+    const paths = await readdir(join(folder, "node_modules/etask/dist"), { recursive: true });
+    expect(paths.filter((path) => path.endsWith(".map"))).toEqual([]);
   },
   INSTALL_MS_MAX,
 );

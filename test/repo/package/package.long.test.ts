@@ -54,6 +54,14 @@ describe("what is in the package", () => {
     expect(large.filter(([, text]) => /\bimport\(/.test(text)).map(([path]) => path)).toEqual([]);
   });
 
+  test("source maps are built, but neither they nor their comments are packed", async () => {
+    expect(existsSync(join(ROOT, "dist/index.js.map"))).toBe(true);
+    const mapped = [...(await files())].filter(
+      ([path, text]) => path.endsWith(".map") || text.includes("sourceMappingURL"),
+    );
+    expect(mapped.map(([path]) => path)).toEqual([]);
+  });
+
   test("only what users need, and all of that", async () => {
     const paths = [...(await files()).keys()];
     const top = [...new Set(paths.map((path) => path.split("/")[0]))].sort();
@@ -68,8 +76,7 @@ describe("what is in the package", () => {
       "proto",
     ];
     expect(top).toEqual([...texts, ...folders]);
-    const compiled =
-      /^dist\/.+\.(c?js|js\.map|d\.c?ts)$|^dist\/dashboard\/page\/.+\.(html|css|svg)$/;
+    const compiled = /^dist\/.+\.(c?js|d\.c?ts)$|^dist\/dashboard\/page\/.+\.(html|css|svg)$/;
     expect(paths.filter((path) => path.startsWith("dist/") && !compiled.test(path))).toEqual([]);
     expect(paths.filter((path) => /\.test\.|\.spec\.[^.]+$|^dist\/test\//.test(path))).toEqual([]);
     process.stdout.write(`The package has ${(await stat(packed.tarball)).size} bytes.\n`);
@@ -110,7 +117,7 @@ describe("what is in the package", () => {
     }
   });
 
-  test("every module finds what it imports, and every source map its source", async () => {
+  test("every module finds what it imports", async () => {
     const all = await files();
     const missing: string[] = [];
     for (const [path, text] of all) {
@@ -119,17 +126,6 @@ describe("what is in the package", () => {
         const found = posix.join(posix.dirname(path), target);
         const declared = path.endsWith(".d.ts") ? found.replace(/\.[jt]s$/, ".d.ts") : found;
         if (!all.has(declared)) missing.push(`${path} imports ${target}`);
-      }
-      const map = /^\/\/# sourceMappingURL=(.+)$/m.exec(text)?.[1];
-      if (map !== undefined && !all.has(posix.join(posix.dirname(path), map))) missing.push(map);
-    }
-    for (const [path, text] of all) {
-      if (!path.endsWith(".map")) continue;
-      const { sources, sourcesContent } = JSON.parse(text);
-      for (const [index, source] of sources.entries()) {
-        const there = all.has(posix.join(posix.dirname(path), source));
-        if (!there && typeof sourcesContent?.[index] !== "string")
-          missing.push(`${path}: ${source}`);
       }
     }
     expect(missing).toEqual([]);
@@ -163,6 +159,14 @@ describe("what the package does", () => {
       for (const name of names) if (!(name in found)) console.log(path, name);
     }`;
     expect(await project.node("--input-type=module", "-e", program)).toEqual(said);
+  });
+
+  test("stack traces have the names of functions", async () => {
+    const program = `import { defineTask } from "etask";
+      try { defineTask({ name: "" }); } catch (error) { console.log(error.stack); }`;
+    const flags = ["--enable-source-maps", "--input-type=module"];
+    const { stdout } = await project.node(...flags, "-e", program);
+    expect(stdout).toMatch(/^ +at defineTask \(.+\/etask\/dist\/.+\.js:\d+:\d+\)$/m);
   });
 
   test("what no subpath names cannot be imported", async () => {
