@@ -77,7 +77,7 @@ test("env file: a value that a shell would read differently gets a warning", () 
     variables: { PASSWORD: "a", URL: "$HOST/api" },
     warnings: [
       expect.stringContaining("PASSWORD is cut off at #"),
-      expect.stringContaining("$ in URL is not expanded"),
+      expect.stringMatching(/\$ in URL is not expanded.* write %24 in a URL/),
     ],
   });
 });

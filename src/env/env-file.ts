@@ -76,6 +76,14 @@ function legacyText(what: string, bytes: Uint8Array): string | undefined {
 }
 
 /**
+ * How to write a `$` that Next and Vite read as we do. They expand it even in single quotes, and
+ * their escape, `\$`, keeps its backslash here. Next also expands a variable of the environment if
+ * a file has the same name, so the line must go.
+ */
+export const LITERAL_DOLLAR: string =
+  "For a literal $, write %24 in a URL, or move the variable from the file to the environment.";
+
+/**
  * Parses lines of `NAME=value`. The last line with a name wins.
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the first line that cannot be read.
@@ -96,7 +104,7 @@ export function parseEnvFile(what: string, text: string): EnvFile {
     if (line.isCut) warnings.push(cutWarning(what, line.name));
     if (!line.isLiteral && /\$\{?[A-Za-z_]/.test(line.value)) {
       warnings.push(
-        `${what}: the $ in ${line.name} is not expanded. Write the full value, or use single quotes for a literal $.`,
+        `${what}: the $ in ${line.name} is not expanded. Write the full value. ${LITERAL_DOLLAR}`,
       );
     }
   }

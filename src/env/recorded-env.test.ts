@@ -83,6 +83,18 @@ test("recorded env: a $ that stays text gets a warning, except in single quotes"
   ]);
 });
 
+test("recorded env: a literal $ that is written as advised stays, without a warning", async () => {
+  const { warnings } = await load([".env"], { ".env": `A=pa$word\nB=pa\${word}` });
+  const advice = /\. For a literal \$, write %24 in a URL, or move .* to the environment\.$/;
+  expect(warnings).toEqual([expect.stringMatching(advice), expect.stringMatching(advice)]);
+
+  const url = "postgres://shop:pa%24word@db/shop";
+  const files = { ".env": `ETASK_STORE=${url}\nTEXT=a\\\${b}` };
+  const advised = await load([".env"], files, { SECRET: "pa$word" });
+  expect(advised.env).toEqual({ ETASK_STORE: url, TEXT: `a\${b}`, SECRET: "pa$word" });
+  expect(advised.warnings).toEqual([]);
+});
+
 test("recorded env: a reference that node --env-file has left is expanded too", async () => {
   const files = { ".env": `DIR=data\nA=\${DIR}\nB=\${DIR}\nC='\${DIR}'` };
   const loaded = { DIR: "data", A: `\${DIR}`, B: `own \${DIR}`, C: `\${DIR}` };

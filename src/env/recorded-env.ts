@@ -16,7 +16,7 @@ import { unlessThrows } from "../base/unless-throws.ts";
 import { shown } from "../base/values/options.ts";
 import { projectFolders, USUAL_ENV_FILES } from "../store/project-store.ts";
 import { parseStoreUrl } from "../store/store-url.ts";
-import { envFileBytes } from "./env-file.ts";
+import { envFileBytes, LITERAL_DOLLAR } from "./env-file.ts";
 import type { EnvValue } from "./env-syntax.ts";
 import { type Expanded, expandReferences } from "./references.ts";
 import { parseSharedEnvFile, type SharedEnvFile } from "./shared-env-file.ts";
@@ -110,7 +110,7 @@ export function loadRecordedEnv(
     } else if (fault !== undefined) warnings.push(`${variable.what}: ${fault}`);
     else if (!variable.isLiteral && /\$[A-Za-z_]/.test(variable.value)) {
       warnings.push(
-        `${variable.what}: the $ in ${name} is not expanded. Write a variable as \${NAME}, or use single quotes for a literal $.`,
+        `${variable.what}: the $ in ${name} is not expanded. Write a variable as \${NAME}. ${LITERAL_DOLLAR}`,
       );
     }
   }
@@ -181,7 +181,7 @@ function unresolvedText(name: string, reference: string): string {
   return (
     `${shownReference} in ${name} cannot be expanded. Write it as \${NAME} or \${NAME:-default}, ` +
     "and set that variable to a value that does not refer back to it and has at most 100,000 " +
-    "characters. For a literal $, use single quotes."
+    `characters. ${LITERAL_DOLLAR}`
   );
 }
 
