@@ -49,6 +49,34 @@ test("init: a folder without code becomes a package of ES modules in TypeScript"
   expect(await folder.read(".gitignore")).toBe("node_modules/\n.etask/\n");
 });
 
+test.each([
+  ["tasks.ts", "etask-1.0.0.tgz"],
+  ["tasks.ts", "notes.txt"],
+  ["tasks.ts", "compose.yaml"],
+  ["tasks.ts", "Dockerfile"],
+  ["tasks.ts", "pnpm-workspace.yaml"],
+  ["tasks.ts", "notes/plan.md"],
+  ["tasks.ts", "api/main.py"],
+  ["tasks.ts", "node_modules/a/index.js"],
+  ["tasks.ts", ".yarn/releases/yarn.cjs"],
+  ["src/tasks.ts", "src/.gitkeep"],
+  ["tasks.mjs", "index.js"],
+  ["tasks.mjs", "lib/routes/photos.cjs"],
+  ["tasks.mjs", "pages/index.vue"],
+  ["tasks.mjs", "jsconfig.json"],
+])("init: only JavaScript and TypeScript are code: %s beside %s", async (app, file) => {
+  await using folder = await makeFolder({ "package.json": '{ "type": "commonjs" }', [file]: "" });
+  await initProject(folder.folder);
+  const type = app.endsWith(".ts") ? "module" : "commonjs";
+  expect(JSON.parse(await folder.read("package.json"))).toMatchObject({ type, etask: { app } });
+});
+
+test("init: a package whose only code is a command keeps its kind of modules", async () => {
+  await using folder = await makeFolder({ "package.json": '{ "bin": "shop" }', shop: "" });
+  await initProject(folder.folder);
+  expect(JSON.parse(await folder.read("package.json"))).not.toHaveProperty("type");
+});
+
 test("init: what package.json asks for already is fetched, not replaced", async () => {
   const manifest = '{"type":"module","dependencies":{"etask":"^1.0.0"}}';
   await using folder = await makeFolder({ "package.json": manifest, "a.js": "", "yarn.lock": "" });

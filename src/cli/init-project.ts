@@ -14,6 +14,7 @@ import { InvalidOptionsError } from "../base/errors.ts";
 import { decodeText } from "../base/text/decode-text.ts";
 import { unlessThrows } from "../base/unless-throws.ts";
 import { USUAL_ENV_FILES } from "../store/project-store.ts";
+import { hasCode } from "./has-code.ts";
 import { parseJson } from "./json-text.ts";
 import {
   isInstalled,
@@ -40,9 +41,6 @@ export interface InitReport {
 /** Returns the new text of a file, given its current text or `undefined` if it does not exist. */
 type FileUpdate = (before: string | undefined) => string;
 
-/** Files that npm, git and users put into a folder before there is code. */
-const NO_CODE =
-  /^(\..*|node_modules|package(-lock)?\.json|(pnpm-|yarn\.|bun\.)lock.*|(readme|license)(\..*)?)$/i;
 const TYPESCRIPT = /^tsconfig.*\.json$|\.[cm]?tsx?$/;
 /**
  * Scripts that an earlier `etask init` wrote, perhaps for the other language, such as
@@ -106,7 +104,8 @@ async function inspectProject(folder: string, language: "ts" | "js" | undefined)
   const names = await namesIn(folder);
   const packageText = (await textOf(folder, "package.json")) ?? "{}\n";
   const manifest = parseJson("package.json", packageText) as Manifest;
-  const isNew = names.every((name) => NO_CODE.test(name));
+  // The script of a command may have no extension.
+  const isNew = !("bin" in manifest || (await hasCode(folder)));
   const typescript = language ? language === "ts" : isNew || usesTypeScript(names, manifest);
   const recordedApp = recordedModuleOf(manifest, "package.json");
   const isEsm = isNew || manifest.type === "module";

@@ -1,9 +1,16 @@
-/** "Getting started" works on each store, with the oldest and the newest Node. */
+/**
+ * The README, "Getting started" and "Concepts" work as they are printed, and "Getting started" on
+ * each store, with the oldest and the newest Node. test/repo/frameworks follows the web app's page.
+ */
 import { readFile, symlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { findNode } from "../../../scripts/node.mjs";
 import { ROOT } from "../../../scripts/setup.mjs";
+import { shownIn } from "../../repo/docs/commands.ts";
+import { type Page, readPages } from "../../repo/docs/pages.ts";
+import { Reader } from "../../repo/docs/reader.ts";
+import { SHELL_MS_MAX } from "../../repo/docs/shell.ts";
 import { type EtcdServer, startEtcd } from "../../support/etcd-server.ts";
 import { HANG_MS } from "../../support/hang.ts";
 import { newStoreIn, postgresForFile } from "../../support/postgres-harness.ts";
@@ -45,6 +52,55 @@ async function initProject(node: string, store: string) {
   }
   return project;
 }
+
+function pageAt(path: string): Page {
+  const page = readPages().find((each) => each.path === path);
+  if (!page) throw new Error(`There is no page ${path}.`);
+  return page;
+}
+
+describe("as printed, in an empty folder", { timeout: SHELL_MS_MAX }, () => {
+  test("the program of the README greets and stops, and why shows its sleep", async () => {
+    const { blocks, prose } = pageAt("README.md");
+    const inProse = (pattern: RegExp) => pattern.exec(prose)?.[0] ?? `no ${pattern}`;
+    const sessions = blocks.filter(({ language }) => language === "console");
+    const [welcome, why, ...others] = sessions.flatMap(shownIn);
+    if (!welcome || !why || others.length > 0) throw new Error("The README has other commands.");
+    await using reader = await Reader.open();
+    // The demo and the tests run in the clone; test/repo/demo runs the demo.
+    await reader.follow(
+      blocks.filter((block) => !sessions.includes(block) && !block.text.startsWith("npm run demo")),
+    );
+    expect(await reader.start(welcome.command, "Hello")).toEqual(welcome.output);
+    await reader.interrupt();
+
+    const list = () => reader.run(inProse(/npx etask tasks list/));
+    const [, id = "", state] = /^(\w+) +welcome +default +(\w+)/m.exec(await list()) ?? [];
+    const said = await reader.run(why.command.replace("ID", id));
+    // The README has both answers: for a workflow that the stop has requeued, and for one asleep.
+    const answer = state === "pending" ? why.output.join("\n") : inProse(/it resumes on [^`]+/);
+    expect(said.replaceAll(id, "ID")).toContain(answer);
+
+    await reader.start(inProse(/npx etask worker [^`]+/), "worker started");
+    await reader.interrupt();
+    expect((await list()).match(/ welcome /g)).toHaveLength(1);
+  });
+
+  test("Getting started goes as it says, and then the program of Concepts runs", async () => {
+    await using reader = await Reader.open();
+    await reader.follow(pageAt("docs/guides/getting-started.md").blocks);
+    // The reader was told to leave the worker running.
+    const { blocks } = pageAt("docs/concepts.md");
+    await reader.follow(blocks);
+    await reader.save("model.ts", blocks.find(({ language }) => language === "ts")?.text ?? "");
+    const results = (await reader.run("npx tsx model.ts")).trimEnd().split("\n").at(-1);
+    expect(results?.split(", ").sort()).toEqual([
+      "healthy",
+      "sda is formatted",
+      "sdb is formatted",
+    ]);
+  });
+});
 
 describe.each(NODES)("the first hour with Node %s", (version) => {
   let node: string;

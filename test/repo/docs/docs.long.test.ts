@@ -1,9 +1,7 @@
-import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { CommanderError } from "commander";
-import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { afterAll, beforeAll, expect, test } from "vitest";
 import { allCommands, within } from "../../features/cli/within.ts";
 import { HANG_MS } from "../../support/hang.ts";
 import { FRAMEWORKS, WEB_APP } from "../frameworks/sections.ts";
@@ -14,7 +12,7 @@ import { type Project, writeProject } from "./project.ts";
 import { SESSION_MS_MAX, start, typeAll } from "./terminal.ts";
 
 // What the documentation shows is true: its programs compile and run, its commands exist, and they
-// say what it says.
+// say what it says. test/features/cli/first-hour.long.test.ts follows the first pages.
 
 const GETTING_STARTED = "docs/guides/getting-started.md";
 const WATCHING = "docs/guides/managing-tasks.md";
@@ -96,33 +94,6 @@ test(
   SESSION_MS_MAX,
 );
 
-test("docs: the program of the README greets and stops, and why shows its sleep", async () => {
-  const cwd = join(project.folder, "README.md");
-  const store = `embedded:${cwd}/.etask`;
-  const env = { ...process.env, ETASK_STORE: store };
-  const program = spawn(process.execPath, ["--import", "tsx", "welcome.ts"], { cwd, env });
-  onTestFinished(() => void program.kill("SIGKILL"));
-  expect(String((await once(program.stdout, "data"))[0])).toBe("Hello, new-user\n");
-  program.kill("SIGINT");
-  expect(await once(program, "exit")).toEqual([0, null]);
-
-  const list = await within("tasks", "list", "--store", store);
-  const [, id = "", state] = /^(\w+) +welcome +default +(\w+)/m.exec(list.stdout) ?? [];
-  const why = (await within("tasks", "why", id, "--store", store)).stdout.replaceAll(id, "ID");
-  // The README has both answers: for a workflow that the stop has requeued, and for one asleep.
-  const shown =
-    state === "pending" ? /^\$ npx etask tasks why ID\n([^`]+)\n```/m : /`(it resumes on .+)`/;
-  const [, answer = ""] = shown.exec(textOf("README.md")) ?? [];
-  expect(answer).toContain("3d");
-  expect(why).toContain(answer);
-
-  const advised = start(["etask", "worker", "--app", "welcome.ts", "--queue", "default"], cwd, env);
-  for await (const line of advised.lines) if (line.includes("worker started")) advised.child.kill();
-  expect(await advised.ended).toBe(0);
-  const after = await within("tasks", "list", "--store", store);
-  expect(after.stdout.match(/ welcome /g)).toHaveLength(1);
-});
-
 test("docs: node --test passes in the project of the first page", async () => {
   const path = "docs/guides/testing.md";
   await using own = await writeProject([]);
@@ -161,11 +132,10 @@ test("docs: programs that serve keep their app open", () => {
   expect(servers.filter(({ text }) => /^(await )?using /m.test(text))).toEqual([]);
 });
 
-test.concurrent.each([GETTING_STARTED, WATCHING, FLEET])(
+test.concurrent.each([WATCHING, FLEET])(
   "docs: %s goes as it says",
   async (path) => {
     const folder = join(project.folder, path);
-    if (path === GETTING_STARTED) expect(await within("init", folder)).toMatchObject({ code: 0 });
     const { shown, said } = await typeAll(blocksOf(path), folder, BESIDE);
     expect(said).toEqual(shown);
   },

@@ -108,6 +108,7 @@ export interface Running {
   readonly lines: Interface;
   /** Resolves to its exit code, or null when it had to be ended. */
   readonly ended: Promise<number | null>;
+  readonly kill: (signal: NodeJS.Signals) => void;
 }
 
 /** Starts a program of {@link PROGRAMS} in a folder. */
@@ -121,14 +122,15 @@ export function start([name = "", ...args]: readonly string[], cwd: string, env 
     timeout: PROGRAM_MS_MAX,
   });
   const ended = once(child, "close").then(([code]) => code as number | null);
-  return { child, lines: createInterface({ input: child.stdout }), ended };
+  const kill = (signal: NodeJS.Signals) => void child.kill(signal);
+  return { child, lines: createInterface({ input: child.stdout }), ended, kill };
 }
 
 /**
  * Lines without what differs from run to run: ids, times, revisions, how often progress is seen,
  * and whether a task was looked at before a worker took it.
  */
-function comparable(lines: readonly string[]): readonly string[] {
+export function comparable(lines: readonly string[]): readonly string[] {
   const plain = lines.map((line) =>
     line
       .trimEnd()

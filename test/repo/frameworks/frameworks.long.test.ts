@@ -82,8 +82,9 @@ test(
   "frameworks: a project of create-next-app goes from etask init to a stopped server",
   async () => {
     const size = (text: string) => ({ "lib/size.ts": `export const size = "${text}";` });
-    await using shop = await generate(frameworks, nextApp("npm"), "npm", {});
+    await using shop = await generate(frameworks, nextApp("npm"));
     const web = new WebApp(shop.folder);
+    await web.setUp();
     await web.tryStarter(await web.init("Next", "tasks.ts"), "tasks.ts");
     await web.develop(async (terminals) => {
       const enqueue = ["etask", "enqueue", "photo.shrink", "--input", '{"file":"a"}', "--wait"];
@@ -104,8 +105,9 @@ test(
 test(
   "frameworks: a project of sv create goes from etask init to a stopped server",
   async () => {
-    await using shop = await generate(frameworks, svelteKitApp(), "npm", {});
+    await using shop = await generate(frameworks, svelteKitApp());
     const web = new WebApp(shop.folder);
+    await web.setUp();
     await web.tryStarter(await web.init("SvelteKit", "src/tasks.ts"), "src/tasks.ts");
     await web.develop();
     // To prerender a page, the build runs the hooks, and with them the recipe for hot reload.

@@ -35,12 +35,15 @@ export function nestApp(type: "esm" | "cjs"): readonly string[] {
   return ["nest", "new", "shop", ...options, "--package-manager", "pnpm", "--type", type];
 }
 
-/** Runs a generator, installs the project with etask, and adds the files of a recipe. */
+/**
+ * Runs a generator, installs the project with etask, and adds the files of a recipe. Without a
+ * `manager`, it installs nothing.
+ */
 export async function generate(
   { folder: tools, tarball }: Frameworks,
   generator: readonly string[],
-  manager: Manager,
-  files: Section["files"],
+  manager?: Manager,
+  files: Section["files"] = {},
 ): Promise<Generated> {
   const parent = await realpath(await mkdtemp(join(tmpdir(), "etask-generated-")));
   const folder = join(parent, "shop");
@@ -62,7 +65,7 @@ export async function generate(
   const options = manager === "npm" ? ["--no-audit"] : ["--store-dir", join(tools, "pnpm-store")];
   try {
     await run(parent, generator);
-    await run(folder, [manager, "add", tarball, "--ignore-scripts", ...options]);
+    if (manager) await run(folder, [manager, "add", tarball, "--ignore-scripts", ...options]);
     await addFiles(folder, files);
   } catch (error) {
     await remove();

@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { expect } from "vitest";
 import { HANG_MS } from "../../support/hang.ts";
 import { wordsOf } from "../docs/commands.ts";
+import { startInShell } from "../docs/shell.ts";
 import { type Running, start } from "../docs/terminal.ts";
 
 /** Servers and workers take long to start on a busy machine. */
@@ -20,6 +21,9 @@ const INSTALLED: Readonly<Record<string, string>> = {
   vitest: "vitest/vitest.mjs",
 };
 
+/** The words of a command, or a line for the shell. */
+type Command = readonly string[] | string;
+
 /** Programs that a reader started in one folder, each in a terminal of its own. */
 export class Terminals implements AsyncDisposable {
   readonly #folder: string;
@@ -32,16 +36,16 @@ export class Terminals implements AsyncDisposable {
   }
 
   /** Starts a program that goes on until {@link stop}. */
-  start(words: readonly string[]): void {
+  start(command: Command): void {
     const said: string[] = [];
-    const program = this.#begin(words);
+    const program = this.#begin(command);
     program.lines.on("line", (line) => said.push(line));
     this.#programs.push({ ...program, said });
   }
 
   /** Runs a program to its end, and returns what it said. Fails when the program does. */
-  async run(words: readonly string[]): Promise<string> {
-    const { lines, ended } = this.#begin(words);
+  async run(command: Command): Promise<string> {
+    const { lines, ended } = this.#begin(command);
     let said = "";
     for await (const line of lines) said += `${line}\n`;
     expect(await ended, said).toBe(0);
@@ -65,12 +69,14 @@ export class Terminals implements AsyncDisposable {
 
   /** Sends SIGTERM to all, as a deployment does, and returns their exit codes. */
   async stop(): Promise<readonly (number | null)[]> {
-    for (const { child } of this.#programs) child.kill("SIGTERM");
+    for (const { kill } of this.#programs) kill("SIGTERM");
     return Promise.all(this.#programs.map(({ ended }) => ended));
   }
 
   /** As `npx` would: the project's own command, or else one that {@link start} knows. */
-  #begin([name = "", ...args]: readonly string[]): Running {
+  #begin(command: Command): Running {
+    if (typeof command === "string") return startInShell(command, this.#folder, this.#env);
+    const [name = "", ...args] = command;
     if (name === "npm" && args[0] === "run") return this.#beginScript(args.slice(1));
     const installed = join(this.#folder, "node_modules", INSTALLED[name] ?? "none");
     const program = existsSync(installed) ? installed : name;
@@ -85,7 +91,7 @@ export class Terminals implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    for (const { child } of this.#programs) child.kill("SIGKILL");
+    for (const { kill } of this.#programs) kill("SIGKILL");
     await Promise.all(this.#programs.map(({ ended }) => ended));
   }
 }

@@ -2,6 +2,7 @@ import { mkdir, rm, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { wordsOf } from "../docs/commands.ts";
 import { type Block, readPages } from "../docs/pages.ts";
+import { linesOf } from "../docs/shell.ts";
 import { textOf } from "../tidy/files.ts";
 
 /** The page whose programs need frameworks that etask itself does without. */
@@ -16,6 +17,8 @@ export interface Section {
   readonly files: Readonly<Record<string, string>>;
   /** What is typed in a terminal, one program after the other. */
   readonly commands: readonly (readonly string[])[];
+  /** The same as it is printed, for a shell. */
+  readonly lines: readonly string[];
 }
 
 /** The section below a heading; without one, what stands before the first. */
@@ -29,11 +32,11 @@ export function sectionOf(heading?: string, path = FRAMEWORKS): Section {
   const page = readPages().find((each) => each.path === path);
   const blocks = page?.blocks.filter(({ line }) => line > begin && line <= end) ?? [];
   const programs = blocks.filter(({ language }) => language !== "sh" && language !== "console");
+  const typed = blocks.filter(({ language }) => language === "sh");
   return {
     files: Object.fromEntries(programs.map((block) => [nameOf(block, lines), block.text])),
-    commands: blocks
-      .filter(({ language }) => language === "sh")
-      .flatMap(({ text }) => wordsOf(text)),
+    commands: typed.flatMap(({ text }) => wordsOf(text)),
+    lines: typed.flatMap(({ text }) => linesOf(text)),
   };
 }
 

@@ -109,6 +109,12 @@ async function install(
   }
 }
 
+/** The environment, without what npm and the test runner tell the programs that they start. */
+export function usersEnv(): NodeJS.ProcessEnv {
+  const own = /^(npm_|VITEST|NODE_OPTIONS$|NODE_ENV$|NODE_TEST|ETASK_)/i;
+  return Object.fromEntries(Object.entries(process.env).filter(([name]) => !own.test(name)));
+}
+
 /** Runs a program in `cwd` as a user would who has set nothing. */
 export async function runIn(
   cwd: string,
@@ -116,11 +122,8 @@ export async function runIn(
   args: readonly string[],
   timeout: number = HANG_MS,
 ): Promise<Outcome> {
-  // What npm and the test runner tell the programs that they start is not for these.
-  const own = /^(npm_|VITEST|NODE_OPTIONS$|NODE_ENV$|NODE_TEST|ETASK_)/i;
-  const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !own.test(name)));
   try {
-    return { code: 0, ...(await run(program, args, { cwd, env, timeout })) };
+    return { code: 0, ...(await run(program, args, { cwd, env: usersEnv(), timeout })) };
   } catch (error) {
     const { code, stdout, stderr } = error as Outcome;
     return { code: code ?? null, stdout, stderr };
