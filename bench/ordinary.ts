@@ -2,7 +2,7 @@
  * `npm run bench -- ordinary [--only A,B] [--base FOLDER] [--loads tasks,workflows]
  * [--rates 50,200] [--workflow-rates 20] [--workers 1] [--bytes 100] [--pgbouncer] [--slices 11]
  * [--warm 6000] [--docs]`: the CPU time of each process and the time to the start when tasks arrive
- * one at a time, side by side with pg-boss, graphile-worker and DBOS.
+ * one at a time, side by side with BullMQ, pg-boss, graphile-worker and DBOS.
  *
  * It starts and removes all that it needs. `--docs` puts the tables into bench/RESULTS.md.
  * bench/README.md says what is measured.

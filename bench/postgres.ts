@@ -20,7 +20,7 @@ import { SCENARIOS } from "./peers/scenarios.ts";
 import { FULL, QUICK } from "./peers/sizes.ts";
 import { printStartTimes } from "./peers/start-times.ts";
 
-const NAMES = ["etask-postgres", "graphile", "graphile-tuned", "pg-boss"];
+const NAMES = ["etask-postgres", "bullmq-postgres", "graphile", "graphile-tuned", "pg-boss"];
 const SHARED = ["singles", "one-caller", "bulk", "drain", "light", "awaited", "slow-flush"];
 const MEASURED = [...SCENARIOS.filter(({ name }) => SHARED.includes(name)), producers, taskCost];
 

@@ -13,7 +13,14 @@ import { CONTENDERS } from "./peers/contenders.ts";
 import { chains, diamonds, fanOut, functionSteps } from "./peers/scenarios/workflows.ts";
 import { FULL, QUICK } from "./peers/sizes.ts";
 
-const NAMES = ["etask-etcd", "etask-embedded", "etask-postgres", "bullmq-aof", "celery"];
+const NAMES = [
+  "etask-etcd",
+  "etask-embedded",
+  "etask-postgres",
+  "bullmq-aof",
+  "bullmq-postgres",
+  "celery",
+];
 
 await compare({
   url: import.meta.url,

@@ -10,7 +10,7 @@ export const ENTRANTS: readonly Contender[] = [
 ];
 
 /** Those of a run that names none. */
-export const USUAL = "etask-etcd,etask-postgres,graphile-tuned,pg-boss,dbos";
+export const USUAL = "etask-etcd,etask-postgres,bullmq-postgres,graphile-tuned,pg-boss,dbos";
 
 /** PgBouncer's default pool, and room for the connections of 16 workers. */
 const POOLER = { auth_type: "trust", default_pool_size: 20, max_client_conn: 200 };

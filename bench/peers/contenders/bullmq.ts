@@ -9,6 +9,7 @@ import {
 } from "../contender.ts";
 import { nodeProgram } from "../node-program.ts";
 import { importPeer, peerVersion } from "../packages/import-peer.ts";
+import { missingPostgres, postgresVersion, startPostgres } from "../servers/postgres.ts";
 import { missingRedis, redisVersion, startRedis } from "../servers/redis.ts";
 import { type BullFlows, type BullWorkflowJob, BullWorkflows } from "./workflows/bullmq.ts";
 
@@ -22,6 +23,8 @@ export interface BullMq {
     options: object,
   ) => BullWorker;
   readonly QueueEvents: new (name: string, options: object) => BullEvents;
+  readonly createPostgresBackend: unknown;
+  withBackend(backend: unknown): BullMq;
 }
 
 /** What is used of a job. */
@@ -33,7 +36,9 @@ export interface BullJob extends BullWorkflowJob {
 interface BullQueue {
   add(name: string, data: Job, options?: object): Promise<BullJob>;
   addBulk(jobs: readonly object[]): Promise<readonly BullJob[]>;
+  clean(graceMs: number, limit: number, state: "completed"): Promise<unknown>;
   setGlobalConcurrency(count: number): Promise<unknown>;
+  waitUntilReady(): Promise<unknown>;
   close(): Promise<void>;
 }
 
@@ -56,11 +61,18 @@ const RESULT_MS_MAX = 60_000;
 
 const BY_KEY = "limits by key are in its paid edition";
 
+const CANNOT = {
+  "limit-keys": BY_KEY,
+  "limit-keys-12": BY_KEY,
+  "limit-line": BY_KEY,
+  steps: "it has no function steps",
+};
+
 const common = {
   fixedWindows: true as const,
   program: nodeProgram("bullmq"),
   concurrency: CONCURRENCY,
-  cannot: {},
+  cannot: CANNOT,
   missing: missingRedis,
   versions: async () => [
     await peerVersion("bullmq"),
@@ -73,18 +85,12 @@ const CONFIGURATION =
   "Defaults; one ioredis connection for each queue, one more for each worker, as its docs say; " +
   "ended jobs are kept (removing them costs more). ";
 
-/** BullMQ, durable and not. */
+/** BullMQ on Redis, durable and not, and on PostgreSQL. */
 export const bullMqContenders: readonly Contender[] = [
   {
     ...common,
     name: "bullmq-aof",
     title: "BullMQ, Redis, AOF always",
-    cannot: {
-      "limit-keys": BY_KEY,
-      "limit-keys-12": BY_KEY,
-      "limit-line": BY_KEY,
-      steps: "it has no function steps",
-    },
     configuration: `${CONFIGURATION}Redis: appendonly yes, appendfsync always, save "".`,
     start: () => startRedis("always"),
   },
@@ -96,19 +102,61 @@ export const bullMqContenders: readonly Contender[] = [
     configuration: `${CONFIGURATION}Redis: appendonly no, save "". A crash loses all tasks.`,
     start: () => startRedis("none"),
   },
+  {
+    ...common,
+    name: "bullmq-postgres",
+    title: "BullMQ, PostgreSQL",
+    cannot: { ...CANNOT, "slow-transactions": "it adds jobs on its own connections" },
+    configuration:
+      "createPostgresBackend with its defaults: a pool of 10 for each queue and worker (40 were " +
+      "slower); ended jobs are kept. PostgreSQL: fsync and synchronous_commit on.",
+    missing: missingPostgres,
+    versions: async () => [
+      await peerVersion("bullmq"),
+      await peerVersion("pg"),
+      await postgresVersion(),
+    ],
+    start: startPostgres,
+  },
 ];
 
-/** The client of `program.ts`. */
-export async function open(connection: Connection): Promise<Client> {
-  const { Queue, Worker, QueueEvents, FlowProducer } = (await importPeer("bullmq")) as BullMq;
+/** BullMQ's classes for one kind of server, and what they take as their `connection`. */
+interface Backend {
+  readonly bull: BullMq;
+  connect(): object;
+  /** Closes what BullMQ was given, which it leaves open. */
+  disconnect(): void;
+}
+
+async function backendOf(connection: Connection): Promise<Backend> {
+  const bull = (await importPeer("bullmq")) as BullMq;
+  if (connection.url !== undefined) {
+    return {
+      bull: bull.withBackend(bull.createPostgresBackend),
+      connect: () => ({ connectionString: connection.url, migrate: true }),
+      disconnect: () => {},
+    };
+  }
   const { Redis } = (await importPeer("ioredis")) as { readonly Redis: Redis };
   const connections: InstanceType<Redis>[] = [];
-  const connect = () => {
-    // Asked for by workers; harmless for the others.
-    const connected = new Redis({ ...connection, maxRetriesPerRequest: null });
-    connections.push(connected);
-    return connected;
+  return {
+    bull,
+    connect: () => {
+      // Asked for by workers; harmless for the others.
+      const connected = new Redis({ ...connection, maxRetriesPerRequest: null });
+      connections.push(connected);
+      return connected;
+    },
+    disconnect: () => {
+      for (const connected of connections) connected.disconnect();
+    },
   };
+}
+
+/** The client of `program.ts`. It reads a queue's events only once it awaits a result there. */
+export async function open(connection: Connection): Promise<Client> {
+  const { bull, connect, disconnect } = await backendOf(connection);
+  const { Queue, Worker, QueueEvents, FlowProducer } = bull;
   const queues = new Map<string, BullQueue>();
   const events = new Map<string, Promise<BullEvents>>();
   const queueOf = (name: string) => {
@@ -133,7 +181,9 @@ export async function open(connection: Connection): Promise<Client> {
     return workflows;
   };
   return {
-    prepare: eventsOf,
+    // Connects, and on PostgreSQL creates the tables, before anything is timed.
+    prepare: (queue) => queueOf(queue).waitUntilReady(),
+    removeEnded: (queue) => queueOf(queue).clean(0, 0, "completed"),
     begin: (workflow, job, count) => workflowsOf().begin(workflow, job, count),
     enqueue: (job, to) => queueOf(to.queue).add("task", job, optionsOf(to)),
     enqueueMany: (jobs, to) =>
@@ -163,8 +213,7 @@ export async function open(connection: Connection): Promise<Client> {
       await workflows?.close();
       for (const opened of events.values()) await (await opened).close();
       for (const queue of queues.values()) await queue.close();
-      // BullMQ leaves open what it was given.
-      for (const connected of connections) connected.disconnect();
+      disconnect();
     },
   };
 }

@@ -45,7 +45,7 @@ export const pgBoss: Contender = {
     "work() with batchSize of the concurrency (at most 100, then localConcurrency), " +
     "burstWhenBatchFull, LISTEN/NOTIFY on, polling every 0.5 s, the shortest it allows. " +
     "A batch is complete when its slowest task is; with 1 at once, the tasks of a batch of 100 run " +
-    "one after the other.",
+    "one after the other. Producers do not listen, supervise or schedule.",
   program: nodeProgram("pg-boss"),
   concurrency: CONCURRENCY,
   cannot: {
@@ -73,9 +73,14 @@ export const pgBossPolling: Contender = {
 /** The client of `program.ts`. */
 export async function open({ url, notify = true }: Connection): Promise<Client> {
   const { PgBoss } = (await importPeer("pg-boss")) as PgBossModule;
-  const boss = new PgBoss({ connectionString: String(url), useListenNotify: notify });
-  boss.on("error", () => {});
-  await boss.start();
+  const start = async (options: object) => {
+    const started = new PgBoss({ connectionString: String(url), ...options });
+    started.on("error", () => {});
+    await started.start();
+    return started;
+  };
+  // Only workers listen and do the maintenance.
+  const boss = await start({ supervise: false, schedule: false });
   const transactions = new Transactions(String(url));
   return {
     enqueueInTransaction: (job, to) =>
@@ -102,12 +107,13 @@ export async function open({ url, notify = true }: Connection): Promise<Client> 
         pollingIntervalSeconds: POLL_SECONDS,
         notifyPollingIntervalSeconds: POLL_SECONDS,
       };
-      await boss.work(queue, options, async (jobs) => {
+      const working = await start({ useListenNotify: notify });
+      await working.work(queue, options, async (jobs) => {
         if (oneByOne) for (const { data } of jobs) await run(data, () => {});
         else await Promise.all(jobs.map(({ data }) => run(data, () => {})));
         finished(jobs.length);
       });
-      return () => boss.offWork(queue);
+      return () => working.offWork(queue).then(() => working.stop({ graceful: false }));
     },
     [Symbol.asyncDispose]: () => transactions.close().then(() => boss.stop({ graceful: false })),
   };

@@ -87,13 +87,14 @@ export async function runFlow(
   const queue = await stage.queue(name);
   const { concurrency } = stage.contender;
   await Promise.all(workers.map((worker) => worker.ask("work", { queue, concurrency }, SLACK_MS)));
-  const saturation = new Saturation(stage, producer, workers, queue);
+  const awaited = name !== "light";
+  const saturation = new Saturation(stage, producer, workers, { queue, awaited });
   await saturation.run(WARM_UP.forMs);
   await stage.settle();
   const rate = name === "steady" ? SHARE * (await saturation.run(stage.sizes.capacityMs)) : LIGHT;
   await saturation.subside();
   await stage.settle();
-  const load = { queue, rate, awaited: name !== "light", bytes: BYTES, ...stage.sizes.flow };
+  const load = { queue, rate, awaited, bytes: BYTES, ...stage.sizes.flow };
   let flown: Figures = {};
   const costs = await stage.measure([...new Set([producer, ...workers])], async () => {
     const { sent, skipped, results } = await producer.ask("flow", load, load.forMs + SLACK_MS);
@@ -117,18 +118,21 @@ class Saturation {
   readonly #producer: ProgramProcess;
   readonly #workers: readonly ProgramProcess[];
   readonly #queue: string;
+  /** Not before a load without results: a producer that has awaited some may keep listening. */
+  readonly #awaited: boolean;
   #sent = 0;
 
   constructor(
     stage: Stage,
     producer: ProgramProcess,
     workers: readonly ProgramProcess[],
-    queue: string,
+    { queue, awaited }: { readonly queue: string; readonly awaited: boolean },
   ) {
     this.#stage = stage;
     this.#producer = producer;
     this.#workers = workers;
     this.#queue = queue;
+    this.#awaited = awaited && stage.contender.cannot.awaiting === undefined;
   }
 
   /** Tasks that ended in a second meanwhile. */
@@ -146,7 +150,7 @@ class Saturation {
 
   async #send(forMs: number): Promise<number> {
     const load = { queue: this.#queue, forMs, bytes: BYTES };
-    if (this.#stage.contender.cannot.awaiting === undefined) {
+    if (this.#awaited) {
       const waiting = { ...load, callers: CALLERS };
       return (await this.#producer.ask("await", waiting, forMs + SLACK_MS)).calls;
     }

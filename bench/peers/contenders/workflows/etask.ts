@@ -10,12 +10,16 @@ const RESULT_MS_MAX = 60_000;
 /** The tasks of workflows, all of which call one handler, and what begins them. */
 export function defineWorkflows(
   handle: (job: Job, queue: string) => unknown,
-  db: Transactions,
+  transactions?: Transactions,
 ): {
   readonly tasks: readonly BaseTask<never, unknown>[];
   readonly begin: NonNullable<Client["begin"]>;
   readonly callSteps: NonNullable<Client["callSteps"]>;
 } {
+  const db = () => {
+    if (transactions === undefined) throw new Error("This client has no transactions.");
+    return transactions;
+  };
   const run = async (job: Job) => {
     await handle(job, queue);
     return job;
@@ -49,8 +53,8 @@ export function defineWorkflows(
       runSteps(parts, job, run, (name, step) =>
         context.transaction(
           name,
-          (work) => db.around(work),
-          async (tx) => db.book(tx, await step()),
+          (work) => db().around(work),
+          async (tx) => db().book(tx, await step()),
         ),
       ),
   });
@@ -67,7 +71,7 @@ export function defineWorkflows(
     // One call each, because DBOS has no other.
     if (shape === "steps") return Promise.all(each({ parts, job }).map((one) => steps.delay(one)));
     if (shape === "transactions") {
-      await db.createBookings();
+      await db().createBookings();
       return Promise.all(each({ parts, job }).map((one) => booking.delay(one)));
     }
     return canvasOf(workflow).delayMany(each(job), { queue });
