@@ -61,6 +61,9 @@ const RESULT_MS_MAX = 60_000;
 
 const BY_KEY = "limits by key are in its paid edition";
 
+/** In 6.7.0, QueueEvents reads by ascending id, and concurrent commits may end in another order. */
+const MISSED = "waitUntilFinished missed some results of concurrent jobs";
+
 const CANNOT = {
   "limit-keys": BY_KEY,
   "limit-keys-12": BY_KEY,
@@ -106,7 +109,12 @@ export const bullMqContenders: readonly Contender[] = [
     ...common,
     name: "bullmq-postgres",
     title: "BullMQ, PostgreSQL",
-    cannot: { ...CANNOT, "slow-transactions": "it adds jobs on its own connections" },
+    cannot: {
+      ...CANNOT,
+      "slow-transactions": "it adds jobs on its own connections",
+      awaited: MISSED,
+      awaiting: MISSED,
+    },
     configuration:
       "createPostgresBackend with its defaults: a pool of 10 for each queue and worker (40 were " +
       "slower); ended jobs are kept. PostgreSQL: fsync and synchronous_commit on.",

@@ -87,7 +87,7 @@ export async function runFlow(
   const queue = await stage.queue(name);
   const { concurrency } = stage.contender;
   await Promise.all(workers.map((worker) => worker.ask("work", { queue, concurrency }, SLACK_MS)));
-  const awaited = name !== "light";
+  const awaited = name !== "light" && stage.contender.cannot.awaited === undefined;
   const saturation = new Saturation(stage, producer, workers, { queue, awaited });
   await saturation.run(WARM_UP.forMs);
   await stage.settle();
