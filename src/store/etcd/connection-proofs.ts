@@ -62,7 +62,7 @@ export class ConnectionProofs {
   }
 
   /**
-   * Whether the transport's connection is proven. While this process has seen no change, every
+   * Whether the transport's connection is proven. While this process has seen nothing, every
    * connection is. Send the call without an `await` in between, or the connection may change.
    */
   isProven({ connection }: Transport): boolean {

@@ -149,7 +149,7 @@ export class EtcdStore implements Store, StoreUpkeep {
     if (key === "") return undefined;
     const epoch = this.epochs.current;
     const page = await this.#reader.read({ key }, {});
-    this.#proofs.witnessIn(epoch)?.noteRead(page);
+    this.#proofs.witnessIn(epoch)?.noteRead(key, page);
     return page.entries[0];
   }
 
@@ -163,7 +163,7 @@ export class EtcdStore implements Store, StoreUpkeep {
         const epoch = this.epochs.current;
         const request = { ...rangeRequest(range, limit, revision), keysOnly: options.keysOnly };
         const page = await this.#reader.read(request, options);
-        this.#proofs.witnessIn(epoch)?.noteRead(page, options);
+        this.#proofs.witnessIn(epoch)?.noteRead(range.start || ANY_KEY, page, options);
         return page;
       } catch (error) {
         // Entries are large or the link is slow; a shorter page reports that there is more.

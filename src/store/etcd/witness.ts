@@ -17,6 +17,9 @@
  * unnoticed: a restore without a revision bump, after which etcd reaches 50 again and is compacted
  * to between 10 and 50, all before this process is back.
  *
+ * A process that has read only absent keys has seen no change, but a revision. It reads one of
+ * those keys again, and a lower revision means "lost".
+ *
  * A proxy that keeps its connections to clients, such as `etcd grpc-proxy`, hides a restore, unless
  * it ends their watches.
  */
@@ -46,12 +49,14 @@ export class HistoryWitness {
   #put: Put | undefined;
   /** Later than the put, newest last. */
   #deletions: Deletion[] = [];
+  /** A key that this process may read, by which it can ask for the revision. */
+  #readableKey: string | undefined;
   /** The highest revision in any answer. */
   #revision: Revision = 0;
 
   /** Whether there is anything to prove. */
   get isKnown(): boolean {
-    return this.#put !== undefined || this.#deletions.length > 0;
+    return this.#put !== undefined || this.#deletions.length > 0 || this.#readableKey !== undefined;
   }
 
   /** The highest revision that was seen. */
@@ -68,8 +73,9 @@ export class HistoryWitness {
     this.#revision = Math.max(this.#revision, revision);
   }
 
-  /** Notes the entries that a read has returned. */
-  noteRead({ entries, revision }: RangePage, { keysOnly }: RangeOptions = {}): void {
+  /** Notes the entries that a read has returned, which began at the key `start`. */
+  noteRead(start: string, { entries, revision }: RangePage, { keysOnly }: RangeOptions = {}): void {
+    this.#readableKey = start;
     this.noteRevision(revision);
     for (const entry of entries) {
       this.#notePut(keysOnly ? { key: entry.key, modRevision: entry.modRevision } : entry);
@@ -108,6 +114,7 @@ export class HistoryWitness {
     // Copied, because answers that arrive during the reads change the fields.
     const [put, deletions, highestSeen] = [this.#put, this.#deletions, this.#revision];
     const keys = [...deletions, ...(put ? [put] : [])].map(({ key }) => key);
+    if (keys.length === 0 && this.#readableKey !== undefined) keys.push(this.#readableKey);
     const pages = await Promise.all(keys.map((key) => read(key, 0)));
     const revision = Math.max(0, ...pages.map((page) => page?.revision ?? 0));
     // All reads were denied, since a role may write keys that it cannot read. Nothing can be

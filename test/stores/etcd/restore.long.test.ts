@@ -220,3 +220,27 @@ test.for([
     );
   },
 );
+
+test("restore: a store that has read only absent keys notices it, and reads on", async () => {
+  await using server = await startEtcd();
+  await using direct = await openEtcdStore(optionsOf(server.url));
+  await using getter = await openStore(server.url);
+  await using lister = await openStore(server.url);
+  const verdicts: string[] = [];
+  for (const store of [getter, lister])
+    store.epochs?.onLoss(({ verdict }) => verdicts.push(verdict));
+  const read = async () => [
+    await getter.get("absent"),
+    (await lister.range(prefixRange("absent/"))).entries,
+  ];
+  const snapshot = await saveSnapshot(server);
+  await putMany(direct, "other/", 5);
+  await read();
+  await server.restart();
+  expect([await read(), verdicts]).toEqual([[undefined, []], []]);
+  await server.restore(snapshot);
+  expect([await read(), verdicts]).toEqual([
+    [undefined, []],
+    ["lost", "lost"],
+  ]);
+});
