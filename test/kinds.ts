@@ -17,6 +17,7 @@ const SMOKE = [
   "test/repo/demo/model.test.ts",
   "test/repo/demo/model-on-etcd.test.ts",
   "test/stores/postgres/first.test.ts",
+  "test/stores/postgres/password-context.test.ts",
   "test/features/agents/routing.test.ts",
   "test/features/ai/first.test.ts",
   "test/features/cli/global-options.test.ts",

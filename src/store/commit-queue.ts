@@ -7,6 +7,7 @@
  * ready one is also in a `ReadyCalls` queue. There is one queue for deletions and one for other
  * writes.
  */
+import type { CallerContext } from "../base/events/caller-context.ts";
 import type { KeyLocks, OwnerLocks } from "./key-locks.ts";
 import type { Part } from "./part.ts";
 import type { PartResult } from "./store.ts";
@@ -20,6 +21,7 @@ export class Call {
   readonly parts: readonly Part[];
   readonly bytes: number;
   readonly arrivedMs: number;
+  readonly context: CallerContext | undefined;
   /** The queue that the call joins when it is ready. */
   readonly queue: ReadyCalls;
   /** The call's locks on its keys, which order it behind earlier conflicting calls. */
@@ -38,6 +40,7 @@ export class Call {
     this.parts = given.parts;
     this.bytes = given.bytes;
     this.arrivedMs = given.arrivedMs;
+    this.context = given.context;
     this.queue = given.queue;
     this.resolve = given.resolve;
     this.reject = given.reject;
@@ -48,7 +51,7 @@ export class Call {
 /** The properties that a {@link Call} has from the start. */
 export type CallFacts = Pick<
   Call,
-  "parts" | "bytes" | "arrivedMs" | "queue" | "resolve" | "reject"
+  "parts" | "bytes" | "arrivedMs" | "context" | "queue" | "resolve" | "reject"
 >;
 
 /**

@@ -7,6 +7,7 @@
  */
 import { createDeferred, type Deferred } from "../base/async/deferred.ts";
 import { isEtaskError } from "../base/errors.ts";
+import { CallerContext, onBehalfOf } from "../base/events/caller-context.ts";
 import { outside } from "../base/events/outside.ts";
 import type { Clock } from "../base/time/clock.ts";
 import { requireInteger } from "../base/values/options.ts";
@@ -77,6 +78,11 @@ export interface GroupCommitOptions {
    * Default 4.
    */
   readonly flightsMax?: number;
+  /**
+   * Sends each commit in the async context of one of its callers, for a store whose login may need
+   * that. Default false, which is cheaper.
+   */
+  readonly keepsContexts?: boolean;
 }
 
 /** Most queued parts; further calls get {@link StoreBusyError}. */
@@ -109,6 +115,7 @@ const ONE_CALLERS_FAULT: readonly string[] = [
 class GroupCommitStore extends PassingStore {
   readonly #clock: Clock;
   readonly #limits: AllLimits;
+  readonly #keepsContexts: boolean;
   readonly #keys = new KeyLocks<Call>();
   /** The ready calls that put at least one key. */
   readonly #puts: ReadyCalls;
@@ -126,6 +133,7 @@ class GroupCommitStore extends PassingStore {
     const flightsMax = requireInteger("flightsMax", options.flightsMax ?? 4, 1, 64);
     this.#clock = options.clock;
     this.#limits = limitsOf(store);
+    this.#keepsContexts = options.keepsContexts ?? false;
     this.#puts = new ReadyCalls(BUSY_FLIGHTS, flightsMax);
     // Few callers wait for deletions, so these accumulate for longer.
     this.#deletes = new ReadyCalls(1, flightsMax);
@@ -136,7 +144,9 @@ class GroupCommitStore extends PassingStore {
       const bytes = this.#admit(parts);
       const queue = parts.every(onlyDeletes) ? this.#deletes : this.#puts;
       const arrivedMs = this.#clock.monotonic();
-      const call = new Call({ parts, bytes, queue, arrivedMs, resolve, reject }, this.#keys);
+      const context = this.#keepsContexts ? new CallerContext() : undefined;
+      const facts = { parts, bytes, queue, arrivedMs, context, resolve, reject };
+      const call = new Call(facts, this.#keys);
       // The constructor has requested the locks on the call's keys. If some are not granted yet,
       // the call becomes ready when the conflicting calls release them.
       this.#waiting.add(call);
@@ -246,7 +256,7 @@ class GroupCommitStore extends PassingStore {
   /** Commits the calls and settles each one. Never rejects. */
   async #send(calls: readonly Call[]): Promise<void> {
     try {
-      const results = await this.below.commit(mergedParts(calls));
+      const results = await onBehalfOf(calls, () => this.below.commit(mergedParts(calls)));
       settle(calls, results);
     } catch (error) {
       if (calls.length > 1 && isEtaskError(error) && ONE_CALLERS_FAULT.includes(error.code)) {

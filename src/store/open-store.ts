@@ -10,6 +10,7 @@
  */
 import type { Runtime } from "../base/async/loop.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
+import { CallerContext, type WaitingCaller } from "../base/events/caller-context.ts";
 import type { Events } from "../base/events/event-payloads.ts";
 import { hasListeners, publish } from "../base/events/events.ts";
 import { outside, outsideClock } from "../base/events/outside.ts";
@@ -22,7 +23,7 @@ import { createGroupCommitStore } from "./group-commit-store.ts";
 import type { Part } from "./part.ts";
 import { PassingStore } from "./passing-store.ts";
 import type { CopyTarget } from "./postgres/copy-target.ts";
-import type { PostgresLocation } from "./postgres/url.ts";
+import { hasPasswordFunction, type PostgresLocation } from "./postgres/url.ts";
 import type { KeyRange } from "./range.ts";
 import { createResolvingStore } from "./resolving-store.ts";
 import type { Entry, PartResult, RangeOptions, RangePage, Store } from "./store.ts";
@@ -84,15 +85,21 @@ export function openStoreToRead(url: string | StoreConfig, runtime: Runtime): Pr
 
 interface DriverOptions extends OpenStoreOptions {
   readonly isReader?: boolean;
+  /** Who waits for the store to open. A password function runs in their async context. */
+  readonly opener: WaitingCaller;
 }
 
 /**
  * Opens the store outside of the caller's async context. An app may open its store during an HTTP
  * request, and the store's timers and sockets must not keep that request's context.
  */
-function openDetached(url: string | StoreConfig, options: DriverOptions): Promise<Store> {
+function openDetached(
+  url: string | StoreConfig,
+  options: Omit<DriverOptions, "opener">,
+): Promise<Store> {
+  const opener = { context: new CallerContext() };
   const clock = outsideClock(options.clock ?? systemClock);
-  return outside(() => openDecorated(url, { ...options, clock }));
+  return outside(() => openDecorated(url, { ...options, clock, opener }));
 }
 
 async function openDecorated(url: string | StoreConfig, options: DriverOptions): Promise<Store> {
@@ -106,7 +113,8 @@ async function openDecorated(url: string | StoreConfig, options: DriverOptions):
   const measured = new MeasuredStore(resolving, clock);
   const configured = isStoreConfig(url) ? new ConfiguredStore(measured, url) : measured;
   const flightsMax = FLIGHTS_MAX[location.driver];
-  return createGroupCommitStore(configured, { clock, flightsMax });
+  const keepsContexts = location.driver === "postgres" && hasPasswordFunction(location);
+  return createGroupCommitStore(configured, { clock, flightsMax, keepsContexts });
 }
 
 /** Opens the driver for `url` without decorators. */
@@ -136,10 +144,17 @@ async function openDriver(
       const { openPostgresStore } = await import("./postgres/postgres-store.ts").catch(
         throwReplaced,
       );
-      const { inline = false, tend = true, isReader = false } = options;
+      const { inline = false, tend = true, isReader = false, opener } = options;
       // The thread that renews a worker's lease opens its store with these options.
       const isLeaseThread = inline && !tend && !isReader;
-      return openPostgresStore(location, { ...runtime, url, tend, isLeaseThread, isReader });
+      return openPostgresStore(location, {
+        ...runtime,
+        url,
+        tend,
+        isLeaseThread,
+        isReader,
+        opener,
+      });
     }
   }
 }

@@ -31,9 +31,14 @@ export function outsideClock(clock: Clock): Clock {
  * keeps them. On a runtime that keeps them elsewhere, the scope is that of the first import.
  */
 function emptied(resource: AsyncResource): AsyncResource {
-  for (const key of Object.getOwnPropertySymbols(resource)) {
-    const { description = "" } = key;
-    if (/^(kResourceStore|context_frame)$/.test(description)) Reflect.deleteProperty(resource, key);
-  }
+  for (const key of contextKeysOf(resource)) Reflect.deleteProperty(resource, key);
   return resource;
+}
+
+/** The properties in which Node keeps the context of a resource. Other runtimes may have none. */
+export function contextKeysOf(resource: AsyncResource): symbol[] {
+  const keys = Object.getOwnPropertySymbols(resource);
+  return keys.filter(({ description = "" }) =>
+    /^(kResourceStore|context_frame)$/.test(description),
+  );
 }

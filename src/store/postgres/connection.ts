@@ -11,6 +11,7 @@
 import { createHash } from "node:crypto";
 import type * as Pg from "pg";
 import { createDeferred } from "../../base/async/deferred.ts";
+import { CallerContext, onBehalfOf, type WaitingCaller } from "../../base/events/caller-context.ts";
 import { outside } from "../../base/events/outside.ts";
 import { library, packageRequire } from "../../base/package-folder.ts";
 import type { Clock } from "../../base/time/clock.ts";
@@ -175,17 +176,24 @@ export class Connection {
   /** The prepared statements of this connection, by their text without the tag. */
   readonly #prepared = new Map<string, Prepared>();
   #rejectPendingCall: ((error: Error) => void) | undefined;
+  /** Lists who waits for the login. It is dropped afterwards, so that no request is retained. */
+  #callers: (() => readonly WaitingCaller[]) | undefined;
   #closed: Promise<void> | undefined;
   /** How many more statements first try to reset the settings left on a pooler's backend. */
   #resetTries = 0;
 
   /** `onEnd` is called when the open connection fails, or is ended by the server. */
   constructor(config: Pg.ClientConfig, clock: Clock, onEnd: () => void = () => {}) {
+    const { password } = config;
     const client = new (loadPg().Client)({
       fallback_application_name: "etask",
       keepAlive: true,
       keepAliveInitialDelayMillis: 10_000,
       ...config,
+      // `pg` calls the function from a listener of the socket, which has no async context.
+      ...(typeof password === "function" && {
+        password: (...login) => onBehalfOf(this.#callers?.() ?? [], () => password(...login)),
+      }),
       connectionTimeoutMillis: 0,
       types: AS_TEXT,
     }) as Client;
@@ -216,9 +224,16 @@ export class Connection {
     return this.isDirect ? this.#client.processID : undefined;
   }
 
-  /** Resolves when the server itself has answered. A pooler accepts logins even without one. */
-  async open(startup?: StartupQuery): Promise<void> {
+  /**
+   * Resolves when the server itself has answered. A pooler accepts logins even without one. A
+   * password function runs in the async context of one of the `callers`, by default in this call's.
+   */
+  async open(
+    startup?: StartupQuery,
+    callers: () => readonly WaitingCaller[] = currentCaller(),
+  ): Promise<void> {
     const client = this.#client;
+    this.#callers = callers;
     try {
       await new Promise((resolve, reject) => {
         this.#rejectPendingCall = reject;
@@ -238,6 +253,8 @@ export class Connection {
     } catch (error) {
       void this.close();
       throw error;
+    } finally {
+      this.#callers = undefined;
     }
   }
 
@@ -348,6 +365,11 @@ export class Connection {
     const onSilence = () => void this.close(new Error(`no answer within ${ms} ms`));
     return call.finally(limitSilence(this.#clock, { ms, heardAt: () => this.heardAt }, onSilence));
   }
+}
+
+function currentCaller(): () => readonly WaitingCaller[] {
+  const context = new CallerContext();
+  return () => [{ context }];
 }
 
 function queryOf(statement: string | Prepared, values: Parameter[]): Pg.QueryArrayConfig {

@@ -1,5 +1,6 @@
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import { holdProcess, releaseProcess } from "../../base/async/hold-process.ts";
+import { CallerContext, type WaitingCaller } from "../../base/events/caller-context.ts";
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
 import { limitSilence } from "../../base/time/silence.ts";
 import { clientConfig } from "./client-config.ts";
@@ -36,7 +37,7 @@ export interface PoolSize {
   readonly min: number;
 }
 
-interface Waiter extends Deferred<Connection> {
+interface Waiter extends Deferred<Connection>, WaitingCaller {
   readonly since: number;
 }
 
@@ -173,7 +174,7 @@ export class Pool {
 
   async #wait(purpose: PoolPurpose, ms: number): Promise<Connection> {
     const since = this.#clock.monotonic();
-    const waiter = { ...createDeferred<Connection>(), since };
+    const waiter = { ...createDeferred<Connection>(), since, context: new CallerContext() };
     const heardAt = () => this.#succeededAt[purpose];
     const cancel = limitSilence(this.#clock, { ms, heardAt }, () => {
       this.#waiting[purpose].delete(waiter);
@@ -233,7 +234,7 @@ export class Pool {
     if (this.#clock.monotonic() >= Math.max(dueAt, this.#fullUntil)) {
       // A long attempt must leave a free slot for the short ones beside it.
       const mayBeLong = connectingSince === undefined && this.#remaining > 1;
-      this.#connect(mayBeLong ? this.#location.connectTimeoutMs : shortMs)
+      this.#connect(waiter, mayBeLong ? this.#location.connectTimeoutMs : shortMs)
         .catch((error: unknown) => this.#connectFailed(error))
         .then(() => this.#dispatch());
     }
@@ -243,14 +244,14 @@ export class Pool {
     });
   }
 
-  async #connect(ms: number): Promise<void> {
+  async #connect(waiter: Waiter, ms: number): Promise<void> {
     const config = clientConfig(this.#location, "statements");
     const connection = new Connection(config, this.#clock, () => this.#removeIdle(connection));
     const beganAt = this.#clock.monotonic();
     this.#connecting.set(connection, beganAt);
     const cancel = limitSilence(this.#clock, { ms }, () => this.#discard(connection));
     try {
-      await connection.open(this.startupQuery);
+      await connection.open(this.startupQuery, this.#callersFrom(waiter));
     } catch (error) {
       // If the pool itself has ended the attempt, nobody fails: each waiter has its own time limit.
       if (this.#connecting.delete(connection)) throw error;
@@ -262,6 +263,11 @@ export class Pool {
     this.#openedAt.set(connection, this.#clock.monotonic());
     this.#stopConnecting();
     this.#addIdle(connection);
+  }
+
+  /** Lists `first`, and all others who wait for a connection at that moment. */
+  #callersFrom(first: Waiter): () => Waiter[] {
+    return () => [first, ...PURPOSES.flatMap((purpose) => [...this.#waiting[purpose]])];
   }
 
   #connectFailed(error: unknown): void {

@@ -7,6 +7,7 @@
  * have left in the inbox to its keys (`inbox.ts`).
  */
 import type { Runtime } from "../../base/async/loop.ts";
+import { onBehalfOf, type WaitingCaller } from "../../base/events/caller-context.ts";
 import { systemClock } from "../../base/time/clock.ts";
 import { requireInteger } from "../../base/values/options.ts";
 import { systemRandom } from "../../base/values/random.ts";
@@ -70,6 +71,8 @@ export interface PostgresStoreOptions extends Partial<Runtime> {
   readonly isLeaseThread?: boolean;
   /** @internal Opening and reading write nothing, so the right to select suffices. */
   readonly isReader?: boolean;
+  /** @internal Who waits for the store to open, if this call is not in their async context. */
+  readonly opener?: WaitingCaller;
 }
 
 /**
@@ -83,14 +86,15 @@ export async function openPostgresStore(
   options: PostgresStoreOptions = {},
 ): Promise<PostgresStore> {
   const { clock = systemClock, random = systemRandom } = options;
-  const { isLeaseThread = false, isReader = false } = options;
+  const { isLeaseThread = false, isReader = false, opener } = options;
   loadPg();
   const runtime = { clock, random };
   // One of the allowed connections is kept for LISTEN, outside of the pool.
   const size = isLeaseThread ? LEASE_POOL : { min: 0, max: location.connectionsMax - 1 };
   const statements = new Statements(location, size, runtime);
   try {
-    const database = await openDatabase(statements, location, { isReader, isLeaseThread });
+    const open = () => openDatabase(statements, location, { isReader, isLeaseThread });
+    const database = await (opener ? onBehalfOf([opener], open) : open());
     return new PostgresStore(database, runtime, options);
   } catch (error) {
     await statements.close();

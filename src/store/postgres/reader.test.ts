@@ -15,7 +15,8 @@ function setup(answers: Revision[], proof = KEPT) {
   const row = async ({ text }: { text: string }) =>
     text.includes("readable(null)") ? proof : [null];
   const statements = { rows, row, renewConnections() {} };
-  const database = new Database(statements as never, { schema: "etask" } as never, {} as never);
+  const location = { schema: "etask", settings: {} };
+  const database = new Database(statements as never, location as never, {} as never);
   Object.assign(database, { server: "primary", highestRevision: 10 });
   const source = new PageSource(database, systemClock);
   const read = (revision?: Revision) =>

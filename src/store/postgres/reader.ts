@@ -1,4 +1,5 @@
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
+import { CallerContext, onBehalfOf, type WaitingCaller } from "../../base/events/caller-context.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { STALE_ANSWERS_MAX } from "../fresh-reads.ts";
 import { PAGE_BYTES } from "../limits.ts";
@@ -9,6 +10,7 @@ import type { Database } from "./database.ts";
 import type { Row } from "./execution.ts";
 import { needsSmallerRead } from "./failure.ts";
 import { hasHadRequestsSql } from "./sql/waiting-requests.ts";
+import { hasPasswordFunction } from "./url.ts";
 import { asBase64, boundsOf, byteArrays, entriesIn, ints } from "./wire.ts";
 
 const BATCH_PAGES_MAX = 64;
@@ -29,7 +31,7 @@ export interface PageQuery {
   readonly keysOnly?: boolean | undefined;
 }
 
-interface QueuedRead {
+interface QueuedRead extends WaitingCaller {
   readonly query: PageQuery;
   readonly answer: Deferred<Row>;
 }
@@ -130,7 +132,8 @@ export class PageSource {
 
   /** Resolves to the read's row of the answer. A read that may take long is sent alone. */
   #enqueueRead(query: PageQuery): Promise<Row> {
-    const read = { query, answer: createDeferred<Row>() };
+    const context = hasPasswordFunction(this.#database.location) ? new CallerContext() : undefined;
+    const read = { query, answer: createDeferred<Row>(), context };
     if (query.count || query.revision !== undefined) void this.#sendBatch([read]);
     else if (this.#queue.push(read) === 1) this.#clock.nextTurn(this.#flush);
     else if (this.#queue.length === BATCH_PAGES_MAX) this.#flush();
@@ -164,7 +167,7 @@ export class PageSource {
     const bytesMax = Math.min(share, ...pages.map((page) => page.bytesMax ?? Infinity));
     let rows: Row[];
     try {
-      rows = await this.#selectPages(pages, bytesMax);
+      rows = await onBehalfOf(group, () => this.#selectPages(pages, bytesMax));
     } catch (error) {
       if (!needsSmallerRead(error)) throw error;
       if (group.length > 1) return group;

@@ -265,3 +265,8 @@ function isDecodable(text: string): boolean {
     return false;
   }
 }
+
+/** Whether logging in calls a function of the user, which may need the caller's async context. */
+export function hasPasswordFunction({ settings }: PostgresLocation): boolean {
+  return typeof settings.password === "function";
+}
