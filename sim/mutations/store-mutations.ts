@@ -184,6 +184,7 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
         find: "if (!page) return;",
         replace: "if (!page?.entries[0]) return;",
       },
+      { file: "src/worker/life.ts", find: "unlisted: () => this.#session.lose(),", replace: "" },
     ],
     caughtBy: ["I15"],
     when: "A worker's key is deleted, but not its lease.",

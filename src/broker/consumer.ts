@@ -216,6 +216,9 @@ export class Consumer {
     // the list.
     const deleteList = { guards: [], writes: [del(inFlightKey(worker, batch))] };
     if (!settled.hasSessionEnded) this.#store.commit([deleteList]).catch(() => {});
+    // If the session's key was deleted, the store refuses every take until a new session is opened.
+    await session.checkKey();
+    if (session.lost.aborted) return "again";
     const { isStillPending, stopKey: ancestorMarker } = refusals[0] ?? {};
     const hasAncestorEnded =
       ancestorMarker && (await verifyOrDeleteStopKey(this.#store, ancestorMarker));

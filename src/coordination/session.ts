@@ -17,7 +17,8 @@
  *
  * **Checking the key.** The key is read about once per TTL, unless a watch shows that it is
  * unchanged. No watch shows a row that was deleted with SQL, so on PostgreSQL each renewal also
- * looks for the key (`store/postgres/deleted-keys.ts`).
+ * looks for the key (`store/postgres/deleted-keys.ts`). An owner that learns of the deletion
+ * sooner, by a watch of its own or a refused write, calls `lose` or `checkKey`.
  *
  * **The value.** The owner calls `put` only when the value changes, and that write may fail or be
  * lost. So the session writes the last value again {@link REPEAT_MS} after a failure, and whenever
@@ -119,9 +120,9 @@ export class Session implements AsyncDisposable {
     };
     this.#ownKey = pollsKey ? undefined : new QuietRanges(store, [keyRange(key)], watching);
     held.keeper.requireKey(held.createRevision);
-    held.keeper.gone.then(() => this.#lose());
+    held.keeper.gone.then(() => this.lose());
     this.#checkRenewals();
-    this.#removeEndsListener = ends && onAbort(ends, () => this.#lose());
+    this.#removeEndsListener = ends && onAbort(ends, () => this.lose());
   }
 
   /** Aborts when the session has ended, or must be assumed to have. */
@@ -217,7 +218,7 @@ export class Session implements AsyncDisposable {
   /** Checks the age of the last successful renewal, and schedules the next check. */
   #checkRenewals(): void {
     const leftMs = this.lease.ttlMs * TRUSTED_TTL_FRACTION - this.#sinceRenewalMs();
-    if (leftMs < 0) this.#lose();
+    if (leftMs < 0) this.lose();
     else {
       this.#cancelCheck = this.#runtime.clock.after(leftMs + 1, () => {
         this.#checkRenewals();
@@ -232,7 +233,7 @@ export class Session implements AsyncDisposable {
     const page = await this.#store.range(keyRange(this.key), { limit: 1 }).catch(() => undefined);
     if (!page) return;
     const [entry] = page.entries;
-    if (entry?.createRevision !== this.createRevision) return this.#lose();
+    if (entry?.createRevision !== this.createRevision) return this.lose();
     // If `put` was called during the read, the value that was read may be outdated.
     if (this.#closed || value !== this.#value) return;
     if (Buffer.compare(entry.value, value) === 0) {
@@ -242,7 +243,8 @@ export class Session implements AsyncDisposable {
     await this.#write(keyUnchanged(this.key, entry.modRevision)).catch(() => {});
   }
 
-  #lose(): void {
+  /** Ends the session as lost, unless it is closed. Call this on proof that its key is gone. */
+  lose(): void {
     if (this.#closed) return;
     this.#lost.abort(new Error("The session was lost."));
     // If the store is away, the lease expires by itself.

@@ -267,6 +267,7 @@ export class Life {
         this.#following.assign();
       },
       vanished: (other, known) => this.#rescuer.vanished(other, known),
+      unlisted: () => this.#session.lose(),
       listed: () => this.#rescuer.rosterListed(),
       retryLeft: (other) => this.#arbiter.noteHandoff(other),
       outcomesReported: () => this.#recentOutcomes?.wake(),

@@ -96,3 +96,15 @@ test("roster: a damaged record is of nobody", () => {
   const { roster } = rosterOf("w1", [entryOf("w1"), damaged]);
   expect(roster.has("w2")).toBe(false);
 });
+
+test("roster: a read that lacks the worker's own key is reported, but no damaged record", () => {
+  let reports = 0;
+  const unlisted = () => {
+    reports += 1;
+  };
+  const roster = new Roster("a", { changed: () => {}, vanished: () => {}, unlisted });
+  roster.reset([{ ...entryOf("a"), value: new Uint8Array([0]) }, entryOf("b")]);
+  expect(reports).toBe(0);
+  roster.reset([entryOf("b")]);
+  expect(reports).toBe(1);
+});

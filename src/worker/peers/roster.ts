@@ -7,7 +7,7 @@
 import { type FollowerSink, follow } from "../../coordination/follower.ts";
 import type { Entry, Store, WatchBatch } from "../../store/store.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
-import { nameOfKey, WORKERS_RANGE } from "../../task/keys/keyspace.ts";
+import { nameOfKey, WORKERS_RANGE, workerKey } from "../../task/keys/keyspace.ts";
 import { takesFrom } from "../../task/keys/names.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import type { OutcomeCounts, WorkerRecord } from "../../task/records/process-records.ts";
@@ -21,6 +21,8 @@ export interface RosterEvents {
   changed(): void;
   /** Called when a known worker is gone, with its last record. */
   vanished(worker: string, known: WorkerRecord): void;
+  /** Called when this worker's own key is gone, so that the store refuses all its takes. */
+  unlisted?(): void;
   /** Called after each read of all workers. Others may have come and gone unseen before it. */
   listed?(): void;
   /** Called when another worker leaves the retry of a task that failed there to its peers. */
@@ -105,6 +107,8 @@ export class Roster implements FollowerSink {
     this.#workers.clear();
     for (const entry of entries) this.#add(entry);
     this.#hasRead = true;
+    const ownKey = workerKey(this.#ownId);
+    if (!entries.some(({ key }) => key === ownKey)) this.#events.unlisted?.();
     for (const [worker, { record }] of before) {
       if (!this.#workers.has(worker)) this.#events.vanished(worker, record);
     }
@@ -123,6 +127,7 @@ export class Roster implements FollowerSink {
     for (const event of events) {
       const worker = nameOfKey(event.key);
       const before = this.#workers.get(worker);
+      if (event.type !== "put" && worker === this.#ownId) this.#events.unlisted?.();
       if (event.type === "put") {
         const after = this.#add(event.entry);
         changed ||= after?.text !== before?.text;

@@ -35,3 +35,25 @@ test("emptied store: who waits is told, and workers and Beat go on with what com
   expect(keys).not.toContain(workerKey(before));
   held.calls[0]?.end.resolve(undefined);
 });
+
+test("emptied store: a worker whose key is deleted takes tasks again at once", async () => {
+  await using world = createWorld();
+  const quick = defineQuickTask("quick");
+  const app = await world.app([quick]);
+  await app.createWorker({ leaseTtl: "30s" }).start();
+  await world.clock.advance(1_000);
+  await deleteRange(world.store, WORKERS_RANGE);
+  const deletedAt = world.clock.now();
+  await world.drive((await quick.delay({ n: 1 })).result());
+  expect(world.clock.now() - deletedAt).toBeLessThan(2_000);
+});
+
+test("emptied store: a manual take succeeds after the key of an earlier one is deleted", async () => {
+  await using world = createWorld();
+  const quick = defineQuickTask("quick");
+  const app = await world.app([quick]);
+  const [first, second] = [await quick.delay({ n: 1 }), await quick.delay({ n: 2 })];
+  await world.drive(app.tasks.take(first.id));
+  await deleteRange(world.store, WORKERS_RANGE);
+  expect(await world.drive(app.tasks.take(second.id))).toMatchObject({ id: second.id });
+});
