@@ -236,6 +236,8 @@ export class DeployCheck {
     const stop = call.unrecorded().find(({ statement }) => !call.history.has(statement.name));
     for (const name of this.#order(id).owedUndos()) {
       if (!call.requests.has(name) && this.#order(id).accepted.risksUndo(name)) continue;
+      // A map has no undo. This one has replaced an interrupted step, whose undo therefore fails.
+      if (!type.isStrict && call.history.get(name)?.statement.is === "map") continue;
       const text = `version ${call.version} loses the undo of ${name}`;
       const { statement } = call.requests.get(name) ?? {};
       if (statement && (type.isStrict || call.changedKind() === undefined))

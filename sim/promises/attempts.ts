@@ -42,11 +42,13 @@ export function longestBackoffMs(
 
 function outcomeOf(journal: Journal, run: Run): Attempt["outcome"] {
   const { phase, process, end, asked } = run;
-  if (isRescued(phase) || (end?.is === "abort" && end.reason !== "timeout")) return "given back";
+  const hasTimedOut = run.until - run.from >= (asked.timeoutMs?.hard ?? Number.NaN);
+  if (isRescued(phase)) return "given back";
+  // A handler that is still running at its hard timeout may fail, whatever has aborted it.
+  if (end?.is === "abort" && end.reason !== "timeout") return hasTimedOut ? "unsure" : "given back";
   if (isLost(phase)) return "unsure";
   const isStopped = process.stopsAt <= Math.min(run.until, phase.until);
   if (isStopped || phase.task.isIdle || hadFault(journal, "restore", phase)) return "unsure";
-  const hasTimedOut = run.until - run.from >= (asked.timeoutMs?.hard ?? Number.NaN);
   if (!end || run.until > phase.until) return "failure";
   // After a pause of the process, the handler's timer and that of the timeout fire together.
   if (hasTimedOut) return "unsure";

@@ -1,5 +1,5 @@
 /** Tasks start by priority, then age. Keys go round-robin, and alternate with plain tasks. */
-import { valuesIn } from "./calls.ts";
+import { callsOf, effectOf, valuesIn } from "./calls.ts";
 import {
   type Capacity,
   HANDOFF_MS,
@@ -9,11 +9,11 @@ import {
   UNRESPONSIVE_MS,
 } from "./capacity.ts";
 import { clockExcuse, isLost, ROUNDING_MS } from "./faults.ts";
-import type { Limit, Phase, Process, Task } from "./journal.ts";
+import type { Call, Journal, Limit, Phase, Process, Task } from "./journal.ts";
 import type { Excuse, Rule } from "./manual.ts";
 import { limitNumbers, semaphoreOf } from "./settings.ts";
 import { extended, longest, overlaps, type Span, timeText, within } from "./spans.ts";
-import { groupBy, hasStarted, isWorkflow } from "./tasks.ts";
+import { groupBy, hasStarted, isWorkflow, startOf } from "./tasks.ts";
 import type { Verdicts } from "./verdicts.ts";
 
 /** Tasks that leave a queue within this time may look like the takes of two workers. */
@@ -265,10 +265,21 @@ function isOlderAndPlain(capacity: Capacity, taken: Phase, left: Phase): boolean
 }
 
 /** The earliest time from which a task's age may count. A child has that of its workflow. */
-function enqueuedAt(capacity: Capacity, { id, parent, order, tick }: Task): number {
+function enqueuedAt(capacity: Capacity, task: Task): number {
+  const { id, parent, order, tick } = task;
   if (parent) return enqueuedAt(capacity, parent);
   if (tick) return tick.at - capacity.journal.epochMs;
-  return (order?.call ?? capacity.journal.calls.find(({ subject }) => subject === id))?.from ?? 0;
+  const { journal } = capacity;
+  const call = order?.call ?? triggerOf(journal, task);
+  return (call ?? journal.calls.find(({ subject }) => subject === id))?.from ?? 0;
+}
+
+/** The first call that may have created a triggered run of a schedule. */
+function triggerOf(journal: Journal, task: Task): Call | undefined {
+  return callsOf(journal, "schedules.trigger").find(
+    (call) =>
+      task.id.startsWith(`${call.subject}@`) && overlaps(effectOf(journal, call), startOf(task)),
+  );
 }
 
 /** The tasks that a key starts each time it is served. */

@@ -67,7 +67,8 @@ class TaskTimes {
     }
     const [first] = task.phases as [Phase];
     const isTimer = !asked.claim || ["unique", "throttle"].includes(asked.claim.kind);
-    if (isTimer && moves.length === 0) this.#readyBy(first, Math.max(dueAt, task.from + delayMs));
+    if (!isTimer || moves.length > 0) return;
+    this.#readyBy(first, Math.max(dueAt, task.from + delayMs), call.from);
   }
 
   #checkDeadlines({ call, asked }: Order): void {
@@ -105,7 +106,7 @@ class TaskTimes {
     const maxMs = chosenMs ?? asked.backoffsMs[used.max - 1]?.max;
     const endedAt = run.until <= phase.until ? run.until : run.from;
     if (later) this.#notBefore("time: backoff", later.from, endedAt + minMs);
-    if (maxMs !== undefined) this.#readyBy(next, next.from + maxMs);
+    if (maxMs !== undefined) this.#readyBy(next, next.from + maxMs, endedAt);
   }
 
   #checkTimeout({ run, next, outcome }: Attempt): void {
@@ -138,14 +139,15 @@ class TaskTimes {
     ]);
   }
 
-  #readyBy(phase: Phase, dueAt: number): void {
+  /** The due time was computed from a clock at `askedAt` or later, before the phase was stored. */
+  #readyBy(phase: Phase, dueAt: number, askedAt: number): void {
     const journal = this.#journal;
     const late = { from: dueAt, until: Math.min(phase.until, journal.endedAt) };
     if (phase.state !== "scheduled") return;
     this.#verdicts.expect("time: due", this.#task.id, late.until - dueAt <= DUE_MS, () => [
       `it was due at ${timeText(dueAt)}, and scheduled until ${timeText(late.until)}`,
       lateExcuse(late, DUE_MS, beatDisturbances(journal)) ||
-        clockExcuse(journal, phase, late.until - dueAt - DUE_MS),
+        clockExcuse(journal, { from: askedAt, until: phase.until }, late.until - dueAt - DUE_MS),
     ]);
   }
 }

@@ -12,7 +12,7 @@ const METHODS = {
   broker: ["cancel", "update", "retry", "retryMany", "remove", "signal", "dequeue"],
   queues: ["pause", "resume", "purge", "set", "configure"],
   limits: ["set", "pause", "resume", "remove"],
-  schedules: ["upsert", "edit", "pause", "resume", "remove"],
+  schedules: ["upsert", "edit", "pause", "resume", "remove", "trigger"],
 } as const;
 const NEWER_NAMES: Readonly<Record<string, string>> = { update: "edit", configure: "set" };
 

@@ -1,6 +1,7 @@
 /** What aimed faults have found, each case made small and certain. */
 import { expect, test } from "vitest";
 import { findingText } from "../../../sim/oracle/finding.ts";
+import { modesOf, planFor } from "../../../sim/seeds.ts";
 import { definePlan, order, worker } from "../../../sim/world/define-plan.ts";
 import { runPlan } from "../../../sim/world/run.ts";
 
@@ -41,3 +42,13 @@ test.each(SEEDS)(
     expect(journal.tasks[0]?.runs[1]?.from).toBeLessThan(9_000);
   },
 );
+
+test.each([
+  ["a worker whose key is deleted leaves no task beside a free slot", 95001857],
+  ["a delay counts by the clock that its call began with", 95000061],
+  ["a triggered run is as old as its call, however often that was refused", 95001532],
+  ["a frozen worker's attempt may time out as it learns of its lost lease", 113938008],
+])("%s", async (_rule, seed) => {
+  const { findings } = await runPlan(planFor(seed, modesOf(seed, { mixed: true })));
+  expect(findings.map(findingText)).toEqual([]);
+});

@@ -6,9 +6,13 @@ import { findingText } from "../../../sim/oracle/finding.ts";
 
 /** In these, a sleep of one version stands before the work of the other. */
 const HIDING_SEEDS = [98100434, 98101406, 98102875, 98302198, 98502649];
-/** Here an interrupted step with an undo becomes a map. */
-const BEGUN_SEED = 98400521;
-const SEEDS = [...Array.from({ length: 20 }, (_, index) => index + 1), ...HIDING_SEEDS, BEGUN_SEED];
+/** In these, an interrupted step with an undo becomes a map. */
+const BEGUN_SEEDS = [98400521, 113937146];
+const SEEDS = [
+  ...Array.from({ length: 20 }, (_, index) => index + 1),
+  ...HIDING_SEEDS,
+  ...BEGUN_SEEDS,
+];
 const ENGINE = "src/worker/steps/engine";
 
 // `npm run sim -- --deploys --seed N` shows all of a failure.
