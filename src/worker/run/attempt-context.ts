@@ -185,7 +185,7 @@ export class AttemptContext
     return schedule && new Date(schedule.tick);
   }
 
-  /** Programs from before 0.9.0 may keep a value of their own under this name. */
+  /** compat(api): programs from before 0.9.0 may keep a value of their own under this name. */
   set tick(value: Date | undefined) {
     Object.defineProperty(this, "tick", { value, writable: true, configurable: true });
   }

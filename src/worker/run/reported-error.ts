@@ -14,7 +14,8 @@ export function reportedError(run: AttemptRun, failure: TaskFailure): Error {
   const { code, step, cause, message, stack } = failure;
   if (code === "STEP_FAILED" && step !== undefined && cause) {
     const { name = step, error = cause, id } = recordedStep(run, step) ?? {};
-    return Object.assign(new StepFailedError(name, error, id), { message, stack });
+    const failed: Error = new StepFailedError(name, error, id);
+    return Object.assign(failed, { message, stack: stack ?? message });
   }
   const error = rebuildError(failure);
   if (cause) error.cause = reportedError(run, cause);

@@ -16,7 +16,7 @@ test("signals: a loop keeps the receipts of 15 minutes and eight more, and all i
   });
   const app = await world.app([device], { beat: false });
   await world.drive(app.createWorker().start());
-  const handle = await device.delay();
+  const handle = await device.delay(undefined);
   const send = async (count: number, prefix?: string) => {
     for (let n = 0; n < count; n += 1) {
       await handle.signal(reading, undefined, prefix ? { id: `${prefix}-${n}` } : {});
