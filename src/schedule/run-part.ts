@@ -92,9 +92,9 @@ export function runPart(
 }
 
 /**
- * Whether a run's `throttle` counts from its tick. Otherwise a period as long as the schedule's would
- * skip each tick that the Beat handles faster than the one before. A run is late once the next tick
- * is due or the period is over, so that a Beat which catches up is still throttled.
+ * Whether a run's `throttle` counts from its tick. Otherwise a period as long as the schedule's
+ * would skip each tick that the Beat handles faster than the one before. A run is late once the
+ * next tick is due or the period is over, so that a Beat which catches up is still throttled.
  */
 function isOnTime({ definition, nextTick }: ScheduleRecord, run: RunRecord, now: number): boolean {
   const { throttle } = definition;

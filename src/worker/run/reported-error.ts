@@ -1,7 +1,7 @@
 /**
  * Rebuilds the error that middleware gets from an attempt's stored failure. That failure lacks some
  * of what a `catch` sees of a failed step, so the rest comes from the workflow's history. The
- * thrown error itself would not do: after undos, another attempt than the one that threw reports it.
+ * thrown error itself would not do: if there are undos, a later attempt reports the failure.
  */
 
 import { StepFailedError } from "../../task/define/steps.ts";

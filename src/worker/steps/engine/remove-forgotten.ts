@@ -46,8 +46,8 @@ const SIGNAL_RECORDS_KEPT = 1_000;
 const PRUNE_EVERY_ROUNDS = 64;
 const MANY_SIGNALS = 100;
 /**
- * The receipt of a signal without an id is needed only while its sender may resend the commit. Every
- * few rounds, those beyond this age go. The last few of them stay, for a sender that is paused.
+ * The receipt of a signal without an id is needed only while its sender may resend the commit.
+ * Every few rounds, those beyond this age are deleted. The last few stay, for a paused sender.
  */
 const RECEIPTS = { ageMs: 15 * 60_000, everyRounds: 8, kept: 8 };
 
