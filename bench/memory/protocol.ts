@@ -4,7 +4,7 @@ import { serve } from "../peers/serving.ts";
 /** Tasks at once in each worker. */
 export const SLOTS = 10;
 
-/** What a worker program is told. It imports its own queue only, so that nothing else is counted. */
+/** What a worker program is told. It loads only its own queue, so nothing else is counted. */
 export interface Commands {
   work: { readonly name: string; readonly connection: Connection };
   /** Asks how many tasks and workflows have ended so far. */

@@ -112,6 +112,7 @@ export const bullMqContenders: readonly Contender[] = [
     cannot: {
       ...CANNOT,
       "slow-transactions": "it adds jobs on its own connections",
+      "fan-out": "10,000 children exceeded the time limit on two busy cores",
       awaited: MISSED,
       awaiting: MISSED,
     },

@@ -16,10 +16,7 @@ export function defineWorkflows(
   readonly begin: NonNullable<Client["begin"]>;
   readonly callSteps: NonNullable<Client["callSteps"]>;
 } {
-  const db = () => {
-    if (transactions === undefined) throw new Error("This client has no transactions.");
-    return transactions;
-  };
+  const db = () => required(transactions);
   const run = async (job: Job) => {
     await handle(job, queue);
     return job;
@@ -79,4 +76,9 @@ export function defineWorkflows(
   const callSteps = async (parts: number, job: Job) =>
     (await steps.delay({ parts, job })).result({ timeout: RESULT_MS_MAX });
   return { tasks: [part, join, fanOut, steps, booking], begin, callSteps };
+}
+
+function required(transactions: Transactions | undefined): Transactions {
+  if (transactions === undefined) throw new Error("This client has no transactions.");
+  return transactions;
 }
