@@ -1,6 +1,6 @@
 import type { BaseTask } from "../../src/task/define/task.ts";
 import type { WorkerOptions } from "../../src/worker/worker-options.ts";
-import { dropSessions } from "./sessions.ts";
+import { dropSessions, sessionWatches } from "./sessions.ts";
 import { TroubledStore } from "./troubled-store.ts";
 import type { World } from "./world.ts";
 
@@ -40,5 +40,9 @@ export async function startMortalWorker(
     cutOff();
     await dropSessions(world, id);
   };
-  return { worker, kill, cutOff };
+  /** Only the next renewal of its lease then tells the worker that its session has ended. */
+  const deafen = () => {
+    for (const store of troubled) store.late = sessionWatches(id);
+  };
+  return { worker, kill, cutOff, deafen };
 }

@@ -13,3 +13,8 @@ export async function dropSessions(
     }
   }
 }
+
+/** The ranges whose watches tell a worker that its session has ended. */
+export function sessionWatches(worker = ""): string[] {
+  return [workerKey(worker), WORKERS_RANGE.start];
+}

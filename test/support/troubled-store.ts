@@ -39,7 +39,7 @@ export class TroubledStore extends PassingStore {
   watchCount = 0;
   trouble: Trouble | undefined;
   #away = false;
-  #late: string | undefined;
+  #late: string | readonly string[] | undefined;
   #back: (() => void)[] = [];
 
   /** Whether every call fails, with nothing applied. */
@@ -53,12 +53,12 @@ export class TroubledStore extends PassingStore {
     for (const resolve of this.#back.splice(0)) resolve();
   }
 
-  /** Watches of the range that begins so deliver nothing while this is set. */
-  get late(): string | undefined {
+  /** Watches of the ranges that begin so deliver nothing while this is set. */
+  get late(): string | readonly string[] | undefined {
     return this.#late;
   }
 
-  set late(start: string | undefined) {
+  set late(start: string | readonly string[] | undefined) {
     this.#late = start;
     for (const resolve of this.#back.splice(0)) resolve();
   }
@@ -92,7 +92,8 @@ export class TroubledStore extends PassingStore {
     this.watches.push(range.start);
     try {
       for await (const batch of this.below.watch(range, options)) {
-        while ((this.#away || this.#late === range.start) && !options.signal?.aborted) {
+        const isLate = () => [this.#late].flat().includes(range.start);
+        while ((this.#away || isLate()) && !options.signal?.aborted) {
           await this.#comeBack(options.signal);
         }
         if (options.signal?.aborted) return;

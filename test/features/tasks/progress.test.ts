@@ -1,9 +1,8 @@
 import { expect, test } from "vitest";
 import { defineTask } from "../../../src/task/define/task.ts";
-import { workerKey } from "../../../src/task/keys/keyspace.ts";
 import { noteEvents } from "../../support/events.ts";
 import { reportsOf } from "../../support/reports.ts";
-import { dropSessions } from "../../support/sessions.ts";
+import { dropSessions, sessionWatches } from "../../support/sessions.ts";
 import { defineHeldTask } from "../../support/tasks.ts";
 import { troubledApp } from "../../support/troubled-store.ts";
 import { createWorld, type World } from "../../support/world.ts";
@@ -123,7 +122,7 @@ test("progress: an attempt that has lost its task is told by its next report, on
   await using world = createWorld();
   const { handle, call, app, store, worker } = await setup(world);
   using stale = noteEvents("etask:task:stale");
-  store.late = workerKey(worker.id ?? "");
+  store.late = sessionWatches(worker.id);
   await dropSessions(world, worker.id);
   await world.until(async () => (await app.backend.get(handle.id))?.state === "pending");
   await world.clock.settle();

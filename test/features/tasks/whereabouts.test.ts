@@ -2,15 +2,10 @@ import { expect, test } from "vitest";
 import type { WatchBatch } from "../../../src/store/store.ts";
 import { snooze } from "../../../src/task/define/outcome.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
-import {
-  idOfDueKey,
-  inFlightKey,
-  isHeartbeatKey,
-  workerKey,
-} from "../../../src/task/keys/keyspace.ts";
+import { idOfDueKey, inFlightKey, isHeartbeatKey } from "../../../src/task/keys/keyspace.ts";
 import { decodeInFlight, decodeReady, decodeState } from "../../../src/task/records/decode.ts";
 import { isFinal, type TaskState } from "../../../src/task/records/state.ts";
-import { dropSessions } from "../../support/sessions.ts";
+import { dropSessions, sessionWatches } from "../../support/sessions.ts";
 import { troubledApp } from "../../support/troubled-store.ts";
 import { createWorld } from "../../support/world.ts";
 
@@ -65,11 +60,12 @@ test("at no revision of its life is a task nowhere, least of all once it was tak
       return "done";
     },
   });
-  const { app, store } = await troubledApp(world, [task]);
+  const { app, store } = await troubledApp(world, [task], { beat: false });
+  await (await world.app([task])).createWorker({ queues: ["other"] }).start();
   const first = app.createWorker({ leaseTtl: "5s", drain: 0 });
   await first.start();
   // It hears late of its end, so that another one finds the task.
-  store.late = workerKey(first.id ?? "");
+  store.late = sessionWatches(first.id);
   const handle = await task.delay(null, { in: "5s" });
   await world.until(() => attempts.length === 1);
   await dropSessions(world, first.id);

@@ -106,12 +106,13 @@ test("lost workers: one that came and went during a gap in the history is found 
 test("lost workers: the store refuses the log of an attempt that has lost its task", async () => {
   await using world = createWorld();
   const { task, calls } = defineHeldTask<number>("held");
-  const { worker } = await startMortalWorker(world, [task], { leaseTtl: "2m", concurrency: 1 });
+  const options = { leaseTtl: "2m", concurrency: 1 } as const;
+  const { worker, deafen } = await startMortalWorker(world, [task], options);
   const app = await world.app([task]);
   const handle = await task.delay(1);
   await world.until(() => calls.length === 1);
   await world.drive(app.createWorker().start());
-  // Only the next renewal of its lease would tell the worker.
+  deafen();
   await dropSessions(world, worker.id);
   await world.until(() => calls.length === 2);
   expect(calls[0]?.ctx.signal.aborted).toBe(false);
