@@ -4,6 +4,7 @@
  * thrown error itself would not do: if there are undos, a later attempt reports the failure.
  */
 
+import { copyJson } from "../../base/values/json.ts";
 import { StepFailedError } from "../../task/define/steps.ts";
 import { rebuildError, type TaskFailure } from "../../task/failure.ts";
 import { factsIn } from "../../task/failure-facts.ts";
@@ -11,10 +12,12 @@ import type { AttemptRun } from "./attempt-run.ts";
 
 /** The error for a failure. Each failed step among its causes is a `StepFailedError` again. */
 export function reportedError(run: AttemptRun, failure: TaskFailure): Error {
-  const { code, step, cause, message, stack } = failure;
+  const { code, step, cause, message, stack, fields, noAlert } = failure;
   if (code === "STEP_FAILED" && step !== undefined && cause) {
     const { name = step, error = cause, id } = recordedStep(run, step) ?? {};
     const failed: Error = new StepFailedError(name, error, id);
+    // A `catch` may have added to the error before it threw it again.
+    Object.assign(failed, copyJson(fields), noAlert && { noAlert });
     return Object.assign(failed, { message, stack: stack ?? message });
   }
   const error = rebuildError(failure);

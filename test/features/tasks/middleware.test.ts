@@ -360,3 +360,31 @@ test.each([
   const id = kind === "task" ? "o/charge" : undefined;
   expect(ofStep).toMatchObject({ step: "charge", id, cause: { declineCode: "stolen" } });
 });
+
+test("middleware: a failed step's error keeps what a catch has added to it", async () => {
+  await using world = createWorld();
+  const decline = () => {
+    throw new FinalError("Declined.");
+  };
+  const order = defineTask({
+    name: "order",
+    run: (_: undefined, ctx) =>
+      ctx.step("charge", decline).catch((error: StepFailedError) => {
+        throw Object.assign(error, { noAlert: true, orderId: 5 });
+      }),
+  });
+  const checkout = defineTask({ name: "checkout", run: (_: undefined, ctx) => ctx.run(order) });
+  let reported: Error | undefined;
+  const reporter: Middleware = {
+    async run({ name }, next) {
+      const { error } = await next();
+      if (name === "order") reported = error;
+    },
+  };
+  const app = await world.app([checkout, order], { middleware: [reporter] });
+  await app.createWorker().start();
+  await world.drive((await checkout.delay(undefined)).settle());
+  await world.until(() => reported !== undefined);
+  expect(reported).toBeInstanceOf(StepFailedError);
+  expect(reported).toMatchObject({ step: "charge", noAlert: true, orderId: 5 });
+});
