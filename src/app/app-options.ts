@@ -9,7 +9,7 @@ import { InvalidOptionsError } from "../base/errors.ts";
 import { consoleLogger, type Logger } from "../base/events/event-log.ts";
 import { type Clock, systemClock } from "../base/time/clock.ts";
 import { type ByteSize, wholeBytes } from "../base/values/byte-size.ts";
-import { requireKnownKeys, shown } from "../base/values/options.ts";
+import { requireBoolean, requireKnownKeys, shown } from "../base/values/options.ts";
 import { type BytesMax, PAYLOAD_BYTES_MAX } from "../base/values/payload.ts";
 import { type Random, systemRandom } from "../base/values/random.ts";
 import { type BeatOptions, resolveBeatOptions } from "../beat/beat-options.ts";
@@ -76,8 +76,14 @@ export interface AppOptions {
   /** Functions that wrap every enqueue and every attempt, outermost first. */
   readonly middleware?: readonly Middleware[];
   /**
+   * Turns the warnings of three kinds of mistakes into errors: an RPC call that has to wait but
+   * counts as done, an option that a class ignores, and an error of etask that a `catch` hides. It
+   * also makes `replay: "strict"` the default. Default false.
+   */
+  readonly strict?: boolean;
+  /**
    * With `"strict"`, a workflow is paused if a deploy would make it repeat or skip recorded work.
-   * Default `"lenient"`: it goes on.
+   * With `"lenient"` it goes on; that is the default without `strict`.
    */
   readonly replay?: ReplayMode;
   /** Encodes the data of tasks before it is stored, such as `encrypt(…)` from `etask/codec`. */
@@ -119,6 +125,7 @@ const OPTIONS = [
   "telemetry",
   "alerts",
   "middleware",
+  "strict",
   "replay",
   "codec",
   "clock",
@@ -148,6 +155,7 @@ export interface AppPlan {
   readonly logger: Logger | false;
   readonly telemetry: Telemetry | undefined;
   readonly middleware: readonly Middleware[];
+  readonly strict: boolean;
   readonly replay: ReplayMode | undefined;
   readonly clock: Clock;
   readonly random: Random;
@@ -195,8 +203,9 @@ export function appPlanOf(options: AppOptions): AppPlan {
   const definition = options[DEFINITION] ?? { ...options };
   const store = definition.store ?? storeOfEnvironment();
   const isReal = typeof store === "string" ? !store.startsWith("memory:") : store.url !== undefined;
-  const replay = requireReplayMode(options.replay);
-  const runtime = { clock, random, beat, middleware, replay, definition, isReal };
+  const strict = requireBoolean("strict", options.strict ?? false);
+  const replay = requireReplayMode(options.replay) ?? (strict ? "strict" : undefined);
+  const runtime = { clock, random, beat, middleware, strict, replay, definition, isReal };
   const coder = new Coder(requireCodec(options.codec), clock);
   const layoutNeeds = coder.decodes ? [CODEC_LAYOUT] : [];
   const limited = [...registry.tasks, ...schedules.map(({ options }) => options)];

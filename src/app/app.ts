@@ -361,6 +361,7 @@ export class App implements AsyncDisposable {
       layout: this.#layout,
       host: this.host,
       middleware: this.#plan.middleware,
+      refusesMistakes: this.#plan.strict,
       replay: this.#plan.replay,
       resultBytesMax: this.#plan.payloadBytesMax,
       streamBytesMax: this.#plan.streamBytesMax,

@@ -49,6 +49,12 @@ export function packageFolder(): URL {
   return folder;
 }
 
+/** Whether a path or file URL is in this package's folder. In a bundle, none is known to be. */
+export function isOwnFile(file: string): boolean {
+  if (!OWN_FOLDER) return false;
+  return file.includes(OWN_FOLDER.href) || file.includes(fileURLToPath(OWN_FOLDER));
+}
+
 /**
  * `require` as seen from this package's files, for modules that must stay out of bundles.
  *

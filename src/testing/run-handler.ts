@@ -7,7 +7,7 @@ import { onAbort } from "../base/async/aborted.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { type Clock, systemClock } from "../base/time/clock.ts";
 import { decodeJson, encodeJson } from "../base/values/json.ts";
-import { requireKnownKeys } from "../base/values/options.ts";
+import { requireBoolean, requireKnownKeys } from "../base/values/options.ts";
 import type { BaseTask, TaskContext, TaskSteps } from "../index.ts";
 import { createMemoryStorage } from "../store/memory/index.ts";
 import { reportIn } from "../task/attempts/progress.ts";
@@ -19,9 +19,9 @@ import { runStandalone } from "../worker/run/standalone.ts";
 import { stepMethods } from "../worker/steps/engine/methods.ts";
 import type { RunningTry } from "../worker/steps/engine/scope.ts";
 import { StandaloneStreams } from "../worker/streams/standalone-streams.ts";
-import { printGetterWarnings } from "./getter-warnings.ts";
 import { asStored, GivenResults, GivenSteps } from "./given-steps.ts";
 import { HandlerIo } from "./handler-io.ts";
+import { printHandlerWarnings } from "./handler-warnings.ts";
 
 /** What {@link runHandler} gives a handler. */
 export interface HandlerOptions
@@ -35,6 +35,8 @@ export interface HandlerOptions
    * and may throw: then the step has failed.
    */
   readonly steps?: Readonly<Record<string, unknown>>;
+  /** As for `createApp`: turns the warnings of some mistakes into errors. Default false. */
+  readonly strict?: boolean;
 }
 
 /** The fields of `ctx` that a test may set. */
@@ -81,20 +83,22 @@ export async function runHandler(
   input?: unknown,
   options: HandlerOptions = {},
 ): Promise<unknown> {
-  requireKnownKeys("runHandler", options, ["steps", ...CONTEXT_FIELDS]);
-  const { steps = {}, attempt = 1, signal = new AbortController().signal, ...fields } = options;
+  requireKnownKeys("runHandler", options, ["steps", "strict", ...CONTEXT_FIELDS]);
+  const { steps = {}, strict = false, ...ofContext } = options;
+  const { attempt = 1, signal = new AbortController().signal, ...fields } = ofContext;
   const parsedInput = await parseWith(task.input, `input of ${task.name}`, throughJson(input));
   const { name, queue = "default", priority = 5 } = task;
   const identity = { id: fields.id ?? "test", name, queue, priority };
   const givenSteps = new GivenSteps(steps);
   const standalone = {
     task,
+    refusesMistakes: requireBoolean("strict", strict),
     spec: { ...identity, input: throughJson(input), createdAt: systemClock.now() },
     io: new HandlerIo(),
     openStore: (clock: Clock) => createMemoryStorage({ clock }).open(),
     stuck: givenSteps.onStuck,
   };
-  const stopPrinting = printGetterWarnings();
+  const stopPrinting = printHandlerWarnings();
   return runStandalone(standalone, async (workflow) => {
     const streams = new StandaloneStreams(workflow, signal, fields.stream);
     const context: TaskContext = {

@@ -216,6 +216,7 @@ export class Life {
       host: deps.host,
       middleware: deps.middleware,
       interruption: deps.interruption,
+      refusesMistakes: deps.refusesMistakes,
       replay: deps.replay,
       tookByName: deps.tookByName,
       takenBatches,

@@ -23,6 +23,8 @@ export interface WorkerServices {
   readonly host: Host;
   /** The app's middleware, called around every attempt. */
   readonly middleware?: readonly Middleware[];
+  /** The app has the option `strict`; see `base/events/mistakes.ts`. */
+  readonly refusesMistakes?: boolean | undefined;
   readonly replay?: ReplayMode | undefined;
   readonly resultBytesMax: BytesMax;
   readonly streamBytesMax?: number;

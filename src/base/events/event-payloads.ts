@@ -199,6 +199,8 @@ export interface Events {
   "etask:task:several-apps": { name: string };
   /** A task was defined again, as by a hot reload, and has replaced an open app's definition. */
   "etask:task:defined-again": { name: string };
+  /** User code has a mistake that may go unnoticed. Once for each `kind` and place (`at`). */
+  "etask:code:mistake": { kind: string; warning: string; at?: string | undefined };
   /** A task has a retry policy without a number of attempts, so it is never retried. */
   "etask:task:never-retried": { name: string };
   /** A call by name lacks options of the task's definition. Once for each app and type. */

@@ -133,6 +133,7 @@ export const LOG_LINES: {
       `be undefined: ${getters.join(", ")}. Copy the values that you need into a plain object, ` +
       `such as { ${getters[0]}: value.${getters[0]} }, or give the class a toJSON method.`,
   ],
+  "etask:code:mistake": ({ warning }) => ["warn", warning],
   "etask:task:never-retried": [
     "warn",
     "a task has a retry policy without attempts, so it is never retried: set retry.attempts",

@@ -37,6 +37,7 @@ const DAY_MS = 86_400_000;
 export interface Standalone {
   readonly task: RegisteredTask;
   readonly spec: SpecRecord;
+  readonly refusesMistakes?: boolean;
   /** Observes whether the handler is waiting for I/O of its own, outside of steps. */
   readonly io: ObservedCall;
   /** Opens an empty store for the history. */
@@ -100,7 +101,7 @@ interface StandaloneHostDeps extends Pick<StepsHost, "store" | "fail">, Pick<Hos
 
 /** A host with a made-up first attempt, which has no slot or limits. */
 function createHost(
-  { task, spec }: Standalone,
+  { task, spec, refusesMistakes }: Standalone,
   { store, clock, wait, fail }: StandaloneHostDeps,
   state: { readonly isCalling: boolean },
 ): StepsHost {
@@ -127,6 +128,7 @@ function createHost(
     cancel: undefined,
     isStopping: false,
     isStrict: false,
+    refusesMistakes,
     fail,
     onDeliver: ignore,
     nextSequence: unsupported,

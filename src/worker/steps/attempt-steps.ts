@@ -43,6 +43,7 @@ export class AttemptSteps implements StepsHost {
   readonly resultBytesMax: StepsHost["resultBytesMax"];
   readonly nextSequence: StepsHost["nextSequence"];
   readonly isStrict: boolean;
+  readonly refusesMistakes: StepsHost["refusesMistakes"];
   readonly coder: StepsWorker["coder"];
   readonly encodedStore: StepsWorker["store"];
   readonly leaseLost: AbortSignal;
@@ -69,6 +70,7 @@ export class AttemptSteps implements StepsHost {
     this.resultBytesMax = worker.resultBytesMax;
     this.nextSequence = options.nextSequence;
     this.isStrict = options.isStrict;
+    this.refusesMistakes = worker.refusesMistakes;
     this.coder = worker.coder;
     this.encodedStore = worker.store;
     this.leaseLost = worker.leaseLost;

@@ -33,6 +33,8 @@ export interface StepsDeps {
   readonly giveUp: AbortSignal;
   readonly middleware: readonly Middleware[];
   readonly resultBytesMax: BytesMax;
+  /** The app has the option `strict`; see `base/events/mistakes.ts`. */
+  readonly refusesMistakes?: boolean | undefined;
 }
 
 /** A child task that is to be created. */

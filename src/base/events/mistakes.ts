@@ -1,0 +1,53 @@
+/**
+ * Reports a *mistake*: user code that would otherwise go wrong in silence, such as a `snooze()` that
+ * is not returned. A mistake is a warning, once for each process and place. Some are errors under
+ * the app's option `strict`. That set is fixed: a new check calls only {@link warnOfMistake}.
+ */
+import { isOwnFile } from "../package-folder.ts";
+import type { Events } from "./event-payloads.ts";
+import { hasListeners, publish } from "./events.ts";
+
+/** What is wrong, what to write instead, and where. */
+export type Mistake = Events["etask:code:mistake"];
+
+const REPORTED_MAX = 1_000;
+const FRAME = /^\s+at (?:.*\()?(.+?:\d+:\d+)\)?$/;
+
+const reported = new Set<string>();
+
+/** Chooses between an error, which it returns if `isStrict`, and a warning. */
+export function errorOrWarning<Failure extends Error>(
+  isStrict: boolean | undefined,
+  mistake: Mistake,
+  ErrorClass: new (message: string) => Failure,
+): Failure | undefined {
+  if (isStrict) return new ErrorClass(mistake.warning);
+  warnOfMistake(mistake);
+  return undefined;
+}
+
+/** Publishes a mistake, unless this process has published one of its kind for the same place. */
+export function warnOfMistake(mistake: Mistake): void {
+  // A warning that nobody hears must not use up the only one.
+  if (!hasListeners("etask:code:mistake")) return;
+  const { kind, warning, at } = mistake;
+  const key = `${kind} ${at ?? warning}`;
+  if (reported.has(key) || reported.size >= REPORTED_MAX) return;
+  reported.add(key);
+  publish("etask:code:mistake", at === undefined ? { kind, warning } : mistake);
+}
+
+/** The first position in a stack trace that is in the user's code, as `file:line:column`. */
+export function userLineIn(stack: string | undefined): string | undefined {
+  for (const line of stack?.split("\n") ?? []) {
+    const [, position] = FRAME.exec(line) ?? [];
+    const isLibrary = !position || /^node:|[\\/]node_modules[\\/]/.test(position);
+    if (!isLibrary && !isOwnFile(position)) return position.replace(/^async /, "");
+  }
+  return undefined;
+}
+
+/** For tests: lets every mistake be reported again. */
+export function forgetMistakes(): void {
+  reported.clear();
+}
