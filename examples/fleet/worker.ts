@@ -4,7 +4,7 @@ import { nightly, tasks } from "./tasks.ts";
 
 await using app = await createApp({
   tasks,
-  replay: "strict",
+  strict: true,
   schedules: [nightly],
   beat: { leaseTtl: "2s" },
 });

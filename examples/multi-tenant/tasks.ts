@@ -24,6 +24,6 @@ export const ingest = defineTask({
 export const openApp = () =>
   createApp({
     tasks: [ingest],
-    replay: "strict",
+    strict: true,
     codec: encrypt({ keys: [process.env.ETASK_KEY] }),
   });

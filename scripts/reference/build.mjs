@@ -144,7 +144,9 @@ function unlinkContributorPages({ content }) {
 /** The pages as text: separately, as the index links them, and all in one file. */
 async function writeTexts(site, pages) {
   await cp(join(ROOT, INDEX), join(site, INDEX));
-  await cp(join(ROOT, "docs"), join(site, "docs"), { recursive: true });
+  for (const folder of ["docs", "skills"]) {
+    await cp(join(ROOT, folder), join(site, folder), { recursive: true });
+  }
   const paths = [INDEX, ...pages.map(({ path }) => path)];
   const texts = await Promise.all(paths.map((path) => readFile(join(ROOT, path), "utf8")));
   await writeFile(join(site, "llms-full.txt"), texts.join("\n"));

@@ -1,5 +1,7 @@
 // Reads the manual's contents page, from which the site's sidebar and llms.txt are made.
 
+import { posix } from "node:path";
+
 export const CONTENTS = "docs/README.md";
 
 const ENTRY = /^(?:-|\d+\.) \[([^\]]+)\]\(([^)]+)\): (.+(?:\n +.+)*)/gm;
@@ -14,7 +16,7 @@ export function chaptersOf(text) {
     title: chapter.slice(0, chapter.indexOf("\n")),
     pages: [...chapter.matchAll(ENTRY)].map(([, title = "", path = "", topics = ""]) => ({
       title,
-      path: `docs/${path}`,
+      path: posix.join("docs", path),
       topics: topics.replaceAll(/\n +/g, " "),
     })),
   }));

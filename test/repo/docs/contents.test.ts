@@ -2,6 +2,7 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 import { CONTENTS, chaptersOf } from "../../../scripts/reference/contents.mjs";
 import { filesIn, ROOT, textOf } from "../tidy/files.ts";
+import { SKILL } from "./pages.ts";
 
 const chapters = chaptersOf(textOf(CONTENTS));
 
@@ -9,7 +10,7 @@ test("contents: the README links the contents page, which lists every page once"
   expect(textOf("README.md")).toContain(`](${CONTENTS})`);
   const manual = filesIn("docs", /\.md$/).filter((path) => path !== CONTENTS);
   const listed = chapters.flatMap(({ pages }) => pages.map(({ path }) => path));
-  expect(listed.sort()).toEqual(manual);
+  expect(listed.sort()).toEqual([...manual, SKILL]);
 });
 
 test("contents: CONTRIBUTING.md links the pages for contributors, and the manual does not", () => {

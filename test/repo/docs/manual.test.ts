@@ -2,6 +2,7 @@ import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect, test } from "vitest";
 import { filesIn, ROOT, textOf } from "../tidy/files.ts";
+import { SKILL } from "./pages.ts";
 
 const PAGES = [
   "README.md",
@@ -9,6 +10,7 @@ const PAGES = [
   "CONTRIBUTING.md",
   "SECURITY.md",
   "proto/README.md",
+  SKILL,
   ...filesIn("docs", /\.md$/),
 ];
 

@@ -25,12 +25,15 @@ export const ORM_GUIDES: readonly string[] = [
 /** Its blocks quote `examples/assistant`, which `test/repo/demo` compiles and runs. */
 export const ASSISTANT_GUIDE = "docs/guides/assistant.md";
 
+/** The everyday API on one page, which is also a skill for coding assistants. */
+export const SKILL = "skills/etask/SKILL.md";
+
 const BLOCK = /^( *```)(\w*).*\n([\s\S]*?)^\1$/gm;
 
 /** The pages that users read. */
 export function readPages(): readonly Page[] {
   const others = ["CHANGELOG.md", "SECURITY.md", "examples/README.md", "proto/README.md"];
-  const paths = ["README.md", ...filesIn("docs", /\.md$/), ...others, "llms.txt"];
+  const paths = ["README.md", ...filesIn("docs", /\.md$/), SKILL, ...others, "llms.txt"];
   return paths.map((path) => {
     const page = textOf(path);
     const blocks = [...page.matchAll(BLOCK)].map((match) => {

@@ -74,6 +74,7 @@ describe("what is in the package", () => {
       "llms.txt",
       "package.json",
       "proto",
+      "skills",
     ];
     expect(top).toEqual([...texts, ...folders]);
     const compiled = /^dist\/.+\.(c?js|d\.c?ts)$|^dist\/dashboard\/page\/.+\.(html|css|svg)$/;

@@ -241,6 +241,7 @@ test(`tidy: a line of code has at most ${LINE_LENGTH_MAX} characters, also in th
   const inDocs = [
     "README.md",
     ...filesIn("docs", /\.md$/),
+    ...filesIn("skills", /\.md$/),
     ...filesIn("contributing", /\.md$/),
   ].flatMap((path) => {
     let fenced = false;
@@ -392,6 +393,7 @@ test("tidy: what is left to do has an issue", () => {
     "README.md",
     "CONTRIBUTING.md",
     ...filesIn("docs", /\.md$/),
+    ...filesIn("skills", /\.md$/),
     ...filesIn("contributing", /\.md$/),
   ];
   const texts = [
