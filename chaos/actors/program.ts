@@ -140,6 +140,9 @@ function noteEvents(): void {
     const isInvalid = isEtaskError(error) && error.code === "INVALID_COMMIT";
     if (!isEtaskError(error) || isInvalid) broken(loop, error);
   });
+  subscribe("etask:code:mistake", (event) => {
+    broken("a warning for correct code", (event as Events["etask:code:mistake"]).warning);
+  });
   process.on("unhandledRejection", (error) => broken("nobody handled", error));
   process.on("uncaughtException", (error) => {
     broken("nobody caught", error);

@@ -2,6 +2,7 @@
  * A worker for the storm of maintenance: `worker.ts QUEUE LEASE_TTL STORE [DATABASE]`. None of its
  * tasks has a retry policy. It reports to its parent, and any message ends its long handlers.
  */
+import { subscribe } from "node:diagnostics_channel";
 import { once } from "node:events";
 import { inspect } from "node:util";
 import { createApp, type Duration, defineTask, type TaskContext } from "etask";
@@ -77,6 +78,11 @@ const ignore = () => {};
 const log = (text: string, facts?: object) =>
   report({ is: "logged", text, facts: inspect(facts, { depth: 0, breakLength: Infinity }) });
 const logger = { debug: ignore, info: ignore, warn: log, error: log };
+// A warning for correct code is a fault, so it ends the worker.
+subscribe("etask:code:mistake", (mistake) => {
+  console.error(mistake);
+  process.exit(1);
+});
 const app = await createApp({ store, tasks: [plain, long, parent, transfer], logger });
 process.on("disconnect", () => process.exit());
 const queues = [queue, "default"];

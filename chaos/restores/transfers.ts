@@ -37,7 +37,8 @@ export async function runTransfers(site: Site, plan: TransfersPlan): Promise<str
   const arrive = async (some: readonly string[]) => {
     for (const id of some) await Promise.all([enqueue(id), systemClock.sleep(ARRIVAL_MS)]);
   };
-  let workers = await startWorkers(site);
+  const exits: string[] = [];
+  let workers = await startWorkers(site, exits);
   try {
     const each = Math.ceil(ids.length / plan.restores);
     for (let round = 1; round <= plan.restores; round += 1) {
@@ -52,7 +53,7 @@ export async function runTransfers(site: Site, plan: TransfersPlan): Promise<str
       const restarts = round % 5 === 0;
       if (restarts) await killAll(workers);
       await site.back(round % 3 === 0 ? LONG_OUTAGE_MS : 0);
-      if (restarts) workers = await startWorkers(site);
+      if (restarts) workers = await startWorkers(site, exits);
       await arriving;
       plan.say(`restore ${round} of ${plan.restores}`);
     }
@@ -60,7 +61,7 @@ export async function runTransfers(site: Site, plan: TransfersPlan): Promise<str
     const lost = (await mapConcurrent(ids, async (id) => ((await exists(id)) ? [] : [id]))).flat();
     plan.say(`${lost.length} enqueues were lost, and are repeated`);
     await mapConcurrent(lost, enqueue);
-    const wrong = await findWrong(app, site, ids);
+    const wrong = (await findWrong(app, site, ids)).concat(exits);
     // Otherwise the run has proved nothing.
     return lost.length > 0 ? wrong : [...wrong, "No restore has lost an enqueue."];
   } finally {
@@ -90,11 +91,15 @@ async function findWrong(app: App, site: Site, ids: readonly string[]): Promise<
   return (await mapConcurrent(ids, check)).flat();
 }
 
-function startWorkers({ url }: Site): Promise<ChildProcess[]> {
+/** A worker that exits by itself is noted in `exits`. */
+function startWorkers({ url }: Site, exits: string[]): Promise<ChildProcess[]> {
   const start = async () => {
     const worker = fork(new URL("worker.ts", import.meta.url), [url]);
     const [first] = await Promise.race([once(worker, "message"), once(worker, "exit")]);
     if (first !== "ready") throw new Error(`A worker has ended with code ${first}.`);
+    worker.once("exit", (code) => {
+      if (code !== null) exits.push(`A worker has ended with code ${code}.`);
+    });
     return worker;
   };
   return Promise.all([start(), start()]);

@@ -2,6 +2,7 @@
  * A worker for transfers: `worker.ts URL`. Each half of a transfer returns a random receipt. On
  * PostgreSQL it is a transaction that also inserts the receipt into the table `moves`.
  */
+import { subscribe } from "node:diagnostics_channel";
 import { createApp, defineTask, type TaskContext } from "etask";
 import pg from "pg";
 import { systemClock } from "../../src/base/time/clock.ts";
@@ -31,6 +32,11 @@ const transfer = defineTask({
   },
 });
 
+// A warning for correct code is a fault, so it ends the worker.
+subscribe("etask:code:mistake", (mistake) => {
+  console.error(mistake);
+  process.exit(1);
+});
 const app = await createApp({ store: url, tasks: [transfer], logger: false });
 process.on("disconnect", () => process.exit());
 await app.createWorker({ concurrency: 40, leaseTtl: "6s" }).start();

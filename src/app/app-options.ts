@@ -99,7 +99,10 @@ export interface AppOptions {
   readonly [DEFINITION]?: AppOptions | undefined;
 }
 
-/** @internal The option of a worker under `--watch`, whose limits and schedules always apply. */
+/**
+ * @internal The option of a worker under `--watch`. Its limits and schedules always apply, and it
+ * warns of enqueues that a replay repeats.
+ */
 export const WATCHED: unique symbol = Symbol.for("etask.watched");
 
 /** @internal The option of an app that is opened for a replay, and whose writes are discarded. */

@@ -71,6 +71,7 @@ import { LayoutMonitor } from "../task/processes/layout-monitor.ts";
 import { reportLosses } from "../task/processes/loss-report.ts";
 import { refusingOnceMoved } from "../task/processes/movable-store.ts";
 import type { SpecRecord } from "../task/records/records.ts";
+import { RepeatedEnqueues } from "../worker/steps/repeated-enqueues.ts";
 import { Worker } from "../worker/worker.ts";
 import type { WorkerOptions } from "../worker/worker-options.ts";
 import { Agents } from "./agents.ts";
@@ -353,6 +354,7 @@ export class App implements AsyncDisposable {
       throw new InvalidOptionsError("The app is closed. Call createWorker() before app.close().");
     let startedAt = 0;
     const site = developmentSite(App.prototype.createWorker);
+    const repeatedEnqueues = this.#plan.watched ? new RepeatedEnqueues() : undefined;
     const deps = {
       store: this.checkedStore,
       coder: this.#plan.coder,
@@ -363,6 +365,7 @@ export class App implements AsyncDisposable {
       middleware: this.#plan.middleware,
       refusesMistakes: this.#plan.strict,
       replay: this.#plan.replay,
+      repeatedEnqueues,
       resultBytesMax: this.#plan.payloadBytesMax,
       streamBytesMax: this.#plan.streamBytesMax,
       enqueuedAt: () => this.#workforce.enqueuedAt,
@@ -384,7 +387,10 @@ export class App implements AsyncDisposable {
       },
       tookByName: (spec: SpecRecord) =>
         this.#realMembers.services.byName.noteTaken(spec, startedAt),
-      stopped: (departure?: Promise<void>) => this.#workforce.remove(worker, departure),
+      stopped: (departure?: Promise<void>) => {
+        repeatedEnqueues?.close();
+        this.#workforce.remove(worker, departure);
+      },
       ran: () => this.#workforce.stopCompanionBeat(),
     };
     const worker: Worker = new Worker(deps, options);

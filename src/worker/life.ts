@@ -234,6 +234,7 @@ export class Life {
       isolation: deps.isolation,
       awakeMs: options.awakeMs,
       testHooks: options.testHooks,
+      repeatedEnqueues: deps.repeatedEnqueues,
       giveUp,
       leaseLost: this.#session.lost,
       leaseTtlMs: this.#session.lease.ttlMs,

@@ -10,6 +10,7 @@ import type { RunnableTasks } from "../task/define/registry.ts";
 import type { ReplayMode } from "../task/define/replay.ts";
 import type { LayoutMonitor } from "../task/processes/layout-monitor.ts";
 import type { SpecRecord } from "../task/records/records.ts";
+import type { RepeatedEnqueues } from "./steps/repeated-enqueues.ts";
 
 /** Dependencies of a worker, provided by `app/app.ts`. */
 export interface WorkerServices {
@@ -26,6 +27,8 @@ export interface WorkerServices {
   /** The app has the option `strict`; see `base/events/mistakes.ts`. */
   readonly refusesMistakes?: boolean | undefined;
   readonly replay?: ReplayMode | undefined;
+  /** Set under `etask worker --watch`. */
+  readonly repeatedEnqueues?: RepeatedEnqueues | undefined;
   readonly resultBytesMax: BytesMax;
   readonly streamBytesMax?: number;
   /** The revision at which the app last put a task into a queue. */

@@ -52,6 +52,7 @@ Examples:
   $ etask worker --app tasks.ts --name media-1 --queue media
   $ etask worker --app tasks.ts --until-empty
   $ etask worker --app lib/tasks.ts --env-file .env.local --watch
+  $ etask worker --watch --awake 0
 `;
 
 const FLAGS: FlagFields = {

@@ -30,7 +30,7 @@ import { AttemptContext } from "./attempt-context.ts";
 import { isPastDeadline, startTimeLimits } from "./attempt-limits.ts";
 import type { AttemptRun } from "./attempt-run.ts";
 import { loadedSpec, readSpec } from "./attempt-spec.ts";
-import { callHandler, checkedInput } from "./call-handler.ts";
+import { type CallObservers, callHandler, checkedInput } from "./call-handler.ts";
 import { cancelAfterReturn } from "./late-return.ts";
 import { noteExit } from "./program-end.ts";
 import type { DeployDeps } from "./rolling-deploy.ts";
@@ -57,6 +57,7 @@ export interface StagesDeps
   extends AttemptRunDeps,
     VerdictDeps,
     DeployDeps,
+    Pick<CallObservers, "repeatedEnqueues">,
     Pick<StepsWorker, "testHooks" | "interruption"> {
   readonly host: Host;
   readonly resultBytesMax: BytesMax;
@@ -113,7 +114,7 @@ export async function runStages(
     if (isUndo) return await undoSteps(run, spec, context, deps);
     let result = await (runner
       ? runner.run(spec, context, bytesMaxOf(spec, deps.resultBytesMax))
-      : callHandler(run, input, context, deps.testHooks));
+      : callHandler(run, input, context, deps));
 
     // 6. Finish its streams and steps. A replay must not return before its recorded steps.
     const runsAgainLater = isSnooze(result) || isRetryAt(result);
@@ -203,7 +204,7 @@ function undoSteps(
 ): Promise<Outcome> {
   const call = async () => {
     const input = await checkedInput(requireTask(run, spec), spec, copyJson(spec.input));
-    return callHandler(run, input, context, undefined);
+    return callHandler(run, input, context, {});
   };
   const onError = (error: unknown) =>
     unlessInterrupted(deps.interruption, outcomeOfError(run, deps, error));

@@ -17,10 +17,17 @@ import { hasSteps } from "../../task/records/current.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { runChunk } from "../steps/map/chunk.ts";
 import { requireNoHook } from "../steps/map/chunk-hook.ts";
+import type { RepeatedEnqueues } from "../steps/repeated-enqueues.ts";
 import { runKeyOf } from "../steps/replay-check.ts";
 import type { TestHooks } from "../steps/test-hooks.ts";
 import type { AttemptContext } from "./attempt-context.ts";
 import type { AttemptRun } from "./attempt-run.ts";
+
+/** What watches the calls of handlers: a test app, or a worker under `--watch`. */
+export interface CallObservers {
+  readonly testHooks?: TestHooks | undefined;
+  readonly repeatedEnqueues?: RepeatedEnqueues | undefined;
+}
 
 /** The input as the handler gets it, checked by the task's schema. */
 export function checkedInput(
@@ -39,12 +46,26 @@ export function callHandler(
   run: AttemptRun,
   input: unknown,
   context: AttemptContext,
-  testHooks: TestHooks | undefined,
+  { testHooks, repeatedEnqueues }: CallObservers,
 ): unknown {
   const spec = run.spec as SpecRecord;
   if (spec.chunk) return callForEachInput(run, input as unknown[], context);
   if (testHooks && !run.batch) return callWithReplays(run, input, context, testHooks);
+  if (repeatedEnqueues && !run.batch) return callWatched(run, input, context, repeatedEnqueues);
   return callOnce(run, input, context);
+}
+
+/** Under `--watch`: calls the handler once, and reports the enqueues that a replay repeats. */
+function callWatched(
+  run: AttemptRun,
+  input: unknown,
+  context: AttemptContext,
+  enqueues: RepeatedEnqueues,
+): unknown {
+  const { attempt } = run;
+  const spec = run.spec as SpecRecord;
+  const call = { spec, runKey: runKeyOf({ spec, attempt }), isReplay: hasSteps(attempt.state) };
+  return enqueues.around(call, () => callOnce(run, input, context));
 }
 
 /**

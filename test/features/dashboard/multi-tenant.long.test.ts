@@ -7,8 +7,11 @@ import { promisify } from "node:util";
 import { expect, test } from "vitest";
 import { createApp } from "../../../src/index.ts";
 import { ROOT } from "../../repo/tidy/files.ts";
+import { failOnMistakes } from "../../support/no-mistakes.ts";
 import { openFolder } from "../../support/program.ts";
 import { openPage, startBrowser } from "./support.ts";
+
+failOnMistakes();
 
 const EXAMPLE = join(ROOT, "examples/multi-tenant");
 const WAITING = "ingest: Waiting for a response, 44 % Cancel";

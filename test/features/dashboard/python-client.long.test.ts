@@ -5,8 +5,11 @@ import { expect, test } from "vitest";
 import { findPython } from "../../../scripts/python.mjs";
 import { ROOT } from "../../../scripts/setup.mjs";
 import { startEtcd } from "../../support/etcd-server.ts";
+import { failOnMistakes } from "../../support/no-mistakes.ts";
 import { makeSandbox, type Sandbox } from "../cli/command.ts";
 import { serveDashboard } from "./support.ts";
+
+failOnMistakes();
 
 const FOLDER = join(ROOT, "examples/python");
 const APP = ["--app", join(FOLDER, "tasks.ts")];

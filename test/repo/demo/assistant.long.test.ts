@@ -11,11 +11,14 @@ import { createApp } from "../../../src/index.ts";
 import { type Reply, startMockApi } from "../../features/ai/mock-api.ts";
 import { withProviders } from "../../features/ai/support.ts";
 import { openPage, startBrowser } from "../../features/dashboard/support.ts";
+import { failOnMistakes } from "../../support/no-mistakes.ts";
 import { newStoreIn, postgresForFile } from "../../support/postgres-harness.ts";
 import { Program } from "../../support/program.ts";
 import { ASSISTANT_GUIDE, readPages } from "../docs/pages.ts";
 import { writeProject } from "../docs/project.ts";
 import { filesIn, ROOT, textOf } from "../tidy/files.ts";
+
+failOnMistakes();
 
 const EXAMPLE = "examples/assistant";
 const PACKAGES = "test/repo/demo/packages";

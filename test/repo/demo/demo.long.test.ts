@@ -1,8 +1,11 @@
 import { exec } from "node:child_process";
 import { promisify } from "node:util";
 import { expect, test } from "vitest";
+import { failOnMistakes } from "../../support/no-mistakes.ts";
 import { openFolder, Program } from "../../support/program.ts";
 import { expectDemo } from "./stories.ts";
+
+failOnMistakes();
 
 const run = promisify(exec);
 const DEMO = ["--import", "tsx", "examples/demo/demo.ts"];

@@ -1,7 +1,10 @@
 /** How the demo ends when it, or one of its workers, is ended. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
+import { failOnMistakes } from "../../support/no-mistakes.ts";
 import { isAlive, openFolder, Program } from "../../support/program.ts";
+
+failOnMistakes();
 
 const DEMO = ["--import", "tsx", "examples/demo/demo.ts"];
 

@@ -1,8 +1,11 @@
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
 import { compiledProgram } from "../../support/compiled-program.ts";
+import { failOnMistakes } from "../../support/no-mistakes.ts";
 import { openFolder, Program } from "../../support/program.ts";
 import { filesIn, textOf } from "../tidy/files.ts";
+
+failOnMistakes();
 
 /** What each small example says at its end. */
 const SAYS: Readonly<Record<string, RegExp>> = {

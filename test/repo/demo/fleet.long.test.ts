@@ -1,7 +1,10 @@
 import { spawnSync } from "node:child_process";
 import { expect, test } from "vitest";
+import { failOnMistakes } from "../../support/no-mistakes.ts";
 import { Program } from "../../support/program.ts";
 import { expectFleet } from "./stories.ts";
+
+failOnMistakes();
 
 const RUN = ["--import", "tsx", "examples/fleet/run.ts"];
 

@@ -1,7 +1,10 @@
 import { readFile } from "node:fs/promises";
 import { expect, test } from "vitest";
+import { failOnMistakes } from "../../support/no-mistakes.ts";
 import { openFolder } from "../../support/program.ts";
 import { expectModelExample } from "./model-example.ts";
+
+failOnMistakes();
 
 test("model: the example runs in a folder", async () => {
   await using folder = await openFolder();

@@ -1,5 +1,8 @@
 import { expect, test } from "vitest";
+import { failOnMistakes } from "../../support/no-mistakes.ts";
 import { openFolder, Program } from "../../support/program.ts";
+
+failOnMistakes();
 
 test("examples: observability sees numbers arrive, workers die and the alarm", async () => {
   await using folder = await openFolder();

@@ -1,7 +1,10 @@
 import { expect, test } from "vitest";
 import { startEtcd } from "../../support/etcd-server.ts";
+import { failOnMistakes } from "../../support/no-mistakes.ts";
 import { Program } from "../../support/program.ts";
 import { expectDemo, expectFleet } from "./stories.ts";
+
+failOnMistakes();
 
 const PREFIX = "/ufs/monitor/task/";
 

@@ -6,10 +6,13 @@ import { createApp, defineTask } from "../../../src/index.ts";
 import { jsonLines, makeSandbox } from "../../features/cli/command.ts";
 import { SETUPS } from "../../stores/postgres/setups.ts";
 import { compiledProgram } from "../../support/compiled-program.ts";
+import { failOnMistakes } from "../../support/no-mistakes.ts";
 import { newStoreIn, postgresForFile } from "../../support/postgres-harness.ts";
 import { openFolder, Program } from "../../support/program.ts";
 import { textOf } from "../tidy/files.ts";
 import { expectDemo, expectFleet } from "./stories.ts";
+
+failOnMistakes();
 
 const server = postgresForFile();
 const FIRST_PROGRAM = new URL("../../../examples/first-program.ts", import.meta.url);

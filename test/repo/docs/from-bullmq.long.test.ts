@@ -5,10 +5,13 @@ import { createInterface } from "node:readline";
 import { expect, onTestFinished, test } from "vitest";
 import { freePort } from "../../../scripts/etcd.mjs";
 import { findRedis } from "../../../scripts/redis.mjs";
+import { failOnMistakes } from "../../support/no-mistakes.ts";
 import { runIn } from "../package/installed.ts";
 import { ROOT } from "../tidy/files.ts";
 import { readPages } from "./pages.ts";
 import { writeProject } from "./project.ts";
+
+failOnMistakes();
 
 const PEERS = join(ROOT, "bench/peers/packages");
 const RUN_MS_MAX = 300_000;

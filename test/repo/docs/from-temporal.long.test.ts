@@ -1,7 +1,10 @@
 import { expect, test } from "vitest";
+import { failOnMistakes } from "../../support/no-mistakes.ts";
 import { runIn } from "../package/installed.ts";
 import { readPages } from "./pages.ts";
 import { writeProject } from "./project.ts";
+
+failOnMistakes();
 
 const RUN_MS_MAX = 120_000;
 const pages = readPages().filter(({ path }) => path === "docs/guides/from-temporal.md");

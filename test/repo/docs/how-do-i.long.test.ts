@@ -5,9 +5,12 @@ import { beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { createApp, type Middleware, type TaskView } from "../../../src/index.ts";
 import type * as Testing from "../../../src/testing/index.ts";
 import { SETUPS } from "../../stores/postgres/setups.ts";
+import { failOnMistakes } from "../../support/no-mistakes.ts";
 import { textOf } from "../tidy/files.ts";
 import { readPages } from "./pages.ts";
 import { writeProject } from "./project.ts";
+
+failOnMistakes();
 
 const PAGE = "docs/guides/how-do-i.md";
 

@@ -3,8 +3,11 @@ import { transformSync } from "esbuild";
 import { expect, test } from "vitest";
 import { checkDefinitions } from "../../../src/diagnosis/definitions.ts";
 import * as etask from "../../../src/index.ts";
+import { failOnMistakes } from "../../support/no-mistakes.ts";
 import { createWorld, type World } from "../../support/world.ts";
 import { textOf } from "../tidy/files.ts";
+
+failOnMistakes();
 
 const [RECIPE = ""] =
   /^## A queue for each release\n.+?(?=^## )/ms.exec(textOf("docs/operating/deployment.md")) ?? [];

@@ -5,7 +5,10 @@ import * as rpc from "../../../src/kinds/rpc/index.ts";
 import type { RegisteredTask } from "../../../src/task/define/task.ts";
 import { openCluster, until } from "../../features/fleets/cluster.ts";
 import { HANG_MS } from "../../support/hang.ts";
+import { failOnMistakes } from "../../support/no-mistakes.ts";
 import { textOf } from "../tidy/files.ts";
+
+failOnMistakes();
 
 // Plays the rollout of the fleet guide. The first letter of a node's name is its rack.
 

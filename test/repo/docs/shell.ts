@@ -5,6 +5,7 @@ import { symlink } from "node:fs/promises";
 import { delimiter, join } from "node:path";
 import { createInterface } from "node:readline";
 import { expect } from "vitest";
+import { NO_MISTAKES } from "../../support/no-mistakes.ts";
 import { ROOT, usersEnv } from "../package/installed.ts";
 import type { Running } from "./terminal.ts";
 
@@ -37,7 +38,7 @@ export function startInShell(line: string, cwd: string, env = {}): Running {
   const PATH = paths.filter((path) => !path.endsWith(join("node_modules", ".bin"))).join(delimiter);
   const child = spawn("sh", ["-c", `exec 2>&1\n${line}`], {
     cwd,
-    env: { ...usersEnv(), ...SETTINGS, PATH, ...env },
+    env: { ...usersEnv(), ...SETTINGS, ...NO_MISTAKES, PATH, ...env },
     stdio: ["ignore", "pipe", "inherit"],
     detached: true,
   });

@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { join } from "node:path";
 import { createInterface, type Interface } from "node:readline";
 import { within } from "../../features/cli/within.ts";
+import { NO_MISTAKES } from "../../support/no-mistakes.ts";
 import { ROOT } from "../tidy/files.ts";
 import { shownIn, wordsOf } from "./commands.ts";
 import type { Block } from "./pages.ts";
@@ -117,7 +118,7 @@ export function start([name = "", ...args]: readonly string[], cwd: string, env 
   const { PATH = "", HOME = "" } = process.env;
   const child = spawn("sh", ["-c", 'exec "$@" 2>&1', "sh", ...program], {
     cwd,
-    env: { PATH, HOME, ...env },
+    env: { PATH, HOME, ...NO_MISTAKES, ...env },
     stdio: ["ignore", "pipe", "inherit"],
     timeout: PROGRAM_MS_MAX,
   });

@@ -14,11 +14,14 @@ import { withinOn, withinTerminal } from "../../features/cli/within.ts";
 import { compiledProgram } from "../../support/compiled-program.ts";
 import { HANG_MS } from "../../support/hang.ts";
 import { LONG_LEASE_MS } from "../../support/leases.ts";
+import { failOnMistakes } from "../../support/no-mistakes.ts";
 import { newStoreIn, openDriverAt, postgresForFile } from "../../support/postgres-harness.ts";
 import { Program } from "../../support/program.ts";
 import { PREVIOUS_RELEASE } from "../../support/releases.ts";
 import { loadRelease } from "../../system/compat/load-release.ts";
 import { createHastyClock } from "./hasty-clock.ts";
+
+failOnMistakes();
 
 // Some tests build the previous release, or copy a store many times.
 vi.setConfig({ testTimeout: 2 * HANG_MS });

@@ -7,9 +7,12 @@ import { ORM_GUIDES, readPages } from "../../repo/docs/pages.ts";
 import { writeProject } from "../../repo/docs/project.ts";
 import { start } from "../../repo/docs/terminal.ts";
 import { ROOT } from "../../repo/tidy/files.ts";
+import { failOnMistakes } from "../../support/no-mistakes.ts";
 import { ensureLibraries } from "./packages/import-library.ts";
 import { SETUPS } from "./setups.ts";
 import { connect } from "./support.ts";
+
+failOnMistakes();
 
 const LIBRARIES = join(ROOT, "test/stores/postgres/packages/node_modules");
 const PRISMA = join(LIBRARIES, "prisma/build/index.js");
