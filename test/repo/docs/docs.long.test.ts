@@ -1,4 +1,4 @@
-import { writeFile } from "node:fs/promises";
+import { copyFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { CommanderError } from "commander";
 import { afterAll, beforeAll, expect, test } from "vitest";
@@ -21,7 +21,7 @@ const FLEET = "docs/guides/fleet.md";
 const ENQUEUE = `npx etask enqueue file.copy --input '{"parts":2}' --id-prefix copy/`;
 
 /** What another terminal does while a command of {@link WATCHING} waits for something. */
-const BESIDE = { "npx tsx follow.ts": ENQUEUE, "npx etask tasks watch --prefix copy/": ENQUEUE };
+const BESIDE = { "npx tsx follow.ts": ENQUEUE };
 
 /** The blocks of other pages that are a session by themselves, by how they begin. */
 const SESSIONS = {
@@ -32,7 +32,7 @@ const SESSIONS = {
 /** What programs have in them that do not run by themselves. */
 const NOT_ALONE = [
   / from "(vitest|node:test)";/, // A test runner runs them,
-  /\.(run|listen)\(/, // They serve until they are stopped,
+  /(?<!ctx)\.(run|listen)\(/, // They serve until they are stopped,
   /"(https?|etcds?|postgres):|\.(pem|proto)"/, // or need hosts or files of their reader.
 ];
 
@@ -43,6 +43,8 @@ beforeAll(async () => {
   // Other tests install the libraries that these pages need, and run them.
   const elsewhere = [FRAMEWORKS, WEB_APP, ASSISTANT_GUIDE, ...ORM_GUIDES];
   project = await writeProject(pages.filter(({ path }) => !elsewhere.includes(path)));
+  const tasksOf = (page: string) => join(project.folder, page, "tasks.ts");
+  await copyFile(tasksOf(GETTING_STARTED), tasksOf(WATCHING));
 });
 
 afterAll(() => project?.[Symbol.asyncDispose]());

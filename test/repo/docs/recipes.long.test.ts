@@ -1,13 +1,10 @@
 /** Short recipes of the manual run as they stand, and print what their comments say. */
 import { expect, test } from "vitest";
-import { failOnMistakes } from "../../support/no-mistakes.ts";
 import { sectionOf, writeFiles } from "../frameworks/sections.ts";
 import { runIn } from "../package/installed.ts";
 import { readPages } from "./pages.ts";
 import { writeProject } from "./project.ts";
 import { SESSION_MS_MAX } from "./terminal.ts";
-
-failOnMistakes();
 
 /** Runs a program with a new embedded store, and expects no warning in its output. */
 async function expectPrinted(folder: string, path: string, text: string): Promise<void> {

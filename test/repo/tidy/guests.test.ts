@@ -114,7 +114,6 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "tags",
   ],
   broker: [
-    "enqueue/enqueue-observer",
     "limits/limit-view",
     "limits/over-budget",
     "moves/accepted-value",
@@ -154,6 +153,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "steps/engine/scope",
     "steps/engine/step",
     "steps/engine/step-state",
+    "steps/repeated-enqueues",
     "steps/test-hooks",
     "streams/standalone-streams",
   ],
