@@ -61,6 +61,7 @@ import { decodingStore } from "../task/codec/decoding-store.ts";
 import { encodingStore } from "../task/codec/encoding-store.ts";
 import { APP_OVERRIDE, appDefinitionOf, DEFINITION } from "../task/define/app-definition.ts";
 import { addHost, bindUnopened } from "../task/define/bindings.ts";
+import { checkClass } from "../task/define/class-members.ts";
 import type { DelayOptions } from "../task/define/enqueue-options.ts";
 import type { TaskHandle, WaitOptions } from "../task/define/handle.ts";
 import type { Registry } from "../task/define/registry.ts";
@@ -641,6 +642,7 @@ async function openApp(plan: AppPlan): Promise<App> {
     }
   };
   try {
+    for (const task of plan.isDry ? [] : registry.tasks) checkClass(task, plan.strict);
     const definitions = await definitionsOf(plan);
     if (plan.isDry) store = await (REPLAY.loaded ?? (await REPLAY.load())).openDryStore(plan);
     else if (isOpenStore(storeOption)) store = storeOption;

@@ -283,6 +283,12 @@ export class Tasks {
    * @throws HistoryLostError (`HISTORY_LOST`) when changes after `after` are no longer known.
    */
   async *watch(options: BackendWatchOptions = {}): AsyncGenerator<TaskChange, void> {
+    if (typeof options === "string") {
+      throw new InvalidOptionsError(
+        `watch takes options; got ${shown(options)}. To follow one task, write ` +
+          "app.tasks.handle(id).watch().",
+      );
+    }
     requireKnownKeys("watch", options, ["prefix", "tag", "roots", "after", "signal"]);
     const wanted = rootTestOf(options);
     const prefix = prefixOf(options.prefix);

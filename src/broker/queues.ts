@@ -15,6 +15,7 @@ import { requireKnownKeys, shown } from "../base/values/options.ts";
 import { AGAIN, untilHeld } from "../coordination/until-held.ts";
 import type { Revision, Store } from "../store/store.ts";
 import { type IfRevision, requireUnchanged } from "../task/changes/if-revision.ts";
+import { warnOfNoAttempts } from "../task/define/retry-warning.ts";
 import { TaskRunningError } from "../task/failure.ts";
 import { requireQueue } from "../task/keys/names.ts";
 import { type AtOption, storeAsOf } from "../task/read/as-of.ts";
@@ -190,6 +191,7 @@ export class Queues {
     requireKnownKeys("set", options, [...QUEUE_OPTIONS, "ifRevision"]);
     const { ifRevision: _ifRevision, ...settings } = options;
     const change = resolveQueueOptions(settings);
+    warnOfNoAttempts(settings.retry, () => `retry of the queue ${queue}`);
     return this.#change(requireQueue(queue), change, options);
   }
 

@@ -6,6 +6,7 @@
  * enqueued, `wrap` stores its "plan", a JSON description of the combination, together with the
  * input. Any worker can then execute that plan as a workflow (see `plan.ts`).
  */
+
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { CANVAS } from "../base/values/canvas-names.ts";
@@ -18,6 +19,7 @@ import {
   type TaskOptions,
 } from "../task/define/enqueue-options.ts";
 import type { TaskHandle } from "../task/define/handle.ts";
+import { optionOf, setOption } from "../task/define/option-fields.ts";
 import { resolveStoredRetry, type StoredRetryOptions } from "../task/define/retry-policy.ts";
 import { BaseTask, type RegisteredTask } from "../task/define/task.ts";
 import {
@@ -84,8 +86,10 @@ export class CanvasTask<In, Out> extends BaseTask<In, Out> {
     // are copied to a new canvas, which passes them on to its parts.
     const derived = super.derive(extension) as BaseTask<In, Out>;
     const copy = new CanvasTask<In, Out>(this.#canvas);
-    for (const member of ["input", ...TASK_OPTIONS] as (keyof TaskOptions)[]) {
-      if (derived[member] !== undefined) Object.assign(copy, { [member]: derived[member] });
+    if (derived.input !== undefined) Object.assign(copy, { input: derived.input });
+    for (const option of TASK_OPTIONS) {
+      const value = optionOf(derived, option);
+      if (value !== undefined) setOption(copy, option, value);
     }
     if ((derived.isolate ?? "inline") !== "inline") throw refused("cannot run isolated");
     // Validates that the retry policy can be stored, because the parts get it through the plan.

@@ -6,6 +6,7 @@
  * The entry has the task's name and options, such as `{ task: "resize", queue: "images" }`, so that
  * a worker without the task's definition can start it.
  */
+
 import {
   type DelayOptions,
   type OptionWith,
@@ -15,6 +16,7 @@ import {
 } from "../task/define/enqueue-options.ts";
 import { hasBudget, type LimitsOption, limitsFollowInput } from "../task/define/limit-options.ts";
 import { warnOfStep } from "../task/define/option-warning.ts";
+import { warnOfNoAttempts } from "../task/define/retry-warning.ts";
 import type { BaseTask, RegisteredTask } from "../task/define/task.ts";
 import { changesOf, isListed, needsName } from "../task/define/variant.ts";
 import { tagsFollowInput } from "../task/tags.ts";
@@ -100,6 +102,7 @@ export function taskPlan(task: RegisteredTask, inherited: InheritedOptions): Tas
   const plan: TaskPlan = withoutUndefined([["task", name], ...PLANNED.map(fieldOf)]);
   // Warn now of options that a part ignores: the executing worker may lack the definition.
   warnOfStep(task, "part");
+  warnOfNoAttempts(policy("retry"), () => `retry of the part ${name}`);
   DEFINITIONS.set(plan, task);
   return plan;
 }

@@ -6,11 +6,12 @@
  */
 
 import { InvalidOptionsError } from "../base/errors.ts";
+import { warnOfMistake } from "../base/events/mistakes.ts";
 import { instantMs } from "../base/time/date.ts";
 import { durationMs, TEN_YEARS_MS } from "../base/time/duration.ts";
 import { requireKnownKeys, requireOneOf, shown } from "../base/values/options.ts";
 import { payloadOf } from "../base/values/payload.ts";
-import { type ClaimOptions, cancelsHolder, resolveClaim } from "../task/define/claim.ts";
+import { type ClaimOptions, cancelsHolder, resolveClaimWithWarning } from "../task/define/claim.ts";
 import {
   type DelayOptions,
   type KeyedOptions,
@@ -20,6 +21,7 @@ import {
 } from "../task/define/enqueue-options.ts";
 import { parseWith } from "../task/define/input.ts";
 import { resolveLimits, withSuccessorLimit } from "../task/define/limit-options.ts";
+import { warnOfNoAttempts } from "../task/define/retry-warning.ts";
 import type { RegisteredTask } from "../task/define/task.ts";
 import { withChanges } from "../task/define/variant.ts";
 import type { ClaimKind } from "../task/keys/claim-keys.ts";
@@ -148,7 +150,13 @@ function resolveClaims(
 ): Pick<DefinitionRecord, ClaimKind> {
   const overrides = options.unique === undefined ? {} : { unique: options.unique };
   const definition = { unique, throttle, debounce } as ClaimOptions;
-  const claim = resolveClaim(definition, overrides, input);
+  const { claim, fieldAsKey } = resolveClaimWithWarning(definition, overrides, input) ?? {};
+  if (fieldAsKey) {
+    const warning =
+      `${fieldAsKey.option} of a schedule is the fixed key "${fieldAsKey.field}", not the value ` +
+      "of that field of its input. Pass the value itself.";
+    warnOfMistake({ kind: "key-names-field", warning });
+  }
   if (!claim) return {};
   if (cancelsHolder(claim)) {
     throw new InvalidOptionsError(
@@ -248,6 +256,14 @@ function resolveTaskOptions(
   const merged = withChanges(task, Object.fromEntries(pairs));
   const { settings, expiresInMs } = resolveDelayOptions("run" in task ? task : undefined, merged);
   requireExpiryAfterJitter(expiresInMs, jitterMs);
+  warnOfNoAttempts(merged.retry, () => `retry of a schedule of ${task.name}`);
+  // compat(api): `delay` refuses this, but released schedules must keep running.
+  if (settings.whileDrained && "run" in task && !Object(task).callsAgent) {
+    const warning =
+      `whileDrained of a schedule of ${task.name} is ignored, because it only applies to an ` +
+      "rpcTask. Set it on the task that calls the agent.";
+    warnOfMistake({ kind: "ignored-option", warning });
+  }
   return expiresInMs === undefined ? settings : { ...settings, expiresInMs };
 }
 

@@ -19,6 +19,7 @@ import { runStandalone } from "../worker/run/standalone.ts";
 import { stepMethods } from "../worker/steps/engine/methods.ts";
 import type { RunningTry } from "../worker/steps/engine/scope.ts";
 import { StandaloneStreams } from "../worker/streams/standalone-streams.ts";
+import { checkTask } from "./check-task.ts";
 import { asStored, GivenResults, GivenSteps } from "./given-steps.ts";
 import { HandlerIo } from "./handler-io.ts";
 import { printHandlerWarnings } from "./handler-warnings.ts";
@@ -86,13 +87,14 @@ export async function runHandler(
   requireKnownKeys("runHandler", options, ["steps", "strict", ...CONTEXT_FIELDS]);
   const { steps = {}, strict = false, ...ofContext } = options;
   const { attempt = 1, signal = new AbortController().signal, ...fields } = ofContext;
+  checkTask(task, requireBoolean("strict", strict));
   const parsedInput = await parseWith(task.input, `input of ${task.name}`, throughJson(input));
   const { name, queue = "default", priority = 5 } = task;
   const identity = { id: fields.id ?? "test", name, queue, priority };
   const givenSteps = new GivenSteps(steps);
   const standalone = {
     task,
-    refusesMistakes: requireBoolean("strict", strict),
+    refusesMistakes: strict,
     spec: { ...identity, input: throughJson(input), createdAt: systemClock.now() },
     io: new HandlerIo(),
     openStore: (clock: Clock) => createMemoryStorage({ clock }).open(),

@@ -182,12 +182,13 @@ export interface Events {
   "etask:task:unattended": { id: string; name: string; queue: string; why: string };
   /**
    * An unhandled error came from the handler of this task, or from something that it shares with
-   * others; where that is not known, from one of `tasks`. It ends the process, unless the program
-   * or Node's options decide otherwise.
+   * others. With `isSourceUnknown`, it came from the main program or from one of `tasks`. It ends
+   * the process, unless the program or Node's options decide otherwise.
    */
   "etask:task:stray": {
     tasks: readonly { readonly id: string; readonly name: string }[];
     error: unknown;
+    isSourceUnknown?: true;
   };
   /** The store refused the outcome or progress of an attempt that no longer holds its task. */
   "etask:task:stale": { id: string; attempt: number; worker: string; what: string };

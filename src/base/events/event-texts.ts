@@ -102,11 +102,14 @@ export const LOG_LINES: {
   "etask:task:taken": ["debug", "task taken"],
   "etask:task:finished": ({ state }) => FINISHED[state] ?? ["info", "attempt finished"],
   "etask:task:unattended": ({ why }) => ["warn", `no worker has started the task yet: ${why}`],
-  "etask:task:stray": ({ tasks }) => {
+  "etask:task:stray": ({ tasks, isSourceUnknown }) => {
     const named = tasks.map(({ id, name }) => `${id} (${name})`);
     const source = named.length === 1 ? "task" : "one of the tasks";
-    const where = `${source} ${firstFew(named, 10)}, or from code shared with other tasks`;
-    return ["error", `an unhandled error came from ${where}; is an await missing?`];
+    const listed = `${source} ${firstFew(named, 10)}`;
+    const origin = isSourceUnknown
+      ? `has an unknown source: the main program, or ${listed}`
+      : `came from ${listed}, or from code shared with other tasks`;
+    return ["error", `an unhandled error ${origin}; is an await missing?`];
   },
   "etask:task:stale": ["warn", "rejected a write from an attempt that no longer holds its task"],
   "etask:task:rescued": ["warn", "recovered a task from a lost worker"],

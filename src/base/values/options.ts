@@ -68,15 +68,18 @@ export function requireKnownKeys(what: string, given: object, known: readonly st
   }
   for (const key of Object.keys(given)) {
     if (known.includes(key)) continue;
-    const fits = (needed: readonly string[]) => needed.every((each) => known.includes(each));
-    const advice = OTHER_QUEUES_OPTIONS.find(
-      ([names, needed]) => names.includes(key) && fits(needed),
-    )?.[2];
+    const advice = adviceForOption(key, known);
     const hint = advice === undefined ? "" : ` ${advice}`;
     throw new InvalidOptionsError(
       `${what} has no option ${shown(key)}; known options: ${known.join(", ")}.${hint}`,
     );
   }
+}
+
+/** What to write instead of the unknown option `key`, in a call that takes the `known` ones. */
+export function adviceForOption(key: string, known: readonly string[]): string | undefined {
+  const fits = (needed: readonly string[]) => needed.every((each) => known.includes(each));
+  return OTHER_QUEUES_OPTIONS.find(([names, needed]) => names.includes(key) && fits(needed))?.[2];
 }
 
 /**
@@ -108,6 +111,17 @@ const OTHER_QUEUES_OPTIONS: readonly (readonly [
   advice: string,
 ])[] = [
   [["delay", "countdown", "startAfter"], ["in"], 'To start later, write in: "5s".'],
+  [
+    ["delay"],
+    ["retry"],
+    'For a pause between attempts, write retry: { attempts: 5, delay: "1s" }. To start later, pass in: "5s" to delay(), or call ctx.sleep before a step.',
+  ],
+  [["onFailure", "onFail", "onError"], ["onFailed"], "Use onFailed."],
+  [
+    ["name", "input", "queue", "priority", "retry", "timeout", "limit", "unique", "atMostOnce"],
+    ["agent", "beforeCall"],
+    "Write it as a field of the class.",
+  ],
   [["eta", "runAt"], ["at", "idPrefix"], "Use at."],
   [["jobId"], ["id"], "Use id."],
   [["handler"], ["run"], "Use run."],

@@ -184,14 +184,14 @@ export function exitedPart(worker: string, alive: Guard): Part {
 
 /**
  * Records which task's unhandled error is ending the worker's process, so that only this task is
- * blamed. If it belongs to another worker in the same process, the record names no task.
+ * blamed. If it is the main program's, or belongs to another worker, the record names no task.
  */
 export function unhandledErrorPart(
   worker: string,
-  { id, position, state }: Pick<Attempt, "id" | "position" | "state">,
+  cause: Pick<Attempt, "id" | "position" | "state"> | undefined,
   alive: Guard,
 ): Part {
-  const queues = state.worker === worker ? { [position.queue]: [id] } : {};
+  const queues = cause?.state.worker === worker ? { [cause.position.queue]: [cause.id] } : {};
   return { guards: [alive], writes: [put(unhandledErrorKey(worker), encodeRecord({ queues }))] };
 }
 

@@ -6,6 +6,7 @@
  * everything that may depend on the input is computed: the *claim* (the key of `unique`, `throttle`
  * or `debounce`), the limits, the tags, and the agent that an `rpcTask` will call.
  */
+
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import type { BytesMax } from "../../base/values/payload.ts";
@@ -16,6 +17,7 @@ import { type ResolvedDelayOptions, resolveDelayOptions } from "./enqueue-option
 import type { EnqueueRequest } from "./enqueuer.ts";
 import { schemaOutput } from "./input.ts";
 import { resolveLimits, withSuccessorLimit } from "./limit-options.ts";
+import { warnOfNoAttempts } from "./retry-warning.ts";
 import type { DelayOptions, TaskOptions } from "./task-options.ts";
 import { withChanges } from "./variant.ts";
 
@@ -67,7 +69,9 @@ export function createRequestBuilder(
   const task: RequestedTask = isByName ? { name: taskOrName } : taskOrName;
   const { name } = task;
   // `withChanges` adds the retry policy and timeout of a task that was derived without a new name.
-  const options = resolveDelayOptions(isByName ? undefined : task, withChanges(task, call));
+  const given = withChanges(task, call);
+  const options = resolveDelayOptions(isByName ? undefined : task, given);
+  if (given.retry) warnOfNoAttempts(given.retry, () => `retry of a call of ${name}`);
   if (options.settings.whileDrained && !isByName && !task.callsAgent) {
     throw new InvalidOptionsError(
       `whileDrained only applies to an rpcTask, and ${name} is not one. Set it on the task that ` +

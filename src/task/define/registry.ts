@@ -6,11 +6,13 @@
  * `declareTask`) may be listed together with its implementation, which then takes precedence. And
  * all canvases (tasks composed with `chain` or `group`) share one name.
  */
+
 import { EtaskError, InvalidOptionsError } from "../../base/errors.ts";
 import { firstFew } from "../../base/text/first-few.ts";
 import { CANVAS } from "../../base/values/canvas-names.ts";
 import { shown } from "../../base/values/options.ts";
 import { hookNameOf, taskNameOfHook } from "../keys/hook-names.ts";
+import { adviceForClass } from "./class-members.ts";
 import { hookTaskOf } from "./hook-task.ts";
 import { type RegisteredTask, requireValidTask } from "./task.ts";
 import { markKnownToWorkers } from "./variant.ts";
@@ -99,10 +101,10 @@ export class Registry {
   }
 
   #add(task: RegisteredTask): void {
-    if (typeof task?.run !== "function" || typeof task.bind !== "function") {
+    if (typeof task !== "object" || typeof task?.run !== "function" || !task.bind) {
       throw new InvalidOptionsError(
         "tasks must contain tasks created with defineTask, or instances of classes that extend " +
-          `BaseTask; got ${shown(task)}.`,
+          `BaseTask; got ${shown(task)}.${adviceForClass(task)}`,
       );
     }
     requireValidTask(task);

@@ -9,6 +9,7 @@
  * - {@link RegisteredTask} is the untyped view of any task that apps and workers use. It documents
  *   the internal fields.
  */
+
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import type { Arrived, ArrivesSo, InputMistake, OnlyIfChanged } from "../../base/async/arrived.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -18,6 +19,7 @@ import { inputOf } from "../read/task-payloads.ts";
 import { type BatchLimits, refuseIsolatedBatch } from "./batch-limits.ts";
 import { bindTask, enqueuerOf } from "./bindings.ts";
 import { overridesClaim } from "./claim.ts";
+import { noteBase, noteSuperArguments } from "./class-members.ts";
 import type { TaskContext } from "./context.ts";
 import type { Handler, HintedDefinition, TaskDefinition, TaskExtension } from "./definition.ts";
 import { checkTaskOptions, TASK_OPTIONS } from "./enqueue-options.ts";
@@ -36,6 +38,7 @@ import {
   type Source,
 } from "./inputs.ts";
 import { declaredLimits } from "./limit-options.ts";
+import { type OptionFields, optionOf, setOption } from "./option-fields.ts";
 import type { Directive } from "./outcome.ts";
 import { replayOptionOf, requireReplayMode } from "./replay.ts";
 import type { Signal } from "./signal.ts";
@@ -65,6 +68,7 @@ export abstract class BaseTask<In = unknown, Out = unknown, Progress = unknown, 
   abstract readonly name: string;
   /** Schema of the input, checked when the task is enqueued and again before it runs. */
   readonly input?: StandardSchemaV1 | undefined;
+  // A new option gets no field here, see `option-fields.ts`.
   readonly queue?: string;
   readonly priority?: number;
   readonly idPrefix?: string;
@@ -95,6 +99,11 @@ export abstract class BaseTask<In = unknown, Out = unknown, Progress = unknown, 
   readonly agentOf?: (input: never) => string | undefined;
   /** The stack trace of its definition, to find a handler that does not stop when it must. */
   readonly origin: string = new Error("Defined").stack ?? "";
+
+  /** Takes no options: they are fields. */
+  constructor(...ignored: []) {
+    noteSuperArguments(this, ignored);
+  }
 
   /**
    * Does the work. The return value is the task's result and must be JSON; an error fails the
@@ -341,13 +350,14 @@ class DefinedTask<In, Out, Progress> extends BaseTask<In, Out, Progress> {
   constructor(definition: TaskDefinition<In, Out, Progress> & { input?: StandardSchemaV1 }) {
     super();
     requireKnownKeys("defineTask", definition, DEFINITION_KEYS);
-    const { name, input, progress: _typeOnly, run, ...options } = definition;
+    const { name, input, progress: _typeOnly, run, replay, ...options } = definition;
     requireFunction("run", run, "(the task's handler)");
-    requireReplayMode(options.replay);
+    requireReplayMode(replay);
     this.name = name;
     this.input = input;
     this.#run = run;
-    Object.assign(this, options);
+    Object.assign(this, replayOptionOf({ replay }));
+    for (const [option, value] of Object.entries(options)) setOption(this, option, value);
   }
 
   override run(
@@ -383,6 +393,7 @@ class DerivedTask extends BaseTask {
     this.input = input ?? base.input;
     this.#base = base;
     this.#extension = extension;
+    noteBase(this, base);
     // Under the base task's name, this task belongs to the same apps and the same declaration.
     noteDerived(this, base, extension);
     const declaration = base.isDeclaration ? base : base.declaration;
@@ -391,8 +402,9 @@ class DerivedTask extends BaseTask {
     Object.assign(this, replayOptionOf(base), replayOptionOf(options));
     this.#inheritInternalFields();
     for (const option of TASK_OPTIONS as readonly (keyof TaskOptions)[]) {
-      const value = options[option] ?? (overridesClaim(options, option) ? undefined : base[option]);
-      if (value !== undefined) Object.assign(this, { [option]: value });
+      const inherited = overridesClaim(options, option) ? undefined : optionOf(base, option);
+      const value = options[option] ?? inherited;
+      if (value !== undefined) setOption(this, option, value);
     }
     if (!options.onFailed && base.onFailed) this.onFailed = base.onFailed.bind(base);
   }
@@ -515,7 +527,7 @@ export function requireValidTask<Task extends RegisteredTask>(task: Task): Task 
 }
 
 /** A task as an app sees it, without its types. */
-export interface RegisteredTask extends TaskOptions {
+export interface RegisteredTask extends OptionFields {
   readonly name: string;
   readonly input?: StandardSchemaV1 | undefined;
   /** The stack trace of its definition. */

@@ -59,7 +59,8 @@ test.each([
       expect(await worker.ended).toBe(1);
       await dropSessions(world.app);
       // Before Node 24 it is known from the second time on.
-      const first = deaths > 0 || IS_KNOWN ? "came from task" : "came from one of the tasks";
+      const first =
+        deaths > 0 || IS_KNOWN ? "came from task" : "the main program, or one of the tasks";
       expect(await worker.line(new RegExp(`${first}.* ${stray.id} \\(stray\\)`))).toBeTruthy();
       // The place is that of the program.
       const shown = worker.lines.findIndex((line) => line.startsWith("Error: left alone"));

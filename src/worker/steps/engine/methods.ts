@@ -28,6 +28,7 @@ import { optionsFor } from "../../../task/define/enqueue-options.ts";
 import { requireSchema } from "../../../task/define/input.ts";
 import { isSource } from "../../../task/define/inputs.ts";
 import { resolveStoredRetry } from "../../../task/define/retry-policy.ts";
+import { warnOfNoAttempts } from "../../../task/define/retry-warning.ts";
 import type { Signal } from "../../../task/define/signal.ts";
 import type {
   MapOptions,
@@ -347,6 +348,8 @@ function parseUndo(name: string, options: UncheckedOptions): Undo | undefined {
   if (typeof ifUnsure !== "boolean") {
     throw misused(`Step ${name}: undoIfUnsure must be true or false`, ifUnsure);
   }
+  if (retry) warnOfNoAttempts(retry, () => `retry of the step ${name}`);
+  if (undoRetry) warnOfNoAttempts(undoRetry, () => `undoRetry of the step ${name}`);
   if (undo === undefined && undoRetry === undefined && !ifUnsure) return undefined;
   if (typeof undo !== "function") {
     const option = ifUnsure ? "undoIfUnsure" : "undoRetry";

@@ -1,0 +1,157 @@
+/**
+ * Checks a task that is written as a class. `defineTask` refuses what it does not know, but a class
+ * may have any member. This finds those that look like options and have no effect.
+ */
+import { InvalidOptionsError } from "../../base/errors.ts";
+import { errorOrWarning, userLineIn, warnOfMistake } from "../../base/events/mistakes.ts";
+import { adviceForOption, shown } from "../../base/values/options.ts";
+import { isOptionField } from "./option-fields.ts";
+import { TASK_OPTIONS } from "./option-table.ts";
+import { replayOptionOf } from "./replay.ts";
+
+type Members = Readonly<Record<string, unknown>>;
+
+interface IgnoredMember {
+  readonly what: string;
+  readonly advice: string;
+}
+
+/** What etask reads from an instance. */
+const KNOWN = ["input", "run", "replay", "mapError", ...TASK_OPTIONS];
+/** The fields of `BaseTask` that are no options. */
+const OTHER_FIELDS = ["origin", "batch", "isDeclaration", "declaration", "callsAgent", "agentOf"];
+const METHODS = ["run", "mapError", "onFailed"];
+
+const SUPER_OPTIONS = new WeakMap<object, object>();
+const BASES = new WeakMap<object, object>();
+
+/** Remembers what a subclass has passed to the constructor of `BaseTask`, which takes nothing. */
+export function noteSuperArguments(task: object, given: readonly unknown[]): void {
+  for (const each of given) {
+    if (typeof each === "object" && each !== null) SUPER_OPTIONS.set(task, each);
+  }
+}
+
+/** Remembers the base of a derived task, so that the base's class is checked with it. */
+export function noteBase(task: object, base: object): void {
+  BASES.set(task, base);
+}
+
+/** Says what to write if `given` is a task's class or lacks a handler; otherwise returns "". */
+export function adviceForClass(given: unknown): string {
+  if (typeof given === "function" && typeof given.prototype?.delayMany === "function")
+    return ` Pass an instance: new ${given.name}().`;
+  const { delayMany, run, constructor: taskClass } = Object(given);
+  if (typeof delayMany !== "function" || typeof run === "function") return "";
+  return ` The class ${taskClass.name} has no handler. Add the method run(input, ctx).`;
+}
+
+/**
+ * Warns of the members of a task's class that have no effect.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) if `isStrict`, and one is certainly ignored.
+ */
+export function checkClass(task: object, isStrict: boolean | undefined): void {
+  const base = BASES.get(task);
+  if (base) checkClass(base, isStrict);
+  const members = task as Members;
+  const prototypes = subclassPrototypesOf(task);
+  const mistakeOf = ({ what, advice }: IgnoredMember) => {
+    // The line is no `at`: all members share it, and so do the subclasses of one class.
+    const line = userLineIn(String(members.origin));
+    const owner = `the class ${task.constructor.name}${line ? ` (${line})` : ""}`;
+    return { kind: "ignored-member", warning: `In ${owner}, ${what} is ignored. ${advice}` };
+  };
+  const doubtful = [...staticOptions(members, prototypes), ...guessedNames(members, prototypes)];
+  for (const member of doubtful) warnOfMistake(mistakeOf(member));
+  for (const member of [...superOptions(members), ...hiddenMembers(members, prototypes)]) {
+    const error = errorOrWarning(isStrict, mistakeOf(member), InvalidOptionsError);
+    if (error) throw error;
+  }
+}
+
+/** The prototypes of a task's classes, without that of the root class, `BaseTask`. */
+function subclassPrototypesOf(task: object): object[] {
+  const chain: object[] = [];
+  for (let each = Object.getPrototypeOf(task); each; each = Object.getPrototypeOf(each)) {
+    chain.push(each);
+  }
+  return chain.slice(0, -2);
+}
+
+/** What to write for a name that looks like an option, unless the task has that option. */
+function adviceFor(task: Members, name: string): string | undefined {
+  if (!KNOWN.includes(name)) return adviceForGuess(name);
+  if (task[name] !== undefined) return undefined;
+  if (METHODS.includes(name)) return `Write it as a method of the instance: ${name}(…) { … }.`;
+  const isField = isOptionField(name) || !TASK_OPTIONS.includes(name);
+  return isField
+    ? `Write it as a field of the instance: ${name} = ….`
+    : `Set it with derive({ ${name}: … }).`;
+}
+
+function adviceForGuess(name: string): string | undefined {
+  const advice = adviceForOption(name, KNOWN);
+  return advice && `${advice} In a class, options are members of the instance.`;
+}
+
+function superOptions(task: Members): IgnoredMember[] {
+  const given = Object.entries(SUPER_OPTIONS.get(task) ?? {});
+  return given.flatMap(([name, value]) => {
+    // The constructor may have copied the option to a member of its own.
+    const isLost = value !== undefined && task[name] === undefined;
+    const advice = isLost && adviceFor(task, name);
+    return advice ? [{ what: `super({ ${name} })`, advice }] : [];
+  });
+}
+
+/** The fields of `BaseTask` are set on the instance, so they hide what a prototype has. */
+function hiddenMembers(task: Members, prototypes: readonly object[]): IgnoredMember[] {
+  return namesIn(prototypes).flatMap((name) => {
+    const isHidden = Object.hasOwn(task, name) && (task[name] === undefined || name === "origin");
+    const isOption = name === "input" || isOptionField(name);
+    if (!isHidden || !(isOption || OTHER_FIELDS.includes(name))) return [];
+    const advice = isOption ? adviceFor(task, name) : "Rename it.";
+    const what = `the getter or method ${name}`;
+    return [{ what, advice: `A field of BaseTask hides it. ${advice}` }];
+  });
+}
+
+function staticOptions(task: Members, prototypes: readonly object[]): IgnoredMember[] {
+  return namesIn(prototypes.map((each) => each.constructor)).flatMap((name) => {
+    const advice = adviceFor(task, name);
+    // Compilers rename a class inside its own body, so any receiver counts.
+    if (!advice || isRead(prototypes, "[\\w$]+", name)) return [];
+    return [{ what: `static ${name}`, advice }];
+  });
+}
+
+/** The members that have the name of another task queue's option, or an invalid `replay`. */
+function guessedNames(task: Members, prototypes: readonly object[]): IgnoredMember[] {
+  // A subclass may override the method `delay`.
+  const names = namesIn([task, ...prototypes]).filter((name) => name !== "delay");
+  return names.flatMap((name) => {
+    const advice = name === "replay" ? adviceForReplay(task) : adviceForGuess(name);
+    if (!advice || isRead(prototypes, "(?:_?this\\d*|self|that|super)", name)) return [];
+    return [{ what: `the member ${name}`, advice }];
+  });
+}
+
+function adviceForReplay(task: Members): string | undefined {
+  const { value } = Object.getOwnPropertyDescriptor(task, "replay") ?? {};
+  if (typeof value !== "string" || replayOptionOf(task).replay) return undefined;
+  return `Write replay = "strict" or "lenient"; got ${shown(value)}.`;
+}
+
+function namesIn(objects: readonly object[]): string[] {
+  return [...new Set(objects.flatMap((each) => Object.getOwnPropertyNames(each)))];
+}
+
+/** Whether the source of these classes reads `name` from something that matches `receiver`. */
+function isRead(prototypes: readonly object[], receiver: string, name: string): boolean {
+  const access = `(?:\\??\\.${name}\\b|(?:\\?\\.)?\\[["'\`]${name}["'\`]\\])`;
+  const member = `\\b${receiver}\\s*${access}(?!\\s*=[^=])`;
+  const destructured = `[{,]\\s*${name}\\b[^;]*?\\}\\s*=\\s*${receiver}`;
+  const read = new RegExp(`${member}|${destructured}`);
+  return prototypes.some((each) => read.test(String(each.constructor)));
+}

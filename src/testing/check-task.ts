@@ -1,0 +1,34 @@
+/** Gives a task under `runHandler` the checks that `createApp` would give it. */
+import { InvalidOptionsError } from "../base/errors.ts";
+import { warnOfMistake } from "../base/events/mistakes.ts";
+import { shown } from "../base/values/options.ts";
+import { adviceForClass, checkClass } from "../task/define/class-members.ts";
+import { warnOfNoAttempts } from "../task/define/retry-warning.ts";
+import { type RegisteredTask, requireValidTask } from "../task/define/task.ts";
+import { printHandlerWarnings } from "./handler-warnings.ts";
+
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) if it has no handler, or as `checkClass`. */
+export function checkTask(task: RegisteredTask, isStrict: boolean): void {
+  if (typeof task?.run !== "function" || typeof task === "function") {
+    const advice = adviceForClass(task);
+    throw new InvalidOptionsError(`runHandler takes a task first; got ${shown(task)}.${advice}`);
+  }
+  const stopPrinting = printHandlerWarnings();
+  try {
+    checkClass(task, isStrict);
+    warnIfInvalid(task);
+    warnOfNoAttempts(task.retry, () => `retry of ${task.name}`);
+  } finally {
+    stopPrinting();
+  }
+}
+
+/** compat(api): only warns, because released tests may run such a task. */
+function warnIfInvalid(task: RegisteredTask): void {
+  try {
+    requireValidTask(task);
+  } catch (error) {
+    const warning = `createApp would refuse the task ${task.name}: ${(error as Error).message}`;
+    warnOfMistake({ kind: "invalid-definition", warning });
+  }
+}

@@ -1,0 +1,146 @@
+import { expect, test } from "vitest";
+import { BaseTask, createApp, defineTask } from "../../../src/index.ts";
+import { RpcTask } from "../../../src/kinds/rpc/rpc-task-class.ts";
+import { isOptionField, optionOf, setOption } from "../../../src/task/define/option-fields.ts";
+import { runHandler } from "../../../src/testing/run-handler.ts";
+import { noteMistakes } from "../../support/mistakes.ts";
+import { createWorld } from "../../support/world.ts";
+
+/** The classes as plain JavaScript sees them. */
+type Untyped = new (...options: unknown[]) => object;
+const Base = BaseTask as unknown as Untyped;
+const Rpc = RpcTask as unknown as Untyped;
+const RETRY = { attempts: 3 };
+const CALL = { agent: "n7", method: "trim" };
+
+class Job extends Base {
+  name = "job";
+  run(): unknown {
+    return 1;
+  }
+}
+class Static extends Job {
+  static retry = RETRY;
+}
+class Guessed extends Job {
+  retries = 3;
+  concurrency = 1;
+  cron = "0 3 * * *";
+  onFailure() {}
+}
+class Misspelled extends Job {
+  replay = "strct";
+}
+class Getter extends Job {
+  get retry() {
+    return RETRY;
+  }
+}
+class Method extends Job {
+  unique() {
+    return "key";
+  }
+}
+class Passed extends Job {
+  constructor() {
+    super({ retry: RETRY });
+  }
+}
+class Trim extends Rpc {
+  static timeout = "1m";
+  name = "trim";
+  maxRetries = 2;
+}
+
+async function warningsOf(task: object, strict: boolean): Promise<string[]> {
+  using mistakes = noteMistakes();
+  await using world = createWorld();
+  await world.app([task as BaseTask], { strict });
+  return mistakes.seen.map(({ warning }) => warning);
+}
+
+const matching = (patterns: RegExp[]) => patterns.map((each) => expect.stringMatching(each));
+
+test.each<[string, object, RegExp[]]>([
+  ["a static option", new Static(), [/Static \(.*classes\.test\.ts:\d+.*static retry.*retry = /]],
+  ["a derived task's base", (new Static() as never as BaseTask).derive({}), [/static retry/]],
+  [
+    "other names",
+    new Guessed(),
+    [/retries.*attempts: 5/, /concurrency.*running: 5/, /cron.*defineSchedule/, /Use onFailed/],
+  ],
+  ["an invalid replay", new Misspelled(), [/replay = "strict".*"strct"/]],
+  ["an RpcTask", new Trim(CALL), [/static timeout/, /maxRetries.*attempts: 5/]],
+])("classes: %s only warns, even under strict", async (_what, task, expected) => {
+  expect(await warningsOf(task, true)).toEqual(matching(expected));
+});
+
+test.each<[string, object, RegExp]>([
+  ["a getter", new Getter(), /getter or method retry is ignored.*retry = /],
+  ["a method", new Method(), /getter or method unique is ignored/],
+  ["an option for super", new Passed(), /super\(\{ retry \}\) is ignored.*retry = /],
+])("classes: %s warns, and is an error under strict", async (_what, given, text) => {
+  const task = given as BaseTask<void>;
+  expect(await warningsOf(task, false)).toEqual(matching([text]));
+  expect([task.retry, task.unique]).toEqual([undefined, undefined]);
+  await expect(createApp({ store: "memory:", tasks: [task], strict: true })).rejects.toThrow(text);
+  await expect(runHandler(task, undefined, { strict: true })).rejects.toThrow(text);
+  using mistakes = noteMistakes();
+  expect([await runHandler(task), await runHandler(task)]).toEqual([1, 1]);
+  expect(mistakes.seen.map(({ warning }) => warning)).toEqual(matching([text]));
+});
+
+test("classes: members that the class uses, and real options, raise no warning", async () => {
+  class Right extends Job {
+    static timeout = 5;
+    static retry = RETRY;
+    retry = Right.retry;
+    strict = "the user's own";
+    options = { width: 100 };
+    concurrency = 2;
+    retries = 1;
+    constructor(options: object) {
+      super(options);
+      Object.assign(this, options);
+    }
+    override run() {
+      const { retries } = this;
+      return [retries, this.concurrency, Right.timeout, this.onFailure()];
+    }
+    onFailure() {}
+    onFailed() {}
+    delay() {}
+  }
+  expect(await warningsOf(new Right({ queue: "mail", db: {} }), true)).toEqual([]);
+});
+
+test("classes: a class itself, or one without run, is refused with advice", async () => {
+  class Idle extends Base {
+    name = "idle";
+  }
+  for (const [task, advice] of [
+    [Job, "Pass an instance: new Job()."],
+    [new Idle(), "The class Idle has no handler. Add the method run(input, ctx)."],
+  ] as [never, string][]) {
+    await expect(createApp({ store: "memory:", tasks: [task] })).rejects.toThrow(advice);
+    await expect(runHandler(task)).rejects.toThrow(advice);
+  }
+  expect(() => new Trim({ ...CALL, retry: RETRY })).toThrow("Write it as a field of the class.");
+  expect(() => defineTask({ name: "t", run() {}, onFailure() {} } as never)).toThrow("onFailed.");
+});
+
+test("classes: runHandler warns of a definition that createApp refuses", async () => {
+  using mistakes = noteMistakes();
+  expect(await runHandler(Object.assign(new Job(), { retry: 3 }) as never)).toBe(1);
+  expect(mistakes.seen).toMatchObject([{ warning: expect.stringContaining("attempts: 3") }]);
+});
+
+test("classes: a later option is no field, and leaves a member of its name alone", () => {
+  expect(Object.keys(new Job()).filter((name) => !isOptionField(name))).toEqual(
+    "input batch isDeclaration declaration callsAgent agentOf origin name".split(" "),
+  );
+  const task = Object.assign(new Job(), { later: "the user's own" });
+  expect(optionOf(task, "later")).toBeUndefined();
+  setOption(task, "later", 5);
+  expect([optionOf(task, "later"), task.later]).toEqual([5, "the user's own"]);
+});
