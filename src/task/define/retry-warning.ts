@@ -7,7 +7,7 @@ import { userLineIn, warnOfMistake } from "../../base/events/mistakes.ts";
 /** Enough frames to get from a step or a schedule back to the user's call. */
 const FRAMES = 30;
 
-/** `subject` names the policy, as in "retry of the step charge". It is called only for a warning. */
+/** `subject` names the policy, as in "retry of the step charge". Only a warning calls it. */
 export function warnOfNoAttempts(retry: unknown, subject: () => string): void {
   if (typeof retry !== "object" || retry === null || Object(retry).attempts !== undefined) return;
   const warning =

@@ -20,7 +20,7 @@ import { listenFirst } from "../../base/process/listen-first.ts";
 import { systemClock } from "../../base/time/clock.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import { handlers } from "../../task/attempts/attempt-here.ts";
-import { lossesOf } from "../../task/records/current.ts";
+import { lossesOf, writtenOffAttempts } from "../../task/records/current.ts";
 import { ownerOfError } from "../steps/engine/loose-failures.ts";
 
 /** An exit within this time is blamed on an unhandled error. The program may clean up first. */
@@ -215,7 +215,7 @@ function report(error: unknown, source: Attempt | undefined): void {
 function sparesRunningTasks(): boolean {
   const scopes = [...running.items];
   const isSpared = ({ isTraced, attempt: { state } }: HandlerScope) =>
-    isTraced && (state.spent ?? 0) < SPARED_MAX;
+    isTraced && writtenOffAttempts(state) < SPARED_MAX;
   return scopes.length > 0 && scopes.every(isSpared);
 }
 

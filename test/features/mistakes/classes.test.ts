@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { BaseTask, createApp, defineTask } from "../../../src/index.ts";
-import { RpcTask } from "../../../src/kinds/rpc/rpc-task-class.ts";
+import { createApp, defineTask, BaseTask as Task } from "../../../src/index.ts";
+import { RpcTask as TypedRpcTask } from "../../../src/kinds/rpc/rpc-task-class.ts";
 import { isOptionField, optionOf, setOption } from "../../../src/task/define/option-fields.ts";
 import { runHandler } from "../../../src/testing/run-handler.ts";
 import { noteMistakes } from "../../support/mistakes.ts";
@@ -8,45 +8,57 @@ import { createWorld } from "../../support/world.ts";
 
 /** The classes as plain JavaScript sees them. */
 type Untyped = new (...options: unknown[]) => object;
-const Base = BaseTask as unknown as Untyped;
-const Rpc = RpcTask as unknown as Untyped;
+const BaseTask = Task as unknown as Untyped;
+const RpcTask = TypedRpcTask as unknown as Untyped;
 const RETRY = { attempts: 3 };
 const CALL = { agent: "n7", method: "trim" };
 
-class Job extends Base {
+class Job extends BaseTask {
   name = "job";
   run(): unknown {
     return 1;
   }
 }
-class Static extends Job {
+class Static extends BaseTask {
+  name = "job";
+  run = () => 1;
   static retry = RETRY;
 }
-class Guessed extends Job {
+class Guessed extends BaseTask {
+  name = "job";
+  run = () => 1;
   retries = 3;
   concurrency = 1;
   cron = "0 3 * * *";
   onFailure() {}
 }
-class Misspelled extends Job {
+class Misspelled extends BaseTask {
+  name = "job";
+  run = () => 1;
   replay = "strct";
 }
-class Getter extends Job {
+class Getter extends BaseTask {
+  name = "job";
+  run = () => 1;
   get retry() {
     return RETRY;
   }
 }
-class Method extends Job {
+class Method extends BaseTask {
+  name = "job";
+  run = () => 1;
   unique() {
     return "key";
   }
 }
-class Passed extends Job {
+class Passed extends BaseTask {
+  name = "job";
+  run = () => 1;
   constructor() {
     super({ retry: RETRY });
   }
 }
-class Trim extends Rpc {
+class Trim extends RpcTask {
   static timeout = "1m";
   name = "trim";
   maxRetries = 2;
@@ -55,7 +67,7 @@ class Trim extends Rpc {
 async function warningsOf(task: object, strict: boolean): Promise<string[]> {
   using mistakes = noteMistakes();
   await using world = createWorld();
-  await world.app([task as BaseTask], { strict });
+  await world.app([task as Task], { strict });
   return mistakes.seen.map(({ warning }) => warning);
 }
 
@@ -63,7 +75,7 @@ const matching = (patterns: RegExp[]) => patterns.map((each) => expect.stringMat
 
 test.each<[string, object, RegExp[]]>([
   ["a static option", new Static(), [/Static \(.*classes\.test\.ts:\d+.*static retry.*retry = /]],
-  ["a derived task's base", (new Static() as never as BaseTask).derive({}), [/static retry/]],
+  ["a derived task's base", (new Static() as never as Task).derive({}), [/static retry/]],
   [
     "other names",
     new Guessed(),
@@ -80,7 +92,7 @@ test.each<[string, object, RegExp]>([
   ["a method", new Method(), /getter or method unique is ignored/],
   ["an option for super", new Passed(), /super\(\{ retry \}\) is ignored.*retry = /],
 ])("classes: %s warns, and is an error under strict", async (_what, given, text) => {
-  const task = given as BaseTask<void>;
+  const task = given as Task<void>;
   expect(await warningsOf(task, false)).toEqual(matching([text]));
   expect([task.retry, task.unique]).toEqual([undefined, undefined]);
   await expect(createApp({ store: "memory:", tasks: [task], strict: true })).rejects.toThrow(text);
@@ -91,7 +103,8 @@ test.each<[string, object, RegExp]>([
 });
 
 test("classes: members that the class uses, and real options, raise no warning", async () => {
-  class Right extends Job {
+  class Right extends BaseTask {
+    name = "job";
     static timeout = 5;
     static retry = RETRY;
     retry = Right.retry;
@@ -103,7 +116,7 @@ test("classes: members that the class uses, and real options, raise no warning",
       super(options);
       Object.assign(this, options);
     }
-    override run() {
+    run() {
       const { retries } = this;
       return [retries, this.concurrency, Right.timeout, this.onFailure()];
     }
@@ -115,7 +128,7 @@ test("classes: members that the class uses, and real options, raise no warning",
 });
 
 test("classes: a class itself, or one without run, is refused with advice", async () => {
-  class Idle extends Base {
+  class Idle extends BaseTask {
     name = "idle";
   }
   for (const [task, advice] of [

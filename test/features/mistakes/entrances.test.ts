@@ -9,6 +9,7 @@ type Retry = { readonly delay: "1s"; readonly attempts?: number };
 
 const run = () => 1;
 const mail = defineTask({ name: "mail", retry: { attempts: 5 }, run });
+const plain = defineTask({ name: "plain", run });
 const POLICIES: Retry[] = [{ delay: "1s", attempts: 1 }, { delay: "1s" }];
 const WARNING = { kind: "no-attempts", at: expect.stringContaining("entrances.test.ts") };
 
@@ -17,12 +18,12 @@ test.each<[string, (retry: Retry, app: App) => Promise<unknown>]>([
   ["delayMany", (retry) => mail.delayMany([undefined, undefined], { retry })],
   ["a call by name", (retry, app) => app.tasks.enqueue("other", 1, { retry })],
   ["derive", (retry) => mail.derive({ retry }).delay()],
-  ["a chain", (retry) => chain(mail, mail).derive({ retry }).delay(undefined)],
+  ["a chain", (retry) => chain(plain).derive({ retry }).delay(undefined)],
   ["a queue", (retry, app) => app.queues.set("mail", { retry })],
   ["runHandler", (retry) => runHandler(defineTask({ name: "t", retry, run }))],
 ])("entrances: %s warns of retry without attempts", async (_what, call) => {
   await using world = createWorld();
-  const app = await world.app([mail]);
+  const app = await world.app([mail, plain]);
   for (const retry of POLICIES) {
     using mistakes = noteMistakes();
     await world.drive(call(retry, app));
@@ -54,8 +55,8 @@ test("entrances: a schedule warns of what a call warns of or refuses", async () 
   await using world = createWorld();
   using mistakes = noteMistakes();
   const options = { task: mail, every: "1h" } as const;
-  const right = defineSchedule({ name: "right", ...options, retry: { attempts: 2 } });
-  const app = await world.app([mail], { schedules: [right] });
+  const app = await world.app([mail]);
+  await world.drive(app.schedules.create("right", { ...options, retry: { attempts: 2 } }));
   // An edit keeps the stored attempts.
   await world.drive(app.schedules.edit("right", { retry: { delay: "1s" } }));
   expect(mistakes.seen).toEqual([]);
