@@ -9,7 +9,7 @@ type Retry = { readonly delay: "1s"; readonly attempts?: number };
 
 const run = () => 1;
 const mail = defineTask({ name: "mail", retry: { attempts: 5 }, run });
-const plain = defineTask({ name: "plain", run });
+const plain = defineTask({ name: "plain", run: (_: unknown) => 1 });
 const POLICIES: Retry[] = [{ delay: "1s", attempts: 1 }, { delay: "1s" }];
 const WARNING = { kind: "no-attempts", at: expect.stringContaining("entrances.test.ts") };
 
@@ -18,7 +18,7 @@ test.each<[string, (retry: Retry, app: App) => Promise<unknown>]>([
   ["delayMany", (retry) => mail.delayMany([undefined, undefined], { retry })],
   ["a call by name", (retry, app) => app.tasks.enqueue("other", 1, { retry })],
   ["derive", (retry) => mail.derive({ retry }).delay()],
-  ["a chain", (retry) => chain(plain).derive({ retry }).delay(undefined)],
+  ["a chain", (retry) => chain(plain, plain).derive({ retry }).delay(undefined)],
   ["a queue", (retry, app) => app.queues.set("mail", { retry })],
   ["runHandler", (retry) => runHandler(defineTask({ name: "t", retry, run }))],
 ])("entrances: %s warns of retry without attempts", async (_what, call) => {
