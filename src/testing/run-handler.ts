@@ -101,7 +101,7 @@ export async function runHandler(
     stuck: givenSteps.onStuck,
   };
   const stopPrinting = printHandlerWarnings();
-  return runStandalone(standalone, async (workflow) => {
+  return runStandalone(standalone, async (workflow, uncaught) => {
     const streams = new StandaloneStreams(workflow, signal, fields.stream);
     const context: TaskContext = {
       ...identity,
@@ -134,7 +134,7 @@ export async function runHandler(
       await workflow.host.streams?.requireHandled();
       return result;
     });
-    const result = await running.catch(async (error) => {
+    const result = await Promise.race([running, uncaught]).catch(async (error) => {
       // Record the results that need an undo, note the failure, and run the undos.
       await workflow.prepareToFail();
       workflow.hasReturned = false;

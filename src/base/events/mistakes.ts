@@ -8,7 +8,10 @@ import type { Events } from "./event-payloads.ts";
 import { hasListeners, publish } from "./events.ts";
 
 /** What is wrong, what to write instead, and where. */
-export type Mistake = Events["etask:code:mistake"];
+export type Mistake = Events["etask:code:mistake"] & {
+  /** Without a line: a text that is the same for all mistakes of one place. Default: `warning`. */
+  readonly place?: string;
+};
 
 const REPORTED_MAX = 1_000;
 const FRAME = /^\s+at (?:.*\()?(.+?:\d+:\d+)\)?$/;
@@ -30,11 +33,12 @@ export function errorOrWarning<Failure extends Error>(
 export function warnOfMistake(mistake: Mistake): void {
   // A warning that nobody hears must not use up the only one.
   if (!hasListeners("etask:code:mistake")) return;
-  const { kind, warning, at } = mistake;
-  const key = `${kind} ${at ?? warning}`;
-  if (reported.has(key) || reported.size >= REPORTED_MAX) return;
+  const { kind, warning, at, place = warning } = mistake;
+  const key = `${kind} ${at ?? place}`;
+  if (reported.has(key)) return;
+  if (reported.size >= REPORTED_MAX) reported.clear();
   reported.add(key);
-  publish("etask:code:mistake", at === undefined ? { kind, warning } : mistake);
+  publish("etask:code:mistake", { kind, warning, ...(at !== undefined && { at }) });
 }
 
 /** The first position in a stack trace that is in the user's code, as `file:line:column`. */

@@ -16,6 +16,7 @@ import { systemRandom } from "../../base/values/random.ts";
 import type { Store } from "../../store/store.ts";
 import { withoutCodec } from "../../store/views.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
+import { StepFailedError } from "../../task/define/steps.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import { resolveTimeout } from "../../task/define/timeout.ts";
 import { NEVER_TAKEN, toRunning } from "../../task/records/next-state.ts";
@@ -46,12 +47,18 @@ export interface Standalone {
   stuck(): void;
 }
 
-/** Runs `call` with a new workflow, and returns what it returns. */
+/**
+ * Runs `call` with a new workflow, and returns what it returns. `uncaught` rejects with a step's
+ * failure that the engine keeps from the handler, which then never ends.
+ */
 export async function runStandalone<Out>(
   standalone: Standalone,
-  call: (workflow: Workflow) => Promise<Out>,
+  call: (workflow: Workflow, uncaught: Promise<never>) => Promise<Out>,
 ): Promise<Out> {
   const failed = createDeferred<never>();
+  const uncaught = createDeferred<never>();
+  const fail = (error: unknown) =>
+    (error instanceof StepFailedError ? uncaught : failed).reject(error);
   const state = { isCalling: true, skippedMs: 0, jumps: 0 };
   // As in a test app, time moves only to the next timer.
   const clock: Clock = { ...unfakedClock, now: () => standalone.spec.createdAt + state.skippedMs };
@@ -80,12 +87,12 @@ export async function runStandalone<Out>(
     return false;
   };
   const store = withoutCodec(standalone.openStore(clock));
-  const host = createHost(standalone, { store, clock, wait, fail: failed.reject }, state);
+  const host = createHost(standalone, { store, clock, wait, fail }, state);
   const workflow = new Workflow(host, new Journal(host));
   // As in a worker, a step's failure that the handler has yet to await must not end the process.
   const stopWatchingErrors = watchUnhandledErrors(() => []);
   try {
-    const ended = standalone.io.around(() => call(workflow));
+    const ended = standalone.io.around(() => call(workflow, uncaught.promise));
     state.isCalling = false;
     return await Promise.race([ended, failed.promise]);
   } finally {

@@ -40,14 +40,18 @@ export class LooseFailures {
     if (typeof error === "object" && error !== null) ownersByError.set(error, this);
   }
 
-  /** Wraps the methods, so that errors that they throw directly are noted, too. */
-  watch<Methods extends object>(methods: Methods): Methods {
+  /**
+   * Wraps the methods, so that errors that they throw directly are noted, too. `replace` may return
+   * another error to throw.
+   */
+  watch<Methods extends object>(methods: Methods, replace?: (error: unknown) => unknown): Methods {
     const watched = Object.entries(methods).map(([name, method]) => [
       name,
       (...args: unknown[]) => {
         try {
           return method(...args);
-        } catch (error) {
+        } catch (thrown) {
+          const error = replace?.(thrown) ?? thrown;
           this.noteError(error);
           throw error;
         }

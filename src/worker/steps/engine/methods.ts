@@ -143,8 +143,7 @@ class Requester {
 /** The methods for one call of a handler. The test helper `runHandler` passes `substitute`. */
 export function stepMethods(workflow: Workflow, substitute?: Substitute): TaskSteps {
   const requester = new Requester(workflow, substitute);
-  // `watch` notes errors that the methods throw, so that an unawaited one cannot end the process.
-  return workflow.looseFailures.watch({
+  const methods = {
     now: () => workflow.history.time,
     step: (name: string, work: (step: StepContext) => unknown, options: UncheckedOptions = {}) => {
       if (typeof name !== "string") {
@@ -192,7 +191,9 @@ export function stepMethods(workflow: Workflow, substitute?: Substitute): TaskSt
     ...waitingMethods(requester),
     callback: (name, options = {}) => openCallback(requester, name, options) as Promise<never>,
     since: (name) => workflow.since(name),
-  } satisfies TaskSteps);
+  } satisfies TaskSteps;
+  // `watch` notes errors that the methods throw, so that an unawaited one cannot end the process.
+  return workflow.looseFailures.watch(methods, (error) => workflow.onRefusedCall(error));
 }
 
 function requestRun(
@@ -318,7 +319,8 @@ function openCallback(requester: Requester, name: string, options: CallbackOptio
     return { token, result };
   };
   // As with errors that the methods throw, an unawaited rejection must not end the process.
-  return open().catch((error) => {
+  return open().catch((thrown) => {
+    const error = workflow.onRefusedCall(thrown);
     workflow.looseFailures.noteError(error);
     throw error;
   });

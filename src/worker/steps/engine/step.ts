@@ -135,6 +135,9 @@ export interface StepWork extends WaitingWork {
   /** Called when the step has lost a race, so that nothing more of it starts. */
   stop?(): void;
 
+  /** It is a `ctx.step`: unlike a transaction, nothing rolls it back if its result is refused. */
+  readonly keepsEffectOnFailure?: boolean;
+
   // Sleeps and waits for signals.
   readonly timer?: Timer | undefined;
   /** The timer was due already when the step was requested. */

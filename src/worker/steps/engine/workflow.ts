@@ -12,6 +12,7 @@
  * The members that {@link Engine} declares are documented there.
  */
 
+import { userLineIn } from "../../../base/events/mistakes.ts";
 import { nextTurn } from "../../../base/time/clock.ts";
 import { causesOf } from "../../../base/values/causes.ts";
 import type { ReplayDivergedError } from "../../../task/define/replay.ts";
@@ -48,12 +49,13 @@ import {
   withinAnother,
   withinUndo,
 } from "./misuse.ts";
+import { isFatalResult, misuseOfOption, warnIfUnstorable } from "./own-errors.ts";
 import { OwnReads } from "./own-reads.ts";
 import { requestFields } from "./request-fields.ts";
 import { currentContext, type RunningTry, Scope, useContexts } from "./scope.ts";
 import { type CreateWork, type Engine, Step, type StepInit } from "./step.ts";
 import { checkStepLimit } from "./step-limit.ts";
-import type { StepEvent } from "./step-state.ts";
+import type { Result, StepEvent } from "./step-state.ts";
 import { neverAwaited, reportDropped, requireSucceeded } from "./unawaited.ts";
 
 /** Most requests from closed scopes that are rejected; later ones never settle. */
@@ -197,6 +199,15 @@ export class Workflow implements Engine {
     this.steps.set(key, step);
     if (this.#hasFinalResult) reportDropped(this, [step]);
     return this.#add(step);
+  }
+
+  /** Called with the error that a method of `ctx` is about to throw. Returns the one to throw. */
+  onRefusedCall(error: unknown): unknown {
+    const misuse = misuseOfOption(this, error, { at: userLineIn(new Error().stack) });
+    if (!misuse) return error;
+    this.misuse ??= misuse;
+    this.loop.onHandlerActivity();
+    return misuse;
   }
 
   #nestedOrRepeated({ name, key }: StepName): StepMisusedError | undefined {
@@ -357,7 +368,7 @@ export class Workflow implements Engine {
 
   /** Gives the handler the end of a step. Resolves when it has done all that directly follows. */
   deliver(step: Step, event: StepEvent): Promise<void> {
-    const { result } = event;
+    const result = this.#checkedResult(step, event.result);
     const error = "error" in result ? result.error : undefined;
     if (error instanceof Object && step.kind !== "race") this.#noteStepError(step, error);
     const race = step.kind === "race" ? this.journal.get(step.key)?.record : undefined;
@@ -371,6 +382,7 @@ export class Workflow implements Engine {
       if (error instanceof StepMisusedError) this.misuse ??= error;
       if ("error" in result) this.looseFailures.noteError(error);
       this.open.delete(step);
+      if (isFatalResult(step, error, event.position)) return this.#failWith(error);
       this.host.onDeliver();
       this.lastDelivered = step.key;
       this.host.streams?.onDeliver(step.key);
@@ -386,6 +398,24 @@ export class Workflow implements Engine {
       };
       losersUndone.then(onUndone, (failure) => step.settle({ error: failure }));
     });
+  }
+
+  /** Reports a child task whose options or input were refused. Returns the result to deliver. */
+  #checkedResult({ name, kind, fields }: Step, result: Result): Result {
+    if (!("error" in result) || kind === "race") return result;
+    const workflow = this.host.spec.name;
+    const place = `${workflow} ${fields.of ?? name}`;
+    warnIfUnstorable(result.error, `The step ${name} of ${workflow}`, place);
+    return { error: misuseOfOption(this, result.error, { place }) ?? result.error };
+  }
+
+  /** Ends the attempt as if the handler had thrown a step's error, which it never gets. */
+  #failWith(error: unknown): void {
+    if (this.undos.phase) return;
+    // The workflow stays open, so that its running functions record results for their undos.
+    this.hasReturned = true;
+    this.noteFailure(error);
+    this.host.fail(error);
   }
 
   #noteStepError({ key, renaming }: Step, error: object): void {

@@ -25,6 +25,7 @@ import { isUndoKey } from "../../../task/steps/forgotten-steps.ts";
 import { idempotencyKeyOf } from "../../../task/steps/idempotency-key.ts";
 import type { StepFields } from "../engine/journal.ts";
 import { againWithin } from "../engine/misuse.ts";
+import { warnIfUnstorable } from "../engine/own-errors.ts";
 import type { RunningTry } from "../engine/scope.ts";
 import type { Step, StepWork } from "../engine/step.ts";
 import { type AtomicEffect, EffectRunner, type TryEnd } from "./atomic-effect.ts";
@@ -82,6 +83,10 @@ export class FunctionWork implements StepWork {
     this.#asyncContext = new AsyncResource("etask.step");
     step.state = this.#tries.restore(record);
     if (this.#tries.lastFailedIn && record?.unsettled) this.#unsettledFailure = record.failure;
+  }
+
+  get keepsEffectOnFailure(): boolean {
+    return !this.effectRunner;
   }
 
   start(): void {
@@ -221,7 +226,15 @@ export class FunctionWork implements StepWork {
     if (isRetryAt(returned)) throw returned;
     if (isAgain(returned)) throw againWithin(this.step.name);
     const bytesMax = this.#isLarge ? enlarged(resultBytesMax) : resultBytesMax;
-    return resultOf(spec.name, returned, bytesMax, `step ${this.step.name} of ${spec.name}`);
+    const of = `step ${this.step.name} of ${spec.name}`;
+    try {
+      return resultOf(spec.name, returned, bytesMax, of);
+    } catch (error) {
+      // The names of a loop's steps may differ, but their function is the same.
+      const place = `${spec.name} ${this.#userFunction}`;
+      warnIfUnstorable(error, `The ${of}`, place);
+      throw error;
+    }
   }
 
   /** Pauses the step because its function has returned a snooze. That does not use up a try. */

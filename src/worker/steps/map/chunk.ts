@@ -18,6 +18,7 @@ import { resultOf } from "../../../task/read/task-payloads.ts";
 import type { AttemptSteps } from "../attempt-steps.ts";
 import { CANCELLED } from "../engine/loop.ts";
 import { notInChunk } from "../engine/misuse.ts";
+import { warnIfUnstorable } from "../engine/own-errors.ts";
 import { isExhausted } from "../interrupted.ts";
 import { cancelTasks } from "../kinds/cancel-tasks.ts";
 import { STORED_SEPARATELY } from "./chunk-items.ts";
@@ -107,6 +108,8 @@ async function runInput(host: AttemptSteps, callHandler: () => unknown): Promise
     const result = resultOf(host.spec.name, value, host.resultBytesMax, "chunk", "chunks");
     return { is: "finished", item: result === undefined ? [] : [result] };
   } catch (error) {
+    // An input that fails does not fail its task, so nothing else logs that.
+    warnIfUnstorable(error, `An input of ${host.spec.name}`, host.spec.name);
     return { is: "no result", error: host.workflow?.misuse ?? error };
   }
 }

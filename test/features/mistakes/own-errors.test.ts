@@ -1,0 +1,151 @@
+/** A workflow's `catch` does not hide the errors of etask itself. */
+import { once } from "node:events";
+import { expect, test } from "vitest";
+import { defineTask, FinalError, type StepContext, type TaskContext } from "../../../src/index.ts";
+import { runHandler } from "../../../src/testing/index.ts";
+import { noteMistakes } from "../../support/mistakes.ts";
+import { createWorld, type World } from "../../support/world.ts";
+
+const unstorable = () => ({ fees: new Map([["card", 3]]) });
+const child = defineTask({ name: "child", run: (input: unknown) => input });
+const mapped = defineTask({ name: "mapped", run: (_: number) => unstorable() });
+
+type Charge = (ctx: TaskContext, did: string[]) => unknown;
+
+/** An order whose `catch` is meant for a declined card. */
+function defineOrder(charge: Charge) {
+  const did: string[] = [];
+  const order = defineTask({
+    name: "order",
+    async run(_: undefined, ctx) {
+      await ctx.step("reserve", () => {}, { undo: () => did.push("released") });
+      try {
+        await charge(ctx, did);
+      } catch {
+        await ctx.step("decline", () => did.push("declined"));
+        await ctx.sleep("wait", "2m");
+        return "declined";
+      }
+      await ctx.step("ship", () => did.push("shipped"));
+      return "shipped";
+    },
+  });
+  return { order, did };
+}
+
+async function start(world: World, order: ReturnType<typeof defineOrder>["order"], strict = true) {
+  const app = await world.app([order, child, mapped], { strict });
+  await world.drive(app.createWorker({ awake: 0 }).start());
+  return app;
+}
+
+async function endOf(charge: Charge, strict: boolean) {
+  await using world = createWorld();
+  using mistakes = noteMistakes();
+  const { order, did } = defineOrder(charge);
+  await start(world, order, strict);
+  const handles = [await order.delay(undefined), await order.delay(undefined)];
+  const [end] = await world.drive(Promise.all(handles.map((handle) => handle.settle())));
+  return { ...end, did: [...new Set(did)], mistakes: mistakes.seen };
+}
+
+const withUndo: Charge = (ctx, did) =>
+  ctx.step("charge", unstorable, { undo: () => did.push("refunded") });
+
+const INVALID: Record<string, Charge> = {
+  "an unknown option": (ctx) => ctx.step("charge", () => {}, { retries: 3 } as never),
+  "a wrong duration": (ctx) => ctx.sleep("pause", "soon" as never),
+  "a wrong option of a child": (ctx) => ctx.run(child, 1, { priority: 99 }),
+  "a wrong option of a map": (ctx) => ctx.map(child, [1], { priority: 99 }),
+  "a wrong timeout of a callback": (ctx) => ctx.callback("approve", { timeout: "soon" as never }),
+};
+
+test.each(Object.entries(INVALID))(
+  "catch: %s is logged once, and still caught",
+  async (_, call) => {
+    const end = await endOf(call, false);
+    expect(end).toMatchObject({ result: "declined", mistakes: [{ kind: "invalid-option" }] });
+  },
+);
+
+test.each(Object.entries(INVALID))("catch: under strict, %s is misuse", async (_, call) => {
+  const end = await endOf(call, true);
+  expect(end).toMatchObject({ state: "failed", error: { code: "STEP_MISUSED" }, mistakes: [] });
+  expect(end.did).toEqual(["released"]);
+});
+
+test("catch: the warning of an invalid option names the user's line", async () => {
+  const settled: Charge = (ctx) =>
+    Promise.allSettled([(async () => ctx.sleep("a", "x" as never))()]);
+  const at = expect.stringMatching(/own-errors\.test\.ts:\d+/);
+  expect(await endOf(settled, false)).toMatchObject({ result: "shipped", mistakes: [{ at }] });
+});
+
+test.each<[string, Charge, boolean]>([
+  ["the result of a step with an undo, without strict", withUndo, false],
+  ["the result of a step without an undo", (ctx) => ctx.step("notify", unstorable), true],
+  ["a result that is too large", (ctx) => ctx.step("load", () => "x".repeat(300_000)), true],
+  ["the input of a child", (ctx) => ctx.run(child, new Map()), true],
+  ["the result of an input of a chunk", (ctx) => ctx.map(mapped, [1, 2], { chunk: 2 }), true],
+])("catch: %s is only logged", async (_, charge, strict) => {
+  const end = await endOf(charge, strict);
+  expect(end).toMatchObject({ result: "declined", mistakes: [{ kind: "unstorable" }] });
+});
+
+test("catch: under strict, an unstorable result with an undo ends the workflow until it is resolved", async () => {
+  await using world = createWorld();
+  using mistakes = noteMistakes();
+  const { order, did } = defineOrder(withUndo);
+  const app = await start(world, order);
+  const handle = await order.delay(undefined);
+  const error = { code: "STEP_FAILED", step: "charge", cause: { code: "NOT_JSON" } };
+  expect(await world.drive(handle.settle())).toMatchObject({ state: "failed", error });
+  expect(did).toEqual(["released"]);
+  expect(mistakes.seen).toMatchObject([{ warning: expect.stringContaining("result.fees") }]);
+
+  await world.drive(app.tasks.resolve(handle.id, { step: "charge", result: {} }));
+  expect(await world.drive(handle.result())).toBe("shipped");
+  expect(did).toEqual(["released", "shipped"]);
+});
+
+test("catch: a step that runs beside such a result is undone too", async () => {
+  const both: Charge = (ctx, did) => {
+    const book = ({ signal }: StepContext) => once(signal, "abort").then(() => "booked");
+    const booking = ctx.step("book", book, { undo: () => did.push("unbooked") });
+    return Promise.allSettled([booking, withUndo(ctx, did)]);
+  };
+  expect(await endOf(both, true)).toMatchObject({ state: "failed", did: ["unbooked", "released"] });
+});
+
+test.each([
+  ["an unstorable result", withUndo],
+  ["an invalid option", INVALID["a wrong duration"] as Charge],
+])("catch: a workflow that has passed %s goes on under strict", async (_, charge) => {
+  await using world = createWorld();
+  const { order, did } = defineOrder(charge);
+  const before = await start(world, order, false);
+  await order.delay(undefined, { id: "o" });
+  await world.clock.advance("1m");
+  await world.drive(before.close());
+  const app = await start(world, order);
+  expect(await world.drive(app.tasks.handle("o").result())).toBe("declined");
+  expect(did).toEqual(["declined"]);
+});
+
+test("catch: the step's own error is no mistake, whatever its code", async () => {
+  const decline = () => {
+    throw Object.assign(new FinalError("Too large for the bank."), { code: "PAYLOAD_TOO_LARGE" });
+  };
+  const end = await endOf((ctx) => ctx.step("charge", decline, { undo() {} }), true);
+  expect(end).toMatchObject({ result: "declined", mistakes: [] });
+});
+
+test("catch: runHandler takes strict", async () => {
+  const invalid = defineOrder(INVALID["a wrong duration"] as Charge);
+  const refused = runHandler(invalid.order, undefined, { strict: true });
+  await expect(refused).rejects.toMatchObject({ code: "STEP_MISUSED" });
+  const { order, did } = defineOrder(withUndo);
+  const failed = runHandler(order, undefined, { strict: true });
+  await expect(failed).rejects.toMatchObject({ code: "STEP_FAILED", step: "charge" });
+  expect(did).toEqual(["released"]);
+});
