@@ -252,6 +252,7 @@ export {
   type Again,
   again,
   type Directive,
+  isDirective,
   type RetryAt,
   retryAt,
   type Snooze,

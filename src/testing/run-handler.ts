@@ -14,6 +14,13 @@ import { reportIn } from "../task/attempts/progress.ts";
 import { parseWith } from "../task/define/input.ts";
 import { realCostOf } from "../task/define/limit-options.ts";
 import { runTask } from "../task/define/run-task.ts";
+import {
+  beginCall,
+  endCall,
+  isDirective,
+  type PutOffCallsField,
+  putOffCallsOf,
+} from "../task/define/task-kind.ts";
 import { idempotencyKeyOf } from "../task/steps/idempotency-key.ts";
 import { runStandalone } from "../worker/run/standalone.ts";
 import { stepMethods } from "../worker/steps/engine/methods.ts";
@@ -39,6 +46,8 @@ export interface HandlerOptions
   /** As for `createApp`: turns the warnings of some mistakes into errors. Default false. */
   readonly strict?: boolean;
 }
+
+type Workflow = Parameters<typeof stepMethods>[0];
 
 /** The fields of `ctx` that a test may set. */
 const CONTEXT_FIELDS = [
@@ -101,19 +110,14 @@ export async function runHandler(
     stuck: givenSteps.onStuck,
   };
   const stopPrinting = printHandlerWarnings();
+  const call = beginCall();
+  let hasSucceeded = false;
   return runStandalone(standalone, async (workflow, uncaught) => {
     const streams = new StandaloneStreams(workflow, signal, fields.stream);
-    const context: TaskContext = {
+    const context: TaskContext & PutOffCallsField = {
       ...identity,
       idempotencyKey: idempotencyKeyOf(standalone.spec, { is: "task" }),
-      headers: {},
-      tags: [],
-      fence: 1,
-      advance: () => {},
-      // Only validates the arguments.
-      setCost: (cost, options) => void realCostOf(cost, options),
-      log: () => {},
-      store: createMemoryStorage().open(),
+      ...defaultFields(),
       ...fields,
       progress: progressTo(fields.progress),
       stream: (stream) => streams.writer(stream),
@@ -126,28 +130,53 @@ export async function runHandler(
       get attempt() {
         return attempt + (workflow.currentTry?.attempt ?? 1) - 1;
       },
+      get putOffCalls() {
+        return putOffCallsOf(workflow.currentTry ?? workflow);
+      },
       get signal() {
         return workflow.currentTry ? signalOf(workflow.currentTry, signal) : signal;
       },
     };
     const running = runTask(task, parsedInput, context).then(async (result) => {
+      context.putOffCalls.checkReturn(result, strict);
       await workflow.host.streams?.requireHandled();
       return result;
     });
-    const result = await Promise.race([running, uncaught]).catch(async (error) => {
-      // Record the results that need an undo, note the failure, and run the undos.
-      await workflow.prepareToFail();
-      workflow.hasReturned = false;
-      workflow.noteFailure(error);
-      await workflow.undos.undoAll().finally(() => streams.close("failed"));
-      throw error;
-    });
+    const ended = Promise.race([running, uncaught]);
+    const result = await ended.catch((error) => undoAndThrow(workflow, streams, error));
     // Throws if the handler has misused a step, or has not awaited one.
     await workflow.onReturn();
     workflow.close(false);
     await streams.close("succeeded");
-    return asStored(result instanceof GivenResults ? await result.toArray() : result, name);
-  }).finally(stopPrinting);
+    const stored = asStored(result instanceof GivenResults ? await result.toArray() : result, name);
+    hasSucceeded = !isDirective(stored);
+    return stored;
+  }).finally(() => {
+    endCall(call, hasSucceeded);
+    stopPrinting();
+  });
+}
+
+function defaultFields() {
+  return {
+    headers: {},
+    tags: [],
+    fence: 1,
+    advance: () => {},
+    // Only validates the arguments.
+    setCost: (cost, options) => void realCostOf(cost, options),
+    log: () => {},
+    store: createMemoryStorage().open(),
+  } satisfies Partial<TaskContext>;
+}
+
+/** Records the results that need an undo, notes the failure, and runs the undos. */
+async function undoAndThrow(workflow: Workflow, streams: StandaloneStreams, error: unknown) {
+  await workflow.prepareToFail();
+  workflow.hasReturned = false;
+  workflow.noteFailure(error);
+  await workflow.undos.undoAll().finally(() => streams.close("failed"));
+  throw error;
 }
 
 /** A `ctx.progress` that validates each report, and passes it on with the latest percentage. */

@@ -59,6 +59,12 @@ export class NotJsonError extends EtaskError {
   readonly code = "NOT_JSON";
 }
 
+/**
+ * The value of a field in the snooze of a call to an agent that was put off. A result with it is
+ * refused. As a symbol, it survives a spread, is invisible in JSON, and costs other values no test.
+ */
+export const PUT_OFF_MARK: symbol = Symbol.for("etask.put-off");
+
 /** A payload is larger than the limit. Store it elsewhere and pass a reference. */
 export class PayloadTooLargeError extends EtaskError {
   readonly code = "PAYLOAD_TOO_LARGE";
@@ -239,12 +245,22 @@ class Copier {
 
   /** Handles a function or a symbol: drops it from within an output, and refuses it elsewhere. */
   #leaveOut(value: unknown): undefined {
+    if (value === PUT_OFF_MARK) return this.#refuseWaitInResult();
     const holder = this.#ancestors.at(-1);
     if (!this.#isOutput || !holder) throw this.notJson(`a ${typeof value}`, "pass data only");
     if (!isThenable(holder)) return undefined;
     // The holder has a `then`: a promise that is a plain object, as a query of Prisma is.
     this.#path.pop();
     throw this.notJson("a promise", "await it first");
+  }
+
+  #refuseWaitInResult(): undefined {
+    if (this.#rules.what !== "result") return undefined;
+    this.#path.pop();
+    throw this.notJson(
+      "the wait of a call that its agent has not done",
+      'use ctx.run(task, input), which waits, or set ifAbsent: "fail"',
+    );
   }
 
   notJson(got: string, advice: string): NotJsonError {

@@ -1,5 +1,9 @@
 import type { TlsFiles } from "../../base/security/tls-files.ts";
-import type { RpcContextFields, TaskContext } from "../../task/define/task-kind.ts";
+import type {
+  PutOffCallsField,
+  RpcContextFields,
+  TaskContext,
+} from "../../task/define/task-kind.ts";
 import type { NodeSelector } from "../../task/nodes/node-selector.ts";
 import type { AgentDirectory } from "./agent-directory.ts";
 
@@ -16,7 +20,7 @@ export interface CallOptions {
   /** How often the attempt has made the same call before. */
   readonly repeat: number;
   /** The worker's additions, such as `calls`, are missing in isolated handlers and `runHandler`. */
-  readonly context: TaskContext<never> & Partial<RpcContextFields>;
+  readonly context: TaskContext<never> & Partial<RpcContextFields & PutOffCallsField>;
   readonly tls: TlsFiles | undefined;
   /** What the task does if no matching agent is available. */
   readonly ifAbsent: "wait" | "fail";

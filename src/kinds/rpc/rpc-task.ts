@@ -14,15 +14,16 @@ import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { readTls, type TlsOptions } from "../../base/security/tls-files.ts";
 import { requireKnownKeys, requireOneOf, shown } from "../../base/values/options.ts";
-import { MESSAGE_PAYLOAD_BYTES_MAX, payloadOf } from "../../base/values/payload.ts";
+import { MESSAGE_PAYLOAD_BYTES_MAX, PUT_OFF_MARK, payloadOf } from "../../base/values/payload.ts";
 import {
   type BaseTask,
   defineTask,
   isSnooze,
+  noteHandled,
+  ownSnooze,
   parseWith,
   requireSchema,
   type Snooze,
-  snooze,
   TASK_OPTIONS,
   type TaskContext,
   type TaskDefinition,
@@ -139,8 +140,8 @@ export function rpcTask<In = void, Out = unknown, Progress = unknown, Parsed = I
     ...options,
     ...(input && { input }),
     run: (value, context) => {
-      const check = beforeCall && (() => beforeCall(value, context));
-      return runAttempt(route, value, context, check) as Promise<Out>;
+      const check = beforeCall && (() => answerOf(() => beforeCall(value, context)));
+      return runNotingPutOff(route, value, context, check) as Promise<Out>;
     },
   };
   // Producers see the input's type before validation, handlers the type after it.
@@ -160,7 +161,39 @@ interface Route<Input> extends Pick<CallOptions, "method" | "ifAbsent" | "tls"> 
   readonly agent: AgentChoice | ((input: Input) => AgentChoice);
 }
 
-/** The task's handler. It resolves the choice of agent and encodes the input. */
+/** What `beforeCall` returns. A thrown snooze counts as returned. */
+async function answerOf(beforeCall: () => unknown): Promise<unknown> {
+  try {
+    return await beforeCall();
+  } catch (thrown) {
+    if (isSnooze(thrown)) return thrown;
+    throw thrown;
+  }
+}
+
+/** The task's handler. It notes a call that is put off, because a wrapper may drop the snooze. */
+async function runNotingPutOff<Input>(
+  route: Route<Input>,
+  input: Input,
+  context: CallOptions["context"],
+  beforeCall?: () => unknown,
+): Promise<unknown> {
+  const { putOffCalls, calls } = context;
+  const onAccepted = putOffCalls?.begin();
+  const begun = calls?.begun;
+  const end = await runAttempt(route, input, context, beforeCall).catch((error: unknown) => {
+    if (calls?.begun !== begun) onAccepted?.();
+    throw error;
+  });
+  if (!isSnooze(end)) {
+    onAccepted?.();
+    return end;
+  }
+  putOffCalls?.add(route.method, end.reason);
+  return { ...end, mark: PUT_OFF_MARK };
+}
+
+/** Resolves the choice of agent and encodes the input. */
 async function runAttempt<Input>(
   { agent, ...route }: Route<Input>,
   input: Input,
@@ -265,19 +298,20 @@ function canRecord({ context: { calls }, repeat }: CallOptions, agent: KnownAgen
 function snoozeIfExpired({ context, directory }: CallOptions): Snooze | undefined {
   const expiresAt = context.calls?.expiresAt ?? Number.POSITIVE_INFINITY;
   if (expiresAt > directory.runtime.clock.now()) return undefined;
-  return { ...snooze(0, "its expiry"), unbegun: true };
+  return { ...ownSnooze(0, "its expiry"), unbegun: true };
 }
 
 /** Cancels the task and returns a snooze if `etask agents forget` has removed its node. */
 async function cancelIfNodeRemoved({ choice, context }: CallOptions): Promise<Snooze | undefined> {
   if (!isByName(choice)) return undefined;
   const isCancelled = await context.calls?.cancelIfForgotten(choice);
-  return isCancelled ? { ...snooze(0, "its cancellation"), unbegun: true } : undefined;
+  return isCancelled ? { ...ownSnooze(0, "its cancellation"), unbegun: true } : undefined;
 }
 
 /** Validates what `beforeCall` returned. `false` is an error, so that it cannot mean "go on". */
 function requireSnoozeOrNothing(answer: unknown): Snooze | undefined {
   if (answer === undefined) return undefined;
+  noteHandled(answer);
   if (isSnooze(answer)) return { ...answer, reason: answer.reason ?? "beforeCall", unbegun: true };
   throw new InvalidOptionsError(
     `beforeCall must return snooze(…) to wait, or nothing to call the agent; got ${shown(answer)}.`,

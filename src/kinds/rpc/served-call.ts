@@ -14,12 +14,20 @@
 
 import { untilOver } from "../../base/async/within.ts";
 import { checkGetters } from "../../base/events/lost-getters.ts";
+import { warnOfMistake } from "../../base/events/mistakes.ts";
 import { outside } from "../../base/events/outside.ts";
 import { nextTurn } from "../../base/time/clock.ts";
 import { requireKnownKeys } from "../../base/values/options.ts";
 import { copyResult, MESSAGE_PAYLOAD_BYTES_MAX } from "../../base/values/payload.ts";
 import { requireLogText } from "../../task/attempts/log.ts";
-import { clampPercent, detailOf, percentIn } from "../../task/define/task-kind.ts";
+import {
+  beginCall,
+  clampPercent,
+  detailOf,
+  endCall,
+  isDirective,
+  percentIn,
+} from "../../task/define/task-kind.ts";
 import { FinalError, failureOf, type TaskFailure } from "../../task/failure.ts";
 import { callDigest, type MethodEnd } from "../../task/nodes/acceptances.ts";
 import { exitIn } from "../../task/stopped-program.ts";
@@ -290,6 +298,8 @@ export class ServedCall {
   }
 
   async #invoke(method: AgentMethod): Promise<MethodEnd | "rebooting"> {
+    const callNumber = beginCall();
+    let hasSucceeded = false;
     try {
       this.signal.throwIfAborted();
       if (this.hasExpired)
@@ -297,15 +307,23 @@ export class ServedCall {
       const input = decodeValue(this.request.input);
       // `outside` runs it without the async context of the code that has admitted the call.
       const returned = await outside(() => method(input, this.#context()));
+      if (isDirective(returned)) {
+        warnOfMistake({ kind: "directive-lost", warning: noDirectivesText(this.request.method) });
+      }
       const rules = { ...RESULT_RULES, task: this.request.method };
       const result = copyResult(returned, rules, checkGetters);
+      hasSucceeded = true;
       await this.#restart?.afterReturn(result, this.signal);
       if (this.#restart) return "rebooting";
       this.#outbox.end({ event: "result", result: { output: encodeValue(result) } });
       return { is: "result", result };
-    } catch (error) {
+    } catch (thrown) {
+      // If it counted as returned, the task would succeed without its work.
+      const error = isDirective(thrown) ? new Error(noDirectivesText(this.request.method)) : thrown;
       const restart = await this.#restart?.afterThrow(this.signal);
       return restart === "rebooting" ? restart : this.#fail(error);
+    } finally {
+      endCall(callNumber, hasSucceeded);
     }
   }
 
@@ -415,6 +433,13 @@ const RECORDED_STOP_REFUSALS: Partial<Record<CallAbortReason, Refusal>> = {
   "lease-lost": busy("The call was stopped along with its worker."),
   superseded: STALE,
 };
+
+function noDirectivesText(method: string): string {
+  return (
+    `snooze(), retryAt() and again() have no effect in the agent's method ${method}. Throw an ` +
+    "error with retryAfterMs, or return snooze(…) from the task's beforeCall."
+  );
+}
 
 function noWorkerError(cause: unknown): Error {
   const text =

@@ -12,7 +12,7 @@
 
 import type { EtaskError } from "../../base/errors.ts";
 import { DecodeFailedError } from "../../task/codec/codec.ts";
-import { type AgentWait, type Snooze, snooze } from "../../task/define/task-kind.ts";
+import { type AgentWait, ownSnooze, type Snooze } from "../../task/define/task-kind.ts";
 import { failureOf } from "../../task/failure.ts";
 import { type Acceptance, hasLeftNodeDown } from "../../task/nodes/acceptances.ts";
 import { encodeSelector, labelsText } from "../../task/nodes/node-selector.ts";
@@ -76,7 +76,7 @@ export async function snoozeUntilCallEnds(call: CallOptions, earlier: Acceptance
   // In the agent's waitlist, the task would hold up others that can use a free slot.
   const wait = { choice: encodeSelector({ labels: {}, after: agent }), agent: undefined, seen: 0 };
   const reason = `its earlier call at agent ${agent} to end`;
-  return { ...snooze(EARLIER_CALL_MS, reason), calls: wait, unbegun: true };
+  return { ...ownSnooze(EARLIER_CALL_MS, reason), calls: wait, unbegun: true };
 }
 
 /**
@@ -116,7 +116,9 @@ export async function snoozeOrThrow(
     if (!hasAlternative && call.ifAbsent === "fail") throw cause;
     await called?.agent.reportUnreachable(context.store, cause.message);
   }
-  const wait = hasAlternative ? snooze(0, "another agent") : await snoozeFor(failure, call, called);
+  const wait = hasAlternative
+    ? ownSnooze(0, "another agent")
+    : await snoozeFor(failure, call, called);
   return mayHaveBegun ? { ...wait, stopped } : { ...wait, unbegun: true };
 }
 
@@ -140,7 +142,7 @@ function snoozeFor(failure: TemporaryFailure, call: CallOptions, called: CalledA
     return joinWaitlist(call, `agent ${name} to be reachable`, { ...wait, unreachable: true });
   if (failure === "gone") return joinWaitlist(call, `agent ${name} to be back`, wait, RESTART_MS);
   const reason = `${call.context.idle ? "room for idle work" : "room"} at agent ${name}`;
-  return record.free === undefined ? snooze(BUSY_MS, reason) : joinWaitlist(call, reason, wait);
+  return record.free === undefined ? ownSnooze(BUSY_MS, reason) : joinWaitlist(call, reason, wait);
 }
 
 /** Postpones a task whose method has ended its agent, as a reboot does, until the agent is back. */
@@ -169,7 +171,7 @@ async function joinWaitlist(
   const delayMs = Math.round(Math.min(checkMs, isNarrowed ? reviewMs : checkMs) * jitter);
   // Passed on so that the task notices if an operator removes ("forgets") its node meanwhile.
   const forgottenSeen = context.calls?.forgottenSeen;
-  return { ...snooze(delayMs, reason), calls: { choice, ...wait, forgottenSeen } };
+  return { ...ownSnooze(delayMs, reason), calls: { choice, ...wait, forgottenSeen } };
 }
 
 function choiceText(choice: CallOptions["choice"]): string {

@@ -7,11 +7,13 @@
  * The handler of an `rpcTask` also returns a snooze when it must wait for an agent, and sets
  * further fields on it.
  */
+
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { type Instant, instantMs } from "../../base/time/date.ts";
 import { type Duration, durationMs } from "../../base/time/duration.ts";
 import type { Revision } from "../../store/store.ts";
 import type { AgentChoice } from "../keys/names.ts";
+import { noteHandled, noteMade } from "./lost-directives.ts";
 
 /** A handler returns this instead of a result if the task is not done yet. */
 export type Directive = Snooze | RetryAt | Again;
@@ -69,7 +71,7 @@ export interface Again {
  * steps, so it can loop without an end. Return it from the handler.
  */
 export function again(input?: unknown): Again {
-  return { [BRAND]: "again", input };
+  return noteMade<Again>({ [BRAND]: "again", input }, "again", again);
 }
 
 /**
@@ -79,6 +81,11 @@ export function again(input?: unknown): Again {
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) for another duration or reason.
  */
 export function snooze(pause: Duration, reason?: string): Snooze {
+  return noteMade(ownSnooze(pause, reason), "snooze", snooze);
+}
+
+/** A {@link snooze} that etask makes for itself, and that is not reported if it gets lost. */
+export function ownSnooze(pause: Duration, reason?: string): Snooze {
   requireReason(reason);
   return { [BRAND]: "snooze", delayMs: durationMs("snooze", pause, 0, DAYS_30_MS), reason };
 }
@@ -91,7 +98,7 @@ export function snooze(pause: Duration, reason?: string): Snooze {
  */
 export function retryAt(when: Duration | Instant, reason?: string): RetryAt {
   requireReason(reason);
-  return { [BRAND]: "retry-at", when: whenOf(when), reason };
+  return noteMade<RetryAt>({ [BRAND]: "retry-at", when: whenOf(when), reason }, "retryAt", retryAt);
 }
 
 function requireReason(reason: unknown): void {
@@ -124,9 +131,20 @@ export function isAgain(value: unknown): value is Again {
   return brandOf(value) === "again";
 }
 
-/** Whether a handler returned any {@link Directive}. */
+/**
+ * Whether a value comes from `snooze`, `retryAt` or `again`. A wrapper or a `catch` uses this to
+ * pass it on. A directive that was tested so may be dropped without a warning.
+ */
 export function isDirective(value: unknown): value is Directive {
-  return brandOf(value) !== undefined;
+  if (brandOf(value) === undefined) return false;
+  noteHandled(value);
+  return true;
+}
+
+/** Returns a thrown `snooze` or `retryAt`, which counts as returned. Throws anything else again. */
+export function asReturned(thrown: unknown): Snooze | RetryAt {
+  if (isSnooze(thrown) || isRetryAt(thrown)) return thrown;
+  throw thrown;
 }
 
 /** The message for a directive that was thrown instead of returned. */

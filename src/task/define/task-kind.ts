@@ -5,12 +5,15 @@ export { asWorkerTrouble } from "../attempts/worker-trouble.ts";
 export type { AgentCalls, HttpContextFields, RpcContextFields, TaskContext } from "./context.ts";
 export { TASK_OPTIONS } from "./enqueue-options.ts";
 export { InvalidInputError, parseWith, requireSchema } from "./input.ts";
+export { beginCall, endCall, noteHandled } from "./lost-directives.ts";
 export {
   type AgentWait,
   type Directive,
   isDirective,
   isSnooze,
+  ownSnooze,
   type Snooze,
   snooze,
 } from "./outcome.ts";
+export { type PutOffCallsField, putOffCallsOf } from "./put-off-calls.ts";
 export { BaseTask, defineTask, type Handler, type TaskDefinition } from "./task.ts";

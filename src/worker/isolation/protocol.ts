@@ -13,6 +13,7 @@
 
 import type { MessagePort } from "node:worker_threads";
 import type { LostGetters } from "../../base/events/lost-getters.ts";
+import type { Mistake } from "../../base/events/mistakes.ts";
 import type { BytesMax } from "../../base/values/payload.ts";
 import type { RealCost } from "../../task/define/limit-options.ts";
 import type { AbortReason, FailureHints, TaskFailure } from "../../task/failure.ts";
@@ -112,6 +113,7 @@ export type FromRunner =
   | { readonly kind: "ready" }
   | { readonly kind: "crashed"; readonly failure: TaskFailure }
   | { readonly kind: "getters-lost"; readonly warning: LostGetters }
+  | { readonly kind: "mistake"; readonly mistake: Mistake }
   | { readonly kind: "tsconfig-conflict"; readonly warning: { readonly message: string } }
   | Report
   | RunnerAnswer;

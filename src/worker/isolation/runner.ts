@@ -14,6 +14,7 @@
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import { publish } from "../../base/events/events.ts";
 import { warnOfLostGetters } from "../../base/events/lost-getters.ts";
+import { warnOfMistake } from "../../base/events/mistakes.ts";
 import { beginExternalWork } from "../../base/process/external-work.ts";
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
 import { shownBytes } from "../../base/values/byte-size.ts";
@@ -165,6 +166,9 @@ export class Runner {
         break;
       case "getters-lost":
         warnOfLostGetters(message.warning);
+        break;
+      case "mistake":
+        warnOfMistake(message.mistake);
         break;
       case "tsconfig-conflict":
         warnOfTsconfigConflict(message.warning);

@@ -16,7 +16,8 @@ import { copyJson } from "../../base/values/json.ts";
 import { AttemptAbort } from "../../task/attempts/attempt-abort.ts";
 import { isolatedTask } from "../../task/attempts/attempt-here.ts";
 import { failureWithFields } from "../../task/attempts/error-fields.ts";
-import { isAgain, isRetryAt, isSnooze } from "../../task/define/outcome.ts";
+import { beginCall, endCall } from "../../task/define/lost-directives.ts";
+import { isAgain, isDirective, isRetryAt, isSnooze } from "../../task/define/outcome.ts";
 import { refusesRetry, resolveRetry } from "../../task/define/retry-policy.ts";
 import { runTask } from "../../task/define/run-task.ts";
 import { isRefusedInput, parseStoredInput } from "../../task/define/stored-input.ts";
@@ -59,6 +60,7 @@ export function serveRunner(port: RunnerPort): void {
   });
   // A runner has no logger, so the worker has to warn.
   listen("etask:task:getters-lost", (warning) => port.send({ kind: "getters-lost", warning }));
+  listen("etask:code:mistake", (mistake) => port.send({ kind: "mistake", mistake }));
   listen("etask:tsconfig:conflict", (warning) => port.send({ kind: "tsconfig-conflict", warning }));
   const tasks = new Map<string, RegisteredTask>();
   let current: { abort: AttemptAbort; context: RunnerContext } | undefined;
@@ -98,6 +100,8 @@ async function runAttempt(
   load: (location: TaskLocation) => Promise<RegisteredTask>,
 ): Promise<RunOutcome> {
   let task: RegisteredTask | undefined;
+  const callNumber = beginCall();
+  let hasSucceeded = false;
   try {
     isolatedTask.id = call.id;
     task = await load(call);
@@ -106,11 +110,14 @@ async function runAttempt(
     const result = await runTask(task, input, context.of(call, abort));
     // Throws if the handler has ignored the error of a write to a stream.
     await context.streams.requireHandled();
-    return { kind: "returned", result: encodeReturned(result, call) };
+    const returned = encodeReturned(result, call);
+    hasSucceeded = !isDirective(result);
+    return { kind: "returned", result: returned };
   } catch (error) {
     if (isRefusedInput(error)) return { kind: "refused-input", failure: failureOf(error) };
     return thrownWithRetryHints(task, error);
   } finally {
+    endCall(callNumber, hasSucceeded);
     context.close();
   }
 }

@@ -23,6 +23,11 @@ import type {
 import type { TaskHeaders } from "../../task/define/headers.ts";
 import { realCostOf } from "../../task/define/limit-options.ts";
 import type { AttemptCall } from "../../task/define/middleware.ts";
+import {
+  PutOffCalls,
+  type PutOffCallsField,
+  putOffCallsOf,
+} from "../../task/define/put-off-calls.ts";
 import type { TaskSteps } from "../../task/define/steps.ts";
 import { requireStreamName } from "../../task/define/stream.ts";
 import { editionOf, generationOf, outcomesOf } from "../../task/records/current.ts";
@@ -39,7 +44,7 @@ type ContextOutput = Pick<HandlerOutput, "report" | "advance" | "setCost" | "log
 /** What a context needs of its attempt. */
 export interface ContextRun
   extends Pick<AttemptRun, "attempt" | "spec" | "signal" | "sharesSignal" | "beginWorkflow">,
-    Partial<Pick<AttemptRun, "streams" | "batch">> {
+    Partial<Pick<AttemptRun, "streams" | "batch" | "putOffCalls">> {
   readonly output: ContextOutput;
   ensureAgentCalls(): AgentCalls;
   ensureStreams(prefix: string): Pick<NonNullable<AttemptRun["streams"]>, "writer">;
@@ -55,7 +60,7 @@ interface ContextDeps {
  * used, and keep working when taken out of the context, as in `{ progress, signal }`.
  */
 export class AttemptContext
-  implements AttemptCall, RpcContextFields, HttpContextFields, BatchContextField
+  implements AttemptCall, RpcContextFields, HttpContextFields, BatchContextField, PutOffCallsField
 {
   readonly id: string;
   readonly name: string;
@@ -98,6 +103,7 @@ export class AttemptContext
     next.headers = this.headers;
     next.#stepPrefix = prefix;
     this.#isReplaced = true;
+    this.#run.putOffCalls = undefined;
     this.#run.streams?.begin(prefix);
     return next;
   }
@@ -116,6 +122,7 @@ export class AttemptContext
     const get = () => attempt + (workflow.currentTry?.retries ?? 0);
     Object.defineProperty(context, "attempt", { get, enumerable: true });
     context.#workflow = workflow;
+    if (!context.#isReplaced) workflow.putOffCalls = context.#run.putOffCalls;
     return workflow;
   }
 
@@ -173,6 +180,16 @@ export class AttemptContext
 
   get calls(): AgentCalls {
     return this.#run.ensureAgentCalls();
+  }
+
+  get putOffCalls(): PutOffCalls {
+    // Nothing that a replaced call of the handler does counts any longer.
+    if (this.#isReplaced) return new PutOffCalls();
+    const call = this.#workflow?.currentTry;
+    if (call) return putOffCallsOf(call);
+    this.#run.putOffCalls ??= new PutOffCalls();
+    if (this.#workflow) this.#workflow.putOffCalls = this.#run.putOffCalls;
+    return this.#run.putOffCalls;
   }
 
   get schedule(): string | undefined {

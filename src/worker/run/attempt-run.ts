@@ -25,8 +25,11 @@ import {
   type HeldAttempt,
 } from "../../task/attempts/attempt.ts";
 import { AttemptAbort } from "../../task/attempts/attempt-abort.ts";
+import { handlers } from "../../task/attempts/attempt-here.ts";
 import { stepInBatch } from "../../task/define/batch.ts";
+import { beginCall, endCall, findTasksWith } from "../../task/define/lost-directives.ts";
 import type { AttemptReport } from "../../task/define/middleware.ts";
+import type { PutOffCalls } from "../../task/define/put-off-calls.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import type { AbortReason, TaskFailure } from "../../task/failure.ts";
 import { hasSteps, isUndoing } from "../../task/records/current.ts";
@@ -46,6 +49,8 @@ import { AttemptCalls } from "./attempt-calls.ts";
 import { HandlerOutput } from "./handler-output.ts";
 import type { AttemptRunDeps } from "./run-deps.ts";
 import type { HandlerScope } from "./unhandled-errors.ts";
+
+findTasksWith(() => handlers.getStore()?.id);
 
 interface AttemptRunEvents {
   /** Called when the store refused a write because the attempt has lost its task. */
@@ -113,6 +118,8 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   /** The read of the streams of earlier attempts. Resolves to `undefined` if there are none. */
   #storedStreams: Promise<AttemptStreams | undefined> | undefined;
   agentCalls: AttemptCalls | undefined;
+  /** Those of the handler's current call, outside of its steps. */
+  putOffCalls: PutOffCalls | undefined;
   /** An agent has accepted its call, or it has recorded that it begins; see `at-most-once.ts`. */
   hasBegun: boolean;
   /** The handler has given up its slot, and only waits until an agent is back. */
@@ -131,6 +138,8 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   /** Whether the outcome stores steps that the next attempt must read. */
   #storesSteps = false;
   #closed = false;
+  /** Its number for `lost-directives.ts` while the handler runs, and otherwise 0. */
+  #callNumber = 0;
   #hasLostLease = false;
   #timers: CancelTimer[] | undefined;
   #timeouts: readonly Timeout[] = [];
@@ -292,6 +301,10 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   abandonCallForReplay(): void {
     const { history } = this.steps.endCall(true) as Workflow;
     this.#output?.onHandlerRestart(history.revision);
+    if (this.#callNumber === 0) return;
+    // The abandoned call has not succeeded, so its directives are not lost.
+    endCall(this.#callNumber, false, this.attempt.id);
+    this.#callNumber = beginCall();
   }
 
   /**
@@ -435,6 +448,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   runHandler(handler: () => Promise<Outcome>): Promise<Outcome> {
     return new Promise((resolve, reject) => {
       this.#resolveOutcome = resolve;
+      this.#callNumber = beginCall();
       const onHandlerEnd = () => {
         this.#markHandlerEnded();
         // If the task has gone to sleep meanwhile, the handler still had work to do. Have it woken.
@@ -478,6 +492,9 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     const zombies = this.workflow?.loop.zombies;
     if (zombies) return void zombies.then(() => this.#markHandlerEnded());
     this.handlerEnded = true;
+    const hasSucceeded = this.handlerOutcome?.kind === "succeeded" && !this.aborted;
+    if (this.#callNumber > 0) endCall(this.#callNumber, hasSucceeded, this.attempt.id);
+    this.#callNumber = 0;
     this.#handlerDone?.resolve();
   }
 

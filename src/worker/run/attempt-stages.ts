@@ -13,7 +13,8 @@ import type { BytesMax } from "../../base/values/payload.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { outcomeIfReplacedBlocks } from "../../broker/moves/earlier-holders.ts";
 import type { Host } from "../../task/define/bindings.ts";
-import { isAgain, isRetryAt, isSnooze } from "../../task/define/outcome.ts";
+import { asReturned, isAgain, isRetryAt, isSnooze } from "../../task/define/outcome.ts";
+import { asReturnedBy } from "../../task/define/run-task.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import { bytesMaxOf, resultOf } from "../../task/read/task-payloads.ts";
 import { isUndoing } from "../../task/records/current.ts";
@@ -30,7 +31,7 @@ import { AttemptContext } from "./attempt-context.ts";
 import { isPastDeadline, startTimeLimits } from "./attempt-limits.ts";
 import type { AttemptRun } from "./attempt-run.ts";
 import { loadedSpec, readSpec } from "./attempt-spec.ts";
-import { type CallObservers, callHandler, checkedInput } from "./call-handler.ts";
+import { type CallObservers, callHandler, checkedInput, checkPutOffCalls } from "./call-handler.ts";
 import { cancelAfterReturn } from "./late-return.ts";
 import { noteExit } from "./program-end.ts";
 import type { DeployDeps } from "./rolling-deploy.ts";
@@ -100,9 +101,8 @@ export async function runStages(
     if (run.attempt.state.logged) await run.loadStreams();
 
     // 4. Begin, unless it is too late by now.
-    const isCancelledFromAbove =
-      mayHaveCancelledAncestor(run, spec) && (await isTerminated(deps, run.attempt, spec));
-    if (isCancelledFromAbove) return { kind: "released" };
+    if (mayHaveCancelledAncestor(run, spec) && (await isTerminated(deps, run.attempt, spec)))
+      return { kind: "released" };
     const refusal = refusedStart(run, spec, deps);
     if (refusal) return refusal;
     const isLate = needsBeginMarker(run, task, runner) && !(await markBegunInTime(run, deps));
@@ -112,14 +112,19 @@ export async function runStages(
 
     // 5. Call the handler.
     if (isUndo) return await undoSteps(run, spec, context, deps);
-    let result = await (runner
-      ? runner.run(spec, context, bytesMaxOf(spec, deps.resultBytesMax))
-      : callHandler(run, input, context, deps));
+    let result: unknown;
+    try {
+      result = await (runner
+        ? runner.run(spec, context, bytesMaxOf(spec, deps.resultBytesMax))
+        : callHandler(run, input, context, deps));
+    } catch (thrown) {
+      result = asReturnedBy(task, thrown);
+    }
 
     // 6. Finish its streams and steps. A replay must not return before its recorded steps.
+    if (!spec.chunk) checkPutOffCalls(run, result, deps.refusesMistakes);
     const runsAgainLater = isSnooze(result) || isRetryAt(result);
-    const divergenceCheck =
-      runsAgainLater || runner ? undefined : replayOf(run)?.checkEarlyReturn();
+    const divergenceCheck = !runsAgainLater && !runner && replayOf(run)?.checkEarlyReturn();
     if (divergenceCheck) await divergenceCheck;
     if (run.streams && !spec.chunk) await run.streams.requireHandled();
     if (run.workflow) {
@@ -137,12 +142,16 @@ export async function runStages(
     return returnedOutcome(run, spec, runner, result, deps);
   } catch (error) {
     // 8. Or turn what any stage threw into an outcome.
-    noteExit(run, error);
-    // The error may ask to pause the task's limit. An error in a replay may pause the workflow.
-    if (run.spec?.limits) await pauseLimit(deps.store, deps.runtime, run.spec, error);
-    const paused = isReplay(run) && (await pausedReplay(run, error));
-    return paused || outcomeOfStageError(run, deps, error);
+    return await thrownOutcome(run, deps, error);
   }
+}
+
+async function thrownOutcome(run: AttemptRun, deps: StagesDeps, error: unknown): Promise<Outcome> {
+  noteExit(run, error);
+  // The error may ask to pause the task's limit. An error in a replay may pause the workflow.
+  if (run.spec?.limits) await pauseLimit(deps.store, deps.runtime, run.spec, error);
+  const paused = isReplay(run) && (await pausedReplay(run, error));
+  return paused || outcomeOfStageError(run, deps, error);
 }
 
 function requireTask({ task }: AttemptRun, { name }: SpecRecord): RegisteredTask {
@@ -204,7 +213,11 @@ function undoSteps(
 ): Promise<Outcome> {
   const call = async () => {
     const input = await checkedInput(requireTask(run, spec), spec, copyJson(spec.input));
-    return callHandler(run, input, context, {});
+    try {
+      return await callHandler(run, input, context, {});
+    } catch (thrown) {
+      return asReturned(thrown);
+    }
   };
   const onError = (error: unknown) =>
     unlessInterrupted(deps.interruption, outcomeOfError(run, deps, error));

@@ -9,12 +9,13 @@
  */
 
 import { copyJson } from "../../base/values/json.ts";
-import { runTask } from "../../task/define/run-task.ts";
+import { asReturnedBy, runTask } from "../../task/define/run-task.ts";
 import { parseStoredInput } from "../../task/define/stored-input.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import { hookAtOrAbove } from "../../task/keys/hook-names.ts";
 import { hasSteps } from "../../task/records/current.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
+import { earlierCallGotFurther } from "../steps/engine/pause.ts";
 import { runChunk } from "../steps/map/chunk.ts";
 import { requireNoHook } from "../steps/map/chunk-hook.ts";
 import type { RepeatedEnqueues } from "../steps/repeated-enqueues.ts";
@@ -22,6 +23,7 @@ import { runKeyOf } from "../steps/replay-check.ts";
 import type { TestHooks } from "../steps/test-hooks.ts";
 import type { AttemptContext } from "./attempt-context.ts";
 import type { AttemptRun } from "./attempt-run.ts";
+import { replayOf } from "./thrown-outcome.ts";
 
 /** What watches the calls of handlers: a test app, or a worker under `--watch`. */
 export interface CallObservers {
@@ -101,8 +103,25 @@ function callForEachInput(run: AttemptRun, storedInputs: unknown[], firstContext
   let context = firstContext;
   return runChunk(run.steps, inputs, async (item, prefix) => {
     context = context.next(prefix);
-    return callOnce(run, await checkedInput(task, { ...spec, chunk: undefined }, item), context);
+    const input = await checkedInput(task, { ...spec, chunk: undefined }, item);
+    try {
+      const returned = await callOnce(run, input, context);
+      checkPutOffCalls(run, returned, run.steps.refusesMistakes);
+      return returned;
+    } catch (thrown) {
+      return asReturnedBy(task, thrown);
+    }
   });
+}
+
+/**
+ * Checks what a handler has returned after calls to agents. If an earlier call of the handler got
+ * further, the agent may have done the work then, so that only warns.
+ */
+export function checkPutOffCalls(run: AttemptRun, returned: unknown, isStrict?: boolean): void {
+  if (!run.putOffCalls || run.putOffCalls.isEmpty) return;
+  const replay = replayOf(run);
+  run.putOffCalls.checkReturn(returned, isStrict && !(replay && earlierCallGotFurther(replay)));
 }
 
 /** In a test app: calls the handler, and calls it anew whenever the engine forces a replay. */
@@ -130,7 +149,8 @@ function callWithReplays(
       if (run.steps.isClosed) observed.end();
       else run.steps.testCall = { call: observed, startReplay };
       // Only the latest call settles the promise. The `async` wrapper catches a synchronous throw.
-      (async () => observed.around(() => callOnce(run, input, context)))().then(
+      // Its `await` puts it into the handler's stack traces, which `lost-directives.ts` reads.
+      (async () => await observed.around(() => callOnce(run, input, context)))().then(
         (result) => thisContext === context && resolve(result),
         (error) => thisContext === context && reject(error),
       );

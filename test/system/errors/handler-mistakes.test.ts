@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import { expect, test } from "vitest";
 import { createDeferred } from "../../../src/base/async/deferred.ts";
-import { again, defineTask, retryAt, snooze, type TaskContext } from "../../../src/index.ts";
+import { again, defineTask, type TaskContext } from "../../../src/index.ts";
 import { testApp } from "../../../src/testing/index.ts";
 
 const child = defineTask({ name: "child", run: (n: number) => n });
@@ -13,9 +13,6 @@ test.each<[string, (ctx: TaskContext) => unknown]>([
   ["Write limit: {", () => defineTask({ name: "a", run() {}, ...{ concurrency: 2 } })],
   ["retry: { attempts: 4 }", () => defineTask({ name: "a", run() {}, retry: 4 as never })],
   ["retry: { attempts: 1 }", () => child.delay(1, { retry: false as never })],
-  ["return snooze(", () => Promise.reject(snooze("1s"))],
-  ["snooze() was thrown", (ctx) => ctx.step("a", () => Promise.reject(snooze("1s")))],
-  ["return retryAt(", () => Promise.reject(retryAt("1s"))],
   ["return again(", () => Promise.reject(again())],
   ["it is a generator", async function* () {}],
   ["a function without *", function* () {}],

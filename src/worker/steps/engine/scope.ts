@@ -9,7 +9,10 @@
  * On Node 20, every promise of a process costs three times as much while such a storage is in use.
  * So it is enabled only while a step's function runs, or a handler that has raced named branches.
  */
+
 import { AsyncLocalStorage } from "node:async_hooks";
+import { findPlacesWith } from "../../../task/define/lost-directives.ts";
+import type { PutOffCalls } from "../../../task/define/put-off-calls.ts";
 
 /** One call of a step's function, or one read of the iterable that a `ctx.map` was given. */
 export interface RunningTry {
@@ -28,6 +31,8 @@ export interface RunningTry {
   readonly isOver: boolean;
   /** The function has returned, or the workflow has stopped waiting for it. */
   readonly hasEnded: boolean;
+  /** Set once the function has called the handler of an `rpcTask`. */
+  putOffCalls?: PutOffCalls;
   /** Calls `action` in the async context of this try, as abort listeners need it. */
   within(action: () => void): void;
 }
@@ -87,6 +92,8 @@ export interface Context {
 const CONTEXT = new AsyncLocalStorage<Context | undefined>();
 /** The number of callers of `useContexts` that have not released it yet. */
 let users = 0;
+
+findPlacesWith(currentContext);
 
 /** Keeps the storage enabled until the returned function is first called. */
 export function useContexts(): () => void {

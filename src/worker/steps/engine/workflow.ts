@@ -15,6 +15,7 @@
 import { userLineIn } from "../../../base/events/mistakes.ts";
 import { nextTurn } from "../../../base/time/clock.ts";
 import { causesOf } from "../../../base/values/causes.ts";
+import type { PutOffCalls } from "../../../task/define/put-off-calls.ts";
 import type { ReplayDivergedError } from "../../../task/define/replay.ts";
 import { StepFailedError, StepMisusedError } from "../../../task/define/steps.ts";
 import type { AbortReason } from "../../../task/failure.ts";
@@ -51,6 +52,7 @@ import {
 } from "./misuse.ts";
 import { isFatalResult, misuseOfOption, warnIfUnstorable } from "./own-errors.ts";
 import { OwnReads } from "./own-reads.ts";
+import { earlierCallGotFurther } from "./pause.ts";
 import { requestFields } from "./request-fields.ts";
 import { currentContext, type RunningTry, Scope, useContexts } from "./scope.ts";
 import { type CreateWork, type Engine, Step, type StepInit } from "./step.ts";
@@ -83,6 +85,8 @@ export class Workflow implements Engine {
   readonly lateBranches: LateBranches;
   /** The first wrong use of steps. It fails the task even if the handler has caught it. */
   misuse: StepMisusedError | undefined;
+  /** The handler's calls to agents that were put off, outside of its steps. */
+  putOffCalls: PutOffCalls | undefined;
   isClosed = false;
   hasReturned = false;
   /** Where in the history the handler has returned, while that is checked for skipped steps. */
@@ -169,7 +173,8 @@ export class Workflow implements Engine {
     const misuse =
       this.#formerNames?.collision(names) ??
       this.#nestedOrRepeated(present) ??
-      checkStepLimit(this, { name, key });
+      checkStepLimit(this, { name, key }) ??
+      this.#afterPutOffCall(key);
     if (misuse) {
       this.misuse ??= misuse;
       this.loop.onHandlerActivity();
@@ -208,6 +213,14 @@ export class Workflow implements Engine {
     this.misuse ??= misuse;
     this.loop.onHandlerActivity();
     return misuse;
+  }
+
+  /** Refuses a new step after a put-off call. A replay that had got further only warns. */
+  #afterPutOffCall(key: string): StepMisusedError | undefined {
+    const calls = this.putOffCalls;
+    if (!calls || calls.isEmpty || this.undos.phase) return undefined;
+    const hadPassed = this.history.records.has(key) || earlierCallGotFurther(this);
+    return calls.refusal(this.host.refusesMistakes && !hadPassed, StepMisusedError);
   }
 
   #nestedOrRepeated({ name, key }: StepName): StepMisusedError | undefined {

@@ -9,12 +9,21 @@
  * 3. calls the function (`tries.ts`), for `ctx.transaction` in a transaction (`atomic-effect.ts`);
  * 4. records the result or the final failure, or pauses the step until its next try.
  */
+
 import { AsyncResource } from "node:async_hooks";
 import { publish } from "../../../base/events/events.ts";
 import { enlarged } from "../../../base/values/payload.ts";
 import type { TryCosts } from "../../../broker/limits/try-costs.ts";
 import { realCostOf, requireCost } from "../../../task/define/limit-options.ts";
-import { isAgain, isRetryAt, isSnooze, type Snooze } from "../../../task/define/outcome.ts";
+import { endTry } from "../../../task/define/lost-directives.ts";
+import {
+  asReturned,
+  isAgain,
+  isDirective,
+  isRetryAt,
+  isSnooze,
+  type Snooze,
+} from "../../../task/define/outcome.ts";
 import { resolveStoredRetry } from "../../../task/define/retry-policy.ts";
 import type { StepContext, StepOptions, UndoOptions } from "../../../task/define/steps.ts";
 import { resolveTimeout } from "../../../task/define/timeout.ts";
@@ -219,7 +228,16 @@ export class FunctionWork implements StepWork {
         return call.signal;
       },
     };
-    const returned = await this.#userFunction(context, ...tx);
+    let returned: unknown;
+    try {
+      returned = await this.#userFunction(context, ...tx);
+    } catch (thrown) {
+      endTry(call, false);
+      returned = asReturned(thrown);
+    }
+    const { refusesMistakes } = this.step.engine.host;
+    call.putOffCalls?.checkReturn(returned, refusesMistakes);
+    endTry(call, !isDirective(returned) && !call.hasEnded && !this.#isAborted);
     const handled = this.step.engine.host.streams?.requireHandled(call);
     if (handled) await handled;
     if (isSnooze(returned)) return returned;
