@@ -1,5 +1,6 @@
 /** Directives and put-off calls with real runners and agents. */
 import { expect, test } from "vitest";
+import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { createApp, defineTask, snooze } from "../../../src/index.ts";
 import { rpcTask, serveAgent } from "../../../src/kinds/rpc/index.ts";
 import { HANG_MS } from "../../support/hang.ts";
@@ -49,4 +50,24 @@ test("agents: directives in methods and beforeCall, and a later accepted call", 
   await (await both.delay(["held", "work"])).result(WAIT);
   const kinds = mistakes.seen.map(({ kind }) => kind);
   expect(kinds).toEqual(["directive-lost", "directive-lost", "call-put-off"]);
+});
+
+test("agents: a call that a full agent puts off does not count as done", async () => {
+  const [started, released] = [createDeferred<void>(), createDeferred<void>()];
+  const work = rpcTask({ name: "work", agent: "on", method: "work" });
+  const wrapper = defineTask({
+    name: "wrapper",
+    run: async (_: number, ctx) => void (await work.run(undefined, ctx)),
+  });
+  const tasks = [work, wrapper];
+  await using app = await createApp({ store: "memory:", tasks, strict: true, logger: false });
+  await app.createWorker({ concurrency: 2 }).start();
+  const methods = { work: () => Promise.all([started.resolve(), released.promise]) };
+  const options = { name: "on", drain: 0, leaseTtl: "1m", callsMax: 1, methods } as const;
+  await using _agent = await serveAgent({ ...options, store: app.store });
+  const first = await work.delay();
+  await started.promise;
+  const refused = (await wrapper.delay(1)).result(WAIT).finally(released.resolve);
+  await expect(refused).rejects.toThrow("was put off (room at agent on)");
+  await first.result(WAIT);
 });
