@@ -1,7 +1,7 @@
 /**
- * Reports a *mistake*: user code that would otherwise go wrong in silence, such as a `snooze()` that
- * is not returned. A mistake is a warning, once for each process and place. Some are errors under
- * the app's option `strict`. That set is fixed: a new check calls only {@link warnOfMistake}.
+ * Reports a *mistake*: user code that would otherwise go wrong in silence, such as a `snooze()`
+ * that is not returned. A mistake is a warning, once for each process and place. Some are errors
+ * under the app's option `strict`. That set is fixed: a new check only warns.
  */
 import { isOwnFile } from "../package-folder.ts";
 import type { Events } from "./event-payloads.ts";

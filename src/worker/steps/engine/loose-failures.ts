@@ -30,9 +30,12 @@ export class LooseFailures {
   readonly #unhandled = new Map<Promise<unknown>, unknown>();
   /** Set when the attempt ends: whether another one calls the handler and gets these failures. */
   #willReplay: boolean | undefined;
+  readonly #replace: (thrown: unknown) => unknown;
 
-  constructor(attempt: Attempt | undefined) {
+  /** `replace` gets what a watched method throws, and returns the error that the handler gets. */
+  constructor(attempt: Attempt | undefined, replace = (thrown: unknown) => thrown) {
     this.attempt = attempt;
+    this.#replace = replace;
   }
 
   noteError(error: unknown): void {
@@ -40,18 +43,15 @@ export class LooseFailures {
     if (typeof error === "object" && error !== null) ownersByError.set(error, this);
   }
 
-  /**
-   * Wraps the methods, so that errors that they throw directly are noted, too. `replace` may return
-   * another error to throw.
-   */
-  watch<Methods extends object>(methods: Methods, replace?: (error: unknown) => unknown): Methods {
+  /** Wraps the methods, so that errors that they throw directly are noted, too. */
+  watch<Methods extends object>(methods: Methods): Methods {
     const watched = Object.entries(methods).map(([name, method]) => [
       name,
       (...args: unknown[]) => {
         try {
           return method(...args);
         } catch (thrown) {
-          const error = replace?.(thrown) ?? thrown;
+          const error = this.#replace(thrown);
           this.noteError(error);
           throw error;
         }

@@ -143,7 +143,8 @@ class Requester {
 /** The methods for one call of a handler. The test helper `runHandler` passes `substitute`. */
 export function stepMethods(workflow: Workflow, substitute?: Substitute): TaskSteps {
   const requester = new Requester(workflow, substitute);
-  const methods = {
+  // `watch` notes errors that the methods throw, so that an unawaited one cannot end the process.
+  return workflow.looseFailures.watch({
     now: () => workflow.history.time,
     step: (name: string, work: (step: StepContext) => unknown, options: UncheckedOptions = {}) => {
       if (typeof name !== "string") {
@@ -191,9 +192,7 @@ export function stepMethods(workflow: Workflow, substitute?: Substitute): TaskSt
     ...waitingMethods(requester),
     callback: (name, options = {}) => openCallback(requester, name, options) as Promise<never>,
     since: (name) => workflow.since(name),
-  } satisfies TaskSteps;
-  // `watch` notes errors that the methods throw, so that an unawaited one cannot end the process.
-  return workflow.looseFailures.watch(methods, (error) => workflow.onRefusedCall(error));
+  } satisfies TaskSteps);
 }
 
 function requestRun(

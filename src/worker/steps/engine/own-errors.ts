@@ -5,17 +5,14 @@
  *
  * A workflow that has already got past such an error must replay it as before.
  */
-import { InvalidOptionsError, isEtaskError } from "../../../base/errors.ts";
-import { errorOrWarning, warnOfMistake } from "../../../base/events/mistakes.ts";
+import { InvalidOptionsError } from "../../../base/errors.ts";
+import { errorOrWarning } from "../../../base/events/mistakes.ts";
 import { StepFailedError, StepMisusedError } from "../../../task/define/steps.ts";
 import { compare, START } from "../../../task/steps/history-position.ts";
 import type { Position } from "../../../task/steps/step-record.ts";
 import { earlierCallGotFurther, type PausableWorkflow } from "./pause.ts";
 import type { Step } from "./step.ts";
-
-const UNSTORABLE: readonly unknown[] = ["NOT_JSON", "PAYLOAD_TOO_LARGE"];
-/** How the messages of these errors begin if they are about a result. */
-const OF_RESULT = /^(The )?result\b/;
+import { isUnstorableResult } from "./unstorable.ts";
 
 /** Where a mistake is: the user's line, or else a text that is the same for each of its calls. */
 type Where = { readonly at: string | undefined } | { readonly place: string };
@@ -34,25 +31,13 @@ export function misuseOfOption(
 }
 
 /**
- * Reports an error for a value that cannot be stored. `subject` is what has failed, such as "The
- * step charge of the task order".
- */
-export function warnIfUnstorable(error: unknown, subject: string, place: string): void {
-  if (!isEtaskError(error) || !UNSTORABLE.includes(error.code)) return;
-  const what = OF_RESULT.test(error.message) ? "has returned, but counts as failed" : "has failed";
-  warnOfMistake({ kind: "unstorable", warning: `${subject} ${what}: ${error.message}`, place });
-}
-
-/**
  * Whether a step's failure must end the workflow, as if no `catch` were there. The step has had its
  * effect, and its undo cannot run without its result. After the end, a person can resolve the step.
  */
 export function isFatalResult(step: Step, error: unknown, position: Position): boolean {
   const { host, history } = step.engine;
   if (!host.refusesMistakes || !step.hasUndo || !step.work.keepsEffectOnFailure) return false;
-  if (!(error instanceof StepFailedError)) return false;
-  const { code, message = "" } = error.cause;
-  if (!UNSTORABLE.includes(code) || !OF_RESULT.test(message)) return false;
+  if (!(error instanceof StepFailedError) || !isUnstorableResult(error.cause)) return false;
   // The end of a parallel step proves nothing, since it may be stored without being delivered.
   const isPassed = [...history.records.values()].some(
     ({ record }) =>

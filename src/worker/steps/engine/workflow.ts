@@ -50,7 +50,7 @@ import {
   withinAnother,
   withinUndo,
 } from "./misuse.ts";
-import { isFatalResult, misuseOfOption, warnIfUnstorable } from "./own-errors.ts";
+import { isFatalResult, misuseOfOption } from "./own-errors.ts";
 import { OwnReads } from "./own-reads.ts";
 import { earlierCallGotFurther } from "./pause.ts";
 import { requestFields } from "./request-fields.ts";
@@ -59,6 +59,7 @@ import { type CreateWork, type Engine, Step, type StepInit } from "./step.ts";
 import { checkStepLimit } from "./step-limit.ts";
 import type { Result, StepEvent } from "./step-state.ts";
 import { neverAwaited, reportDropped, requireSucceeded } from "./unawaited.ts";
+import { warnIfUnstorable } from "./unstorable.ts";
 
 /** Most requests from closed scopes that are rejected; later ones never settle. */
 const REFUSALS_MAX = 10_000;
@@ -121,7 +122,7 @@ export class Workflow implements Engine {
     this.prefix = prefix;
     const { takenAt = clock.now() } = host.attempt.state;
     this.history = new History(clock, journal.recordsOf(prefix), takenAt);
-    this.looseFailures = new LooseFailures(host.attempt);
+    this.looseFailures = new LooseFailures(host.attempt, (error) => this.onRefusedCall(error));
     this.undos = new Undos(this);
     this.lateBranches = new LateBranches(this.history, journal, (key) => this.isRequested(key));
   }

@@ -34,9 +34,9 @@ import { isUndoKey } from "../../../task/steps/forgotten-steps.ts";
 import { idempotencyKeyOf } from "../../../task/steps/idempotency-key.ts";
 import type { StepFields } from "../engine/journal.ts";
 import { againWithin } from "../engine/misuse.ts";
-import { warnIfUnstorable } from "../engine/own-errors.ts";
 import type { RunningTry } from "../engine/scope.ts";
 import type { Step, StepWork } from "../engine/step.ts";
+import { warnIfUnstorable } from "../engine/unstorable.ts";
 import { type AtomicEffect, EffectRunner, type TryEnd } from "./atomic-effect.ts";
 import { StepTries } from "./tries.ts";
 

@@ -18,7 +18,7 @@ import { resultOf } from "../../../task/read/task-payloads.ts";
 import type { AttemptSteps } from "../attempt-steps.ts";
 import { CANCELLED } from "../engine/loop.ts";
 import { notInChunk } from "../engine/misuse.ts";
-import { warnIfUnstorable } from "../engine/own-errors.ts";
+import { warnIfUnstorable } from "../engine/unstorable.ts";
 import { isExhausted } from "../interrupted.ts";
 import { cancelTasks } from "../kinds/cancel-tasks.ts";
 import { STORED_SEPARATELY } from "./chunk-items.ts";
