@@ -79,7 +79,9 @@ export function requireKnownKeys(what: string, given: object, known: readonly st
 /** What to write instead of the unknown option `key`, in a call that takes the `known` ones. */
 export function adviceForOption(key: string, known: readonly string[]): string | undefined {
   const fits = (needed: readonly string[]) => needed.every((each) => known.includes(each));
-  return OTHER_QUEUES_OPTIONS.find(([names, needed]) => names.includes(key) && fits(needed))?.[2];
+  // Celery spells its options like `max_retries`.
+  const name = key.replace(/(?<=[a-z])_([a-z])/g, (_match, letter: string) => letter.toUpperCase());
+  return OTHER_QUEUES_OPTIONS.find(([names, needed]) => names.includes(name) && fits(needed))?.[2];
 }
 
 /**
@@ -117,6 +119,7 @@ const OTHER_QUEUES_OPTIONS: readonly (readonly [
     'For a pause between attempts, write retry: { attempts: 5, delay: "1s" }. To start later, pass in: "5s" to delay(), or call ctx.sleep before a step.',
   ],
   [["onFailure", "onFail", "onError"], ["onFailed"], "Use onFailed."],
+  [["onSuccess", "onComplete", "onCompleted"], ["onFailed"], "Do that work at the end of run."],
   [
     ["name", "input", "queue", "priority", "retry", "timeout", "limit", "unique", "atMostOnce"],
     ["agent", "beforeCall"],

@@ -22,6 +22,7 @@ import {
   noteHandled,
   ownSnooze,
   parseWith,
+  putOffCallsIn,
   requireSchema,
   type Snooze,
   TASK_OPTIONS,
@@ -178,7 +179,8 @@ async function runNotingPutOff<Input>(
   context: CallOptions["context"],
   beforeCall?: () => unknown,
 ): Promise<unknown> {
-  const { putOffCalls, calls } = context;
+  const { calls } = context;
+  const putOffCalls = putOffCallsIn(context);
   const onAccepted = putOffCalls?.begin();
   const begun = calls?.begun;
   const end = await runAttempt(route, input, context, beforeCall).catch((error: unknown) => {

@@ -21,6 +21,10 @@ const KNOWN = ["input", "run", "replay", "mapError", ...TASK_OPTIONS];
 /** The fields of `BaseTask` that are no options. */
 const OTHER_FIELDS = ["origin", "batch", "isDeclaration", "declaration", "callsAgent", "agentOf"];
 const METHODS = ["run", "mapError", "onFailed"];
+/** The members in which other task queues keep a class's options. */
+const OPTION_GROUPS = ["options", "opts", "jobOptions", "defaultJobOptions"];
+/** Compilers rename a class inside its own body, so any receiver may be the class. */
+const ANY_RECEIVER = "[\\w$]+";
 
 const SUPER_OPTIONS = new WeakMap<object, object>();
 const BASES = new WeakMap<object, object>();
@@ -62,7 +66,8 @@ export function checkClass(task: object, isStrict: boolean | undefined): void {
     const owner = `the class ${task.constructor.name}${line ? ` (${line})` : ""}`;
     return { kind: "ignored-member", warning: `In ${owner}, ${what} is ignored. ${advice}` };
   };
-  const doubtful = [...staticOptions(members, prototypes), ...guessedNames(members, prototypes)];
+  const checks = [staticOptions, guessedNames, groupedOptions];
+  const doubtful = checks.flatMap((check) => check(members, prototypes));
   for (const member of doubtful) warnOfMistake(mistakeOf(member));
   for (const member of [...superOptions(members), ...hiddenMembers(members, prototypes)]) {
     const error = errorOrWarning(isStrict, mistakeOf(member), InvalidOptionsError);
@@ -96,13 +101,36 @@ function adviceForGuess(name: string): string | undefined {
 }
 
 function superOptions(task: Members): IgnoredMember[] {
-  const given = Object.entries(SUPER_OPTIONS.get(task) ?? {});
-  return given.flatMap(([name, value]) => {
-    // The constructor may have copied the option to a member of its own.
-    const isLost = value !== undefined && task[name] === undefined;
-    const advice = isLost && adviceFor(task, name);
-    return advice ? [{ what: `super({ ${name} })`, advice }] : [];
+  return lostOptions(task, SUPER_OPTIONS.get(task)).map(({ what, advice }) => ({
+    what: `super({ ${what} })`,
+    advice,
+  }));
+}
+
+/** The options in a member such as `options = { retry }`, of the instance or static. */
+function groupedOptions(task: Members, prototypes: readonly object[]): IgnoredMember[] {
+  const holders = [task, ...prototypes.map((each) => each.constructor)];
+  return OPTION_GROUPS.flatMap((group) => {
+    const lost = holders.flatMap((holder) => lostOptions(task, dataOf(holder, group)));
+    if (lost.length === 0 || isRead(prototypes, ANY_RECEIVER, group)) return [];
+    return lost.map(({ what, advice }) => ({ what: `${group}.${what}`, advice }));
   });
+}
+
+/** The options in `given` that the task does not have. */
+function lostOptions(task: Members, given: unknown): IgnoredMember[] {
+  if (typeof given !== "object" || given === null) return [];
+  return Object.keys(given).flatMap((name) => {
+    // The constructor may have copied the option to a member of its own.
+    const isLost = dataOf(given, name) !== undefined && task[name] === undefined;
+    const advice = isLost && adviceFor(task, name);
+    return advice ? [{ what: name, advice }] : [];
+  });
+}
+
+/** Reads a property without calling a getter, which may create a service or throw. */
+function dataOf(holder: object, name: string): unknown {
+  return Object.getOwnPropertyDescriptor(holder, name)?.value;
 }
 
 /** The fields of `BaseTask` are set on the instance, so they hide what a prototype has. */
@@ -120,8 +148,7 @@ function hiddenMembers(task: Members, prototypes: readonly object[]): IgnoredMem
 function staticOptions(task: Members, prototypes: readonly object[]): IgnoredMember[] {
   return namesIn(prototypes.map((each) => each.constructor)).flatMap((name) => {
     const advice = adviceFor(task, name);
-    // Compilers rename a class inside its own body, so any receiver counts.
-    if (!advice || isRead(prototypes, "[\\w$]+", name)) return [];
+    if (!advice || isRead(prototypes, ANY_RECEIVER, name)) return [];
     return [{ what: `static ${name}`, advice }];
   });
 }
@@ -138,7 +165,7 @@ function guessedNames(task: Members, prototypes: readonly object[]): IgnoredMemb
 }
 
 function adviceForReplay(task: Members): string | undefined {
-  const { value } = Object.getOwnPropertyDescriptor(task, "replay") ?? {};
+  const value = dataOf(task, "replay");
   if (typeof value !== "string" || replayOptionOf(task).replay) return undefined;
   return `Write replay = "strict" or "lenient"; got ${shown(value)}.`;
 }

@@ -48,8 +48,9 @@ const FRAME = /^\s+at (?:.*\(|async )?(.+?:\d+:\d+)\)?$/;
 /** The frames with which Node, Vitest, Jest and webpack evaluate a module. */
 const MODULE_LOADER =
   /node:internal\/modules\/|module-(runner|evaluator)|vite-node|requireModule|__webpack_require__/;
-/** Source text after which an expression is an argument or an item of a list. */
-const BEFORE_ARGUMENT = /[,([]\s*([\w$]+\.)?$/;
+/** Source text after which an expression is an argument, an item of a list, or assigned. */
+const BEFORE_KEPT_VALUE = /[,([=]\s*([\w$]+\.)?$/;
+const LINE_COMMENT = /(^|\s)\/\/.*/;
 
 const watch = processWide<Watch>("lost-directives", () => ({
   newestCall: 0,
@@ -58,7 +59,7 @@ const watch = processWide<Watch>("lost-directives", () => ({
   placeFinders: new Set(),
   taskFinders: new Set(),
 }));
-const isArgumentByPlace = new Map<string, boolean>();
+const isKeptByPlace = new Map<string, boolean>();
 
 /** Lets the workflow engine, which is on a higher floor, tell where code runs. */
 export function findPlacesWith(find: () => WorkflowPlace | undefined): void {
@@ -135,7 +136,7 @@ function warnIfLost({ name, trace, place }: Made): void {
   const isInBranch = place !== undefined && !place.call;
   if (!isInBranch && !isAwaitedByEtask(stack)) return;
   const at = userLineIn(stack);
-  if (at === undefined || isArgument(at)) return;
+  if (at === undefined || isKept(at)) return;
   const warning =
     `${name}() had no effect, and its task or step has succeeded. Write return ${name}(…), and ` +
     "pass that value on through every helper and wrapper, not inside a result. In an agent's " +
@@ -153,14 +154,15 @@ function isAwaitedByEtask(stack: string): boolean {
 }
 
 /**
- * Whether the directive is made as an argument, as in `Promise.race([work, setTimeout(ms,
- * snooze(…))])`. It is then meant for a case that need not occur, and only the source shows that.
+ * Whether the directive is made for later use, as in `const later = snooze(…)` or
+ * `Promise.race([work, setTimeout(ms, snooze(…))])`. It is then meant for a case that need not
+ * occur, and only the source shows that.
  */
-function isArgument(at: string): boolean {
-  const known = isArgumentByPlace.get(at);
-  if (known !== undefined || isArgumentByPlace.size >= PLACES_MAX) return known ?? true;
-  const answer = BEFORE_ARGUMENT.test(sourceBefore(at));
-  isArgumentByPlace.set(at, answer);
+function isKept(at: string): boolean {
+  const known = isKeptByPlace.get(at);
+  if (known !== undefined || isKeptByPlace.size >= PLACES_MAX) return known ?? true;
+  const answer = BEFORE_KEPT_VALUE.test(sourceBefore(at));
+  isKeptByPlace.set(at, answer);
   return answer;
 }
 
@@ -170,7 +172,8 @@ function sourceBefore(at: string): string {
   try {
     const lines = readFileSync(file.startsWith("file:") ? new URL(file) : file, "utf8").split("\n");
     const own = lines[Number(line) - 1]?.slice(0, Number(column) - 1);
-    return `${lines[Number(line) - 2] ?? ""}\n${own}`.slice(-200);
+    const above = lines[Number(line) - 2]?.replace(LINE_COMMENT, "") ?? "";
+    return `${above}\n${own}`.slice(-200);
   } catch {
     return "";
   }

@@ -16,6 +16,14 @@ export interface PutOffCallsField {
   readonly putOffCalls: PutOffCalls;
 }
 
+/** The key under which a worker's context has itself, since `{ ...ctx }` copies no getter. */
+export const ORIGINAL_CONTEXT: symbol = Symbol.for("etask.context");
+
+/** The put-off calls of a context, or of the context that it is a copy of. */
+export function putOffCallsIn(context: Partial<PutOffCallsField>): PutOffCalls | undefined {
+  return context.putOffCalls ?? Object(context)[ORIGINAL_CONTEXT]?.putOffCalls;
+}
+
 interface PutOffCall {
   readonly method: string;
   readonly reason: string | undefined;

@@ -15,5 +15,5 @@ export {
   type Snooze,
   snooze,
 } from "./outcome.ts";
-export { type PutOffCallsField, putOffCallsOf } from "./put-off-calls.ts";
+export { type PutOffCallsField, putOffCallsIn, putOffCallsOf } from "./put-off-calls.ts";
 export { BaseTask, defineTask, type Handler, type TaskDefinition } from "./task.ts";

@@ -24,6 +24,7 @@ import type { TaskHeaders } from "../../task/define/headers.ts";
 import { realCostOf } from "../../task/define/limit-options.ts";
 import type { AttemptCall } from "../../task/define/middleware.ts";
 import {
+  ORIGINAL_CONTEXT,
   PutOffCalls,
   type PutOffCallsField,
   putOffCallsOf,
@@ -95,6 +96,7 @@ export class AttemptContext
     this.store = deps.store;
     this.#deps = deps;
     this.#run = run;
+    Object(this)[ORIGINAL_CONTEXT] = this;
   }
 
   /** Creates the context for the handler's next call in this attempt, which replaces this one. */

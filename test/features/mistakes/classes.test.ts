@@ -32,6 +32,18 @@ class Guessed extends BaseTask {
   cron = "0 3 * * *";
   onFailure() {}
 }
+class Celery extends BaseTask {
+  name = "job";
+  run = () => 1;
+  max_retries = 3;
+  on_success() {}
+}
+class Grouped extends BaseTask {
+  name = "job";
+  run = () => 1;
+  options = { retry: RETRY };
+  static defaultJobOptions = { attempts: 3 };
+}
 class Misspelled extends BaseTask {
   name = "job";
   run = () => 1;
@@ -81,6 +93,8 @@ test.each<[string, object, RegExp[]]>([
     new Guessed(),
     [/retries.*attempts: 5/, /concurrency.*running: 5/, /cron.*defineSchedule/, /Use onFailed/],
   ],
+  ["a name from Celery", new Celery(), [/max_retries.*attempts: 5/, /on_success.*end of run/]],
+  ["a group of options", new Grouped(), [/options\.retry is/, /defaultJobOptions\.attempts is/]],
   ["an invalid replay", new Misspelled(), [/replay = "strict".*"strct"/]],
   ["an RpcTask", new Trim(CALL), [/static timeout/, /maxRetries.*attempts: 5/]],
 ])("classes: %s only warns, even under strict", async (_what, task, expected) => {
@@ -125,6 +139,15 @@ test("classes: members that the class uses, and real options, raise no warning",
     delay() {}
   }
   expect(await warningsOf(new Right({ queue: "mail", db: {} }), true)).toEqual([]);
+});
+
+test("classes: the getters of a constructor's argument are not called", async () => {
+  const container = {
+    get queue(): never {
+      throw new Error("No request is in scope.");
+    },
+  };
+  expect(await warningsOf(new Job(container), true)).toEqual([]);
 });
 
 test("classes: a class itself, or one without run, is refused with advice", async () => {

@@ -81,6 +81,13 @@ test.each<[string, Run]>([
   ["snooze", async () => void (await helper())],
   ["retryAt", () => void retryAt("1s")],
   ["again", () => void again()],
+  [
+    "snooze",
+    () => {
+      // A comma at the end of a comment begins no argument,
+      snooze("1s");
+    },
+  ],
   ["snooze", async () => ({ later: await helper() })],
   ["snooze", (ctx) => ctx.step("a", async () => void (await helper()))],
   ["snooze", async (ctx) => void (await ctx.race({ a: helper, b: () => ctx.sleep("b", "1h") }))],
@@ -124,6 +131,13 @@ test.each<[string, Run]>([
     async () => {
       await Promise.race([1, setTimeout(1).then(helper)]);
       await setTimeout(2);
+    },
+  ],
+  [
+    "kept for a case that does not occur",
+    (ctx) => {
+      const later = snooze("1s");
+      return ctx.attempt > 1 ? later : 1;
     },
   ],
   ["the prepared loser of Promise.race", () => Promise.race([1, setTimeout(1, snooze("1s"))])],

@@ -105,3 +105,11 @@ test.each([false, true])(
     await expect(t.run(task, 1)).rejects.toThrow(/result\.all\[0\] .*the wait.*ctx\.run.*ifAbsent/);
   },
 );
+
+test("put off: a copy of the context does not hide the call", async () => {
+  const task = rpcTask({ name: "copied", agent: "off", method: "format" }).derive({
+    run: async (base, input, ctx) => void (await base(input, { ...ctx, signal: ctx.signal })),
+  });
+  await using t = await testApp({ tasks: [task], strict: true, logger: false });
+  await expect(t.run(task)).rejects.toThrow("was put off");
+});
