@@ -33,7 +33,7 @@ export class LooseFailures {
   readonly #replace: (thrown: unknown) => unknown;
 
   /** `replace` gets what a watched method throws, and returns the error that the handler gets. */
-  constructor(attempt: Attempt | undefined, replace = (thrown: unknown) => thrown) {
+  constructor(attempt: Attempt | undefined, replace = (thrown: unknown): unknown => thrown) {
     this.attempt = attempt;
     this.#replace = replace;
   }
