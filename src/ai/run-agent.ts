@@ -71,7 +71,8 @@ export async function runAgent(
   checkOptions(options);
   requireSdk();
   // The message's id comes from a step, so that it is the same in every replay.
-  const id = await ctx.step(stepName(options, "start"), (step) => step.id);
+  // With `formerly`, a second turn of the same name is refused: its steps are found by their names.
+  const id = await ctx.step(stepName(options, "start"), (step) => step.id, { formerly: [] });
   const turn = new Turn(ctx, await sdkCallOf(withoutOwnMessage(id, call)), options, id);
   const loop = new AgentLoop(turn);
   const message = new SavedMessage(turn, loop.chunks);

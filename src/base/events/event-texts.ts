@@ -272,9 +272,10 @@ export const LOG_LINES: {
   ],
   "etask:task:many-steps": [
     "warn",
-    "a workflow nears its limit of steps, and fails if it exceeds it; to continue a loop without " +
-      "the earlier steps, return again(input), but not at a point that a running workflow has " +
-      "passed, because it would repeat the steps after that point",
+    "a workflow nears its limit of steps, and fails if it exceeds it; for a long list, use " +
+      "ctx.map(task, inputs), which is one step; to continue a loop without the earlier steps, " +
+      "return again(input), but not at a point that a running workflow has passed, because it " +
+      "would repeat the steps after that point",
   ],
   "etask:task:input-changed": ({ name, field }) => [
     "warn",

@@ -45,8 +45,22 @@ export function keyOfStep(name: unknown, kind: StepKind): string {
   // The key of a `ctx.run` or `ctx.map` becomes part of task ids, which cannot contain spaces.
   const isInId = kind === "task" || kind === "tasks";
   if (PLAIN.test(name) && !(isInId && name.includes(" "))) return name;
+  return hashedKey(name, name);
+}
+
+/** The name of one use of a name that a workflow repeats: `send`, `send#2`, `send#3`. */
+export function nameOfUse(name: string, number: number): string {
+  return number === 1 ? name : `${name}#${number}`;
+}
+
+/** The key of such a use. No name has the key of a later use, not even `send#2` itself. */
+export function keyOfUse(name: string, firstKey: string, number: number): string {
+  return number === 1 ? firstKey : hashedKey(nameOfUse(name, number), [firstKey, number]);
+}
+
+function hashedKey(name: string, identity: unknown): string {
   const readable = name.replace(/[^A-Za-z0-9.@]+/g, "-").replace(/^[^A-Za-z0-9]+/, "");
-  return `${readable.slice(0, READABLE_MAX) || "step"}-${digestOf(name).slice(0, HASH_LENGTH)}`;
+  return `${readable.slice(0, READABLE_MAX) || "step"}-${digestOf(identity).slice(0, HASH_LENGTH)}`;
 }
 
 /**

@@ -7,6 +7,7 @@
  * verdict: `leave()` if the code fits the history, and `fail(error)` if the workflow would fail.
  */
 
+import { currentMicrotasks } from "../../base/async/microtasks.ts";
 import { untilOver } from "../../base/async/within.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { nextTurn } from "../../base/time/clock.ts";
@@ -66,6 +67,7 @@ async function replay(host: DryHost, task: RegisteredTask, context: AttemptConte
   host.calledAt = runtime.clock.monotonic();
   // As in a worker, this tells the engine that the handler has not reached its first `await`.
   host.isCalling = true;
+  host.calledIn = currentMicrotasks();
   const running = runTask(task, input, context);
   host.isCalling = false;
   if (undos) return replayForUndos(host, running);

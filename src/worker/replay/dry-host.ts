@@ -8,7 +8,9 @@
  * ends without a problem when the history is used up. It ends with one if the handler diverges
  * (skips recorded steps), throws, or hangs at a point that the workflow had passed.
  */
+
 import { onAbort } from "../../base/async/aborted.ts";
+import type { MicrotaskRun } from "../../base/async/microtasks.ts";
 import type { Revision } from "../../store/store.ts";
 import { InvalidCommitError } from "../../store/store-errors.ts";
 import type { EncodedStore, PlainStore } from "../../store/views.ts";
@@ -109,6 +111,7 @@ export class DryHost implements StepsHost {
   /** When the handler was called, and whether it has yet to reach its first `await`. */
   calledAt = 0;
   isCalling = false;
+  calledIn: MicrotaskRun | undefined;
   readonly #timeoutMs: number;
   readonly #onIdle: () => void;
   #workflow: Workflow | undefined;
@@ -134,6 +137,10 @@ export class DryHost implements StepsHost {
       this.#timeout?.abort(reason);
       this.#workflow?.close(true);
     });
+  }
+
+  get isBeforeIo(): boolean {
+    return this.calledIn?.isOver === false;
   }
 
   /**

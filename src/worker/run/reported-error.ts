@@ -33,7 +33,7 @@ function recordedStep({ attempt, journal, workflow }: AttemptRun, step: string) 
     const child = journal?.tasks.get(key);
     const error = record.error ?? child?.state?.error;
     if (!error && !child) continue;
-    const name = workflow?.steps.get(key)?.renaming?.name ?? recordedName;
+    const name = workflow?.steps.get(key)?.givenName ?? recordedName;
     return { name, error, id: child && `${attempt.id}/${key}` };
   }
   return undefined;

@@ -9,6 +9,7 @@
  */
 
 import { createDeferred } from "../../base/async/deferred.ts";
+import { currentMicrotasks } from "../../base/async/microtasks.ts";
 import { WaitTimeoutError } from "../../base/errors.ts";
 import { outside } from "../../base/events/outside.ts";
 import { type Clock, unfakedClock } from "../../base/time/clock.ts";
@@ -121,6 +122,7 @@ function createHost(
     position: { queue, priority, sequence: "" },
     state: toRunning(NEVER_TAKEN, at, { attempt: 1, takenAt: at }),
   };
+  const calledIn = currentMicrotasks();
   const ignore = () => {};
   const unsupported = () => {
     throw new Error("A handler that runs without a worker cannot start tasks or sleep.");
@@ -145,6 +147,9 @@ function createHost(
     calledAt: clock.monotonic(),
     get isCalling() {
       return state.isCalling;
+    },
+    get isBeforeIo() {
+      return !calledIn.isOver;
     },
     commits: {
       guardsMax: 25,

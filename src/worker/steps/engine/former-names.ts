@@ -70,7 +70,7 @@ export class FormerNames {
     const chosen = this.#chooseAmong(used, type) ?? names[0];
     const keysOf = (list: readonly StepName[]) => list.map(({ key }) => key);
     const others = used.filter((each) => each !== chosen && this.#recordOf(each.key));
-    const renaming = { name: names[0].name, others: keysOf(others), all: keysOf(names) };
+    const renaming = { others: keysOf(others), all: keysOf(names) };
     return { chosen, renaming };
   }
 

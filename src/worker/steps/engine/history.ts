@@ -23,8 +23,10 @@ export class History {
   readonly records: ReadonlyMap<string, StoredStep>;
   /** When the handler was first called. */
   readonly began: number;
-  /** The position of the last delivered event. */
+  /** The latest position of a delivered event. */
   last: Position = START;
+  /** The position of the event that was delivered last. After a retry, it may be before `last`. */
+  lastEvent: Position = START;
   /** Events up to here have a fixed order. The loop advances this when it records one. */
   orderFixedUpTo: Position = START;
   /** The highest revision at which a delivered event was stored. */
@@ -102,6 +104,7 @@ export class History {
         this.isReacting = true;
         this.failuresInReaction = failures;
         this.last = latest(this.last, event.position);
+        this.lastEvent = event.position;
         this.revision = Math.max(this.revision, event.revision);
         this.time = Math.max(this.time, event.time);
         this.delivered += 1;

@@ -44,10 +44,10 @@ import {
   CALLBACK_SEED,
   callbackSignal,
   callbackToken,
+  seedKeyOf,
   seedStepOf,
 } from "../../../task/steps/callback-token.ts";
-import { currentKey } from "../../../task/steps/forgotten-steps.ts";
-import { keyOfStep, requireSignalName } from "../../../task/steps/step-names.ts";
+import { requireSignalName } from "../../../task/steps/step-names.ts";
 import { Listeners, observed, unobserved } from "../heuristics/awaited.ts";
 import { CallbackWork } from "../kinds/callback.ts";
 import { FunctionWork } from "../kinds/function.ts";
@@ -60,6 +60,7 @@ import { runnerOf } from "../transaction/runner.ts";
 import { StepRow } from "../transaction/step-row.ts";
 import { requireFormerNames } from "./former-names.ts";
 import { callbackLost, notInChunk, type StepType } from "./misuse.ts";
+import type { Use } from "./repeated-names.ts";
 import type { CreateWork, Step, StepWork } from "./step.ts";
 import type { Workflow } from "./workflow.ts";
 
@@ -102,7 +103,8 @@ class Requester {
   readonly stepOf = (part: unknown): Step | undefined =>
     part instanceof Promise ? this.#stepByPromise.get(part) : undefined;
 
-  request(name: string, type: StepType, create: CreateWork, options: RequestOptions = {}) {
+  request(given: string | Use, type: StepType, create: CreateWork, options: RequestOptions = {}) {
+    const name = typeof given === "string" ? given : given.givenName;
     const { input, undo, formerly } = options;
     if (undo && this.workflow.host.spec.chunk) throw notInChunk(`The undo of the step ${name}`);
     const names = formerly === undefined ? undefined : requireFormerNames(name, formerly);
@@ -116,7 +118,7 @@ class Requester {
       if (undo) this.workflow.undos.add(step, undo);
       return work;
     };
-    return this.workflow.request(name, type, createWork, names) as Promise<never>;
+    return this.workflow.request(given, type, createWork, names) as Promise<never>;
   }
 
   /** Remembers a `ctx.all` of child tasks, so that its promise can be the input of a `ctx.run`. */
@@ -287,16 +289,19 @@ function openCallback(requester: Requester, name: string, options: CallbackOptio
   const { timeout, schema } = options;
   requireSchema(schema, "schema");
   const warnMs = warnMsOf(options);
-  const key = currentKey(spec, keyOfStep(name, "signal"));
+  // The wait is requested later, but gets its number now: the token is derived from its key.
+  const use = workflow.useOf(name, "signal", false, (wait) => seedKeyOf(spec, wait));
+  const { key } = use;
   const due = () => timeoutAt(runtime.clock.now(), timeout);
   const randomSeed = () => secureBytes(32).toString("base64");
   const createSeed = (step: Step) => new FunctionWork(step, randomSeed, {});
   const createWait = (step: Step) => new CallbackWork(step, due, schema, warnMs);
   const seedType = { kind: "function", of: CALLBACK_SEED } as const;
-  const seed = requester.request(seedStepOf(key), seedType, createSeed);
+  const seedUse = { ...workflow.useOf(seedStepOf(key), "function", true), refusal: use.refusal };
+  const seed = requester.request(seedUse, seedType, createSeed);
   const open = async (): Promise<Callback> => {
     const token = callbackToken(attempt.id, key, await seed);
-    const wait = requester.request(name, { kind: "signal", of: callbackSignal(key) }, createWait);
+    const wait = requester.request(use, { kind: "signal", of: callbackSignal(key) }, createWait);
     const step = requester.stepOf(wait);
     // Without a step the request was refused, and `wait` rejects.
     if (!step) return wait;

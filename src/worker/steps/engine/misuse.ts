@@ -46,12 +46,51 @@ export function typeMismatch(
   );
 }
 
-/** The error for two steps with the same name. */
+/** The error for two steps with the same name, where that is never numbered. */
 export function sameName(name: string): StepMisusedError {
   return new StepMisusedError(
     `There are two steps named ${name}. Give each step its own name; for ctx.run, ctx.map and ` +
       'ctx.waitFor use the option "as", as in { as: "page-7" }. Keep the name of the first ' +
       "one, or workflows that have finished it will run it again.",
+  );
+}
+
+const NAME_BY_ID =
+  'make each name from the item\'s id, as in "mail " + user.id or with the option "as"';
+
+/** The error for a repeated name after the handler's own I/O, which the step `first` followed. */
+export function afterOwnIo(name: string, first: string): StepMisusedError {
+  return new StepMisusedError(
+    `There are two steps named ${name}. etask cannot number them, because the handler awaited I/O ` +
+      `outside of a step before ${first}, and a replay may get another list or order. Move that ` +
+      `I/O into ctx.step, as when you load the list, and retry the task from ${first}. Or ` +
+      `${NAME_BY_ID}. Either way, steps that have finished may run again.`,
+  );
+}
+
+/** The error for a repeated name whose use `moved` now follows another event than in the history. */
+export function movedUse(name: string, moved: string): StepMisusedError {
+  return new StepMisusedError(
+    `There are two steps named ${name}. etask cannot number them, because ${moved} now follows ` +
+      "another step than when it was recorded, and could get the result of another item. After a " +
+      "deploy, guard the change with ctx.since. After a retry, retry the task from a step before " +
+      `the loop; cancel it first if it is paused. In new workflows, ${NAME_BY_ID}.`,
+  );
+}
+
+/** The error for a repeated name that the iterable of a map has used. */
+export function usedByMap(name: string): StepMisusedError {
+  return new StepMisusedError(
+    `There are two steps named ${name}. etask cannot number them, because one is in the inputs of ` +
+      'a ctx.map, which a replay may skip. Give each its own name, as in "page " + number.',
+  );
+}
+
+/** The error for a repeated wait while code still waits for the one of an earlier iteration. */
+export function stillWaiting(name: string): StepMisusedError {
+  return new StepMisusedError(
+    `There are two steps named ${name}, and the first still waits, so it would get the next signal. ` +
+      'Race it with ctx.race, which stops it. If both must wait, name each with the option "as".',
   );
 }
 
@@ -150,7 +189,8 @@ export function tooMany(name: string, skipped: number): StepMisusedError {
   return new StepMisusedError(
     `A task can have at most ${STEPS_MAX} steps. The handler calls one more, ${name}${note}. ` +
       "To go on, return again(input) in place of that step, with an input that says where to " +
-      "continue. Returning it earlier would repeat the steps after that point.",
+      "continue. Returning it earlier would repeat the steps after that point. For a long list " +
+      "in new workflows, use ctx.map(task, inputs), which is one step.",
   );
 }
 

@@ -29,6 +29,7 @@ import type { Engine } from "./step.ts";
 export interface PausableWorkflow extends ReplayedWorkflow {
   /** The handler's first wrong use of steps, if any. */
   readonly misuse: Error | undefined;
+  readonly names: { readonly movedError: Error | undefined };
   /** While this is true, the loop does nothing. */
   hasReturned: boolean;
   close(willReplay: boolean): void;
@@ -77,6 +78,8 @@ function comesFromDeploy(workflow: PausableWorkflow, error: unknown): boolean {
   const { attempt, spec, aborted, cancel, isStrict } = workflow.host;
   if (aborted || cancel || spec.chunk || workflow.isClosed) return false;
   if (workflow.misuse && error === workflow.misuse) {
+    // A moved use shows by its own record that the code or the order has changed.
+    if (isStrict && error === workflow.names.movedError) return true;
     // Misuse normally fails the workflow, and a retry resumes it after the fix. That is not safe if
     // failing would run undos.
     const hasUndos = Boolean(attempt.state.undo);

@@ -87,8 +87,6 @@ export interface Engine {
 
 /** The names of a step that was renamed with the option `formerly`. */
 export interface Renaming {
-  /** The name that the handler has given it. */
-  readonly name: string;
   /** The keys of its other names that also have records. They get no event, but they are undone. */
   readonly others: readonly string[];
   /** The keys of all its names. */
@@ -97,6 +95,8 @@ export interface Renaming {
 
 /** What every step is created with. */
 export interface StepInit extends StepName {
+  /** The name as the handler has given it, if `name` is a numbered or a former one. */
+  readonly givenName?: string | undefined;
   readonly engine: Engine;
   readonly scope: Scope<Step>;
   /** Its record from before this call of the handler. */
@@ -161,6 +161,7 @@ export class Step implements StepInit {
   readonly engine: Engine;
   scope: Scope<Step>;
   readonly name: string;
+  readonly givenName: string;
   readonly key: string;
   readonly stored: StoredStep | undefined;
   readonly fields: StepFields;
@@ -184,6 +185,7 @@ export class Step implements StepInit {
     this.engine = seed.engine;
     this.scope = seed.scope;
     this.name = seed.name;
+    this.givenName = seed.givenName ?? seed.name;
     this.key = seed.key;
     this.stored = seed.stored;
     this.fields = seed.fields;

@@ -53,6 +53,7 @@ import {
 import { isFatalResult, misuseOfOption } from "./own-errors.ts";
 import { OwnReads } from "./own-reads.ts";
 import { earlierCallGotFurther } from "./pause.ts";
+import { RepeatedNames, type Use } from "./repeated-names.ts";
 import { requestFields } from "./request-fields.ts";
 import { currentContext, type RunningTry, Scope, useContexts } from "./scope.ts";
 import { type CreateWork, type Engine, Step, type StepInit } from "./step.ts";
@@ -73,6 +74,8 @@ export class Workflow implements Engine {
   readonly steps: Map<string, Step> = new Map();
   readonly open: Set<Step> = new Set();
   readonly undos: Undos;
+  /** Numbers the names that the handler repeats. */
+  readonly names: RepeatedNames;
   readonly answers: SignalAnswers = new SignalAnswers(this);
   /** The answers of `ctx.since`. */
   readonly markers: SinceMarkers = new SinceMarkers(this);
@@ -124,6 +127,7 @@ export class Workflow implements Engine {
     this.history = new History(clock, journal.recordsOf(prefix), takenAt);
     this.looseFailures = new LooseFailures(host.attempt, (error) => this.onRefusedCall(error));
     this.undos = new Undos(this);
+    this.names = new RepeatedNames(this);
     this.lateBranches = new LateBranches(this.history, journal, (key) => this.isRequested(key));
   }
 
@@ -150,19 +154,21 @@ export class Workflow implements Engine {
   }
 
   /**
-   * Registers a step, and returns its promise. `create` builds the part that depends on the step's
-   * kind, and checks the arguments unless a record makes them needless.
+   * Registers a step, and returns its promise. A name that is used again is numbered, unless the
+   * step has former names. A caller that has got a `Use` from {@link names} passes that instead.
+   * `create` builds the part that depends on the step's kind, and checks the arguments unless a
+   * record makes them needless.
    *
    * @throws StepMisusedError (`STEP_MISUSED`), and what `create` throws.
    */
   request(
-    presentName: string,
+    given: string | Use,
     type: StepType,
     create: CreateWork,
     formerly?: readonly string[],
   ): Promise<unknown> {
     const { kind, of } = type;
-    const present = this.#named(presentName, kind);
+    const present = typeof given === "string" ? this.useOf(given, kind, Boolean(formerly)) : given;
     const names = [present, ...(formerly ?? []).map((each) => this.#named(each, kind))] as const;
     if (formerly) this.#formerNames ??= new FormerNames(this);
     const choice = formerly && this.#formerNames?.choose(names, type);
@@ -193,8 +199,9 @@ export class Workflow implements Engine {
       ...(key !== name && { name }),
       ...(retried > 0 && { retried }),
     };
-    const renaming = choice?.renaming;
-    const seed = { engine: this, scope: this.scope, name, key, stored, fields, renaming };
+    this.names.note(name, fields);
+    const naming = { name, key, givenName: present.givenName, renaming: choice?.renaming };
+    const seed = { engine: this, scope: this.scope, ...naming, stored, fields };
     // A step whose record is of another type does nothing. A strict replay pauses for it; otherwise
     // the step fails.
     const mismatch = stored && typeMismatch(seed, stored, type);
@@ -224,11 +231,27 @@ export class Workflow implements Engine {
     return calls.refusal(this.host.refusesMistakes && !hadPassed, StepMisusedError);
   }
 
-  #nestedOrRepeated({ name, key }: StepName): StepMisusedError | undefined {
+  /**
+   * The next use of a name. With `isUnique` it is the first one, so that a repetition is refused. A
+   * request that will not go ahead is not counted, since a replay may not make it.
+   */
+  useOf(
+    name: string,
+    kind: StepKind,
+    isUnique: boolean,
+    firstRecordOf?: (key: string) => string,
+  ): Use {
+    const isRefused = this.undos.phase === "undo" || this.scope.closed !== undefined;
+    const isNested = this.currentTry !== undefined && !this.currentTry.isSource;
+    if (!isUnique && !isRefused && !isNested) return this.names.use(name, kind, firstRecordOf);
+    return { ...this.#named(name, kind), givenName: this.prefix + name };
+  }
+
+  #nestedOrRepeated({ name, key, refusal }: Use): StepMisusedError | undefined {
     const { currentTry } = this;
     // Unlike the function of a step, the iterable of a map may request steps.
     if (currentTry && !currentTry.isSource) return withinAnother(currentTry.step, name);
-    return this.steps.has(key) ? sameName(name) : undefined;
+    return refusal ?? (this.steps.has(key) ? sameName(name) : undefined);
   }
 
   /**
@@ -432,11 +455,12 @@ export class Workflow implements Engine {
     this.host.fail(error);
   }
 
-  #noteStepError({ key, renaming }: Step, error: object): void {
+  #noteStepError({ key, name, givenName }: Step, error: object): void {
     if (this.#stepKeyByError.has(error)) return;
     this.#stepKeyByError.set(error, key);
-    // A `catch` compares `error.step` with the step's present name. The message keeps the old one.
-    if (renaming && error instanceof StepFailedError) Object.assign(error, { step: renaming.name });
+    // A `catch` compares `error.step` with the name in its code. The message has the recorded one.
+    const isRenamed = error instanceof StepFailedError && givenName !== name;
+    if (isRenamed) Object.assign(error, { step: givenName });
   }
 
   get #isStrict(): boolean {

@@ -44,14 +44,16 @@ export class SignalAnswers {
   }
 
   /**
-   * Answers the most recent signal with the name `signal`, or with `as`, the signal that the wait
-   * of that name received. A `value` that is an `Error` is sent as a failure.
+   * Answers the most recent signal with the name `signal`, or with `as`, the signal that the last
+   * wait of that name received. A `value` that is an `Error` is sent as a failure.
    *
    * @throws StepMisusedError, NotJsonError or PayloadTooLargeError.
    */
   give(signal: string, value: unknown, as: string | undefined): void {
+    const isNamed = ({ name, givenName }: Step) =>
+      as === undefined || as === name || as === givenName;
     const step = this.#received.findLast(
-      (each) => each.signal === signal && (as === undefined || each.step.name === as),
+      (each) => each.signal === signal && isNamed(each.step),
     )?.step;
     if (!step || this.#answered.has(step)) {
       const why = step ? "has been answered already" : "has not been received";
