@@ -36,6 +36,8 @@ interface Made {
 interface Watch {
   newestCall: number;
   runningCalls: number;
+  /** The calls up to this number no longer count. */
+  forgottenUpTo: number;
   readonly made: Map<unknown, Made>;
   readonly placeFinders: Set<() => WorkflowPlace | undefined>;
   readonly taskFinders: Set<() => string | undefined>;
@@ -55,6 +57,7 @@ const LINE_COMMENT = /(^|\s)\/\/.*/;
 const watch = processWide<Watch>("lost-directives", () => ({
   newestCall: 0,
   runningCalls: 0,
+  forgottenUpTo: 0,
   made: new Map(),
   placeFinders: new Set(),
   taskFinders: new Set(),
@@ -105,6 +108,7 @@ export function beginCall(): number {
 
 /** Ends a call, and warns of the directives that are now known to be lost. */
 export function endCall(call: number, hasSucceeded: boolean, taskId?: string): void {
+  if (call <= watch.forgottenUpTo) return;
   watch.runningCalls -= 1;
   if (watch.made.size === 0) return;
   for (const [directive, made] of watch.made) {
@@ -117,6 +121,13 @@ export function endCall(call: number, hasSucceeded: boolean, taskId?: string): v
     watch.made.delete(directive);
     if (hasSucceeded && (isOwner || !isOwnerKnown)) warnIfLost(made);
   }
+}
+
+/** For tests: forgets the calls that earlier tests of the process have left running. */
+export function forgetCalls(): void {
+  watch.forgottenUpTo = watch.newestCall;
+  watch.runningCalls = 0;
+  watch.made.clear();
 }
 
 /** Like {@link endCall}, for one try of a step. */

@@ -492,15 +492,20 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     const zombies = this.workflow?.loop.zombies;
     if (zombies) return void zombies.then(() => this.#markHandlerEnded());
     this.handlerEnded = true;
-    const hasSucceeded = this.handlerOutcome?.kind === "succeeded" && !this.aborted;
+    this.#endCall(this.handlerOutcome?.kind === "succeeded" && !this.aborted);
+    this.#handlerDone?.resolve();
+  }
+
+  #endCall(hasSucceeded: boolean): void {
     if (this.#callNumber > 0) endCall(this.#callNumber, hasSucceeded, this.attempt.id);
     this.#callNumber = 0;
-    this.#handlerDone?.resolve();
   }
 
   /** Ends the attempt without waiting for its handler. No effect once the outcome is decided. */
   endWith(outcome: Outcome): void {
     if (this.workflow?.loop.isIdle) this.#markHandlerEnded();
+    // A handler that never ends must not hold back the warnings of other tasks.
+    this.#endCall(false);
     // A chunk of a map may replace the outcome when it is cut short.
     this.#resolveOutcome?.(this.#steps?.chunk?.outcomeIfCutShort(outcome) ?? outcome);
   }

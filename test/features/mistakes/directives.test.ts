@@ -178,3 +178,20 @@ test("dropped: a task is not blamed for the directives of other code", async () 
   await running;
   expect(mistakes.seen).toEqual([]);
 });
+
+test("dropped: a handler that outlasts its timeout does not hold the warning back", async () => {
+  await using world = createWorld();
+  using mistakes = noteMistakes();
+  const stuck = defineTask({ name: "stuck", timeout: "1s", run: () => new Promise(() => {}) });
+  const careless = defineTask({
+    name: "careless",
+    run() {
+      snooze("1m");
+    },
+  });
+  const app = await world.app([stuck, careless]);
+  await world.drive(app.createWorker().start());
+  await world.drive((await stuck.delay()).settle());
+  await world.drive((await careless.delay()).settle());
+  expect(mistakes.seen).toMatchObject([{ kind: "directive-lost" }]);
+});
