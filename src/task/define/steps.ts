@@ -147,7 +147,7 @@ export interface SignalOptions {
 
 /**
  * The steps of a task. Each is identified by its name and done once, however often the handler is
- * called. See the guide on workflows.
+ * called. A name that is used again is numbered, as `send#2`. See the guide on workflows.
  */
 export interface TaskSteps {
   // `run` and `map` take a task, so `task.ts` declares them.

@@ -217,7 +217,7 @@ test.each<[RegExp, (ctx: TaskContext) => unknown]>([
   [/takes a name first/, (ctx) => ctx.callback({} as never)],
   [/timeout.*soon/, (ctx) => ctx.callback("a", { timeout: "soon" as never })],
   [/schema must be a Standard Schema/, (ctx) => ctx.callback("a", { schema: {} as never })],
-  [/two steps named a/, (ctx) => ctx.callback("a").then(() => ctx.callback("a"))],
+  [/two steps named a/, (ctx) => ctx.step("a:token", () => {}).then(() => ctx.callback("a"))],
   [/cannot be nested/, (ctx) => ctx.step("outer", () => ctx.callback("a"))],
 ])("misuse is explained: %s", async (message, use) => {
   const flow = defineTask({ name: "flow", run: (_: undefined, ctx) => use(ctx) });

@@ -13,6 +13,7 @@ import {
 } from "../../../src/index.ts";
 import { runHandler, testApp } from "../../../src/testing/index.ts";
 import { noteMistakes } from "../../support/mistakes.ts";
+import { createWorld } from "../../support/world.ts";
 
 type Run = (ctx: TaskContext) => unknown;
 

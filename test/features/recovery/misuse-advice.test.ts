@@ -32,7 +32,7 @@ test("misuse advice: a step that has become a child is charged once", async () =
 
 test("misuse advice: why warns of renaming, and offers no --from", async () => {
   const order = orderOf(async (ctx) => {
-    for (const item of [1, 2]) await ctx.step("charge", () => item);
+    for (const item of [1, 2]) await ctx.step("charge", () => item, { formerly: ["pay"] });
   });
   await using t = await testApp({ tasks: [order], logger: false });
   const task = await order.delay(undefined);
@@ -95,7 +95,8 @@ test("misuse advice: with strict replay, a fix that starts over too early pauses
       async run(first: number, ctx) {
         for (let user = first; user < 4; user += 1) {
           if (user - first === perRound) return again(user);
-          await ctx.step(`mail ${user % 3}`, () => sent.push(user));
+          const name = `mail ${user % 3}`;
+          await ctx.step(name, () => sent.push(user), { formerly: [`old ${name}`] });
         }
         return "done";
       },

@@ -47,7 +47,10 @@ test("a step without a result is named, with the remedy", async () => {
   await expect(waiting).rejects.toThrow("the step approved, a signal");
   const twice = defineTask({
     name: "twice",
-    run: async (_: unknown, ctx) => [await ctx.run(pack, "a"), await ctx.run(pack, "b")],
+    run: async (_: unknown, ctx) => [
+      await ctx.run(pack, "a", { formerly: ["old"] }),
+      await ctx.run(pack, "b"),
+    ],
   });
   const steps = { pack: (item: string) => item };
   await expect(runHandler(twice, 1, { steps })).rejects.toMatchObject({ code: "STEP_MISUSED" });

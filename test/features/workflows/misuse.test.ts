@@ -11,9 +11,9 @@ type Misuse = readonly [what: string, run: (ctx: TaskContext) => unknown, messag
 
 const MISUSES: readonly Misuse[] = [
   [
-    "the same name twice",
+    "the same name twice, with a former name",
     async (ctx) => {
-      await ctx.run(child, 1);
+      await ctx.run(child, 1, { formerly: ["old"] });
       await ctx.run(child, 2);
     },
     /child.*as/,
@@ -35,7 +35,7 @@ const MISUSES: readonly Misuse[] = [
   [
     "what a catch swallows",
     async (ctx) => {
-      await ctx.run(child, 1);
+      await ctx.run(child, 1, { formerly: ["old"] });
       await ctx.run(child, 2).catch(() => {});
     },
     /child.*as/,
@@ -45,7 +45,7 @@ const MISUSES: readonly Misuse[] = [
     async (ctx) => {
       for (let iteration = 0; iteration < 3; iteration += 1) {
         try {
-          await ctx.run(child, iteration);
+          await ctx.run(child, iteration, { formerly: ["old"] });
         } catch {
           await ctx.sleep(`turn ${iteration}`, "1m");
         }
@@ -56,7 +56,7 @@ const MISUSES: readonly Misuse[] = [
   [
     "what is thrown on as another error",
     async (ctx) => {
-      await ctx.run(child, 1);
+      await ctx.run(child, 1, { formerly: ["old"] });
       try {
         await ctx.run(child, 2);
       } catch {

@@ -65,3 +65,15 @@ test("step limit: each round warns once, in spite of replays", { tags: "long" },
   await t.until((await loop.delay(1)).result());
   expect(warnings.filter((text) => text.includes("return again(input)"))).toHaveLength(2);
 });
+
+test("step limit: the uses of one name count, and the error shows both ways out", async () => {
+  const task = workflow((ctx) => {
+    return ctx.all(Array.from({ length: 1_001 }, () => ctx.step("mail", () => {})));
+  });
+  await expect(runHandler(task, undefined)).rejects.toThrow(/mail#1001.*again\(input\).*ctx\.map/);
+});
+
+test("repeated names: a second runAgent with the same name is refused", async () => {
+  const task = workflow((ctx) => ask(ctx, "triage").then(() => ask(ctx, "triage")));
+  await expect(runHandler(task, undefined)).rejects.toThrow("two steps named triage:start.");
+});

@@ -11,6 +11,7 @@ failOnMistakes();
 const SAYS: Readonly<Record<string, RegExp>> = {
   "recovery.ts": /^shipped with ch_81; charges: 1$/,
   "renamed-step.ts": /^shipped to Ben$/,
+  "loop.ts": /^3 mails, ready after 3 polls$/,
   "run-again.ts": /^100 payouts to 100 people$/,
   "social.ts": /^published: Hello, world; slots in use: 1$/,
   "failure.ts": /^cancel: requested, then cancelled$/,

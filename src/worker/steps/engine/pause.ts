@@ -30,6 +30,7 @@ export interface PausableWorkflow extends ReplayedWorkflow {
   /** The handler's first wrong use of steps, if any. */
   readonly misuse: Error | undefined;
   readonly names: { readonly movedError: Error | undefined };
+  readonly undos: ReplayedWorkflow["undos"] & { readonly areAllRegistered: boolean };
   /** While this is true, the loop does nothing. */
   hasReturned: boolean;
   close(willReplay: boolean): void;
@@ -78,8 +79,11 @@ function comesFromDeploy(workflow: PausableWorkflow, error: unknown): boolean {
   const { attempt, spec, aborted, cancel, isStrict } = workflow.host;
   if (aborted || cancel || spec.chunk || workflow.isClosed) return false;
   if (workflow.misuse && error === workflow.misuse) {
-    // A moved use shows by its own record that the code or the order has changed.
-    if (isStrict && error === workflow.names.movedError) return true;
+    // A moved use shows by its own record that the code or the order has changed. After a retry no
+    // deploy can mend that, so a cancel must get through unless an undo is out of reach.
+    const { names, undos } = workflow;
+    if (error === names.movedError && undos.phase) return !undos.areAllRegistered;
+    if (error === names.movedError && isStrict) return true;
     // Misuse normally fails the workflow, and a retry resumes it after the fix. That is not safe if
     // failing would run undos.
     const hasUndos = Boolean(attempt.state.undo);
