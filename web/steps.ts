@@ -1,5 +1,6 @@
 /** The steps of a task as displayed: name, state, start and end. */
 import { signal } from "@preact/signals";
+import { mapTaskName } from "../src/base/text/numbered-names.ts";
 import type { TaskState, TreeBranch, TreeStep, TreeTry } from "../src/client/index.ts";
 import { lookOf, shownStateOf } from "./shown-state.ts";
 import { route } from "./state.ts";
@@ -35,6 +36,8 @@ export interface Part {
   readonly parts: readonly Part[];
   /** The names of signals that it has not read yet. */
   readonly unread: readonly string[];
+  /** Set if it stands for several steps of a loop. */
+  readonly fold?: { readonly count: number; readonly isOpen: boolean };
 }
 
 /** The task itself as a part, with its steps. `isItem`: it is counted as one of many. */
@@ -80,7 +83,7 @@ function ownPartOf(step: TreeStep, parent: TreeBranch["task"]): Part {
     from: Date.parse(at),
     to: end ? Date.parse(end) : undefined,
     many: kind === "tasks" ? { counts: step.shownCounts ?? counts, prefix } : undefined,
-    parts: tasks.map((each) => partOf(each, each.task.id.slice(parent.id.length + 1), true)),
+    parts: tasks.map((each) => partOf(each, mapTaskName(name, each.task.id), true)),
   };
 }
 
@@ -136,7 +139,8 @@ export function stagesOf(parts: readonly Part[]): readonly (readonly (readonly P
 }
 
 /** A key among siblings; an open wait for a signal may follow earlier ones with the same name. */
-export function keyOf({ name, kind, to }: Part): string {
+export function keyOf({ name, kind, to, fold, ref }: Part): string {
+  if (fold) return ref;
   return kind === "signal" && to === undefined ? `${name}?` : name;
 }
 

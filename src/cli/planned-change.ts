@@ -10,6 +10,7 @@
 import { createInterface } from "node:readline";
 import { Readable } from "node:stream";
 import type { OperationInput } from "../app/operations/operation.ts";
+import { nameRanges } from "../base/text/numbered-names.ts";
 import { printable } from "../base/text/printable.ts";
 import type { RetryDivergence, RetryPlan } from "../index.ts";
 import type { Cli } from "./cli.ts";
@@ -63,7 +64,7 @@ export async function performPlanned(
 
 /** The lines of a plan that describe a divergence. */
 export function divergenceLines({ requested, recorded, undosAtRisk }: RetryDivergence): string[] {
-  const undos = `the ${undosAtRisk.length === 1 ? "undo" : "undos"} of ${undosAtRisk.join(", ")}`;
+  const undos = `the ${undosAtRisk.length === 1 ? "undo" : "undos"} of ${nameRanges(undosAtRisk).join(", ")}`;
   return [
     `  requested:  ${requested ?? "no step; the code returns"}`,
     `  recorded:   ${recorded}`,
@@ -75,8 +76,8 @@ function planLines(id: string, plan: RetryPlan): string[] {
   const { reruns, keeps, warnings, cautions = [], lateResults = [], divergence } = plan;
   const lines = [
     ...(divergence ? divergenceLines(divergence) : []),
-    ...(reruns.length > 0 ? [`  runs again: ${reruns.join(", ")}`] : []),
-    ...(keeps.length > 0 ? [`  keeps:      ${keeps.join(", ")}`] : []),
+    ...(reruns.length > 0 ? [`  runs again: ${nameRanges(reruns).join(", ")}`] : []),
+    ...(keeps.length > 0 ? [`  keeps:      ${nameRanges(keeps).join(", ")}`] : []),
     ...lateResults.map(({ task, pending }) =>
       pending
         ? `  waits for:  the earlier call of ${task}, and takes its result`

@@ -6,6 +6,7 @@
  */
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { groupBy } from "../base/collections/group-by.ts";
+import { withoutNumber } from "../base/text/numbered-names.ts";
 import type { EndedSelection } from "../broker/why/fix.ts";
 import { because } from "../broker/why/reason.ts";
 import type { TaskFailure } from "../task/failure.ts";
@@ -100,7 +101,7 @@ async function describeGroup(
 
 /** One example for each other step at which these workflows failed: their retries may differ. */
 function atOtherSteps(ends: readonly End[]): End[] {
-  const byStep = groupBy(ends.toReversed(), ({ failure }) => failure?.step ?? "");
+  const byStep = groupBy(ends.toReversed(), ({ failure }) => withoutNumber(failure?.step ?? ""));
   return [...byStep.values()].slice(1, STEPS_MAX).flatMap((atStep) => atStep.slice(0, 1));
 }
 

@@ -112,10 +112,10 @@ export class GivenSteps {
 
   /** Chooses the work for a requested step. `create` makes the real work. */
   readonly substitute: Substitute = (step: Step, input, create) => {
-    const { name, fields } = step;
-    const { kind } = fields;
-    const isGiven = Object.hasOwn(this.#steps, name);
-    const given = this.#steps[name];
+    const { kind } = step.fields;
+    const name = this.#entryFor(step);
+    const isGiven = name !== undefined;
+    const given = isGiven ? this.#steps[name] : undefined;
     if (kind === "time" || (kind === "function" && !isGiven)) return create();
     // Creating the real work validates the step's arguments, even if it is not used.
     const real = kind === "task" ? undefined : create();
@@ -139,16 +139,23 @@ export class GivenSteps {
       ([{ step }]) => step.interest === "awaited" && step.state.is === "blocked",
     );
     const [waitWithoutSignal] =
-      awaited.find(([{ step }]) => Object.hasOwn(this.#steps, step.name)) ?? [];
+      awaited.find(([{ step }]) => this.#entryFor(step) !== undefined) ?? [];
     if (waitWithoutSignal) return void waitWithoutSignal.give(undefined, async () => undefined);
     const [work, kind = ""] = awaited[0] ?? [];
     const name = work?.step.name;
+    const entry = JSON.stringify(work?.step.givenName);
     const names = Object.keys(this.#steps).join(", ") || "none";
     throw new InvalidOptionsError(
       `The handler is waiting for the step ${name}, ${KIND_TEXTS[kind]}. Pass its result to ` +
-        `runHandler, as in { steps: { ${JSON.stringify(name)}: … } }; given: ${names}.`,
+        `runHandler, as in { steps: { ${entry}: … } }; given: ${names}.`,
     );
   };
+
+  /** The name under which a step's result is given: that of its use, or else that of all uses. */
+  #entryFor({ name, givenName }: Step): string | undefined {
+    const use = name === givenName ? `${name}#1` : name;
+    return [use, givenName].find((entry) => Object.hasOwn(this.#steps, entry));
+  }
 }
 
 /**

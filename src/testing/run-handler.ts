@@ -40,7 +40,8 @@ export interface HandlerOptions
   progress?(percent: number, detail?: unknown): void;
   /**
    * The results of steps, by their names. A function is called with the input of the step instead,
-   * and may throw: then the step has failed.
+   * and may throw: then the step has failed. `send` serves every use of a repeated name, and
+   * `"send#2"` only the second.
    */
   readonly steps?: Readonly<Record<string, unknown>>;
   /** As for `createApp`: turns the warnings of some mistakes into errors. Default false. */

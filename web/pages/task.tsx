@@ -1,3 +1,4 @@
+import { isNumbered } from "../../src/base/text/numbered-names.ts";
 import type { TaskAnswer } from "../../src/client/index.ts";
 import { ask, useAnswer } from "../answers.ts";
 import { shortId } from "../ids.ts";
@@ -30,6 +31,10 @@ export function TaskPage({
   const tree = useAnswer("tree", root === undefined ? undefined : { id: root });
   // Beside its steps, a task is shown as it was when they were read.
   const own = hasSteps ? tree.answer : undefined;
+  // The id of a loop's child task has a hash in place of the step's name.
+  const stepName = tree.answer?.steps.find(
+    ({ name, tasks }) => isNumbered(name) && tasks.some((each) => each.task.id === id),
+  )?.name;
   const later = typeof secondary.value === "object" ? secondary.value : undefined;
   const shown = past.value === undefined && answer.answer;
   return (
@@ -52,7 +57,8 @@ export function TaskPage({
         {task?.parent && (
           <>
             {" "}
-            a step of <a href={linkToTask(task.parent)}>{shortId(task.parent)}</a>
+            {stepName === undefined ? "a step" : `step ${stepName}`} of{" "}
+            <a href={linkToTask(task.parent)}>{shortId(task.parent)}</a>
           </>
         )}
         {task?.hook && (

@@ -13,6 +13,7 @@ import {
   triesOf,
 } from "../steps.ts";
 import { Counts, NodesOf } from "./counts.tsx";
+import { FoldButton, withFolds } from "./fold.tsx";
 import { durationText, present } from "./time.tsx";
 
 /** Draws the steps of a task. */
@@ -20,7 +21,7 @@ export function Graph({ of: { parts } }: { readonly of: Part }) {
   return (
     // biome-ignore lint/a11y/noNoninteractiveTabindex: keyboard users need the focus to scroll it.
     <section class="steps" aria-label="Graph" tabIndex={0}>
-      <Stages of={parts} />
+      <Stages of={withFolds(parts)} />
     </section>
   );
 }
@@ -51,6 +52,16 @@ function Stages({ of: parts }: { readonly of: readonly Part[] }) {
 
 function Step({ of: part }: { readonly of: Part }) {
   const { name, kind, id, state, word, error, many, parts, unread } = part;
+  if (part.fold) {
+    return (
+      <li>
+        <div class="step succeeded folded-steps">
+          <p class="name">{name}</p>
+          <FoldButton of={part} />
+        </div>
+      </li>
+    );
+  }
   return (
     <li>
       <div
@@ -75,7 +86,7 @@ function Step({ of: part }: { readonly of: Part }) {
           </p>
         )}
       </div>
-      {!many && parts.length > 0 && <Stages of={parts} />}
+      {!many && parts.length > 0 && <Stages of={withFolds(parts)} />}
     </li>
   );
 }

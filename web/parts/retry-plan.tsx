@@ -1,5 +1,6 @@
 /** Shows the plan of a retry or a resolve, and asks before it is carried out. */
 import type { ComponentChildren } from "preact";
+import { nameRanges } from "../../src/base/text/numbered-names.ts";
 import type { TaskRow } from "../../src/client/index.ts";
 import type { RetryPlan } from "../../src/task/define/control.ts";
 import { act, notice } from "../acting.ts";
@@ -66,9 +67,9 @@ export async function confirmPlan(
       {reruns.length + keeps.length > 0 && (
         <dl>
           <dt>Runs again</dt>
-          <dd>{reruns.join(", ") || "no step"}</dd>
+          <dd>{nameRanges(reruns).join(", ") || "no step"}</dd>
           <dt>Keeps</dt>
-          <dd>{keeps.join(", ") || "no step"}</dd>
+          <dd>{nameRanges(keeps).join(", ") || "no step"}</dd>
         </dl>
       )}
     </div>

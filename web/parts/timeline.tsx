@@ -7,6 +7,7 @@ import { type Phase, phasesOf } from "../phases.ts";
 import { linkToTask } from "../state.ts";
 import { choosing, isHere, KIND_NAMES, keyOf, type Part, triesOf } from "../steps.ts";
 import { AllOfMany, NodesOf } from "./counts.tsx";
+import { FoldButton, withFolds } from "./fold.tsx";
 import { Took } from "./graph.tsx";
 import { clockText, durationText, present } from "./time.tsx";
 
@@ -56,7 +57,7 @@ interface Row {
 
 function rowsOf(part: Part, depth: number, above: string): readonly Row[] {
   const key = `${above}/${keyOf(part)}`;
-  const below = part.parts.flatMap((each) => rowsOf(each, depth + 1, key));
+  const below = withFolds(part.parts).flatMap((each) => rowsOf(each, depth + 1, key));
   return [{ part, depth, key }, ...below];
 }
 
@@ -105,23 +106,24 @@ function Line({
   readonly depth: number;
   readonly axis: Axis;
 }) {
-  const { name, kind, id, state, word, from, error, many } = part;
+  const { name, kind, id, state, word, from, error, many, fold } = part;
   return (
-    <tr {...choosing(part)} aria-current={depth > 0 && isHere(part) ? "true" : undefined}>
+    <tr
+      {...(!fold && choosing(part))}
+      aria-current={depth > 0 && isHere(part) ? "true" : undefined}
+    >
       <th scope="row" style={{ "--depth": depth }} title={`${name} ${part.nodes ?? ""}`.trim()}>
         {id === undefined ? name : <a href={linkToTask(id)}>{shortId(name)}</a>}
         <NodesOf of={part} />
         <span class="faint">
           {" "}
-          {many ? <AllOfMany of={many} /> : triesOf(part) || KIND_NAMES[kind]}
+          {many ? <AllOfMany of={many} /> : !fold && (triesOf(part) || KIND_NAMES[kind])}
         </span>
       </th>
       <td class="is" title={error}>
-        <span class={`state ${state}`}>{word}</span>
+        {fold ? <FoldButton of={part} /> : <span class={`state ${state}`}>{word}</span>}
       </td>
-      <td class="number">
-        <Took of={part} />
-      </td>
+      <td class="number">{!fold && <Took of={part} />}</td>
       <td class="axis">
         <span class="hidden">started after {durationText(Math.max(0, from - axis.from))}</span>
         <div class="track" aria-hidden="true">

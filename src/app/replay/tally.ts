@@ -4,6 +4,7 @@
  * grouped by task type and problem, and each group keeps a count and a few example ids.
  */
 
+import { withoutNumber } from "../../base/text/numbered-names.ts";
 import { shortened } from "../../base/text/printable.ts";
 import type { ReplayVerdict } from "../../worker/replay/replay-workflow.ts";
 import type { ReplayGroup, ReplayProgress, ReplayReport } from "./report.ts";
@@ -50,13 +51,16 @@ export class Tally {
 /**
  * The key by which problems are grouped. A divergence is identified by its two step names, and any
  * other problem by its message. The workflow's id and all words with digits are replaced by `#`, so
- * that the steps `item-3` and `item-7` of a loop count as the same problem.
+ * that the steps `item-3` and `item-7` of a loop count as the same problem. So do `send` and
+ * `send#2`.
  */
 function keyOf(id: string, group: ReplayGroup): string {
   const { name, problem, effect, message, requested, recorded } = group;
   const words = recorded === undefined ? message.split(/[\s.,:"]+/) : [requested, recorded];
-  const pattern = words.map((word) =>
-    word === id ? "#" : word?.replace(/[a-z\d]+/gi, (part) => (/\d/.test(part) ? "#" : part)),
+  const pattern = words.map((word = "") =>
+    word === id
+      ? "#"
+      : withoutNumber(word).replace(/[a-z\d]+/gi, (part) => (/\d/.test(part) ? "#" : part)),
   );
   return JSON.stringify([name, problem, effect, pattern]);
 }

@@ -25,6 +25,9 @@ const CAUSES: readonly RegExp[] = [
   /["']E(?:CONN|TIMED|NO|ACCES|PERM|PIPE|HOST|NET|ADDR|AI_)[a-z]*["']/,
 ];
 
+/** The number of a failed step or undo, as in `send#2`. It is dropped: the first use has none. */
+const STEP_NUMBER = /(?<=\S)#\d+(?= failed\b)|#\d+(?<= could not undo [^(]{1,200})/g;
+
 let cachedCausePattern: RegExp | undefined;
 
 /**
@@ -60,7 +63,7 @@ const PARTS_THAT_DIFFER: readonly RegExp[] = [
 export function commonMessage(message: string): string {
   const without = (parts: readonly RegExp[], whole: string) =>
     parts.reduce((text, part) => text.replace(part, "…"), whole);
-  return without(ADDRESSES, message)
+  return without(ADDRESSES, message.replace(STEP_NUMBER, ""))
     .split(causePattern())
     .map((text, index) => (index % 2 === 1 ? text : without(PARTS_THAT_DIFFER, text)))
     .join("")

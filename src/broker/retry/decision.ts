@@ -18,7 +18,6 @@
  */
 
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { firstFew } from "../../base/text/first-few.ts";
 import { shown } from "../../base/values/options.ts";
 import { isNonStepKey } from "../../task/keys/step-keys.ts";
 import { generationOf, roundOf } from "../../task/records/current.ts";
@@ -40,6 +39,7 @@ import {
   wasFatal,
 } from "./ended-run.ts";
 import { type FailureResponses, failureResponses } from "./failure-responses.ts";
+import { choiceText, selectorsOf } from "./step-selectors.ts";
 import { stepsFrom } from "./steps-from.ts";
 import { sendersOfOldToken, stepsOfWait, waitsOfRun, workNearWait } from "./waits.ts";
 
@@ -148,6 +148,12 @@ export function nameInPlan(run: EndedRun, key: string): string {
   return run.task.spec.chunk ? name.replace(/^\d+\./, "") : name;
 }
 
+/** Whether the option `rerun` selects a step. */
+function isSelected(run: EndedRun, key: string, rerun: readonly string[] = []): boolean {
+  if (rerun.length === 0) return false;
+  return selectorsOf(nameInPlan(run, key), key).some((name) => rerun.includes(name));
+}
+
 /** The kept steps that may have sent out the old token of a callback which runs again. */
 function oldTokenSenders(decision: StepsDecision): string[] {
   return decision.reruns.flatMap((key) => sendersOfOldToken(decision, key));
@@ -156,9 +162,10 @@ function oldTokenSenders(decision: StepsDecision): string[] {
 /** The names in `rerun` of the form `step/name`, as pairs of the step's key and the inner name. */
 function rerunsInChildren({ run, reruns }: StepsDecision, { rerun = [] }: RetryChoice) {
   return reruns.flatMap((key) => {
-    const prefix = `${nameInPlan(run, key)}/`;
-    const names = rerun.filter((name) => name.startsWith(prefix));
-    return names.map((name) => [key, name.slice(prefix.length)] as const);
+    return selectorsOf(nameInPlan(run, key), key).flatMap((step) => {
+      const names = rerun.filter((name) => name.startsWith(`${step}/`));
+      return names.map((name) => [key, name.slice(step.length + 1)] as const);
+    });
   });
 }
 
@@ -172,7 +179,7 @@ function rerunsInChildren({ run, reruns }: StepsDecision, { rerun = [] }: RetryC
  *   `responses`) is then forgotten too, so that another failure refunds the new charge.
  */
 function decideSteps(run: EndedRun, choice: RetryChoice, generation: number): StepsDecision {
-  const isNamed = (key: string) => choice.rerun?.includes(nameInPlan(run, key));
+  const isNamed = (key: string) => isSelected(run, key, choice.rerun);
   const waits = waitsOfRun(run);
   const namedWaits = waits.filter(isNamed);
   const options = { ...choice, namedWaits };
@@ -281,7 +288,7 @@ function chooseFailures(
   const current = failures.filter((failure) => !isRerunBy(previousRetry, failure));
   const isFatal = (failure: Failure) => wasFatal(run, failure.key, failure.generation);
   const built = builtUpon(run);
-  const isNamed = ({ key }: Failure) => rerun?.includes(nameInPlan(run, key));
+  const isNamed = ({ key }: Failure) => isSelected(run, key, rerun);
   const kept = current.filter((each) => built.has(each.key) && !isFatal(each) && !isNamed(each));
   const keptFailures = kept.map(({ key }) => key);
   const getsFurther = run.wasStopped || current.some(isFatal) || hasNewResult(run, endedGeneration);
@@ -357,10 +364,10 @@ function requireRerun(decision: StepsDecision, { rerun = [] }: RetryChoice): voi
   const { run } = decision;
   const names = decision.nameable.map((key) => nameOfStep(run, key));
   const isInChild = (name: string) => rerunsInChildren(decision, { rerun: [name] }).length > 0;
-  const wrong = rerun.find((name) => !names.includes(name) && !isInChild(name));
+  const isOwn = (name: string) => decision.nameable.some((key) => isSelected(run, key, [name]));
+  const wrong = rerun.find((name) => !isOwn(name) && !isInChild(name));
   if (wrong === undefined) return;
-  const quoted = names.map((name) => shown(name));
-  const fix = names.length > 0 ? `Choose among ${firstFew(quoted, 50)}` : "Retry it without rerun";
+  const fix = names.length > 0 ? `Choose among ${choiceText(names, 50)}` : "Retry it without rerun";
   throw new InvalidOptionsError(
     `rerun: Task ${run.task.id} has no failed step ${shown(wrong)} that can run again. ${fix}, ` +
       "or use from to repeat a step that has succeeded; nothing was changed.",

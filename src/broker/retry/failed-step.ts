@@ -7,7 +7,6 @@
  * directly after a wait for a signal timed out, that wait is the cause.
  */
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { firstFew } from "../../base/text/first-few.ts";
 import { shown } from "../../base/values/options.ts";
 import type { Store } from "../../store/store.ts";
 import { isNonStepKey } from "../../task/keys/step-keys.ts";
@@ -20,6 +19,7 @@ import { compare, eventPosition } from "../../task/steps/history-position.ts";
 import type { StoredStep } from "../../task/steps/step-record.ts";
 import { undosIn } from "../../task/steps/undo.ts";
 import { readEndedRun, wasFatal } from "./ended-run.ts";
+import { choiceText, missingNumberAdvice } from "./step-selectors.ts";
 
 /** A step or an undo that has failed. */
 export interface FailedStep {
@@ -69,6 +69,8 @@ export async function readFailedWorkflow(store: Store, task: StoredTask): Promis
 export function requireCause(workflow: FailedWorkflow, name: string): FailedStep {
   const { task, records, causes } = workflow;
   const step = `The step ${shown(name)} of task ${task.id}`;
+  const advice = missingNumberAdvice(task.id, name, causes);
+  if (advice) throw new InvalidOptionsError(advice);
   if (wasUndone(workflow, name)) {
     throw new InvalidOptionsError(
       `step: ${step} was undone, so it cannot be resolved, and nothing was changed. To see how ` +
@@ -79,8 +81,8 @@ export function requireCause(workflow: FailedWorkflow, name: string): FailedStep
   if (found) return found;
   const exists = [...records].some(([key, { record }]) => (record.name ?? key) === name);
   const why = exists ? "is not the failure that ended it" : "does not exist";
-  const choices = causes.map((cause) => shown(cause.name));
-  const fix = choices[0] ? `Resolve ${firstFew(choices, 5)}` : `Run: etask tasks why ${task.id}`;
+  const choices = causes.map((cause) => cause.name);
+  const fix = choices[0] ? `Resolve ${choiceText(choices, 5)}` : `Run: etask tasks why ${task.id}`;
   throw new InvalidOptionsError(`step: ${step} ${why}, so nothing was changed. ${fix}`);
 }
 

@@ -50,6 +50,7 @@ import { type EndedRun, endOfStep, readEndedRun, startedAfter, undoneSteps } fro
 import { lateCallsOf } from "./late-calls.ts";
 import { beginsAnew } from "./next-run.ts";
 import { asEnded, type TaskAtEnd } from "./open-tasks.ts";
+import { aboutSeveralUses, selectedAmong } from "./step-selectors.ts";
 import { hasVisibleOutcome } from "./waits.ts";
 import {
   aboutKeptAnswers,
@@ -124,7 +125,9 @@ export async function planRetry(
   const { repeatsWork: _forParents, cautioned = [], ...plan } = mergedPlan([own, steps]);
   requireListed(task.id, edit, plan.reruns);
   const cautions = cautionsOf(run.task, cautioned);
-  return { ...plan, ...(cautions.length > 0 && { cautions }) };
+  const several = aboutSeveralUses(edit.rerun ?? [], plan.reruns);
+  const allWarnings = [...several, ...plan.warnings].slice(0, WARNINGS_MAX);
+  return { ...plan, warnings: allWarnings, ...(cautions.length > 0 && { cautions }) };
 }
 
 /** The warnings and cautions for which a bulk retry skips a task; `undefined` if it does not. */
@@ -292,7 +295,7 @@ function earliestExpiry(all: readonly { readonly expiresAt?: number }[]): number
 
 /** Throws if the option `rerun` names a step that the finished plan does not run again. */
 function requireListed(id: string, { rerun = [] }: Edit, reruns: readonly string[]): void {
-  const wrong = rerun.find((name) => !reruns.includes(name));
+  const wrong = rerun.find((name) => selectedAmong(reruns, name).length === 0);
   if (wrong === undefined) return;
   throw new InvalidOptionsError(
     `rerun: Task ${id} has no step ${shown(wrong)} that can run again; nothing was changed. Name ` +

@@ -11,7 +11,6 @@
  */
 
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { firstFew } from "../../base/text/first-few.ts";
 import { shown } from "../../base/values/options.ts";
 import { type Guard, keyUnchanged, type Part } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
@@ -45,6 +44,7 @@ import {
   runningCallWarnings,
   taskResolution,
 } from "./resolution.ts";
+import { choiceText, missingNumberAdvice } from "./step-selectors.ts";
 
 /** The commit of such a resolve. */
 export interface WaitingResolution {
@@ -201,11 +201,14 @@ async function requirePaused(store: Store, task: StoredTask, subject = `Task ${t
 }
 
 function requireOpenStep(task: StoredTask, steps: readonly NamedStep[], name: string): NamedStep {
+  const open = steps.filter(({ isOpen }) => isOpen);
+  const advice = missingNumberAdvice(task.id, name, open);
+  if (advice) throw new TaskNotEndedError(advice);
   const step = steps.find((each) => each.name === name);
   if (!step) {
     // Only the code knows whether there is such a step, of which kind, and with which undo.
-    const known = steps.filter(({ isOpen }) => isOpen).map((each) => shown(each.name));
-    const hint = known.length > 0 ? ` (unlike ${firstFew(known, 5)})` : "";
+    const known = open.map((each) => each.name);
+    const hint = known.length > 0 ? ` (unlike ${choiceText(known, 5)})` : "";
     throw stepError(task, name, `has no record${hint}`);
   }
   const { kind } = step.record;

@@ -34,7 +34,7 @@ import type { Edit } from "../moves/edit.ts";
 import { getsRepeatWarning } from "./at-most-once.ts";
 import type { BeginOptions } from "./begin-run.ts";
 import { mayHaveDoneWork } from "./done-work.ts";
-import { readFailedWorkflow, requireCause } from "./failed-step.ts";
+import { type FailedStep, readFailedWorkflow, requireCause } from "./failed-step.ts";
 import { asEnded } from "./open-tasks.ts";
 import {
   type GivenResult,
@@ -45,6 +45,7 @@ import {
 } from "./resolution.ts";
 import { resolveWaiting } from "./resolve-waiting.ts";
 import { parseRetryOptions, planAndRetry } from "./retry.ts";
+import { selectorsOf } from "./step-selectors.ts";
 import { waitForHooksToStop } from "./stop-hooks.ts";
 
 /** The options of `app.tasks.resolve`. */
@@ -168,10 +169,12 @@ async function planResolve(
     requireFailed(task);
     const workflow = await readFailedWorkflow(store, task);
     const step = requireCause(workflow, name);
+    requireNotRerun(step, context.edit.rerun);
     return resume(store, context, task, await stepResolution(store, workflow, step, givenResult));
   }
   if (task.spec.parent) {
     const { workflow, step } = await readStepOf(store, task, task.spec.parent.id);
+    requireNotRerun(step, context.edit.rerun);
     const resolution = await stepResolution(store, workflow, step, givenResult, task);
     return resume(store, context, workflow.task, resolution);
   }
@@ -182,6 +185,16 @@ async function planResolve(
   const resolution = await taskResolution(store, task, givenResult);
   const { guards, writes } = resolution;
   return withoutResume({ guards, writes, witness: taskKey(task.id, "state") }, resolution);
+}
+
+/** Throws if `rerun` selects the resolved step among the uses of its name. */
+function requireNotRerun({ name, key }: FailedStep, rerun: readonly string[] = []): void {
+  const selector = selectorsOf(name, key).find((each) => each !== name && rerun.includes(each));
+  if (selector === undefined) return;
+  throw new InvalidOptionsError(
+    `rerun: ${shown(selector)} includes the step that is resolved, ${shown(name)}, whose work ` +
+      "would be done twice. Name the other uses by their numbers; nothing was changed.",
+  );
 }
 
 /** The plan of a resolve after which no workflow is retried. */

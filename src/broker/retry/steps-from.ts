@@ -7,7 +7,6 @@
  * and races; `stepOfRecord` maps the key of an undo to that of its step.
  */
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { firstFew } from "../../base/text/first-few.ts";
 import { shown } from "../../base/values/options.ts";
 import { isNonStepKey } from "../../task/keys/step-keys.ts";
 import { isCallbackWait, seedKeyOf } from "../../task/steps/callback-token.ts";
@@ -15,6 +14,7 @@ import { stepOfRecord } from "../../task/steps/forgotten-steps.ts";
 import { compare, eventPosition } from "../../task/steps/history-position.ts";
 import { raceIn, racesIn, type StoredStep } from "../../task/steps/step-record.ts";
 import { type EndedRun, endOfStep, startedAfter } from "./ended-run.ts";
+import { choiceText } from "./step-selectors.ts";
 
 /**
  * The keys of step `from`, of the steps that started after its end, and of their races' losers.
@@ -82,11 +82,12 @@ function requireStep(id: string, records: ReadonlyMap<string, StoredStep>, from:
     .filter(([key]) => !isNonStepKey(key))
     .sort(([, one], [, other]) => one.created - other.created)
     .map(([key, { record }]) => ({ key, name: record.name ?? key }));
-  const found = steps.find(({ name }) => name === from);
+  const found =
+    steps.find(({ name }) => name === from) ?? steps.find(({ name }) => `${name}#1` === from);
   if (found && !lost.has(found.key)) return found.key;
-  const names = steps.filter(({ key }) => !lost.has(key)).map(({ name }) => shown(name));
+  const names = steps.filter(({ key }) => !lost.has(key)).map(({ name }) => name);
   const why = found ? `The step ${shown(from)} lost a race` : `There is no step ${shown(from)}`;
   const choice =
-    names.length > 0 ? `Choose one of ${firstFew(names, 50)}` : "Retry it without from";
+    names.length > 0 ? `Choose one of ${choiceText(names, 50)}` : "Retry it without from";
   throw new InvalidOptionsError(`from: ${why} in task ${id}. ${choice}; nothing was changed.`);
 }

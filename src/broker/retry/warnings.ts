@@ -11,7 +11,6 @@
  * `path` holds the names of the steps that lead to a child workflow. It is empty for the topmost.
  */
 
-import { firstFew } from "../../base/text/first-few.ts";
 import { shellOption } from "../../base/text/shell-word.ts";
 import { shown } from "../../base/values/options.ts";
 import { hadAtMostOnce } from "../../task/records/current.ts";
@@ -20,6 +19,7 @@ import { hasSkippedUndos, hasUndoBegun, isUndoOwed, undosIn } from "../../task/s
 import { nameInPlan, type StepsDecision, stepsOfRun } from "./decision.ts";
 import { type EndedRun, endOfStep, hasDoneWork, nameOfStep } from "./ended-run.ts";
 import { hasTimedOut } from "./failure-responses.ts";
+import { choiceText } from "./step-selectors.ts";
 import { beginningOf } from "./steps-from.ts";
 import {
   cameAfter,
@@ -44,8 +44,7 @@ export function namesInPlan(
 
 /** The first few names, for a sentence. */
 export function quotedNames(names: readonly string[]): string {
-  const quoted = names.map((name) => shown(name));
-  return firstFew(quoted, NAMES_SHOWN);
+  return choiceText(names, NAMES_SHOWN);
 }
 
 /** Turns the keys of steps into their quoted names, for a sentence. */
@@ -119,13 +118,17 @@ export function aboutKeptAnswers(
     const outdated = [...earlierReruns, ...namesInPlan(run, repeatedBefore, path)];
     if (outdated.length === 0) return [];
     const [name = ""] = namesInPlan(run, [wait], path);
+    // Without its number, the name of a first use would select the later ones too.
+    const second = `${nameInPlan(run, wait)}#2`;
+    const isFirstUse = waitsOfRun(run).some((key) => nameInPlan(run, key) === second);
+    const option = shellOption("--rerun", isFirstUse ? `${name}#1` : name);
     const askers = namesInPlan(run, workNearWait(run, wait, keeps).askers, path);
     const does = beginningOf(run, wait) === wait ? "asks for it" : "sends its token";
     const also = `, and --rerun STEP for the step that ${does}, among ${quotedNames(askers)}`;
     return [
       `The retry keeps the ${isOpen ? "token of" : "answer to"} ${shown(name)}, which came after ` +
         `${quotedNames(outdated)}. That runs again, so the answer may no longer apply. To wait ` +
-        `for a new one, pass ${shellOption("--rerun", name)}${askers.length > 0 ? also : ""}.`,
+        `for a new one, pass ${option}${askers.length > 0 ? also : ""}.`,
     ];
   });
 }

@@ -48,6 +48,9 @@ With ids, the plan is printed first: the steps that run again, those that are ke
 cautions about work that may be done already. --dry-run prints only the plan. A terminal asks about
 warnings and cautions; with filters, it skips the tasks that have warnings. A script is never asked.
 
+A loop numbers its steps: send, send#2, send#3. "--from send" starts at the first use.
+"--rerun send" selects every use that can run again, and "--rerun 'send#1'" only the first.
+
 --accept-code lets a workflow that is paused by a divergence continue with the present code. With
 filters, it selects only such workflows. It first prints the requested step, the recorded one and
 the undos that may be lost, and a terminal asks. Recorded results stay, and nothing is undone.
@@ -58,7 +61,7 @@ the undos that may be lost, and a terminal asks. Recorded results stay, and noth
 const RESOLVE_NOTES = `
 Use it when you have checked that the work was done, or to continue without it. With --step, or
 with the id of a child task, the workflow resumes as after a retry. Only the failure that ended it
-can be resolved, and only if that step was not undone.
+can be resolved, and only if that step was not undone. In a loop, add its number: --step 'send#3'.
 
 A task or step that waits in a paused queue can be resolved too, and then never runs.
 `;

@@ -10,6 +10,7 @@
  */
 import { byWhom } from "../../base/text/by-whom.ts";
 import { firstFew } from "../../base/text/first-few.ts";
+import { foldLoops, mapTaskName, nameRanges } from "../../base/text/numbered-names.ts";
 import { printable } from "../../base/text/printable.ts";
 import { ageText } from "../../base/time/duration.ts";
 import type { StepView, TaskTree, TryView, WholeTree } from "../../index.ts";
@@ -17,13 +18,14 @@ import { failureText } from "../../task/failure.ts";
 import { nodesText } from "../../task/nodes/node-names.ts";
 import { isFinal, TASK_STATES } from "../../task/records/state.ts";
 import type { Cli } from "../cli.ts";
-import type { Presentation } from "../operation-commands.ts";
+import type { CommandRun, Presentation } from "../operation-commands.ts";
 import type { Colour, Output } from "../output.ts";
 import { STOPPING } from "../task-text.ts";
 
 const NOTES = `
 Steps are listed in the order they started. For a step with many tasks, failed tasks come first,
-then unfinished ones. Brackets name the nodes of a task and of its steps.
+then unfinished ones. Brackets name the nodes of a task and of its steps. A loop numbers its
+steps (send, send#2), and a long run of them that went well takes one line, unless you pass --all.
 `;
 
 const LOSER_CONTINUES =
@@ -33,35 +35,64 @@ const LOSER_CONTINUES =
 type Block = string[];
 
 /** `etask tasks tree` */
-export const SHOW_TREE: Presentation = { notes: NOTES, examples: ["order-7"], render: printTree };
+export const SHOW_TREE: Presentation = {
+  notes: NOTES,
+  examples: ["order-7"],
+  moreFlags: (command) => void command.option("--all", "list every step of a loop"),
+  render: printTree,
+};
 
-function printTree({ output, clock }: Cli, tree: WholeTree): void {
+/** How a tree is drawn. */
+interface Drawing {
+  readonly output: Output;
+  readonly now: number;
+  readonly foldsLoops: boolean;
+}
+
+function printTree({ output, clock }: Cli, tree: WholeTree, _: unknown, run: CommandRun): void {
+  const drawing = { output, now: clock.now(), foldsLoops: !run.given.all };
   output.paintedLine(`${titleOf(tree.task.id, tree)}  ${taskText(output, tree, clock.now())}`);
-  for (const line of stepLines(output, tree, clock.now())) output.paintedLine(line);
+  for (const line of stepLines(drawing, tree)) output.paintedLine(line);
   if (tree.partial) output.note("The tree is too large: some tasks are not shown.");
 }
 
 /** One line per step and task, drawn as a tree. */
-function stepLines(output: Output, tree: TaskTree, now: number): string[] {
+function stepLines(drawing: Drawing, tree: TaskTree): string[] {
+  const { output, now, foldsLoops } = drawing;
   const { task, steps, unread, loserContinues } = tree;
   const blocks = tryBlocks(output, task.attempts, now);
-  blocks.push(...steps.map((step) => stepBlock(output, step, now)));
+  for (const item of foldsLoops ? foldLoops(steps, isRoutine) : steps) {
+    blocks.push("folded" in item ? foldBlock(item.folded) : stepBlock(drawing, item));
+  }
   if (unread.length > 0) blocks.push([`unread signals: ${printable(firstFew(unread, 5))}`]);
   if (loserContinues) blocks.push([LOSER_CONTINUES]);
   return branches(blocks);
 }
 
-function stepBlock(output: Output, step: StepView, now: number): Block {
+/** Whether a step has succeeded with nothing to remark, or is a wait that has lost its race. */
+function isRoutine({ kind, state, lost, resolved, instead, counts, tries, tasks }: StepView) {
+  if (resolved || instead !== undefined || tries || counts?.failed) return false;
+  if (lost) return kind === "time" || kind === "signal";
+  return state === "done" && tasks.every(({ task }) => task.attempt <= 1);
+}
+
+function foldBlock(steps: readonly StepView[]): Block {
+  const names = firstFew(nameRanges(steps.map(({ name }) => name)), 5);
+  return [`${printable(names)}  ${steps.length} steps ended; --all lists them`];
+}
+
+function stepBlock(drawing: Drawing, step: StepView): Block {
+  const { output, now } = drawing;
   // A single task shares the line of its step.
   const single = step.kind === "task" ? step.tasks[0] : undefined;
   const text = single ? taskText(output, single, now) : stepText(output, step);
   const replacement = step.instead === undefined ? "" : `; replaced by ${step.instead}`;
   const line = `${titleOf(step.name, single)}  ${text}${printable(replacement)}`;
-  if (single) return [line, ...stepLines(output, single, now)];
+  if (single) return [line, ...stepLines(drawing, single)];
   const taskBlocks = step.tasks.map((child) => {
-    const name = child.task.id.slice(child.task.id.lastIndexOf("/") + 1);
+    const name = mapTaskName(step.name, child.task.id);
     const childLine = `${titleOf(name, child)}  ${taskText(output, child, now)}`;
-    return [childLine, ...stepLines(output, child, now)];
+    return [childLine, ...stepLines(drawing, child)];
   });
   return [line, ...branches([...tryBlocks(output, step.tries ?? [], now), ...taskBlocks])];
 }

@@ -7,6 +7,8 @@
  * The texts appear in the workflow's error and in `why`. Alerts may show them, so they contain no
  * user data except step names.
  */
+
+import { isNumbered } from "../../base/text/numbered-names.ts";
 import { shown } from "../../base/values/options.ts";
 import type { Store } from "../../store/store.ts";
 import { stepKey } from "../keys/step-keys.ts";
@@ -60,8 +62,9 @@ export function divergenceAdvice(
 ): string {
   // Among steps that run side by side, `requested` may be the new name of another one.
   const name = shown(recorded);
+  // A repeated name cannot have `formerly`.
   const fix =
-    isWork && requested !== undefined
+    isWork && requested !== undefined && !isNumbered(recorded) && !isNumbered(requested)
       ? `If ${name} was renamed, deploy it with formerly: [${name}], or else guard`
       : "Deploy code that guards";
   return (

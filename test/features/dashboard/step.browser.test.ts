@@ -3,7 +3,7 @@ import axe from "axe-core";
 import { expect, test } from "vitest";
 import { createClient, type TreeAnswer } from "../../../src/client/index.ts";
 import type { DashboardOptions } from "../../../src/dashboard/index.ts";
-import { defineSignal, defineTask } from "../../../src/index.ts";
+import { defineSignal, defineTask, FinalError } from "../../../src/index.ts";
 import { goTo, JUDGE, openPage, serveDashboard, startBrowser } from "./support.ts";
 
 async function serveOrder(options: Partial<DashboardOptions> = {}) {
@@ -109,4 +109,45 @@ test("actions: a request for many tasks records its user, and no other", async (
   await retry({ reason: "fixed" });
   const { actions } = await served.app.tasks.actions("o");
   expect(actions.at(-1)).toMatchObject({ action: "retry", by: "on-call", reason: "fixed" });
+});
+
+test("steps: a loop is folded around its failed and waiting steps, and unfolds", async () => {
+  const send = defineTask({ name: "send", run: (n: number) => n });
+  const flow = defineTask({
+    name: "flow",
+    async run(_: undefined, ctx) {
+      for (let n = 1; n <= 12; n++) {
+        await ctx.run(send, n);
+        const poll = () => (n === 6 ? Promise.reject(new FinalError("down")) : n);
+        await ctx.step("poll", poll).catch(() => {});
+      }
+      await ctx.sleep("poll", "1h");
+    },
+  });
+  await using served = await serveDashboard([flow, send]);
+  await flow.delay(undefined, { id: "f" });
+  await served.app.createWorker({ awake: 0 }).start();
+  await using browser = await startBrowser();
+  await using watched = await openPage(browser, served.url, { width: 360, colorScheme: "light" });
+  const { page, faults } = watched;
+  await goTo(page, "task/f");
+  const names = page.locator(".step .name");
+  await names.getByText("poll#13").waitFor();
+  expect(await names.allTextContents()).toEqual([
+    "send",
+    "pollfunction",
+    "send#2 to send#6, poll#2 to poll#5",
+    "poll#6function",
+    "send#7 to send#12, poll#7 to poll#12",
+    "poll#13pause",
+  ]);
+  await page.evaluate(axe.source);
+  expect(await page.evaluate(JUDGE)).toEqual({ violations: [], tooWide: 0 });
+  await page.getByRole("link", { name: "Timeline" }).click();
+  await page.getByRole("row", { name: "poll#13" }).waitFor();
+  await page.getByRole("button", { name: "Show 9" }).click();
+  await page.getByRole("link", { name: "send#4", exact: true }).click();
+  // The page of a numbered child names its step, which its id does not.
+  await page.getByText("step send#4 of").waitFor();
+  expect(faults).toEqual([]);
 });

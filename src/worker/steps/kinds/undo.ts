@@ -17,6 +17,7 @@
 
 import { createDeferred } from "../../../base/async/deferred.ts";
 import { publish } from "../../../base/events/events.ts";
+import { nameRanges } from "../../../base/text/numbered-names.ts";
 import { copyJson } from "../../../base/values/json.ts";
 import { isDirective, snooze } from "../../../task/define/outcome.ts";
 import type { StepContext, StepOptions, UndoContext } from "../../../task/define/steps.ts";
@@ -221,7 +222,7 @@ export class Undos implements StepUndos {
     }
     const records = keys.map((key) => (this.#undoRecordOf(key) as StoredStep).record);
     const failed = records.filter(({ error }) => error);
-    const names = failed.map(({ name }) => name).join(", ");
+    const names = nameRanges(failed.map(({ name = "" }) => name)).join(", ");
     if (failed[0]) throw new UndoFailedError(this.#flow.host.attempt.id, names, failed[0].error);
   }
 
