@@ -285,8 +285,8 @@ export class Tasks {
   async *watch(options: BackendWatchOptions = {}): AsyncGenerator<TaskChange, void> {
     if (typeof options === "string") {
       throw new InvalidOptionsError(
-        `watch takes options; got ${shown(options)}. To follow one task, write ` +
-          "app.tasks.handle(id).watch().",
+        `The options of watch must be an object; got ${shown(options)}. To follow one task, ` +
+          "write app.tasks.handle(id).watch().",
       );
     }
     requireKnownKeys("watch", options, ["prefix", "tag", "roots", "after", "signal"]);

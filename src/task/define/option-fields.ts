@@ -30,7 +30,7 @@ const OPTION_FIELDS = [
   "onFailed",
 ] as const;
 
-/** The options that can be read as members of a task. Any other needs {@link optionOf}. */
+/** The options that can be read as members of a task. Any other needs `optionOf`. */
 export type OptionFields = Pick<TaskOptions, (typeof OPTION_FIELDS)[number]>;
 
 const LATER_OPTIONS = Symbol.for("etask.options");

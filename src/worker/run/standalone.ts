@@ -123,10 +123,6 @@ function createHost(
     state: toRunning(NEVER_TAKEN, at, { attempt: 1, takenAt: at }),
   };
   const calledIn = currentMicrotasks();
-  const ignore = () => {};
-  const unsupported = () => {
-    throw new Error("A handler that runs without a worker cannot start tasks or sleep.");
-  };
   return {
     store,
     attempt,
@@ -178,4 +174,10 @@ function createHost(
       setHandlerRunning: ignore,
     },
   };
+}
+
+function ignore(): void {}
+
+function unsupported(): never {
+  throw new Error("A handler that runs without a worker cannot start tasks or sleep.");
 }

@@ -51,7 +51,7 @@ const MISUSES: readonly Misuse[] = [
         }
       }
     },
-    /child.*as/,
+    /child.*ctx\.since/,
   ],
   [
     "what is thrown on as another error",

@@ -14,7 +14,7 @@ import { generationOf } from "../../../task/records/current.ts";
 import { attachedKey, ownKey } from "../../../task/steps/forgotten-steps.ts";
 import { isStepName, NAME_LENGTH_MAX } from "../../../task/steps/step-names.ts";
 import { racesIn, type StoredStep } from "../../../task/steps/step-record.ts";
-import { nameTaken, type StepName, type StepType, typeMismatch } from "./misuse.ts";
+import { nameTaken, renamedInLoop, type StepName, type StepType, typeMismatch } from "./misuse.ts";
 import type { Engine, Renaming } from "./step.ts";
 
 /** Most former names of one step. */
@@ -78,6 +78,7 @@ export class FormerNames {
   collision(names: Names): StepMisusedError | undefined {
     for (const { name, key } of names) {
       const other = this.#presentNameByKey.get(key) ?? this.#engine.steps.get(key)?.name;
+      if (other === names[0].name && names.length > 1) return renamedInLoop(other);
       if (other !== undefined) return nameTaken(name, other, names[0].name);
     }
     return undefined;

@@ -68,7 +68,7 @@ export function afterOwnIo(name: string, first: string): StepMisusedError {
   );
 }
 
-/** The error for a repeated name whose use `moved` now follows another event than in the history. */
+/** The error for a repeated name whose use `moved` follows another event than before. */
 export function movedUse(name: string, moved: string): StepMisusedError {
   return new StepMisusedError(
     `There are two steps named ${name}. etask cannot number them, because ${moved} now follows ` +
@@ -91,6 +91,15 @@ export function stillWaiting(name: string): StepMisusedError {
   return new StepMisusedError(
     `There are two steps named ${name}, and the first still waits, so it would get the next signal. ` +
       'Race it with ctx.race, which stops it. If both must wait, name each with the option "as".',
+  );
+}
+
+/** The error for a step with former names that the handler requests again. */
+export function renamedInLoop(name: string): StepMisusedError {
+  return new StepMisusedError(
+    `There are two steps named ${name}. A step with formerly cannot be repeated. In a loop, choose ` +
+      'its name with ctx.since instead, as in ctx.since("renamed") ? "new" : "old". Keep the name ' +
+      "of the first one, or workflows that have finished it will run it again.",
   );
 }
 
