@@ -105,6 +105,8 @@ const STEP = {
   after: "number?",
   /** 1: that I/O was not the handler's, but only etask's reading of a map's results. */
   ownRead: "number?",
+  /** For a repeated name: how many of its uses were requested before it, after the same event. */
+  rank: "number?",
   /** 1: the iterator of a map's inputs has requested the step. A replay may skip that iterator. */
   source: "number?",
 

@@ -418,3 +418,66 @@ test("repeated names: a rerun of a wait keeps the later uses", async () => {
   expect(await flow.end()).toMatchObject({ result: true });
   expect(flow.effects).toEqual(["send a", "send b"]);
 });
+
+test("repeated names: a retry passes a race whose losers were undone", async () => {
+  await using flow = await start(async (ctx, { did, version }) => {
+    const reminders = async () => {
+      await ctx.step("mail", () => did("remind"), { undo() {} });
+      await ctx.step("mail", () => did("warn"));
+      await ctx.sleep("wait", "1h");
+    };
+    await ctx.race({ reminders, paid: () => ctx.sleep("pay", "1s") });
+    const sent = await ctx.step("mail", () => did("thank"));
+    return ctx.step("check", () => (version > 1 ? sent : fail()));
+  });
+  await flow.end();
+  expect(await flow.retry()).toMatchObject({ result: "thank" });
+  expect(flow.effects).toEqual(["remind", "warn", "thank"]);
+});
+
+test("repeated names: a use does not get the result of one in a catch block", async () => {
+  await using flow = await start(
+    async (ctx, { did, version }) => {
+      const charge = ctx.step("charge", () => version > 1 || fail());
+      await charge.catch(() => ctx.step("mail", () => did("apologize")));
+      await ctx.step("mail", () => did("report"));
+      return version > 1 || fail();
+    },
+    { replay: "lenient" },
+  );
+  await flow.end();
+  expect(await flow.retry({ rerun: ["charge"] })).toMatchObject(refused(/another step/));
+});
+
+test("repeated names: a finished use does not run again under a number that a retry has freed", async () => {
+  await using flow = await start(
+    async (ctx, { did, io, version }) => {
+      const slow = ctx.step("slow", () => io(100)).then(() => ctx.step("mail", () => did("slow")));
+      await ctx.step("reserve", () => io(version === 1 ? 10 : 500), { undo() {} });
+      await ctx.step("mail", () => did("quick"), { undo() {} });
+      await slow;
+      return version > 1 || fail();
+    },
+    { replay: "lenient" },
+  );
+  await flow.end();
+  expect(await flow.retry()).toMatchObject(refused(/mail#2 now follows/));
+  expect(flow.effects).toEqual(["quick", "slow"]);
+});
+
+test("repeated names: parallel uses do not shift into a number that a retry has freed", async () => {
+  await using flow = await start(
+    async (ctx, { did, io, version }) => {
+      const mail = (text: string) =>
+        ctx.step("mail", () => did(text), text === "b" ? {} : { undo() {} });
+      const both = ctx.step("slow", () => io(100)).then(() => Promise.all([..."bc"].map(mail)));
+      await ctx.step("reserve", () => io(version === 1 ? 10 : 500), { undo() {} });
+      await Promise.all([mail("a"), both]);
+      return version > 1 || fail();
+    },
+    { replay: "lenient" },
+  );
+  await flow.end();
+  expect(await flow.retry()).toMatchObject(refused(/mail#2 now follows/));
+  expect(flow.effects).toEqual(["a", "b", "c"]);
+});

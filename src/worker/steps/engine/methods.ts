@@ -291,13 +291,13 @@ function openCallback(requester: Requester, name: string, options: CallbackOptio
   const warnMs = warnMsOf(options);
   // The wait is requested later, but gets its number now: the token is derived from its key.
   const use = workflow.useOf(name, "signal", false, (wait) => seedKeyOf(spec, wait));
-  const { key } = use;
+  const { key, rank, refusal } = use;
   const due = () => timeoutAt(runtime.clock.now(), timeout);
   const randomSeed = () => secureBytes(32).toString("base64");
   const createSeed = (step: Step) => new FunctionWork(step, randomSeed, {});
   const createWait = (step: Step) => new CallbackWork(step, due, schema, warnMs);
   const seedType = { kind: "function", of: CALLBACK_SEED } as const;
-  const seedUse = { ...workflow.useOf(seedStepOf(key), "function", true), refusal: use.refusal };
+  const seedUse = { ...workflow.useOf(seedStepOf(key), "function", true), rank, refusal };
   const seed = requester.request(seedUse, seedType, createSeed);
   const open = async (): Promise<Callback> => {
     const token = callbackToken(attempt.id, key, await seed);

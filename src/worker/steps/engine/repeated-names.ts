@@ -1,21 +1,35 @@
 /**
  * Numbers the *uses* of a step name that a handler repeats, as in a loop: `send`, `send#2`,
  * `send#3`, in the order of the requests (rule 19 in this folder's README). From then on each use
- * is an ordinary step with its own key. This is the only counter, and nothing of it is stored.
+ * is an ordinary step with its own key. This is the only counter.
  *
  * A number identifies a use only if every replay makes the same requests in the same order.
  * Otherwise a use would get the result of another one. So a repeated name is refused where the
  * records show that the numbers could shift:
  *
  * - The handler has awaited its own I/O, which may give another list or take another time.
- * - A recorded use has *moved*: it is now requested after another event than before.
+ * - A recorded use has *moved*: it is now requested after another event than before, or in
+ *   another place among the uses that follow one event.
+ * - A new use is requested in place of a recorded one with a higher number.
  * - A map's iterable has used the name, and a replay may skip that iterable.
  */
 import type { StepMisusedError } from "../../../task/define/steps.ts";
-import { attachedKey, currentKey, ownKey } from "../../../task/steps/forgotten-steps.ts";
-import { compare, following } from "../../../task/steps/history-position.ts";
+import { isNonStepKey } from "../../../task/keys/step-keys.ts";
+import {
+  attachedKey,
+  currentKey,
+  isUndoKey,
+  ownKey,
+  stepOfRecord,
+} from "../../../task/steps/forgotten-steps.ts";
+import { compare, eventPosition, following } from "../../../task/steps/history-position.ts";
 import { isStepName, keyOfStep, keyOfUse, nameOfUse } from "../../../task/steps/step-names.ts";
-import type { Position, StepKind, StepRecord } from "../../../task/steps/step-record.ts";
+import {
+  type Position,
+  raceIn,
+  type StepKind,
+  type StepRecord,
+} from "../../../task/steps/step-record.ts";
 import { losersIn } from "../heuristics/late-branches.ts";
 import { isSamePosition } from "./divergence-records.ts";
 import type { StepFields } from "./journal.ts";
@@ -34,12 +48,17 @@ import type { Engine } from "./step.ts";
 interface NumberedWorkflow extends Engine {
   /** The key of the last step or race whose event the handler has received. */
   readonly lastDelivered: string;
+  /** The scope of the running code. */
+  readonly scope: { readonly isLost: boolean };
+  hasRace(key: string): boolean;
 }
 
 /** A use of a name, and the error if it cannot be numbered safely. */
 export interface Use extends StepName {
   /** The name without its number, as the handler has given it. */
   readonly givenName: string;
+  /** How many uses of the name the handler has requested before it, since the last event. */
+  readonly rank?: number | undefined;
   readonly refusal?: StepMisusedError | undefined;
 }
 
@@ -48,6 +67,9 @@ interface Uses {
   count: number;
   /** The key of the latest one. */
   lastKey: string;
+  /** The number of events before the latest one, and how many others followed the same event. */
+  reaction?: number;
+  rank: number;
   /** The name of the first one that has moved. */
   moved?: string;
   isUsedByMap?: boolean;
@@ -68,12 +90,22 @@ export class RepeatedNames {
   readonly #uses = new Map<string, Uses>();
   /** The names of the later uses, such as `send#2`, which a handler may also give a step itself. */
   readonly #numberedNames = new Set<string>();
+  /** The keys of the recorded races that a step has lost, by its own key. */
+  readonly #racesByLoser = new Map<string, string[]>();
+  /** The names that have had a use without a record in the present reaction, with their keys. */
+  readonly #begun = new Map<string, (number: number) => string>();
   #io: OwnIo | undefined;
 
   constructor(workflow: NumberedWorkflow) {
     this.#workflow = workflow;
-    // A replay may not get to such a request in time, or at all.
-    for (const [key, { record }] of workflow.history.records) this.note(record.name ?? key, record);
+    for (const [key, stored] of workflow.history.records) {
+      // A replay may not get to such a request in time, or at all.
+      this.note(stored.record.name ?? key, stored.record);
+      const losers = (isNonStepKey(key) && raceIn(stored)?.lost) || [];
+      for (const loser of losers.map((each) => this.#ownKey(each))) {
+        this.#racesByLoser.set(loser, [...(this.#racesByLoser.get(loser) ?? []), key]);
+      }
+    }
   }
 
   /** Notes where a step was requested, whether or not its name is numbered. */
@@ -88,34 +120,66 @@ export class RepeatedNames {
    * requested, if that is not its own.
    */
   use(name: string, kind: StepKind, firstRecordOf = (key: string): string => key): Use {
-    const { prefix, host } = this.#workflow;
+    const { prefix, host, history } = this.#workflow;
     const firstKey = keyOfStep(name, kind);
     const keyOf = (number: number) =>
       prefix + currentKey(host.spec, keyOfUse(name, firstKey, number));
     const recordOf = (number: number) => this.#recordOf(firstRecordOf(keyOf(number)));
-    const uses = this.#uses.get(firstKey) ?? { count: 0, lastKey: "" };
+    const uses = this.#uses.get(firstKey) ?? { count: 0, lastKey: "", rank: 0 };
     const earlierKey = uses.lastKey;
     this.#uses.set(firstKey, uses);
-    uses.count += 1;
+    uses.rank = uses.reaction === history.delivered ? uses.rank + 1 : 0;
+    uses.reaction = history.delivered;
+    // A name that has had only one use keeps its key.
+    const wasRepeated = () => recordOf(2) || isRerunStep(this.#workflow, keyOf(2));
+    do uses.count += 1;
+    while (this.#isLeftByLoser(keyOf(uses.count)) && (uses.count > 1 || wasRepeated()));
     uses.lastKey = keyOf(uses.count);
     const use = { name: prefix + nameOfUse(name, uses.count), key: uses.lastKey };
 
     const record = this.#recordOf(firstRecordOf(use.key));
+    const isNew = !record && history.isReacting && !this.#workflow.scope.isLost;
+    if (isNew) this.#begun.set(prefix + name, (number) => firstRecordOf(keyOf(number)));
     const now = this.#workflow.whereNow();
-    const hasMoved = record?.askedAfter !== undefined && this.#hasMoved(record, record.askedAfter);
+    const hasMoved =
+      (record?.askedAfter !== undefined && this.#hasMoved(record, record.askedAfter)) ||
+      this.#isOtherRequest(firstRecordOf(use.key), uses.rank);
     if (hasMoved) uses.moved ??= use.name;
     uses.isUsedByMap ||= Boolean(now.source ?? record?.source);
     const io = this.#ioBefore(use.name, record, now);
     const isAtRisk = io !== undefined || uses.moved !== undefined || uses.isUsedByMap;
     const isRepeated = () =>
-      uses.count > 1 || recordOf(2) !== undefined || (hasMoved && this.#maySkip(use.key, record));
+      uses.count > 1 ||
+      recordOf(2) !== undefined ||
+      (hasMoved && record && this.#maySkip(use.key, record));
 
     const givenName = prefix + name;
     const refusal =
       isAtRisk && isRepeated()
         ? this.#riskError(givenName, uses, io)
         : (this.#nameTaken(use.name, uses.count) ?? this.#earlierWait(givenName, earlierKey));
-    return { ...use, givenName, refusal };
+    return { ...use, givenName, rank: uses.rank, refusal };
+  }
+
+  /**
+   * Called when the handler has reacted to an event, before new steps start. A use without a record
+   * may be one that has a record under a higher number, if a retry has forgotten the uses between.
+   * That shows only now: the record follows this event, and has not been requested.
+   */
+  checkReaction(): StepMisusedError | undefined {
+    const workflow = this.#workflow;
+    const begun = new Map(this.#begun);
+    this.#begun.clear();
+    if (begun.size === 0 || !workflow.journal.retry || workflow.undos.phase) return undefined;
+    for (const [key, { record }] of workflow.history.records) {
+      const [use = "", name = "", number] = /^(.*)#(\d+)$/s.exec(record.name ?? "") ?? [];
+      if (begun.get(name)?.(Number(number)) !== key || workflow.isRequested(key)) continue;
+      if (!record.askedAfter || record.late || this.#racesByLoser.has(this.#ownKey(key))) continue;
+      if (!this.#isSameEvent(record.askedAfter, workflow.history.lastEvent)) continue;
+      this.movedError ??= movedUse(name, use);
+      return this.movedError;
+    }
+    return undefined;
   }
 
   /** The record of a step, or else of its undo, which is all that an interrupted step has. */
@@ -137,15 +201,13 @@ export class RepeatedNames {
   #hasMoved(record: StepRecord, askedAfter: Position): boolean {
     const workflow = this.#workflow;
     const { history, steps, open, journal, host, prefix } = workflow;
-    if (isSamePosition(askedAfter, history.lastEvent)) return false;
+    if (this.#isSameEvent(askedAfter, history.lastEvent)) return false;
     // A late request has the position of whichever event came last during the I/O.
     if (followsIo(record) && isSamePosition(askedAfter, history.last)) return false;
 
     // A retry delivers kept events after newer ones, and a record has only the latest position.
     const [, latestKey] = askedAfter;
-    const latest = steps.get(
-      prefix + currentKey(host.spec, ownKey(latestKey.slice(prefix.length))),
-    );
+    const latest = steps.get(prefix + currentKey(host.spec, this.#ownKey(latestKey)));
     const isDelivered = latestKey === "" || latest?.state.is === "closed";
     if (compare(askedAfter, history.lastEvent) > 0 && isDelivered) return false;
 
@@ -156,6 +218,47 @@ export class RepeatedNames {
       cause && (isRerunStep(workflow, cause.key) || (cause.kind === "tasks" && journal.retry));
     const isAlone = [...open].every(({ requestedAt }) => compare(requestedAt, history.last) >= 0);
     return !(isRepeated && isAlone && isSamePosition(askedAfter, following(cause.requestedAt)));
+  }
+
+  /**
+   * Whether a record is that of another request after the same event. A retry may turn a failure
+   * into a success, which leads to other code, or free a number, which shifts the uses after it.
+   */
+  #isOtherRequest(key: string, rank: number): boolean {
+    const { history, journal } = this.#workflow;
+    const record = history.records.get(key)?.record;
+    if (!journal.retry || record?.late !== 0) return false;
+    const isFailure = history.failuresInReaction.length > 0;
+    return isFailure !== (record.handles !== undefined) || rank !== (record.rank ?? 0);
+  }
+
+  /** A retry does not undo the losers of a race again, so their undos count as the race's end. */
+  #isSameEvent(one: Position, other: Position): boolean {
+    const { journal, prefix } = this.#workflow;
+    const aliasesOf = (position: Position): Position[] => {
+      const [, key, count] = position;
+      if (count > 0 || !isUndoKey(key)) return [position];
+      const races = [...journal.recordsOf(prefix)].filter(
+        ([each, stored]) => isNonStepKey(each) && raceIn(stored)?.lost.includes(stepOfRecord(key)),
+      );
+      return [position, ...races.map(([each, stored]) => eventPosition(each, stored))];
+    };
+    const others = aliasesOf(other);
+    return aliasesOf(one).some((alias) => others.some((each) => isSamePosition(alias, each)));
+  }
+
+  /**
+   * Whether a key belongs to the loser of a race, and not to the running code. After a retry, a
+   * loser stops at its first undone step, and its later uses must still keep their numbers.
+   */
+  #isLeftByLoser(key: string): boolean {
+    const workflow = this.#workflow;
+    if (!workflow.journal.retry || workflow.scope.isLost) return false;
+    return (this.#racesByLoser.get(this.#ownKey(key)) ?? []).some((race) => workflow.hasRace(race));
+  }
+
+  #ownKey(key: string): string {
+    return ownKey(key.slice(this.#workflow.prefix.length));
   }
 
   /** Whether a replay may leave out a recorded use, so that a later one takes its number. */

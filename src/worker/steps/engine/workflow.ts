@@ -148,6 +148,11 @@ export class Workflow implements Engine {
     return scope?.root === this.#root && !call?.isOver ? call : undefined;
   }
 
+  /** Whether the handler has begun this race. */
+  hasRace(key: string): boolean {
+    return this.#races.has(key);
+  }
+
   branch(name: string): Scope<Step> {
     if (!this.isClosed) this.#releaseContexts ??= useContexts();
     return new Scope(this.scope, name);
@@ -198,6 +203,7 @@ export class Workflow implements Engine {
       ...(of !== undefined && of !== key && { of }),
       ...(key !== name && { name }),
       ...(retried > 0 && { retried }),
+      ...(present.rank ? { rank: present.rank } : {}),
     };
     this.names.note(name, fields);
     const naming = { name, key, givenName: present.givenName, renaming: choice?.renaming };
@@ -414,7 +420,7 @@ export class Workflow implements Engine {
     if (!race) this.history.followsIoRace = false;
     else if (race.late) this.history.followsIoRace = true;
     const failures = [...new Set([...(race?.handles ?? []), ...this.failuresIn(error)])];
-    return this.history.deliver(event, failures, () => {
+    const reaction = this.history.deliver(event, failures, () => {
       if (this.isClosed) return;
       if (error instanceof StepMisusedError) this.misuse ??= error;
       if ("error" in result) this.looseFailures.noteError(error);
@@ -435,6 +441,10 @@ export class Workflow implements Engine {
       };
       losersUndone.then(onUndone, (failure) => step.settle({ error: failure }));
     });
+    void reaction.then(() => {
+      this.misuse ??= this.names.checkReaction();
+    });
+    return reaction;
   }
 
   /** Reports a child task whose options or input were refused. Returns the result to deliver. */
