@@ -81,6 +81,7 @@ const { values, number } = readOptions(import.meta.url, {
   codec: { type: "boolean", default: false },
   tags: { type: "boolean", default: false },
   large: { type: "boolean", default: false },
+  repeats: { type: "boolean", default: false },
   restores: { type: "boolean", default: false },
   mutations: { type: "boolean", default: false },
   only: { type: "string" },
@@ -92,7 +93,7 @@ const SEED_MAX = 2 ** 32;
 const runsOr = (usual: number) => (values.runs === undefined ? usual : number("runs", 1, RUNS_MAX));
 const seedOr = (usual: number) => (values.seed === undefined ? usual : number("seed", 0, SEED_MAX));
 const FLAGS = [...MODES, "usual", "aimed"] as const;
-const given = { ...values, mixed: !FLAGS.some((flag) => values[flag]) };
+const given = { ...values, mixed: !FLAGS.some((flag) => values[flag]), mayRepeat: true };
 const jobs = number("jobs", 1, 64);
 if (values.mutations) process.exitCode = (await mutations(values.only ?? "")) ? 0 : 1;
 else if (values.seed !== undefined && values.runs === undefined) await one(seedOr(1));

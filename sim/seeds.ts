@@ -30,6 +30,7 @@ export const MODES = [
   "codec",
   "tags",
   "large",
+  "repeats",
   "restores",
 ] as const;
 
@@ -45,6 +46,9 @@ const MIX: readonly (readonly [share: number, modes: Modes])[] = [
   [0.02, { cluster: true }],
 ];
 
+/** The share of the usual worlds that repeat names, if they may. */
+const REPEATS = 0.4;
+
 /** The modes in which a seed runs. */
 export function modesOf(seed: number, given: Modes): Modes {
   if (!given.mixed) return given;
@@ -53,7 +57,7 @@ export function modesOf(seed: number, given: Modes): Modes {
     left -= share;
     if (left < 0) return modes;
   }
-  return {};
+  return given.mayRepeat && chanceFor(seed, "repeats").happens(REPEATS) ? { repeats: true } : {};
 }
 
 /** The seeds to run: `count` of them, starting with `first`. */
@@ -62,6 +66,8 @@ export interface SeedsTask extends WorldOptions {
   readonly count: number;
   /** Let each seed choose its kind of world. */
   readonly mixed?: boolean;
+  /** Let some of those repeat names. The seeds of regressions and known bugs run without it. */
+  readonly mayRepeat?: boolean;
   /** Run each seed twice and compare the events. */
   readonly twice?: boolean;
   /** Run fleets of agents instead of the usual plans. */
@@ -84,6 +90,8 @@ export interface SeedsTask extends WorldOptions {
   readonly tags?: boolean;
   /** Give some of their tasks inputs that etcd would refuse. */
   readonly large?: boolean;
+  /** Let their workflows repeat the names of steps, except with restores. */
+  readonly repeats?: boolean;
 }
 
 /** Runs a seed in the kind of world that the modes ask for; `undefined` for the usual plans. */
@@ -102,7 +110,8 @@ export function otherWorld(
 /** The usual plan of a seed, in these modes. */
 export function planFor(seed: number, modes: Modes): Plan {
   const usual = { ...(modes.tags ? taggedPlanOf : planOf)(seed), codec: modes.codec };
-  const plan = modes.restores ? withRestores(usual) : usual;
+  const repeats = modes.repeats && { repeats: true };
+  const plan = modes.restores ? withRestores(usual) : { ...usual, ...repeats };
   return modes.large ? withLargeValues(plan) : plan;
 }
 

@@ -69,7 +69,8 @@ export type Invariant =
   | "P2";
 
 /** Those that only the simulation checks, in `sim/sagas`. */
-export type SagaInvariant = "W14" | "W15" | `R${1 | 2 | 3 | 4 | 5 | 6 | 7 | 8 | 9 | 10 | 11 | 12}`;
+export type SagaInvariant =
+  "W14" | "W15" | "W16" | `R${1 | 2 | 3 | 4 | 5 | 6 | 7 | 8 | 9 | 10 | 11 | 12}`;
 
 /** The same in `sim/replace`. */
 export type ReplaceInvariant = `U${1 | 2 | 3 | 4 | 5 | 6 | 7}`;

@@ -69,7 +69,10 @@ export class FlowCheck {
     const prefix = `step/${id}#`;
     const done = [...this.#steps].filter(([key, { done }]) => done && key.startsWith(prefix));
     // A name is the stage, the winners of earlier races, and the position in the stage.
-    const names = done.map(([key]) => ownKey(key.slice(prefix.length)).replace(/^(\d)[^.]*/, "$1"));
+    const owners = this.#ledger.uses?.ownersIn(id);
+    const names = done
+      .map(([key]) => key.slice(prefix.length))
+      .map((key) => (owners?.get(key)?.label ?? ownKey(key)).replace(/^(\d)[^.]*/, "$1"));
     for (const [index, { waits, parts }] of (spec.input as FlowInput).stages.entries()) {
       for (const [at, { kind }] of parts.entries()) {
         if (waits !== "all" || kind !== "function" || names.includes(`${index}.${at}`)) continue;
@@ -99,7 +102,8 @@ export class FlowCheck {
     const { revision, id, next, task } = step;
     const waitsFor = this.#ledger.together.get(`${id}@${this.#fences.get(id)}`) ?? [];
     for (const name of next?.asleep ? waitsFor : []) {
-      const state = this.#history.tasks.get(`${id}/${currentKey(task.spec ?? {}, name)}`)?.state;
+      const own = this.#ledger.diary.keyOfStep(id, this.#fences.get(id) ?? 0, name);
+      const state = this.#history.tasks.get(`${id}/${currentKey(task.spec ?? {}, own)}`)?.state;
       if (!state || !isFinal(state.state) || state.state === "succeeded") continue;
       this.#find("W4", revision, id, `it falls asleep although ${name} has failed`);
     }

@@ -50,6 +50,9 @@ export class Diary {
   /** Identifies the run to which an attempt belongs. */
   runOf: (id: string, fence: Revision) => string = () => "";
 
+  /** The own key of a step in an attempt. It is its name, unless the world repeats names. */
+  keyOfStep: (id: string, fence: Revision, step: string) => string = (_id, _fence, step) => step;
+
   /** When a task last began a new run. */
   newRunOf: (id: string) => Revision | undefined = () => undefined;
 

@@ -41,13 +41,13 @@ export class KeyCheck {
     }
   }
 
-  /** A handler has got a key. */
-  worked({ id, fence, step, kind, key }: Work): void {
+  /** A handler has got a key. `own` is the key of its step in the store. */
+  worked({ id, fence, step, kind, key }: Work, own: string | undefined): void {
     const taken = this.#lineage.at(id, fence);
     if (!taken || this.#echoes.has(id.split("/")[0] as string)) return;
     const { spec, born, fresh } = taken;
     if (step === undefined) this.#own.set(`${id}@${fence}`, key);
-    const forgot = step && (spec.forgot?.[step] ?? spec.forgot?.[`${step}:token`]);
+    const forgot = own && (spec.forgot?.[own] ?? spec.forgot?.[`${own}:token`]);
     const piece =
       `the ${kind} of ${step ?? "the task"} in ${id} (created at ${born}, input ${fresh + 1}` +
       `${forgot === undefined ? "" : `, forgotten by run ${forgot}`})`;

@@ -111,7 +111,7 @@ async function execute(id: string, operation: Operation, doer: Performer, enqueu
     case "resolve": {
       if (!operation.step) return tasks.resolve(id, { result: "resolved" });
       const { message = "" } = (await tasks.get(id))?.error ?? {};
-      const [step = "none"] = /\d\.\d/.exec(message) ?? [];
+      const [step = "none"] = /\d\.\d|\buse(-[a-z]+)?(#\d+)?/.exec(message) ?? [];
       const isUndo = message.includes("could not undo");
       return tasks.resolve(id, isUndo ? { step: `undo of ${step}` } : { step, result: "resolved" });
     }

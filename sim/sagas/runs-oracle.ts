@@ -37,7 +37,8 @@ export class RunsOracle {
     this.#callers = new CallerCheck(lineage, diary, find);
     this.#changes = new ChangeCheck(lineage, diary, find);
     this.#others = [old, keys, new SurvivalCheck(lineage, find)];
-    diary.onWork = (work) => keys.worked(work);
+    diary.onWork = (work) =>
+      keys.worked(work, work.step && diary.keyOfStep(work.id, work.fence, work.step));
     diary.onWrong = (invariant, subject, what) => find(invariant, 0, subject, what);
     diary.onAnswer = (call, answer) =>
       this.#callers.answered(call, answer, () => recorder.wasDisturbed(recorder.now - answer.ms));

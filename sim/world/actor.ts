@@ -78,6 +78,7 @@ export function beginLife(
 
 function usualTasks({ process, clock }: SimLife, world: ActorWorld): BaseTask[] {
   const { ledger, declares, sagas } = world;
+  ledger.uses?.watch(clock);
   const around = aroundFor(process.name, clock, ledger);
   const plain = defineTasks(clock, ledger, around) as BaseTask[];
   const limit = [

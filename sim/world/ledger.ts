@@ -1,7 +1,9 @@
 /** What the processes themselves know: their requests, the answers, and their handler calls. */
+
 import type { Revision } from "../../src/store/store.ts";
 import { StoreError } from "../../src/store/store-errors.ts";
 import type { ProcessLink } from "../network/process-link.ts";
+import type { Uses } from "../repeats/uses.ts";
 import { Diary } from "../sagas/diary.ts";
 
 /** A request to create a task. `n` is in its input, so the task can be identified. */
@@ -91,6 +93,9 @@ export class Ledger {
   readonly #spans = new Map<string, () => boolean>();
   /** What handlers with steps were told: the longest story among all attempts. */
   readonly #told = new Map<string, { what: string; isAfterCancel: boolean }[]>();
+
+  /** Set in a world whose workflows repeat names. */
+  uses: Uses | undefined;
 
   /** The steps for which an attempt waits together, by task id and fence. */
   readonly together = new Map<string, readonly string[]>();

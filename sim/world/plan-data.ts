@@ -75,6 +75,8 @@ export interface Plan {
   readonly clean: boolean;
   /** Whether all processes have a codec. */
   readonly codec?: boolean | undefined;
+  /** Whether workflows repeat the names of their steps. */
+  readonly repeats?: boolean;
   /** Whether the store and the apps allow larger values than etcd. */
   readonly large?: boolean;
   /** Most entries in a page of a queue's subqueues. Beyond it, a new worker reads only keys. */

@@ -34,6 +34,7 @@ import { Oracle } from "../oracle/oracle.ts";
 import type { TaskStep } from "../oracle/task-step.ts";
 import type { Journal } from "../promises/journal.ts";
 import { judge } from "../promises/judge.ts";
+import { usesOf } from "../repeats/world-uses.ts";
 import type { Restore } from "../restores/plan.ts";
 import { Restores } from "../restores/restores.ts";
 import { hasSagas } from "../sagas/plan-sagas.ts";
@@ -159,6 +160,7 @@ class World {
       if (key) this.fail("V1", key, "other parts wait in one commit with this large value");
     };
     this.#runs = new RunsOracle(this.#oracle, this.#ledger.diary, this.#network);
+    if (plan.repeats) this.#ledger.uses = usesOf(seed, this.#ledger.diary);
     const sagas = hasSagas(plan);
     const declares = plan.steps.some(({ act }) => act.kind === "enqueue" && act.name === DECLARED);
     const hasFaults = () => this.#scheduler.now < Math.min(plan.busyMs, this.#calmAt);

@@ -9,7 +9,7 @@ import { hasRecord } from "./model-since.ts";
 import type { Fact } from "./simulation.ts";
 
 /** The steps of canvases, whose code no deploy changes. */
-const BUILT_IN = /\.(job|other)$/;
+export const BUILT_IN = /\.(job|other)$/;
 
 /** The names of the steps that the history shows as requested, and that a replay must reach. */
 export function passedSteps(facts: ReadonlyMap<string, Fact>, isEnding: boolean): string[] {

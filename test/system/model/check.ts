@@ -45,8 +45,11 @@ const HOUR_MS = 3_600_000;
 const AFTERMATH_MS = 300;
 
 export interface Verdict {
-  /** `unfit`: the mode does not apply, as a retry to a program that does not fail. */
-  readonly kind: "same" | "different" | "unjudged" | "unfit";
+  /**
+   * `unfit`: the mode does not apply, as a retry to a program that does not fail.
+   * `refused`: it is the same until the engine rightly refuses a repeated name.
+   */
+  readonly kind: "same" | "different" | "unjudged" | "refused" | "unfit";
   /** Why it is `unjudged`: it is the same until the model cannot say what must happen. */
   readonly reason?: string | undefined;
   /** The seed, the mode, the program and the differences; `full` adds both traces. */
@@ -163,6 +166,11 @@ const isFeature = (mode: Mode): mode is Feature => mode in FEATURES;
 export const caseOf = (seed: number, mode: Mode): Promise<Case> =>
   isFeature(mode) ? caseOfFeature(seed, mode) : caseOfFate(seed, mode);
 
+/** The setting in which a seed's program repeats its names, and is then retried several times. */
+export function repeating(seed: number): Partial<Setting> {
+  return { repeats: seed % 3 === 0 ? "all" : "kind", sequel: seed };
+}
+
 export async function check(
   seed: number,
   mode: Mode,
@@ -208,7 +216,8 @@ export async function judge(
   engine: Observation,
 ): Promise<Verdict> {
   const model = await follow(program, setting, engine);
-  const { unjudged } = model;
+  // Without times, the traces cannot be cut at a refusal.
+  const { unjudged = engine.refusal && { ...engine.refusal, at: 0 } } = model;
   const judged = ({ lines }: Prediction | Observation) =>
     lines.filter(({ at, seenAt = at }) => !unjudged || seenAt < unjudged.at);
   // For a program that is not timed, a downtime is no more than a crash.
@@ -218,14 +227,16 @@ export async function judge(
   const plan = setting.input && program.laps ? undefined : engine.plan;
   const differences = [
     ...engine.divergences,
+    ...engine.misnumbered,
     ...model.violations,
     ...compare(judged(model), judged(engine), { timed: program.timed, crashAt }),
-    ...(plan ? checkPlan(program, engine.lines, plan) : []),
+    ...(plan && !engine.refusal ? checkPlan(program, engine.lines, plan) : []),
   ];
   const record = engine.record.map(({ at, order, key }) => `${at} ms, no. ${order}: ${key}`);
   const section = (name: string, lines: readonly string[]) => [name, ...lines].join("\n  ");
+  const cut = unjudged?.reason === engine.refusal?.reason ? "refused" : "unjudged";
   return {
-    kind: differences.length > 0 ? "different" : unjudged ? "unjudged" : "same",
+    kind: differences.length > 0 ? "different" : unjudged ? cut : "same",
     reason: unjudged?.reason,
     report: (full) =>
       [
@@ -247,6 +258,7 @@ export interface Tally {
   same: number;
   different: number;
   unjudged: number;
+  refused: number;
   /** How many have stayed unjudged for each reason. */
   readonly reasons: Map<string, number>;
 }
@@ -257,12 +269,16 @@ export async function checkMany(
   runs: number,
   mode: Mode,
   onPlayed: (verdict: Verdict) => void,
-  more: Partial<Setting> = {},
+  more: (seed: number) => Partial<Setting> = () => ({}),
 ): Promise<Tally> {
-  const tally: Tally = { same: 0, different: 0, unjudged: 0, reasons: new Map() };
-  for (let next = seed; tally.same + tally.different + tally.unjudged < runs; next++) {
+  const tally: Tally = { same: 0, different: 0, unjudged: 0, refused: 0, reasons: new Map() };
+  for (
+    let next = seed;
+    tally.same + tally.different + tally.unjudged + tally.refused < runs;
+    next++
+  ) {
     if (next - seed > 20 * runs + 20) throw new Error(`Hardly any program fits the mode ${mode}.`);
-    const verdict = await check(next, mode, more);
+    const verdict = await check(next, mode, more(next));
     const { kind, reason = "" } = verdict;
     if (kind === "unfit") continue;
     tally[kind] += 1;

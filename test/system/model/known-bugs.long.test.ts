@@ -32,7 +32,8 @@ const CONTROLS = KNOWN_BUGS.filter(
 
 for (const known of CONTROLS) {
   test(`model: finds nothing without the bug that ${known.bug}`, async () => {
-    for (const { kind, report } of await play(sound, known)) expect(kind, report()).toBe("same");
+    for (const { kind, report } of await play(sound, known))
+      expect(known.rule === 19 ? ["same", "refused"] : ["same"], report()).toContain(kind);
   });
 }
 

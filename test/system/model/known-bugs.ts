@@ -8,7 +8,7 @@
 import type { Edit } from "../../../sim/mutations/mutations.ts";
 import type { Mode } from "./check.ts";
 import type { Setting } from "./play-engine.ts";
-import type { Node, Program } from "./program.ts";
+import type { Leaf, Node, Part, Program } from "./program.ts";
 
 export interface KnownBug {
   /** Its number in src/worker/steps/engine/README.md. */
@@ -25,6 +25,7 @@ const edit = (file: string, find: string, replace: string): Edit => ({ file, fin
 
 const DECISION = "src/broker/retry/decision.ts";
 const LOOP = "src/worker/steps/engine/loop.ts";
+const NAMES = "src/worker/steps/engine/repeated-names.ts";
 const NEXT_ACTION = "src/worker/steps/engine/next-action.ts";
 const MANUAL_RETRY = "src/task/steps/manual-retry.ts";
 const PLAN = "src/broker/retry/plan.ts";
@@ -106,6 +107,34 @@ const TASK_JUST_BEFORE_SLEEP: Program = {
   signals: [],
   timed: true,
 };
+
+const stepOf = (id: string, ms: number): Leaf => ({
+  id,
+  name: id,
+  kind: "step",
+  work: { id, ms },
+  options: {},
+});
+
+const ownIo = (ms: number): Node => ({ id: `n${ms}`, kind: "plain", ms });
+const reserve = (ms: number): Node => ({
+  ...stepOf(`f${ms}`, ms),
+  undo: { work: { id: `fu${ms}`, ms: 0 } },
+});
+
+/** Two parallel branches run a step after `first`. Then the workflow sleeps, and fails. */
+function afterTwo(first: (ms: number) => Node): Program {
+  const parts = [100, 130].map((ms): Part => {
+    const nodes = [first(ms), stepOf(`f${ms + 1}`, 10)];
+    return { helper: { id: `n${ms + 1}`, kind: "sequence", nodes } };
+  });
+  const nodes: Node[] = [
+    { id: "n1", kind: "Promise.all", parts },
+    { id: "s2", name: "s2", kind: "sleep", ms: 1_000 },
+    { id: "n3", kind: "throw" },
+  ];
+  return { timed: first !== ownIo, signals: [], body: { id: "n0", kind: "sequence", nodes } };
+}
 
 export const KNOWN_BUGS: readonly KnownBug[] = [
   {
@@ -407,5 +436,17 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
       edit("src/worker/steps/kinds/answers.ts", "this.#received.findLast(", "this.#received.find("),
     ],
     shownBy: { mode: "ask", seeds: [5, 10] },
+  },
+  {
+    rule: 19,
+    bug: "a name is numbered after the handler's own I/O",
+    edits: [edit(NAMES, "isLate || isAfter ?", "false ?")],
+    shownBy: { program: afterTwo(ownIo), setting: { awake: 0, repeats: "kind" } },
+  },
+  {
+    rule: 19,
+    bug: "a use that follows another step keeps its number",
+    edits: [edit(NAMES, "if (hasMoved) uses.moved", "if (false) uses.moved")],
+    shownBy: { program: afterTwo(reserve), setting: { awake: 0, repeats: "kind", sequel: 1 } },
   },
 ];

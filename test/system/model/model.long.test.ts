@@ -1,6 +1,13 @@
 import { expect, test } from "vitest";
 import { extent } from "../../support/extent.ts";
-import { checkMany, FEATURE_MODES, MODES, UNJUDGED_SHARE_MAX } from "./check.ts";
+import {
+  checkMany,
+  FEATURE_MODES,
+  MODES,
+  repeating,
+  UNJUDGED_SHARE_MAX,
+  type Verdict,
+} from "./check.ts";
 import { KNOWN_BUGS } from "./known-bugs.ts";
 
 test.each(MODES)("model: the engine follows the rules in the mode %s", async (mode) => {
@@ -15,7 +22,15 @@ test.each(MODES)("model: the engine follows the rules in the mode %s", async (mo
   expect(unjudged / runs, [...reasons].join("\n")).toBeLessThanOrEqual(UNJUDGED_SHARE_MAX);
 });
 
+test.each(MODES)("model: repeated names change no outcome in the mode %s", async (mode) => {
+  const reports: string[] = [];
+  const note = (verdict: Verdict) => verdict.kind === "different" && reports.push(verdict.report());
+  await checkMany(1, extent(2, 30), mode, note, repeating);
+  const more = "Replay one: node --import tsx test/system/model/run.ts --repeats --runs 1 --seed N";
+  expect(reports.join("\n\n"), `${more} --mode M`).toBe("");
+});
+
 test("model: each rule has a known bug", () => {
   const rules = new Set(KNOWN_BUGS.map(({ rule }) => rule));
-  expect([...rules]).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14]);
+  expect([...rules]).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 19]);
 });

@@ -16,6 +16,8 @@ import { type ChildInput, type Host, type Line, runFlow, runJob, type Token } fr
 import { type Course, type Fate, inputOf, isRetried, outcomeText } from "./play-model.ts";
 import type { Program, Sending } from "./program.ts";
 import { type Entry, Recorder } from "./record.ts";
+import { Repeats, type Sharing } from "./repeats.ts";
+import { playSequel } from "./sequel.ts";
 
 const WORKER = { concurrency: 100, statistics: false, idle: false } as const;
 
@@ -26,6 +28,10 @@ export interface Setting extends Fate {
   readonly encrypts?: boolean;
   /** The apps do not have `replay: "strict"`. */
   readonly isLenient?: boolean;
+  /** The steps that share a name. */
+  readonly repeats?: Sharing;
+  /** The seed of further retries, which follow what the model judges. */
+  readonly sequel?: number;
   /** The worker stops gracefully, and another one starts. */
   readonly stopAt?: number;
   /** From `from` on, the worker makes `skip` commits, and dies before or after the next. */
@@ -36,6 +42,8 @@ export interface Observation extends Course {
   readonly lines: readonly Line[];
   /** The pauses for a divergence. No program may have one, not even an unjudged one. */
   readonly divergences: readonly string[];
+  /** What the engine has done against rule 19. */
+  readonly misnumbered: readonly string[];
   /** The plan of the manual retry, if there was one. */
   readonly plan: RetryPlan | undefined;
 }
@@ -70,24 +78,32 @@ function defineTasks(base: Omit<Host, "tasks">, breaksAt: Fate["breaksAt"]) {
 class Stage {
   readonly lines: Line[] = [];
   readonly recorder: Recorder;
+  readonly repeats: Repeats;
   round = 0;
+  /** Changes how long work takes. */
+  pace = (ms: number): number => ms;
   plan: RetryPlan | undefined;
   readonly #world: World;
   readonly #timed: boolean;
+  readonly #variesIo: boolean;
   readonly #replay: { readonly replay?: "strict" };
   readonly #keys: string[] | undefined;
   readonly #began: number;
   readonly #memory = new Map<string, number>();
   readonly #owners: Host["owners"];
 
-  constructor(world: World, { timed, notesIds }: Program, { encrypts, isLenient }: Setting) {
+  constructor(world: World, { timed, notesIds }: Program, setting: Setting) {
+    const { encrypts, isLenient, repeats } = setting;
     this.#replay = isLenient ? {} : { replay: "strict" };
     this.#keys = encrypts ? [KEY_A, KEY_B] : undefined;
     this.#owners = notesIds && new Map();
     this.#world = world;
     this.#timed = timed;
     this.#began = world.clock.now();
-    this.recorder = new Recorder(world.clock);
+    this.repeats = new Repeats(setting, () => this.now);
+    this.repeats.uses.watch(world.clock);
+    this.#variesIo = repeats !== undefined && !timed;
+    this.recorder = new Recorder(world.clock, (id, key) => this.repeats.plainKey(id, key));
     this.recorder.onRetry = () => {
       this.round = 1;
     };
@@ -137,7 +153,8 @@ class Stage {
       promiseAny: (parts) => Promise.any(parts),
       note: (id, what, detail, at) => isDead() || this.note(id, what, detail, at),
       begins: (id) => isDead() || this.recorder.note(`start ${id}`),
-      wait: async (id, ms, signal, heeds) => {
+      wait: async (id, planned, signal, heeds) => {
+        const ms = signal ? this.pace(planned) : this.#beginIo(id, planned);
         if (ms > 0) await clock.sleep(ms, heeds ? signal : undefined);
         if (!signal) this.recorder.note(`end ${id}`);
       },
@@ -147,6 +164,14 @@ class Stage {
     const options = { store, ...codec, ...this.#replay, ...(!beat && { beat }) };
     const app = await this.#world.app(all, options);
     return { app, store, child, exit };
+  }
+
+  /** How long a wait takes that is no step. Every other replay is quick, to shift numbers. */
+  #beginIo(id: string, ms: number): number {
+    const calls = this.#memory.get(`${id} calls`) ?? 0;
+    this.#memory.set(`${id} calls`, calls + 1);
+    this.repeats.hasOwnIo = true;
+    return this.#variesIo && calls % 2 === 1 ? Math.ceil(1_000 / ms) : ms;
   }
 
   /** A worker for workflows, which has not started yet. */
@@ -177,10 +202,24 @@ class Stage {
   /** Notes the plan, and retries. */
   async retry(
     handle: TaskHandle<string>,
-    options: { from?: string; input?: ChildInput },
+    given: { from?: string; input?: ChildInput },
   ): Promise<void> {
-    this.plan = await handle.retry({ ...options, dryRun: true });
+    const { repeats } = this;
+    const options = {
+      ...given,
+      ...(given.from && { from: repeats.nameOf(handle.id, given.from) }),
+    };
+    this.plan = repeats.plainPlan(handle.id, await handle.retry({ ...options, dryRun: true }));
     await handle.retry(options);
+  }
+
+  /** What it has seen so far. Only `misnumbered` goes on to grow. */
+  get observed(): Omit<Observation, keyof Course> {
+    const { lines, plan, recorder, repeats } = this;
+    // A strict replay pauses for a refused name.
+    const isRefusal = (text: string) => repeats.refusal && text.includes("two steps named");
+    const divergences = recorder.divergences.filter((text) => !isRefusal(text));
+    return { lines: [...lines], plan, divergences, misnumbered: repeats.violations };
   }
 
   /** Whether a function is running. */
@@ -274,7 +313,10 @@ export async function playEngine(
   });
 
   // A stop or a crash on the way may put off the end.
-  const course = () => courseOf([...stage.recorder.entries], gap);
+  const course = () => ({
+    ...courseOf([...stage.recorder.entries], gap),
+    refusal: stage.repeats.refusal,
+  });
   for (let end = await until(course()); stage.now < end; end = await until(course())) {
     await clock.advance(end - stage.now);
     // A stop lasts as long as the functions that are running.
@@ -282,10 +324,11 @@ export async function playEngine(
   }
   const deadline = stage.now + (program.timed ? 2_000 : 300_000);
   while (!ended && stage.now < deadline) await clock.advance(500);
-  const { divergences } = stage.recorder;
-  const observation = { lines: [...stage.lines], plan: stage.plan, divergences, ...course() };
+  const observation = { ...stage.observed, ...course() };
   for (const cancel of timers) cancel();
   first.store.trouble = undefined;
+  if (setting.sequel !== undefined && ended)
+    await playSequel(setting.sequel, { world, handle, stage, signals: program.signals });
   first.store.away = false;
   await world[Symbol.asyncDispose]();
   if (errors.length > 0) throw errors[0];

@@ -224,6 +224,8 @@ export interface Course {
   readonly record: readonly Entry[];
   /** From the stop of a worker until it had left, or the moment of its crash. */
   readonly gap?: Gap | undefined;
+  /** Rule 19: why and when it has refused a repeated name. */
+  readonly refusal?: Agenda["unjudged"];
 }
 
 /** Follows the course of an engine. Without one, everything happens as early as it can. */
@@ -238,6 +240,8 @@ export async function playModel(
   const { root, lines } = play;
   const at = (ms: number | undefined, key: Key, action: () => void) =>
     ms !== undefined && agenda.expect(key, { ms, isExact: true, maySkip: true }, action);
+  const { refusal } = course ?? {};
+  if (refusal) agenda.after(refusal.at, () => agenda.giveUp(refusal.reason));
   play.start();
   sendAll(agenda, root, program, play.host);
   const atCancel = (wanted: Key) =>

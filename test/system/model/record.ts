@@ -44,19 +44,16 @@ interface Clock {
   now(): number;
 }
 
-const recorders = new WeakMap<Clock, Recorder>();
+/** The key that a step of this workflow has in the model. */
+type PlainKey = (id: string, key: string) => string;
 
-const pathOf = (id: string, step?: string): string =>
-  [...id.split("/").slice(1), ...(step === undefined ? [] : [step])]
-    .map((key) => `/${ownKey(key)}`)
-    .join("");
+const recorders = new WeakMap<Clock, Recorder>();
 
 // The store does not show when a handler receives the end of a function or a task.
 const { deliver } = Workflow.prototype;
 Workflow.prototype.deliver = function (this: Workflow, step, event) {
   const { host, journal } = this;
   const { result } = journal.get(step.key)?.record ?? {};
-  const path = pathOf(host.attempt.id, step.kind === "race" ? undefined : step.key);
   const race = step.kind === "race" ? ` race ${(result as RaceRecord).winner}` : "";
   const signal = step.kind === "signal" && result !== undefined ? " signal" : "";
   const { clock } = host.runtime;
@@ -65,8 +62,9 @@ Workflow.prototype.deliver = function (this: Workflow, step, event) {
   clock.nextTurn(() => {
     const recorder = this.isClosed ? undefined : recorders.get(clock);
     if (!recorder || recorder.deadWorkers.has(host.attempt.state.worker)) return;
+    const path = recorder.pathOf(host.attempt.id, step.kind === "race" ? undefined : step.key);
     recorder.note(`deliver ${path}${race}${signal}`);
-    if (!hasHeard) recorder.hasNotHeard(pathOf(host.attempt.id));
+    if (!hasHeard) recorder.hasNotHeard(recorder.pathOf(host.attempt.id));
   });
   return deliver.call(this, step, event);
 };
@@ -80,6 +78,7 @@ export class Recorder {
   readonly deadWorkers = new Set<string | undefined>();
   readonly #clock: Clock;
   readonly #began: number;
+  readonly #plainKey: PlainKey;
   /** Called in the commit by which the workflow is retried. */
   onRetry = (): void => {};
   #order = 0;
@@ -90,10 +89,17 @@ export class Recorder {
   readonly #rounds = new Map<string, number>();
   readonly #renewed = new Set<string>();
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, plainKey: PlainKey) {
+    this.#plainKey = plainKey;
     this.#clock = clock;
     this.#began = clock.now();
     recorders.set(clock, this);
+  }
+
+  pathOf(id: string, step?: string): string {
+    const parts = [...id.split("/"), ...(step === undefined ? [] : [step])];
+    const plain = (key: string, at: number) => this.#plainKey(parts.slice(0, at).join("/"), key);
+    return parts.map((key, at) => (at === 0 ? "" : `/${ownKey(plain(key, at))}`)).join("");
   }
 
   note(key: Key): void {
@@ -119,10 +125,10 @@ export class Recorder {
       const [, id, part] = /^(?:task|step|mail)\/(.*)#(?:\/~race\/)?([^/]*)$/.exec(event.key) ?? [];
       if (event.type !== "put" || id === undefined || part === undefined) continue;
       const read = () => JSON.parse(new TextDecoder().decode(event.entry.value));
-      if (!event.key.startsWith("task/")) this.#step(pathOf(id, part), read());
-      else if (part === "state") this.#state(pathOf(id), read());
+      if (!event.key.startsWith("task/")) this.#step(this.pathOf(id, part), read());
+      else if (part === "state") this.#state(this.pathOf(id), read());
       else if (part === "spec") this.#spec(id, read());
-      else if (part === "cancel") this.#request(pathOf(id));
+      else if (part === "cancel") this.#request(this.pathOf(id));
     }
   };
 
@@ -139,8 +145,8 @@ export class Recorder {
 
   #spec(id: string, { round = 1 }: { round?: number }): void {
     if (round > (this.#rounds.get(id) ?? 1)) {
-      this.#add(`again ${pathOf(id)}`);
-      this.#renewed.add(pathOf(id));
+      this.#add(`again ${this.pathOf(id)}`);
+      this.#renewed.add(this.pathOf(id));
     }
     this.#rounds.set(id, round);
   }

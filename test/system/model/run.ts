@@ -2,13 +2,14 @@
  * Plays random programs on the model and on the engine, and prints where they differ:
  *
  *     node --import tsx test/system/model/run.ts --seed 1 --runs 800 [--mode crash] [--codec]
+ *       [--repeats]
  *
  * Without a mode all modes share the runs. `--runs 1` prints the program, both traces and the
  * record. It fails if a program differs, or if too many of a hundred or more stay unjudged.
  */
 
 import { parseArgs } from "node:util";
-import { checkMany, MODES, UNJUDGED_SHARE_MAX } from "./check.ts";
+import { checkMany, MODES, repeating, UNJUDGED_SHARE_MAX } from "./check.ts";
 
 const { values } = parseArgs({
   options: {
@@ -16,6 +17,7 @@ const { values } = parseArgs({
     runs: { type: "string", default: "800" },
     mode: { type: "string" },
     codec: { type: "boolean", default: false },
+    repeats: { type: "boolean", default: false },
   },
 });
 const [seed, runs] = [Number(values.seed), Number(values.runs)];
@@ -38,11 +40,12 @@ for (const mode of modes) {
       if (runs === 1 || verdict.kind === "different")
         console.log(`${verdict.report(runs === 1)}\n`);
     },
-    { encrypts: values.codec },
+    (each) => ({ encrypts: values.codec, ...(values.repeats && repeating(each)) }),
   );
   const { user, system } = process.cpuUsage(before);
   summary.push(
     `${mode}: ${tally.different} of ${count} differ, ${tally.unjudged} unjudged; ` +
+      (values.repeats ? `${tally.refused} refused; ` : "") +
       `${Math.round((user + system) / 1_000 / count)} ms of CPU each`,
   );
   for (const [reason, some] of tally.reasons)
