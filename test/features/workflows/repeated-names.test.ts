@@ -481,3 +481,19 @@ test("repeated names: parallel uses do not shift into a number that a retry has 
   expect(await flow.retry()).toMatchObject(refused(/mail#2 now follows/));
   expect(flow.effects).toEqual(["a", "b", "c"]);
 });
+
+test("repeated names: a rerun of a wait passes after a step that runs again", async () => {
+  await using flow = await start(async (ctx, { send }) => {
+    await ctx.step("reserve", () => {}, { undo() {} });
+    await ctx.step("load", () => {});
+    const answer = await ctx.waitFor(go);
+    for (const user of "ab") await ctx.run(send, user);
+    return answer === "yes" || fail();
+  });
+  await flow.handle.signal(go, "no");
+  await flow.end();
+  await flow.retry({ rerun: ["go"] });
+  await flow.handle.signal(go, "yes");
+  expect(await flow.end()).toMatchObject({ result: true });
+  expect(flow.effects).toEqual(["send a", "send b"]);
+});

@@ -94,6 +94,8 @@ export class RepeatedNames {
   readonly #racesByLoser = new Map<string, string[]>();
   /** The names that have had a use without a record in the present reaction, with their keys. */
   readonly #begun = new Map<string, (number: number) => string>();
+  /** After a retry, by name: the event that a use has followed. It may be a kept one. */
+  readonly #eventBefore = new Map<string, Position>();
   #io: OwnIo | undefined;
 
   constructor(workflow: NumberedWorkflow) {
@@ -138,8 +140,10 @@ export class RepeatedNames {
     const use = { name: prefix + nameOfUse(name, uses.count), key: uses.lastKey };
 
     const record = this.#recordOf(firstRecordOf(use.key));
-    const isNew = !record && history.isReacting && !this.#workflow.scope.isLost;
+    const isLoser = this.#workflow.scope.isLost || this.#racesByLoser.has(this.#ownKey(use.key));
+    const isNew = !record && history.isReacting && !isLoser;
     if (isNew) this.#begun.set(prefix + name, (number) => firstRecordOf(keyOf(number)));
+    if (this.#workflow.journal.retry) this.#eventBefore.set(use.name, history.lastEvent);
     const now = this.#workflow.whereNow();
     const hasMoved =
       (record?.askedAfter !== undefined && this.#hasMoved(record, record.askedAfter)) ||
@@ -208,7 +212,8 @@ export class RepeatedNames {
     // A retry delivers kept events after newer ones, and a record has only the latest position.
     const [, latestKey] = askedAfter;
     const latest = steps.get(prefix + currentKey(host.spec, this.#ownKey(latestKey)));
-    const isDelivered = latestKey === "" || latest?.state.is === "closed";
+    const isDelivered =
+      latestKey === "" || latest?.state.is === "closed" || compare(askedAfter, history.last) === 0;
     if (compare(askedAfter, history.lastEvent) > 0 && isDelivered) return false;
 
     // A wait or map that a retry repeats gets a new position, which does not name it. If no other
@@ -217,7 +222,9 @@ export class RepeatedNames {
     const isRepeated =
       cause && (isRerunStep(workflow, cause.key) || (cause.kind === "tasks" && journal.retry));
     const isAlone = [...open].every(({ requestedAt }) => compare(requestedAt, history.last) >= 0);
-    return !(isRepeated && isAlone && isSamePosition(askedAfter, following(cause.requestedAt)));
+    if (!isRepeated || !isAlone) return true;
+    const requests = [cause.requestedAt, this.#eventBefore.get(cause.name) ?? cause.requestedAt];
+    return !requests.some((request) => isSamePosition(askedAfter, following(request)));
   }
 
   /**
