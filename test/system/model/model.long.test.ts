@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import { extent } from "../../support/extent.ts";
 import {
+  check,
   checkMany,
   FEATURE_MODES,
   MODES,
@@ -28,6 +29,11 @@ test.each(MODES)("model: repeated names change no outcome in the mode %s", async
   await checkMany(1, extent(2, 30), mode, note, repeating);
   const more = "Replay one: node --import tsx test/system/model/run.ts --repeats --runs 1 --seed N";
   expect(reports.join("\n\n"), `${more} --mode M`).toBe("");
+});
+
+test.for([320, 394, 405, 466])("model: a retry keeps the uses of seed %i apart", async (seed) => {
+  const { kind, report } = await check(seed, "undo", repeating(seed));
+  expect(kind, report()).not.toBe("different");
 });
 
 test("model: each rule has a known bug", () => {

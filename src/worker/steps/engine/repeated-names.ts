@@ -212,8 +212,9 @@ export class RepeatedNames {
     // A retry delivers kept events after newer ones, and a record has only the latest position.
     const [, latestKey] = askedAfter;
     const latest = steps.get(prefix + currentKey(host.spec, this.#ownKey(latestKey)));
-    const isDelivered =
-      latestKey === "" || latest?.state.is === "closed" || compare(askedAfter, history.last) === 0;
+    // The loser of a race is closed without an event.
+    const hasEnded = latest?.state.is === "closed" && !latest.scope.isLost;
+    const isDelivered = latestKey === "" || hasEnded || compare(askedAfter, history.last) === 0;
     if (compare(askedAfter, history.lastEvent) > 0 && isDelivered) return false;
 
     // A wait or map that a retry repeats gets a new position, which does not name it. If no other
