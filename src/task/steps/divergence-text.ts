@@ -13,6 +13,8 @@ import { shown } from "../../base/values/options.ts";
 import type { Store } from "../../store/store.ts";
 import { stepKey } from "../keys/step-keys.ts";
 import { readOr } from "../read/task-reader.ts";
+import { ownKey } from "./forgotten-steps.ts";
+import { keyOfUse } from "./step-names.ts";
 import { decodeStep, HANDLER_END, isWait, type PathDivergence } from "./step-record.ts";
 
 /** Reads whether the step that the code has left out does work, and is no sleep or wait. */
@@ -57,14 +59,16 @@ export function rollbackText(isStrict: boolean): string {
  */
 export function divergenceAdvice(
   id: string,
-  { requested, recorded }: PathDivergence,
+  { requested, recorded, skipped }: PathDivergence,
   { isWork, isStrict }: Record<"isWork" | "isStrict", boolean>,
 ): string {
   // Among steps that run side by side, `requested` may be the new name of another one.
   const name = shown(recorded);
   // A repeated name cannot have `formerly`.
+  const keys = skipped.map(ownKey);
+  const isRepeated = isNumbered(recorded) || keys.includes(keyOfUse(recorded, keys[0] ?? "", 2));
   const fix =
-    isWork && requested !== undefined && !isNumbered(recorded) && !isNumbered(requested)
+    isWork && requested !== undefined && !isRepeated && !isNumbered(requested)
       ? `If ${name} was renamed, deploy it with formerly: [${name}], or else guard`
       : "Deploy code that guards";
   return (

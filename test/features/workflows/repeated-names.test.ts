@@ -497,3 +497,83 @@ test("repeated names: a rerun of a wait passes after a step that runs again", as
   expect(await flow.end()).toMatchObject({ result: true });
   expect(flow.effects).toEqual(["send a", "send b"]);
 });
+
+test.each(["before", "inside"])(
+  "repeated names: without strict replay, a step that a deploy adds %s the loop shifts nothing",
+  async (where) => {
+    const run = async (ctx: TaskContext, { did, version }: Kit) => {
+      const booked = [];
+      if (version > 1 && where === "before") await ctx.step("check", () => {});
+      for (const user of "abc") {
+        if (version > 1 && where === "inside") await ctx.step("check", () => {});
+        booked.push(await ctx.step("book", () => did(user), { undo: () => did("undo") }));
+        await ctx.sleep("pause", "10s");
+      }
+      return booked;
+    };
+    await using flow = await start(run, { replay: "lenient" });
+    await flow.world.clock.advance("15s");
+    flow.kit.version = 2;
+    expect(await flow.end()).toMatchObject({ result: [..."abc"] });
+    expect(flow.effects).toEqual([..."abc"]);
+  },
+);
+
+test("repeated names: an accepted step before the loop lets it go on", async () => {
+  await using flow = await start(async (ctx, { did, version }) => {
+    await ctx.step(version === 1 ? "load" : "fetch", () => {});
+    for (const user of "abc")
+      await ctx.step("book", () => did(user)).then(() => ctx.sleep("z", "10s"));
+  });
+  await flow.world.clock.advance("15s");
+  flow.kit.version = 2;
+  expect(await flow.end()).toMatchObject({ paused: true });
+  expect(await flow.retry({ acceptCode: true })).toMatchObject({ state: "succeeded" });
+  expect(flow.effects).toEqual([..."abc"]);
+});
+
+test("repeated names: a renamed loop step is not advised to use formerly", async () => {
+  await using flow = await start(async (ctx, { version }) => {
+    for (const _ of "abc")
+      await ctx.step(`book ${version}`, () => {}).then(() => ctx.sleep("z", "10s"));
+  });
+  await flow.world.clock.advance("15s");
+  flow.kit.version = 2;
+  await flow.end();
+  const [reason] = (await flow.app.tasks.why("f")).reasons;
+  expect(reason.text).toContain("ctx.since");
+  expect(reason.text).not.toContain("formerly");
+});
+
+test("repeated names: after a retry that skips a catch, a retry from that step finishes", async () => {
+  await using flow = await start(async (ctx, { did, send, version }) => {
+    for (const user of "ab") {
+      await ctx
+        .step("pay", () => (user === "b" && version === 1 ? fail() : did(`pay ${user}`)))
+        .catch((error) => ctx.run(send, `sorry ${user}`).then(() => Promise.reject(error)));
+      await ctx.run(send, `receipt ${user}`);
+    }
+  });
+  await flow.end();
+  expect(await flow.retry()).toMatchObject({ paused: true });
+  await flow.world.drive(flow.handle.cancel());
+  await flow.end();
+  expect(await flow.retry({ from: "send#2" })).toMatchObject({ state: "succeeded" });
+  const mails = ["send receipt a", "send sorry b", "pay b", "send receipt b"];
+  expect(flow.effects).toEqual(["pay a", ...mails]);
+});
+
+test("repeated names: a deploy that removes an earlier use is refused", async () => {
+  const run = async (ctx: TaskContext, { version }: Kit) => {
+    if (version === 1) await ctx.step("notify", () => "received");
+    await ctx.sleep("pause", "10s");
+    await ctx.step("charge", () => {});
+    const notice = await ctx.step("notify", () => "charged");
+    await ctx.sleep("long", "30s");
+    return notice;
+  };
+  await using flow = await start(run, { replay: "lenient" });
+  await flow.world.clock.advance("15s");
+  flow.kit.version = 2;
+  expect(await flow.end()).toMatchObject(refused(/notify now follows another step/));
+});

@@ -8,21 +8,14 @@
  * records show that the numbers could shift:
  *
  * - The handler has awaited its own I/O, which may give another list or take another time.
- * - A recorded use has *moved*: it is now requested after another event than before, or in
- *   another place among the uses that follow one event.
+ * - A recorded use has moved; see `moved-uses.ts`.
  * - A new use is requested in place of a recorded one with a higher number.
  * - A map's iterable has used the name, and a replay may skip that iterable.
  */
 import type { StepMisusedError } from "../../../task/define/steps.ts";
 import { isNonStepKey } from "../../../task/keys/step-keys.ts";
-import {
-  attachedKey,
-  currentKey,
-  isUndoKey,
-  ownKey,
-  stepOfRecord,
-} from "../../../task/steps/forgotten-steps.ts";
-import { compare, eventPosition, following } from "../../../task/steps/history-position.ts";
+import { currentKey, ownKey } from "../../../task/steps/forgotten-steps.ts";
+import { compare } from "../../../task/steps/history-position.ts";
 import { isStepName, keyOfStep, keyOfUse, nameOfUse } from "../../../task/steps/step-names.ts";
 import {
   type Position,
@@ -31,7 +24,6 @@ import {
   type StepRecord,
 } from "../../../task/steps/step-record.ts";
 import { losersIn } from "../heuristics/late-branches.ts";
-import { isSamePosition } from "./divergence-records.ts";
 import type { StepFields } from "./journal.ts";
 import {
   afterOwnIo,
@@ -41,13 +33,11 @@ import {
   stillWaiting,
   usedByMap,
 } from "./misuse.ts";
+import { type DeliveringWorkflow, followsIo, MovedUses, storedUse } from "./moved-uses.ts";
 import { isRerunStep } from "./retry-changes.ts";
-import type { Engine } from "./step.ts";
 
 /** The members of a workflow that numbering needs. */
-interface NumberedWorkflow extends Engine {
-  /** The key of the last step or race whose event the handler has received. */
-  readonly lastDelivered: string;
+interface NumberedWorkflow extends DeliveringWorkflow {
   /** The scope of the running code. */
   readonly scope: { readonly isLost: boolean };
   hasRace(key: string): boolean;
@@ -94,12 +84,12 @@ export class RepeatedNames {
   readonly #racesByLoser = new Map<string, string[]>();
   /** The names that have had a use without a record in the present reaction, with their keys. */
   readonly #begun = new Map<string, (number: number) => string>();
-  /** After a retry, by name: the event that a use has followed. It may be a kept one. */
-  readonly #eventBefore = new Map<string, Position>();
+  readonly #moves: MovedUses;
   #io: OwnIo | undefined;
 
   constructor(workflow: NumberedWorkflow) {
     this.#workflow = workflow;
+    this.#moves = new MovedUses(workflow);
     for (const [key, stored] of workflow.history.records) {
       // A replay may not get to such a request in time, or at all.
       this.note(stored.record.name ?? key, stored.record);
@@ -143,11 +133,9 @@ export class RepeatedNames {
     const isLoser = this.#workflow.scope.isLost || this.#racesByLoser.has(this.#ownKey(use.key));
     const isNew = !record && history.isReacting && !isLoser;
     if (isNew) this.#begun.set(prefix + name, (number) => firstRecordOf(keyOf(number)));
-    if (this.#workflow.journal.retry) this.#eventBefore.set(use.name, history.lastEvent);
+    this.#moves.noteRequest(use.key);
     const now = this.#workflow.whereNow();
-    const hasMoved =
-      (record?.askedAfter !== undefined && this.#hasMoved(record, record.askedAfter)) ||
-      this.#isOtherRequest(firstRecordOf(use.key), uses.rank);
+    const hasMoved = this.#moves.hasMoved(firstRecordOf(use.key), uses.rank);
     if (hasMoved) uses.moved ??= use.name;
     uses.isUsedByMap ||= Boolean(now.source ?? record?.source);
     const io = this.#ioBefore(use.name, record, now);
@@ -179,17 +167,15 @@ export class RepeatedNames {
       const [use = "", name = "", number] = /^(.*)#(\d+)$/s.exec(record.name ?? "") ?? [];
       if (begun.get(name)?.(Number(number)) !== key || workflow.isRequested(key)) continue;
       if (!record.askedAfter || record.late || this.#racesByLoser.has(this.#ownKey(key))) continue;
-      if (!this.#isSameEvent(record.askedAfter, workflow.history.lastEvent)) continue;
+      if (!this.#moves.isSameEvent(record.askedAfter, workflow.history.lastEvent)) continue;
       this.movedError ??= movedUse(name, use);
       return this.movedError;
     }
     return undefined;
   }
 
-  /** The record of a step, or else of its undo, which is all that an interrupted step has. */
   #recordOf(key: string): StepRecord | undefined {
-    const { records } = this.#workflow.history;
-    return (records.get(key) ?? records.get(attachedKey(key, "undo")))?.record;
+    return storedUse(this.#workflow, key)?.record;
   }
 
   /** The name of the first step that followed I/O, if this use is that step or comes after it. */
@@ -199,60 +185,6 @@ export class RepeatedNames {
     // A replay may request the step of a parallel branch early, so its position decides.
     const isAfter = this.#io && compare(this.#workflow.history.last, this.#io.after) > 0;
     return isLate || isAfter ? (this.#io?.step ?? name) : undefined;
-  }
-
-  /** Whether the event that the handler now responds to is another one than `askedAfter`. */
-  #hasMoved(record: StepRecord, askedAfter: Position): boolean {
-    const workflow = this.#workflow;
-    const { history, steps, open, journal, host, prefix } = workflow;
-    if (this.#isSameEvent(askedAfter, history.lastEvent)) return false;
-    // A late request has the position of whichever event came last during the I/O.
-    if (followsIo(record) && isSamePosition(askedAfter, history.last)) return false;
-
-    // A retry delivers kept events after newer ones, and a record has only the latest position.
-    const [, latestKey] = askedAfter;
-    const latest = steps.get(prefix + currentKey(host.spec, this.#ownKey(latestKey)));
-    // The loser of a race is closed without an event.
-    const hasEnded = latest?.state.is === "closed" && !latest.scope.isLost;
-    const isDelivered = latestKey === "" || hasEnded || compare(askedAfter, history.last) === 0;
-    if (compare(askedAfter, history.lastEvent) > 0 && isDelivered) return false;
-
-    // A wait or map that a retry repeats gets a new position, which does not name it. If no other
-    // step is open, its old position followed its request directly.
-    const cause = steps.get(workflow.lastDelivered);
-    const isRepeated =
-      cause && (isRerunStep(workflow, cause.key) || (cause.kind === "tasks" && journal.retry));
-    const isAlone = [...open].every(({ requestedAt }) => compare(requestedAt, history.last) >= 0);
-    if (!isRepeated || !isAlone) return true;
-    const requests = [cause.requestedAt, this.#eventBefore.get(cause.name) ?? cause.requestedAt];
-    return !requests.some((request) => isSamePosition(askedAfter, following(request)));
-  }
-
-  /**
-   * Whether a record is that of another request after the same event. A retry may turn a failure
-   * into a success, which leads to other code, or free a number, which shifts the uses after it.
-   */
-  #isOtherRequest(key: string, rank: number): boolean {
-    const { history, journal } = this.#workflow;
-    const record = history.records.get(key)?.record;
-    if (!journal.retry || record?.late !== 0) return false;
-    const isFailure = history.failuresInReaction.length > 0;
-    return isFailure !== (record.handles !== undefined) || rank !== (record.rank ?? 0);
-  }
-
-  /** A retry does not undo the losers of a race again, so their undos count as the race's end. */
-  #isSameEvent(one: Position, other: Position): boolean {
-    const { journal, prefix } = this.#workflow;
-    const aliasesOf = (position: Position): Position[] => {
-      const [, key, count] = position;
-      if (count > 0 || !isUndoKey(key)) return [position];
-      const races = [...journal.recordsOf(prefix)].filter(
-        ([each, stored]) => isNonStepKey(each) && raceIn(stored)?.lost.includes(stepOfRecord(key)),
-      );
-      return [position, ...races.map(([each, stored]) => eventPosition(each, stored))];
-    };
-    const others = aliasesOf(other);
-    return aliasesOf(one).some((alias) => others.some((each) => isSamePosition(alias, each)));
   }
 
   /**
@@ -303,9 +235,4 @@ export class RepeatedNames {
       earlier.interest === "awaited" && compare(earlier.requestedAt, history.last) < 0;
     return isLeftOpen ? stillWaiting(name) : undefined;
   }
-}
-
-/** Whether a request came after I/O of the handler itself; see `request-fields.ts`. */
-function followsIo({ after, ownRead, source }: Omit<StepFields, "kind">): boolean {
-  return after !== undefined && !ownRead && !source;
 }
