@@ -74,8 +74,10 @@ export class CallerCheck {
     const { id, operation } = call;
     const keys = events.map(({ key }) => key).filter((key) => !INCIDENTAL.test(key));
     // Anybody may finish a removal, or delete the signals that a retry has discarded.
+    // The task may have been removed since the caller read it.
+    const task = this.#lineage.now(id);
     const discards =
-      this.#lineage.now(id)?.spec.signalsAfter !== undefined &&
+      (!task || task.spec.signalsAfter !== undefined) &&
       events.every(({ type, key }) => type === "delete" && key.startsWith(`mail/${id}#`));
     if (keys.length === 0 || discards || this.#removing.has(id) || this.#finishers.has(call))
       return;

@@ -86,7 +86,12 @@ async function play({ n, stages, laps, variant }: SagaInput, scene: Scene): Prom
     const requests = parts.map((part, at) => () => {
       const name = names[at] as string;
       told(`asks for ${name}`, waits === "together" || waits === "strict" ? names : []);
-      return request(scene, part, name);
+      try {
+        return request(scene, part, name);
+      } catch (refusal) {
+        // If it threw, nothing would await the parts before it, which may be refused as well.
+        return Promise.reject(refusal);
+      }
     });
     if (waits === "strict") told(JSON.stringify(await ctx.all(requests.map((each) => each()))));
     else told(`${waits}: ${(await waitFor(ctx, waits, requests)).results}`);

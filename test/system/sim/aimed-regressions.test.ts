@@ -48,6 +48,8 @@ test.each([
   ["a delay counts by the clock that its call began with", 95000061],
   ["a triggered run is as old as its call, however often that was refused", 95001532],
   ["a frozen worker's attempt may time out as it learns of its lost lease", 113938008],
+  ["two refused uses side by side are both awaited", 140000151],
+  ["discarded signals may be deleted after their task", 140000467],
 ])("%s", async (_rule, seed) => {
   const { findings } = await runPlan(planFor(seed, modesOf(seed, { mixed: true })));
   expect(findings.map(findingText)).toEqual([]);
