@@ -22,7 +22,7 @@ import type { StoreConfig } from "../store/store-url.ts";
 import { CODEC_LAYOUT, type Codec, requireCodec } from "../task/codec/codec.ts";
 import { Coder } from "../task/codec/coder.ts";
 import { DEFINITION } from "../task/define/app-definition.ts";
-import { BUDGET_LAYOUT, hasBudget } from "../task/define/limit-options.ts";
+import { BUDGET_LAYOUT, hasBudget, type LimitsOption } from "../task/define/limit-options.ts";
 import { type Middleware, requireMiddleware } from "../task/define/middleware.ts";
 import { Registry } from "../task/define/registry.ts";
 import { type ReplayMode, requireReplayMode } from "../task/define/replay.ts";
@@ -212,7 +212,7 @@ export function appPlanOf(options: AppOptions): AppPlan {
   const coder = new Coder(requireCodec(options.codec), clock);
   const layoutNeeds = coder.decodes ? [CODEC_LAYOUT] : [];
   const limited = [...registry.tasks, ...schedules.map(({ options }) => options)];
-  if (limited.some(({ limit }) => hasBudget(limit))) layoutNeeds.push(BUDGET_LAYOUT);
+  layoutNeeds.push(...layoutNeedsOf(limited));
   const streamSize = options.streamBytesMax ?? STREAM_BYTES_DEFAULT;
   const plan: AppPlan = {
     ...runtime,
@@ -234,6 +234,13 @@ export function appPlanOf(options: AppOptions): AppPlan {
   if (options[DRY]) return dryPlanOf(plan);
   if (!options[FOR_COMMAND]) return plan;
   return { ...plan, isForCommand: true, schedules: [], alertTarget: undefined };
+}
+
+/** The layouts that the options of these tasks or schedules need. */
+export function layoutNeedsOf(
+  limited: readonly { limit?: LimitsOption | undefined }[],
+): LayoutNeed[] {
+  return limited.some(({ limit }) => hasBudget(limit)) ? [BUDGET_LAYOUT] : [];
 }
 
 /** Changes a plan for `app.tasks.replay`: no writes, schedules, logs, alerts or telemetry. */
@@ -282,7 +289,8 @@ function beatOf(given: AppOptions["beat"] = true): BeatOptions | undefined {
   return options;
 }
 
-function requireTasks(tasks: unknown): readonly RegisteredTask[] {
+/** Checks that `tasks` is a list. The registry checks its items. */
+export function requireTasks(tasks: unknown): readonly RegisteredTask[] {
   if (Array.isArray(tasks)) return tasks;
   throw new InvalidOptionsError(`tasks must be a list of tasks; got ${shown(tasks)}.`);
 }

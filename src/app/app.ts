@@ -25,7 +25,6 @@ import { loadAll } from "../base/async/on-demand.ts";
 import { within } from "../base/async/within.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { logEvents } from "../base/events/event-log.ts";
-import { publish } from "../base/events/events.ts";
 import { nextTurn, systemClock } from "../base/time/clock.ts";
 import { requireNoOptions } from "../base/values/options.ts";
 import { PAYLOAD_BYTES_MAX } from "../base/values/payload.ts";
@@ -60,8 +59,7 @@ import { type PlainStore, sameView } from "../store/views.ts";
 import { decodingStore } from "../task/codec/decoding-store.ts";
 import { encodingStore } from "../task/codec/encoding-store.ts";
 import { APP_OVERRIDE, appDefinitionOf, DEFINITION } from "../task/define/app-definition.ts";
-import { addHost, bindUnopened } from "../task/define/bindings.ts";
-import { checkClass } from "../task/define/class-members.ts";
+import { addHost, bindUnopened, shareReloaded } from "../task/define/bindings.ts";
 import type { DelayOptions } from "../task/define/enqueue-options.ts";
 import type { TaskHandle, WaitOptions } from "../task/define/handle.ts";
 import type { Registry } from "../task/define/registry.ts";
@@ -86,7 +84,16 @@ import {
 } from "./app-options.ts";
 import { type AppPromise, onceOpen, promiseOnFirstUse } from "./app-promise.ts";
 import { Callbacks } from "./callbacks.ts";
-import { declareApp, definitionsOf, reviewForWorker } from "./declare-app.ts";
+import {
+  checkClasses,
+  checksOf,
+  type Declared,
+  declareApp,
+  definitionsOf,
+  NOTHING_DECLARED,
+  reviewForWorker,
+  warnOfNoRetries,
+} from "./declare-app.ts";
 import { AppHost, enqueuerOnFirstUse } from "./enqueuers.ts";
 import { ERASURE } from "./erase/on-demand.ts";
 import type { EraseOptions, EraseReport } from "./erase/report.ts";
@@ -99,6 +106,7 @@ import { addMethods } from "./operations/operation.ts";
 import { OPERATIONS, type TaskOperations } from "./operations/table.ts";
 import { REPLAY, STAND_INS } from "./replay/on-demand.ts";
 import type { ReplayedApp } from "./replay/replay.ts";
+import { TaskAdder } from "./task-adder.ts";
 import { TaskServices } from "./task-services.ts";
 import { Tasks, Workers } from "./tasks-and-workers.ts";
 import { testStoreWarner } from "./test-store.ts";
@@ -166,8 +174,7 @@ type Release = (inUse?: Promise<unknown>) => Promise<void>;
 /** What opening an app has prepared. */
 interface Opened {
   readonly layout: LayoutMonitor;
-  /** Functions that compare the schedules and limits in the app's code with the stored ones. */
-  readonly declared: readonly Compare[];
+  readonly declared: Declared;
 }
 
 /** The entry point: tasks connected with a store. Close it after use, or use `await using`. */
@@ -203,7 +210,7 @@ export class App implements AsyncDisposable {
   readonly #runtime: Runtime;
   readonly #release: Release;
   readonly #layout: LayoutMonitor;
-  readonly #declarationChecks: readonly Compare[];
+  readonly #adder: TaskAdder;
   /** Functions that disconnect the app's tasks from it. */
   readonly #unbinds: (() => void)[];
   /** The app's workers and Beats in this process. */
@@ -224,8 +231,8 @@ export class App implements AsyncDisposable {
     this.#runtime = { clock, random };
     this.#release = release;
     this.#layout = layout;
-    this.#declarationChecks = declared;
     const decoded = withCodec(store, plan);
+    this.#adder = this.#createAdder(store, declared);
     this.queues = new Queues(store, this.#runtime, (queue, signal) =>
       carryOutMatching(this.services, { queue }, signal),
     );
@@ -278,9 +285,18 @@ export class App implements AsyncDisposable {
       Object.defineProperty(this, member, { get });
     }
     Object.defineProperty(this, DEFINITION, { value: plan.definition });
-    for (const { name, retry } of plan.isDry ? [] : registry.tasks) {
-      if (retry && retry.attempts === undefined) publish("etask:task:never-retried", { name });
-    }
+    warnOfNoRetries(registry.tasks, plan);
+  }
+
+  #createAdder(store: Store, declared: Declared): TaskAdder {
+    const bind = (tasks: readonly RegisteredTask[], served: readonly RegisteredTask[]) => {
+      const { host } = this.#realMembers;
+      for (const task of served) this.#unbinds.push(task.bind(host));
+      shareReloaded(host, tasks);
+    };
+    const isClosed = () => this.#closed !== undefined;
+    const deps = { plan: this.#plan, store, layout: this.#layout, isClosed, bind };
+    return new TaskAdder(deps, declared);
   }
 
   /** The app that replaces this one during a test, or for a replayed handler; normally none. */
@@ -290,7 +306,8 @@ export class App implements AsyncDisposable {
     return (
       testFor(plan)?.app ??
       STAND_INS.getStore()?.forOpen(plan, this.#realMembers.store, (store) => {
-        const opened = { layout: new LayoutMonitor(store, this.#runtime), declared: [] };
+        const layout = new LayoutMonitor(store, this.#runtime);
+        const opened = { layout, declared: NOTHING_DECLARED };
         return new App(store, standInPlanOf(plan), () => store.close(), opened);
       })
     );
@@ -336,6 +353,19 @@ export class App implements AsyncDisposable {
   }
 
   /**
+   * Adds tasks to the open app, as if `createApp` had listed them. Once it resolves, their `delay()`
+   * works, and workers that are created from then on run them. A call that rejects adds nothing.
+   *
+   * @throws TaskDuplicateError (`TASK_DUPLICATE`) when another task of the app has one of the names.
+   * @throws StoreClosedError (`STORE_CLOSED`) when the app is closed.
+   * @throws the errors about tasks and limits that are listed for `createApp`.
+   */
+  async addTasks(tasks: readonly RegisteredTask[], ...extra: []): Promise<void> {
+    requireNoOptions("app.addTasks", extra);
+    return this.#standIn?.addTasks(tasks) ?? this.#adder.add(tasks);
+  }
+
+  /**
    * Creates a worker for the app's tasks; call its `start()` or `run()`. Closing the app stops it.
    *
    * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed, or when
@@ -353,6 +383,7 @@ export class App implements AsyncDisposable {
     }
     if (this.#closed)
       throw new InvalidOptionsError("The app is closed. Call createWorker() before app.close().");
+    const checks = checksOf(this.checkedStore, this.#adder.declared);
     let startedAt = 0;
     const site = developmentSite(App.prototype.createWorker);
     const repeatedEnqueues = this.#plan.watched ? new RepeatedEnqueues() : undefined;
@@ -383,7 +414,7 @@ export class App implements AsyncDisposable {
           reviewForWorker(this.checkedStore, this.#plan),
         ]);
         startedAt = this.#runtime.clock.now();
-        const declared = types ? [...this.#declarationChecks, types] : this.#declarationChecks;
+        const declared = types ? [...checks, types] : checks;
         return openDeclarationCheck(this.checkedStore, this.#runtime, declared);
       },
       tookByName: (spec: SpecRecord) =>
@@ -445,7 +476,7 @@ export class App implements AsyncDisposable {
     if (test) return test.app.createBeat();
     if (this.#closed)
       throw new InvalidOptionsError("The app is closed. Call createBeat() before app.close().");
-    return this.addBeat(this.#declarationChecks);
+    return this.addBeat(checksOf(this.checkedStore, this.#adder.declared));
   }
 
   /** @internal Creates a Beat that checks these declarations against the store. */
@@ -501,6 +532,8 @@ export class App implements AsyncDisposable {
     await services.endWaits();
     const enqueued = services.producer.drain();
     if (enqueued) await within(enqueued, { ms: DRAIN_MS_MAX, clock: this.#runtime.clock });
+    const added = this.#adder.drained();
+    if (added) await within(added, { ms: DRAIN_MS_MAX, clock: this.#runtime.clock });
     const checked = services.byName.drain();
     if (checked) await checked;
     // Stopped workers may still hold permits, and enqueues may outlive the app if another app
@@ -601,6 +634,8 @@ async function openInTest({ app, store, clock, guests }: OpenTest, plan: AppPlan
   if (appDefinitionOf(app) === definition) return app;
   const testOverrides = {
     given: store,
+    // Tasks that the test adds must not stay in the real app.
+    registry: plan.registry.copyWith([]),
     clock,
     schedules: [],
     telemetry: undefined,
@@ -642,7 +677,7 @@ async function openApp(plan: AppPlan): Promise<App> {
     }
   };
   try {
-    for (const task of plan.isDry ? [] : registry.tasks) checkClass(task, plan.strict);
+    checkClasses(registry.tasks, plan);
     const definitions = await definitionsOf(plan);
     if (plan.isDry) store = await (REPLAY.loaded ?? (await REPLAY.load())).openDryStore(plan);
     else if (isOpenStore(storeOption)) store = storeOption;

@@ -1,14 +1,21 @@
 /**
- * When an app opens, this stores the limits and schedules that its code declares, so that all
- * processes see them. All of them are checked before the first is written. So if the new code is
- * refused, the definitions of the code that is still running stay in place.
+ * When an app opens or gets more tasks, this stores the limits and schedules that its code
+ * declares, so that all processes see them. All of them are checked before the first is written. So
+ * if the new code is refused, the definitions of the code that is still running stay in place.
  */
 
+import { publish } from "../base/events/events.ts";
 import {
   type Compare,
   reportDeclarationFailure,
 } from "../broker/declarations/declaration-check.ts";
-import { asIfDeclared, declareLimits, limitsOfTasks } from "../broker/limits/declare-limits.ts";
+import {
+  asIfDeclared,
+  compareLimits,
+  declareLimits,
+  isSameLimit,
+  limitsOfTasks,
+} from "../broker/limits/declare-limits.ts";
 import {
   declareSchedules,
   requireStorable,
@@ -18,13 +25,42 @@ import {
 import { type AppCode, noteDropped, reviewSchedules } from "../schedule/dropped-schedules.ts";
 import type { Store } from "../store/store.ts";
 import type { PlainStore } from "../store/views.ts";
+import { checkClass } from "../task/define/class-members.ts";
 import type { DeclaredLimit } from "../task/define/limit-options.ts";
+import type { RegisteredTask } from "../task/define/task.ts";
 import type { AppPlan } from "./app-options.ts";
 
 /** The limits and schedules of an app. */
 export interface AppDefinitions {
   readonly limits: readonly DeclaredLimit[];
   readonly schedules: readonly ScheduleInCode[];
+}
+
+/** What an open app has declared. */
+export interface Declared {
+  readonly limits: readonly DeclaredLimit[];
+  readonly compareSchedules?: Compare | undefined;
+}
+
+/** What an app has declared before it opens. */
+export const NOTHING_DECLARED: Declared = { limits: [] };
+
+/** The functions with which workers and Beats compare the definitions with what is stored. */
+export function checksOf(store: Store, { limits, compareSchedules }: Declared): Compare[] {
+  const ofLimits = limits.length > 0 ? [compareLimits(store, limits)] : [];
+  return compareSchedules ? [...ofLimits, compareSchedules] : ofLimits;
+}
+
+/** Warns of ignored members in the classes of the tasks, or refuses them under `strict`. */
+export function checkClasses(tasks: readonly RegisteredTask[], { isDry, strict }: AppPlan): void {
+  for (const task of isDry ? [] : tasks) checkClass(task, strict);
+}
+
+/** Warns of the tasks whose retry policy has no `attempts`. */
+export function warnOfNoRetries(tasks: readonly RegisteredTask[], { isDry }: AppPlan): void {
+  for (const { name, retry } of isDry ? [] : tasks) {
+    if (retry && retry.attempts === undefined) publish("etask:task:never-retried", { name });
+  }
 }
 
 /**
@@ -43,25 +79,36 @@ export async function definitionsOf(plan: AppPlan): Promise<AppDefinitions> {
 }
 
 /**
- * Stores the definitions. Returns functions with which workers and Beats later compare them with
- * what is stored. `plain` is `store` seen through the app's codec. `plan.watched` is set under
- * `etask worker --watch`, whose definitions always apply.
+ * Stores the definitions. `plain` is `store` seen through the app's codec. `plan.watched` is set
+ * under `etask worker --watch`, whose definitions always apply.
  */
 export async function declareApp(
   store: Store,
   plain: PlainStore,
   plan: AppPlan,
   { limits, schedules }: AppDefinitions,
-): Promise<Compare[]> {
+): Promise<Declared> {
   const { registry, watched, clock, random } = plan;
   // The schedules are checked against the limits as they will be after the next line.
   await requireStorable(plain, schedules, asIfDeclared(store, limits, watched));
-  const declared = limits.length > 0 ? [await declareLimits(store, limits, watched)] : [];
+  const declared = await withLimits(store, plan, NOTHING_DECLARED, limits);
   if (schedules.length === 0) return declared;
   const compare = await declareSchedules(plain, { clock, random }, schedules, watched, store);
   // Marks and reports the stored schedules that this app no longer declares.
   await noteDropped(store, clock.now(), codeOf(plan, registry.names));
-  return [...declared, compare];
+  return { ...declared, compareSchedules: compare };
+}
+
+/** Stores those of an app's `limits` that it has not declared `before`. */
+export async function withLimits(
+  store: Store,
+  { watched }: AppPlan,
+  before: Declared,
+  limits: readonly DeclaredLimit[],
+): Promise<Declared> {
+  const changed = limits.filter((limit) => !before.limits.some((old) => isSameLimit(limit, old)));
+  if (changed.length > 0) await declareLimits(store, changed, watched);
+  return { ...before, limits };
 }
 
 /** When a worker starts: warns of stored schedules that do not match its code. Never rejects. */

@@ -60,14 +60,13 @@ export function limitsOfTasks(tasks: readonly RegisteredTask[]): DeclaredLimit[]
 
 /**
  * Stores an app's limits, unless newer ones are stored. `isNewest` says that this code is known to
- * be the newest, as under `--watch`, even if it returns to an earlier number. Returns the function
- * with which the periodic check compares these limits with the store.
+ * be the newest, as under `--watch`, even if it returns to an earlier number.
  */
 export async function declareLimits(
   store: Store,
   limits: readonly DeclaredLimit[],
   isNewest = false,
-): Promise<Compare> {
+): Promise<void> {
   await Promise.all(
     limits.map(async (limit) => {
       const { declared } = (await storeUnlessOutdated(store, limit, isNewest)) ?? {};
@@ -77,7 +76,16 @@ export async function declareLimits(
       await setFlags(store, limit, declared, flags).catch(reportDeclarationFailure);
     }),
   );
+}
+
+/** The function with which the periodic check compares these limits with the store. */
+export function compareLimits(store: Store, limits: readonly DeclaredLimit[]): Compare {
   return () => mapConcurrent(limits, (limit) => compareLimit(store, limit));
+}
+
+/** Whether declaring `one` stores nothing that declaring `other` has not stored. */
+export function isSameLimit(one: DeclaredLimit, other: DeclaredLimit): boolean {
+  return one.name === other.name && one.keyed === other.keyed && hashOf(one) === hashOf(other);
 }
 
 /** Reads the store as it will be after {@link declareLimits}, and writes nothing. */

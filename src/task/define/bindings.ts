@@ -93,15 +93,18 @@ export function bindUnopened(task: Named, app: Enqueuer): () => void {
 }
 
 /**
- * Registers an app that has just opened, and returns a function that unregisters it. In
- * development, the other open apps of its store switch to its definitions of `tasks`.
+ * In development, the other open apps of the host's store switch to its definitions of `tasks`.
+ * Only development servers load modules again. Elsewhere each app keeps to its own definitions.
  */
+export function shareReloaded(host: Host, tasks: readonly Named[]): void {
+  if (process.env.NODE_ENV !== "development") return;
+  const others = [...HOSTS].filter((other) => other !== host && other.place === host.place);
+  for (const task of tasks) for (const other of others) other.takeOver(task, false);
+}
+
+/** Registers an app that has just opened, and returns a function that unregisters it. */
 export function addHost(host: Host, tasks: readonly Named[]): () => void {
-  // Only development servers load modules again. Elsewhere each app keeps to its own definitions.
-  if (process.env.NODE_ENV === "development") {
-    const others = [...HOSTS].filter(({ place }) => place === host.place);
-    for (const task of tasks) for (const other of others) other.takeOver(task, false);
-  }
+  shareReloaded(host, tasks);
   HOSTS.add(host);
   return () => {
     HOSTS.delete(host);

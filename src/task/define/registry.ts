@@ -1,6 +1,6 @@
 /**
- * The tasks that an app lists in `createApp({ tasks })`, by name. The app looks up definitions
- * here, and its workers get the ones that they can run.
+ * The tasks that an app lists in `createApp({ tasks })` or `addTasks`, by name. The app looks up
+ * definitions here, and its workers get the ones that they can run.
  *
  * Names must be unique, with two exceptions. A declaration (a task without a handler, from
  * `declareTask`) may be listed together with its implementation, which then takes precedence. And
@@ -39,7 +39,23 @@ export class Registry {
   readonly #declarations = new Set<RegisteredTask>();
 
   constructor(tasks: readonly RegisteredTask[]) {
+    this.add(tasks);
+  }
+
+  /** Adds tasks. To add all of them or none, try them first with {@link copyWith}. */
+  add(tasks: readonly RegisteredTask[]): void {
     for (const task of tasks) this.#add(task);
+    for (const task of [...this.#tasks.values(), ...this.#declarations]) markKnownToWorkers(task);
+  }
+
+  /** A copy that also has `tasks`. It throws what {@link add} would, and changes nothing. */
+  copyWith(tasks: readonly RegisteredTask[]): Registry {
+    const copy = new Registry([]);
+    for (const [name, task] of this.#tasks) copy.#tasks.set(name, task);
+    for (const declaration of this.#declarations) copy.#declarations.add(declaration);
+    copy.#canvases.push(...this.#canvases);
+    for (const task of tasks) copy.#add(task);
+    return copy;
   }
 
   get names(): readonly string[] {
@@ -57,13 +73,15 @@ export class Registry {
 
   /**
    * The tasks that a worker can run: those with a handler. `names` and `find` also cover the tasks
-   * that run their `onFailed` hooks. `find` and `tasks` reflect later calls of {@link replace}.
+   * that run their `onFailed` hooks. `find` and `tasks` reflect later calls of {@link replace}, but
+   * not of {@link add}.
    */
   get runnable(): RunnableTasks {
     const registry = this;
+    const implemented = new Set(this.names.filter((name) => !this.get(name).isDeclaration));
+    const canvases = [...this.#canvases];
     const find = (name: string): RegisteredTask | undefined => {
-      const task = registry.find(name);
-      if (task) return task.isDeclaration ? undefined : task;
+      if (implemented.has(name)) return registry.find(name);
       const failingTask = taskNameOfHook(name);
       return failingTask === undefined ? undefined : hookTaskOf(find(failingTask));
     };
@@ -71,7 +89,8 @@ export class Registry {
       find,
       names: [...this.names, ...this.names.map(hookNameOf)].filter(find),
       get tasks() {
-        return registry.tasks.filter(({ isDeclaration }) => !isDeclaration);
+        const named = [...registry.#tasks.values()].filter(({ name }) => implemented.has(name));
+        return [...named, ...canvases];
       },
     };
   }
@@ -114,16 +133,12 @@ export class Registry {
       this.#canvases.push(task);
       return;
     }
-    for (const declaration of declarationsOf(task)) {
-      this.#declarations.add(declaration);
-      markKnownToWorkers(declaration);
-    }
+    for (const declaration of declarationsOf(task)) this.#declarations.add(declaration);
     const isAlreadyImplemented = namesake && declarationsOf(namesake).includes(task);
     if (isAlreadyImplemented) return;
     const isDuplicate = namesake && !declarationsOf(task).includes(namesake);
     if (isDuplicate) throw duplicateError(task, namesake);
     this.#tasks.set(task.name, task);
-    markKnownToWorkers(task);
   }
 }
 
