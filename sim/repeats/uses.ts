@@ -49,6 +49,8 @@ interface Call {
 
 /** What is known of one workflow. */
 interface Story {
+  /** Its numbers have shifted in a way that etask does not promise to notice. */
+  isUnjudged?: boolean;
   /** That of its latest attempt. */
   fence: number;
   readonly owners: Map<string, Owner>;
@@ -112,7 +114,7 @@ export class Uses {
   /** Judges one use. */
   check(workflow: Workflow, use: Use, label: string, kind: StepKind): void {
     const { id, fence } = workflow.host.attempt;
-    const story = this.#stories.get(id) ?? { fence, owners: new Map<string, Owner>() };
+    const story: Story = this.#stories.get(id) ?? { fence, owners: new Map<string, Owner>() };
     this.#stories.set(id, story);
     this.#keys.set(`${id}@${fence} ${label}`, ownKey(use.key));
     // An attempt that has lost its task stores nothing.
@@ -127,6 +129,8 @@ export class Uses {
     const [formerKey] =
       [...recorded].find(([key, other]) => other.label === label && key !== use.key) ?? [];
     const isOther = owner !== undefined && owner.label !== label;
+    story.isUnjudged ||= isOther && !use.refusal && followsRerunOfCaught(workflow, use);
+    if (story.isUnjudged) return;
     if (isOther || formerKey || orders.size > 1) reordered.add(use.givenName);
     if (use.refusal) {
       this.#judgeRefusal(workflow, use.refusal, reordered.has(use.givenName));
@@ -153,6 +157,7 @@ export class Uses {
     const { isRefused, reordered, repeats } = this.#callOf(workflow);
     const { misuse, names, host } = workflow;
     if (isRefused || workflow.isClosed || workflow.undos.phase) return;
+    if (this.#stories.get(host.attempt.id)?.isUnjudged) return;
     if (misuse && misuse === names.movedError) {
       this.#judgeRefusal(workflow, misuse, reordered.size > 0);
     } else for (const what of repeats.splice(0)) this.options.onWrong(host.attempt.id, what);
@@ -179,6 +184,13 @@ export class Uses {
     else if (isReordered) options.onRefused("another order");
     else options.onWrong(host.attempt.id, `a name is refused without a reason: ${message}`);
   }
+}
+
+/** workflows.md: "a rerun of a failure whose `catch` has used the failed step's own name again". */
+function followsRerunOfCaught({ history, journal, lastDelivered }: Workflow, use: Use): boolean {
+  const wasInCatch = history.records.get(use.key)?.record.handles?.includes(lastDelivered);
+  const hasEndedWorkflow = Object.hasOwn(journal.notes.fatal ?? {}, lastDelivered);
+  return wasInCatch === true && !hasEndedWorkflow && history.failuresInReaction.length === 0;
 }
 
 /** Those whose step or undo had a record when the handler was called. */

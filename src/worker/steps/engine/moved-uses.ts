@@ -1,8 +1,8 @@
 /**
- * Finds out whether a recorded use of a repeated name (`repeated-names.ts`) has *moved*: the handler
- * now requests it after another event than before, or in another place among the uses that follow
- * one event. Its record may then belong to another item. Only a deploy or a manual retry can move a
- * use, but both also change positions without moving any, which this file tells apart.
+ * Finds out whether a recorded use of a repeated name (`repeated-names.ts`) has *moved*: the
+ * handler now requests it after another event than before, or in another place among the uses that
+ * follow one event. Its record may then belong to another item. Only a deploy or a manual retry can
+ * move a use, but both also change positions without moving any, which this file tells apart.
  */
 import { isNonStepKey } from "../../../task/keys/step-keys.ts";
 import { generationOf } from "../../../task/records/current.ts";
@@ -14,7 +14,12 @@ import {
   stepOfRecord,
 } from "../../../task/steps/forgotten-steps.ts";
 import { compare, eventPosition, following, START } from "../../../task/steps/history-position.ts";
-import { type Position, raceIn, type StoredStep } from "../../../task/steps/step-record.ts";
+import {
+  type Position,
+  raceIn,
+  type StepRecord,
+  type StoredStep,
+} from "../../../task/steps/step-record.ts";
 import { acceptedKeys } from "./divergence-accepted.ts";
 import { isSamePosition } from "./divergence-records.ts";
 import type { StepFields } from "./journal.ts";
@@ -55,11 +60,11 @@ export class MovedUses {
   }
 
   /** `rank` counts the uses of its name that the handler has requested since the last event. */
-  hasMoved(key: string, rank: number): boolean {
+  hasMoved(key: string, givenName: string, rank: number): boolean {
     const stored = storedUse(this.#workflow, key);
     const askedAfter = stored?.record.askedAfter;
     if (stored && askedAfter && this.#followsOtherEvent(stored, askedAfter)) return true;
-    return this.#isOtherRequest(key, rank);
+    return this.#isOtherRequest(key, givenName, rank);
   }
 
   /** Whether the event that the handler now responds to is another one than `askedAfter`. */
@@ -123,12 +128,24 @@ export class MovedUses {
    * Whether a record is that of another request after the same event. A retry may turn a failure
    * into a success, which leads to other code, or free a number, which shifts the uses after it.
    */
-  #isOtherRequest(key: string, rank: number): boolean {
+  #isOtherRequest(key: string, givenName: string, rank: number): boolean {
     const { history, journal } = this.#workflow;
     const record = history.records.get(key)?.record;
     if (!journal.retry || record?.late !== 0) return false;
-    const isFailure = history.failuresInReaction.length > 0;
-    return isFailure !== (record.handles !== undefined) || rank !== (record.rank ?? 0);
+    if (rank !== (record.rank ?? 0)) return true;
+    if (history.failuresInReaction.length > 0) return record.handles === undefined;
+    return record.handles !== undefined && !this.#wentOnAfterFailure(record, givenName);
+  }
+
+  /**
+   * Whether a loop had caught the failure that has now become a success, and went on with its next
+   * item or with a sleep. Any other step may have been in the `catch`.
+   */
+  #wentOnAfterFailure({ kind }: StepRecord, givenName: string): boolean {
+    const { steps, journal, lastDelivered } = this.#workflow;
+    const hasEndedWorkflow = Object.hasOwn(journal.notes.fatal ?? {}, lastDelivered);
+    if (hasEndedWorkflow) return false;
+    return kind === "time" || steps.get(lastDelivered)?.givenName === givenName;
   }
 
   /** A retry does not undo the losers of a race again, so their undos count as the race's end. */

@@ -135,7 +135,7 @@ export class RepeatedNames {
     if (isNew) this.#begun.set(prefix + name, (number) => firstRecordOf(keyOf(number)));
     this.#moves.noteRequest(use.key);
     const now = this.#workflow.whereNow();
-    const hasMoved = this.#moves.hasMoved(firstRecordOf(use.key), uses.rank);
+    const hasMoved = this.#moves.hasMoved(firstRecordOf(use.key), prefix + name, uses.rank);
     if (hasMoved) uses.moved ??= use.name;
     uses.isUsedByMap ||= Boolean(now.source ?? record?.source);
     const io = this.#ioBefore(use.name, record, now);
