@@ -228,3 +228,11 @@ test("tidy: etask/ai takes only public names from the heart", () => {
     .filter((name) => !open.has(name));
   expect(findings).toEqual([]);
 });
+
+test("tidy: etask/bullmq imports only the public entry", () => {
+  const findings = sources
+    .filter(({ path }) => path.startsWith("src/bullmq/"))
+    .flatMap((source) => importsOf(source).map(({ target }) => target))
+    .filter((target) => /^src\/(?!bullmq\/|index\.ts$)/.test(target));
+  expect(findings).toEqual([]);
+});

@@ -39,7 +39,7 @@ const FLOORS: readonly (readonly string[])[] = [
   ["metrics", "testing", "client"],
   ["otel", "probe"],
   ["dashboard"],
-  ["cli", "ai"],
+  ["cli", "ai", "bullmq"],
 ];
 
 /** Packages that only some folders may import, because others are used without them. */

@@ -1,0 +1,92 @@
+/** Stores new jobs as tasks. */
+import type { DelayOptions, TaskHandle } from "../index.ts";
+import { isEtcd } from "./apps.ts";
+import { checkJobOptions, delayMs, requireRemoval, settingsOf, timingOf } from "./job-options.ts";
+import { isRemoved, type JobInput, pack } from "./stored-job.ts";
+import { changeAll, type StoredQueue } from "./stored-queue.ts";
+import type { JobsOptions } from "./types.ts";
+
+/** A job that is about to be added. */
+export interface NewJob {
+  readonly input: JobInput;
+  readonly tx?: object | undefined;
+}
+
+/** Checks a job, and copies its data as it is now. */
+export function newJob(name: string, data: unknown, given: JobsOptions): NewJob {
+  checkJobOptions(given);
+  const { tx, ...rest } = given;
+  // A handler's context does not have the time at which its task was created.
+  const opts = { ...rest, timestamp: rest.timestamp ?? Date.now() };
+  if (opts.sizeLimit && Buffer.byteLength(JSON.stringify(data) ?? "") > opts.sizeLimit) {
+    throw new Error(`The size of job ${name} exceeds the limit ${opts.sizeLimit} bytes`);
+  }
+  const stored = pack(data === undefined ? {} : data);
+  return { input: { name: String(name), data: stored, opts: pack(opts) as JobsOptions }, tx };
+}
+
+/** Refuses options that the queue's store cannot afford. */
+export function checkForStore({ app }: StoredQueue, opts: JobsOptions): void {
+  if (isEtcd(app.store.url)) requireRemoval(opts);
+}
+
+function optionsOf(queue: StoredQueue, { input: { opts } }: NewJob): DelayOptions {
+  checkForStore(queue, opts);
+  return {
+    ...settingsOf(opts, queue.priorities),
+    ...timingOf(opts),
+    ...(opts.jobId ? { id: queue.taskId(opts.jobId) } : { idPrefix: queue.prefix }),
+  };
+}
+
+/** Adds a job. Returns its id, or that of the job with which it was combined. */
+export async function addJob(queue: StoredQueue, job: NewJob): Promise<string> {
+  const { input, tx } = job;
+  const options = { ...optionsOf(queue, job), ...(tx && { tx }) };
+  // In a transaction, the call joins only after the commit, which is too late to free the id.
+  if (tx && options.id) await freeId(queue, options.id);
+  return finish(queue, job, await queue.app.tasks.enqueue(queue.key, input, options));
+}
+
+/** Adds jobs in order, and returns their ids. If one is invalid, none is added. */
+export async function addJobs(queue: StoredQueue, jobs: readonly NewJob[]): Promise<string[]> {
+  const items = jobs.map((job) => ({ ...optionsOf(queue, job), input: job.input }));
+  const ids: string[] = [];
+  if (jobs.some(({ tx }) => tx)) {
+    for (const job of jobs) ids.push(await addJob(queue, job));
+    return ids;
+  }
+  const handles = await queue.app.tasks.enqueueMany(queue.key, items);
+  for (const [index, job] of jobs.entries()) {
+    ids.push(await finish(queue, job, handles[index] as TaskHandle));
+  }
+  return ids;
+}
+
+/** Deals with a call that has joined an existing task. */
+async function finish(queue: StoredQueue, job: NewJob, handle: TaskHandle): Promise<string> {
+  const { jobId, deduplication, delay } = job.input.opts;
+  const isOwnId = !jobId || handle.id === queue.taskId(jobId);
+  if (handle.created || job.tx) return jobId || queue.jobId(handle.id);
+  if (jobId && isOwnId) return (await freeId(queue, handle.id)) ? addJob(queue, job) : jobId;
+  const task = await queue.app.tasks.get(handle.id);
+  const held = task?.input as JobInput | undefined;
+  if (task?.state === "scheduled" && deduplication?.replace && handle.enqueued === "joined") {
+    const input = { ...job.input, opts: pack({ ...job.input.opts, jobId: held?.opts.jobId }) };
+    const edit = { input, in: delayMs(delay) };
+    await changeAll([task], ({ id }) => queue.app.tasks.edit(id, edit));
+  }
+  return queue.jobId(handle.id, held);
+}
+
+/** Removes the task of a job that counts as removed. Returns whether to try the id again. */
+async function freeId(queue: StoredQueue, taskId: string): Promise<boolean> {
+  let task = await queue.app.tasks.get(taskId);
+  if (task?.finishedAt && !isRemoved(task)) {
+    await queue.trimmer.flush();
+    task = await queue.app.tasks.get(taskId);
+  }
+  if (task && !isRemoved(task)) return false;
+  if (task) await queue.removeAll([task]);
+  return true;
+}

@@ -1,0 +1,53 @@
+/** Finds the app of a Queue, Worker or QueueEvents. */
+import { type App, createApp, InvalidOptionsError } from "../index.ts";
+
+/** An app, and the function that ends its use. */
+export interface AppInUse {
+  readonly app: PromiseLike<App> | App;
+  readonly release: () => Promise<void>;
+}
+
+let chosen: App | PromiseLike<App> | undefined;
+/** The apps on `ETASK_STORE`, by URL. Each closes with its last user. */
+const shared = new Map<string, { readonly app: ReturnType<typeof openApp>; users: number }>();
+
+/**
+ * Sets the app of each Queue, Worker and QueueEvents that is first used from now on, and has no
+ * option `app`. Close it yourself, after them. `undefined` returns to `ETASK_STORE`.
+ */
+export function useApp(app: App | PromiseLike<App> | undefined): void {
+  chosen = app;
+}
+
+/** Whether a store's URL is that of an etcd. */
+export function isEtcd(url: string | undefined): boolean {
+  return /^\s*etcds?:/i.test(url ?? "");
+}
+
+function openApp(store: string) {
+  return createApp({ store, payloadBytesMax: isEtcd(store) ? "1MiB" : "8MiB" });
+}
+
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) if there is neither an app nor a store. */
+export function acquireApp(given: App | PromiseLike<App> | undefined): AppInUse {
+  const app = given ?? chosen;
+  if (app) return { app, release: async () => {} };
+  const url = process.env.ETASK_STORE;
+  if (!url) {
+    throw new InvalidOptionsError(
+      "etask/bullmq needs a store, and does not open connection. Set ETASK_STORE, as in " +
+        "ETASK_STORE=postgres://localhost/app, or call useApp(app) first.",
+    );
+  }
+  const entry = shared.get(url) ?? { app: openApp(url), users: 0 };
+  shared.set(url, entry);
+  entry.users += 1;
+  const release = async () => {
+    entry.users -= 1;
+    if (entry.users > 0) return;
+    shared.delete(url);
+    // An app that was refused has nothing to close, and its users have got the error.
+    await entry.app.close().catch(() => {});
+  };
+  return { app: entry.app, release };
+}

@@ -1,0 +1,50 @@
+/** What Worker and QueueEvents need to work in the background. */
+import { subscribe, unsubscribe } from "node:diagnostics_channel";
+import { setTimeout as sleep } from "node:timers/promises";
+import { type Events, StoreBusyError, StoreUnavailableError } from "../index.ts";
+
+const RETRY_MS = 1_000;
+
+/** Calls `listener` with each of etask's events of this name, until the result is called. */
+export function listen<Name extends keyof Events>(
+  name: Name,
+  listener: (event: Events[Name]) => void,
+): () => void {
+  const untyped = listener as (event: unknown) => void;
+  subscribe(name, untyped);
+  return () => void unsubscribe(name, untyped);
+}
+
+/** Repeats `work` while the store is unavailable, and reports each failure. Ends with `signal`. */
+export async function persist(
+  work: () => Promise<void>,
+  signal: AbortSignal,
+  report: (error: unknown) => void,
+): Promise<void> {
+  while (!signal.aborted) {
+    try {
+      return await work();
+    } catch (error) {
+      if (signal.aborted) return;
+      if (!(error instanceof StoreUnavailableError || error instanceof StoreBusyError)) throw error;
+      report(error);
+      await sleep(RETRY_MS, undefined, { signal }).catch(() => {});
+    }
+  }
+}
+
+/** Returns a function that requests `work`. Requests during a run cause one more run. */
+export function coalesced(work: () => Promise<void>, report: (error: unknown) => void): () => void {
+  let isRunning = false;
+  let isRequested = false;
+  return async () => {
+    isRequested = true;
+    if (isRunning) return;
+    isRunning = true;
+    while (isRequested) {
+      isRequested = false;
+      await work().catch(report);
+    }
+    isRunning = false;
+  };
+}

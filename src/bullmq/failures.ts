@@ -1,0 +1,39 @@
+/** Decides, by BullMQ's rules, what follows a processor's error, and tells etask. */
+import { isEtaskError } from "../index.ts";
+import { isKind, UnrecoverableError } from "./errors.ts";
+import type { Job } from "./job.ts";
+import { backoffOf, PAUSE_MS_MAX } from "./job-options.ts";
+import { invalid } from "./refusals.ts";
+import type { BackoffStrategy } from "./types.ts";
+
+/** Whether etask itself rules out a retry, as after a step that has failed. */
+export function isFinalInEtask(error: Error): boolean {
+  return isEtaskError(error) && Object(error).final === true;
+}
+
+/** The milliseconds before the job's next attempt; `undefined` if there is none. */
+export async function retryPauseMs(
+  job: Job,
+  error: Error,
+  strategy: BackoffStrategy | undefined,
+): Promise<number | undefined> {
+  const failures = job.attemptsMade + 1;
+  if (failures >= (job.opts.attempts ?? 0) || isFinalInEtask(error)) return undefined;
+  if (isKind(error, UnrecoverableError, "UnrecoverableError")) return undefined;
+  const { type = "fixed", delay = 0, jitter = 0 } = backoffOf(job.opts) ?? {};
+  let ms = delay * (1 - jitter * Math.random());
+  if (type === "exponential") ms *= 2 ** Math.min(failures - 1, 60);
+  else if (type !== "fixed") {
+    const rule = '"fixed" or "exponential", unless the Worker has settings.backoffStrategy';
+    if (!strategy) throw invalid("backoff.type", rule, type);
+    ms = await strategy(failures, type, error, job);
+  }
+  return ms === -1 ? undefined : Math.min(Math.max(0, Math.round(ms) || 0), PAUSE_MS_MAX);
+}
+
+/** A copy of the processor's error, with only these of etask's hints. */
+export function withHints(error: Error, hints: { final: boolean; retryAfterMs: number }): Error {
+  const { name, message, stack, cause, code, status, statusCode, noAlert } = Object(error);
+  const copy = new Error(message, cause === undefined ? {} : { cause });
+  return Object.assign(copy, { name, stack, code, status, statusCode, noAlert }, hints);
+}

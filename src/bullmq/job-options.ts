@@ -1,0 +1,151 @@
+/** Checks the options of a job, and converts them to those of a task. */
+import type { DelayOptions, StoredRetryOptions } from "../index.ts";
+import { idPart } from "./names.ts";
+import { invalid, requireAmount, requireKnown, unsupported, warn } from "./refusals.ts";
+import { keepOf } from "./stored-job.ts";
+import type { BackoffOptions, JobsOptions } from "./types.ts";
+
+const DAY_MS = 86_400_000;
+const YEAR_MS = 365 * DAY_MS;
+/** etask's longest retention and delay. */
+export const TEN_YEARS_MS: number = 10 * YEAR_MS;
+/** etask's longest snooze, and longest pause before a retry. */
+export const PAUSE_MS_MAX: number = 30 * DAY_MS;
+/** etask's highest number of attempts. */
+export const ATTEMPTS_MAX = 1_000;
+const PRIORITY_MAX = 2 ** 21;
+/** The highest of BullMQ's priorities on each of etask's levels, from 9 down to 0. */
+const LEVELS = [0, 1, 2, 3, 4, 5, 10, 100, 1_000, PRIORITY_MAX];
+
+const OPTIONS =
+  "attempts backoff deduplication delay jobId keepLogs priority removeOnComplete removeOnFail " +
+  "sizeLimit stackTraceLimit timestamp tx";
+
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed. */
+export function checkJobOptions(opts: JobsOptions): void {
+  requireKnown("a job", opts, opts?.lifo ? OPTIONS : `${OPTIONS} lifo`);
+  const { jobId, priority, backoff, deduplication, delay } = opts;
+  if (jobId && typeof jobId !== "string") throw invalid("jobId", "a string", jobId);
+  if (delay && !Number.isFinite(delay)) throw invalid("delay", "a number of milliseconds", delay);
+  if (priority && !Number.isInteger(priority)) throw invalid("priority", "an integer", priority);
+  requireAmount("priority", priority, PRIORITY_MAX);
+  for (const name of ["attempts", "keepLogs", "sizeLimit", "stackTraceLimit"] as const) {
+    requireAmount(name, opts[name]);
+  }
+  if (backoff && typeof backoff !== "number") requireKnown("backoff", backoff, "type delay jitter");
+  requireAmount("backoff.delay", backoffOf(opts)?.delay);
+  requireAmount("backoff.jitter", backoffOf(opts)?.jitter, 1);
+  checkRemoval(opts);
+  if (!deduplication) return;
+  requireKnown("deduplication", deduplication, "id ttl extend replace keepLastIfActive");
+  if (!deduplication.id) throw invalid("deduplication.id", "a text", deduplication.id);
+  requireAmount("deduplication.ttl", deduplication.ttl, YEAR_MS);
+}
+
+/** Checks `removeOnComplete` and `removeOnFail` of a job or a Worker. */
+export function checkRemoval(opts: Pick<JobsOptions, "removeOnComplete" | "removeOnFail">): void {
+  for (const name of ["removeOnComplete", "removeOnFail"] as const) {
+    const keep = keepOf(opts[name]);
+    requireKnown(name, keep, "count age limit");
+    requireAmount(`${name}.count`, keep.count);
+    requireAmount(`${name}.age`, keep.age);
+  }
+}
+
+/** Refuses a job that would be kept forever. For etcd, which would fill up. */
+export function requireRemoval(opts: JobsOptions): void {
+  for (const name of ["removeOnComplete", "removeOnFail"] as const) {
+    const { count, age } = keepOf(opts[name]);
+    if (count !== undefined || age !== undefined) continue;
+    throw unsupported(
+      `a job without ${name} on etcd, which would fill up`,
+      "Set defaultJobOptions: { removeOnComplete: 1000, removeOnFail: 5000 }, or use PostgreSQL.",
+    );
+  }
+}
+
+/** The option `backoff` in its long form. */
+export function backoffOf({ backoff }: JobsOptions): BackoffOptions | undefined {
+  return typeof backoff === "number" ? { type: "fixed", delay: backoff } : backoff || undefined;
+}
+
+/** Maps the priorities of one queue to etask's levels, and warns if two share one. */
+export class Priorities {
+  readonly #queue: string;
+  readonly #firstOfLevel = new Map<number, number>();
+  #hasWarned = false;
+
+  constructor(queue: string) {
+    this.#queue = queue;
+  }
+
+  levelOf(given: number | undefined): number {
+    const priority = given || 0;
+    const level = 9 - LEVELS.findIndex((highest) => priority <= highest);
+    const first = this.#firstOfLevel.get(level) ?? priority;
+    this.#firstOfLevel.set(level, first);
+    if (first === priority || this.#hasWarned) return level;
+    this.#hasWarned = true;
+    warn(
+      `The priorities ${first} and ${priority} of the queue ${this.#queue} share one of etask's ` +
+        `ten levels, so their jobs run by age. Use ${LEVELS.join(", ")}.`,
+    );
+    return level;
+  }
+}
+
+/** The options that the task of a job and the schedule of a scheduler have in common. */
+export function settingsOf(
+  opts: JobsOptions,
+  priorities: Priorities,
+): Pick<DelayOptions, "priority" | "retry" | "retention"> {
+  const { removeOnComplete, removeOnFail } = opts;
+  return {
+    priority: priorities.levelOf(opts.priority),
+    retry: retryOf(opts),
+    retention: { succeeded: retentionMs(removeOnComplete), failed: retentionMs(removeOnFail) },
+  };
+}
+
+function retentionMs(option: JobsOptions["removeOnFail"]): number {
+  const { count, age = Infinity } = keepOf(option);
+  return count === 0 ? 0 : Math.min(Math.ceil(age * 1_000), TEN_YEARS_MS);
+}
+
+/** The policy has the shortest pauses. The Worker sets the exact one with each failure. */
+function retryOf(opts: JobsOptions): StoredRetryOptions {
+  const attempts = Math.min(Math.ceil(opts.attempts || 1), ATTEMPTS_MAX);
+  const { type, delay = 0, jitter = 0 } = backoffOf(opts) ?? {};
+  if (type !== "fixed" && type !== "exponential") return { attempts, backoff: "immediate" };
+  return {
+    attempts,
+    backoff: type === "fixed" ? "constant" : "exponential",
+    delay: Math.min(Math.floor(delay * (1 - jitter)), DAY_MS),
+    max: PAUSE_MS_MAX,
+    jitter: "none",
+  };
+}
+
+/** A delay as etask takes it. */
+export function delayMs(delay: number | undefined): number {
+  return Math.max(0, Math.ceil(delay || 0));
+}
+
+/** When a job's task is due, and with which others it is combined. */
+export function timingOf({ deduplication, delay, jobId }: JobsOptions): DelayOptions {
+  const wait = delayMs(delay);
+  const due = wait > 0 ? { in: wait } : {};
+  if (!deduplication) return due;
+  const { id, ttl, extend, replace, keepLastIfActive } = deduplication;
+  const key = idPart(String(id));
+  if (keepLastIfActive) {
+    if (!jobId && wait === 0) return { unique: { key, again: true } };
+    throw unsupported("keepLastIfActive with jobId or delay", "Remove one of these options.");
+  }
+  if (!ttl) return { ...due, unique: key };
+  if (!extend || !replace || wait === 0) {
+    return { ...due, throttle: { key, per: Math.max(100, Math.ceil(ttl)) } };
+  }
+  if (jobId) throw unsupported("extend and replace with jobId", "Remove jobId.");
+  return { debounce: { key, wait: Math.max(10, wait), maxWait: YEAR_MS } };
+}

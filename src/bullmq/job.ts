@@ -1,0 +1,328 @@
+/** A job: a snapshot of its task, and the operations on it. */
+import { isEtaskError, type TaskContext, type TaskView } from "../index.ts";
+import { checkJobOptions, delayMs, PAUSE_MS_MAX } from "./job-options.ts";
+import { invalid, refuseMethods, requireKnown, unsupported, warn } from "./refusals.ts";
+import { attemptsMadeOf, inputOf, type JobInput, pack, stateOf, unpack } from "./stored-job.ts";
+import { isOvertaken, type StoredQueue } from "./stored-queue.ts";
+import type { FinishedStatus, JobProgress, JobState, JobsOptions, Untyped } from "./types.ts";
+
+/** @internal The Queue or Worker that a job came from. */
+export interface JobOwner {
+  readonly name: string;
+  readonly qualifiedName: string;
+  use<Result>(work: (queue: StoredQueue) => Promise<Result>): Promise<Result>;
+  emit(event: string, ...args: unknown[]): boolean;
+}
+
+/** @internal The attempt in which a processor has a job. */
+export interface JobRun {
+  readonly ctx: TaskContext;
+  isOver: boolean;
+  /** When the job is to run again, if the processor has moved it. */
+  movedTo?: number;
+  lines: number;
+}
+
+const WAIT_MS_MAX = 24 * 86_400_000;
+
+/** A job of a queue. Get one from `queue.add`, from `queue.getJob` or in a processor. */
+export class Job<Data = Untyped, Result = Untyped, Name extends string = string> {
+  id?: string;
+  name: Name;
+  data: Data;
+  opts: JobsOptions;
+  progress: JobProgress = 0;
+  returnvalue: Result = null as Result;
+  stacktrace: string[] = [];
+  delay: number;
+  priority: number;
+  timestamp: number;
+  attemptsStarted = 0;
+  attemptsMade = 0;
+  stalledCounter = 0;
+  declare failedReason: string;
+  declare finishedOn?: number | undefined;
+  declare processedOn?: number | undefined;
+  declare deduplicationId?: string;
+  /** The id of the scheduler that has added it. */
+  declare repeatJobKey?: string;
+  declare token?: string;
+  readonly queueQualifiedName: string;
+  readonly #owner: JobOwner;
+  readonly #id: string;
+  readonly #run: JobRun | undefined;
+  /** Set by `updateData` on an ended job, whose input only a retry can change. */
+  #hasNewData = false;
+
+  /** @internal */
+  constructor(owner: JobOwner, id: string, input: JobInput, run?: JobRun) {
+    const { name, data, opts, scheduler } = input;
+    this.#owner = owner;
+    this.#id = id;
+    this.#run = run;
+    this.id = id;
+    this.name = name as Name;
+    this.data = unpack(data);
+    this.opts = { attempts: 0, ...opts };
+    this.delay = run ? 0 : (opts.delay ?? 0);
+    this.priority = opts.priority ?? 0;
+    this.timestamp = opts.timestamp ?? Date.now();
+    this.queueQualifiedName = owner.qualifiedName;
+    if (opts.deduplication) this.deduplicationId = opts.deduplication.id;
+    if (scheduler !== undefined) this.repeatJobKey = scheduler;
+  }
+
+  /** The same as `queue.getJob(id)`. */
+  static fromId<Data = Untyped, Result = Untyped, Name extends string = string>(
+    queue: { getJob(id: string): Promise<Job | undefined> },
+    id: string,
+  ): Promise<Job<Data, Result, Name> | undefined> {
+    return queue.getJob(id) as Promise<Job<Data, Result, Name> | undefined>;
+  }
+
+  get queueName(): string {
+    return this.#owner.name;
+  }
+
+  get prefix(): string {
+    return this.queueQualifiedName.slice(0, -this.queueName.length - 1);
+  }
+
+  /** etask's context, for steps. Only a processor's job has it. */
+  get ctx(): TaskContext {
+    if (this.#run) return this.#run.ctx;
+    throw unsupported("job.ctx outside of a processor", "Use app.tasks.");
+  }
+
+  toJSON(): Record<string, Untyped> {
+    return { ...(this as object) };
+  }
+
+  getState(): Promise<JobState | "unknown"> {
+    return this.#owner.use(async (queue) => {
+      const task = await queue.find(this.#id);
+      return task ? stateOf(task) : "unknown";
+    });
+  }
+
+  async isCompleted(): Promise<boolean> {
+    return (await this.getState()) === "completed";
+  }
+
+  async isFailed(): Promise<boolean> {
+    return (await this.getState()) === "failed";
+  }
+
+  async isDelayed(): Promise<boolean> {
+    return (await this.getState()) === "delayed";
+  }
+
+  async isActive(): Promise<boolean> {
+    return (await this.getState()) === "active";
+  }
+
+  async isWaiting(): Promise<boolean> {
+    return (await this.getState()) === "waiting";
+  }
+
+  /** Only a running processor can store progress. */
+  async updateProgress(progress: JobProgress): Promise<void> {
+    this.progress = progress;
+    const run = this.#runToWrite("updateProgress");
+    if (!run) return;
+    run.ctx.progress(typeof progress === "number" ? progress : Number.NaN, pack(progress));
+    this.#owner.emit("progress", this, progress);
+  }
+
+  /** Only a running processor can log. Returns the number of rows of this attempt. */
+  async log(row: string): Promise<number> {
+    const run = this.#runToWrite("log");
+    if (!run) return 0;
+    run.ctx.log(String(row));
+    run.lines += 1;
+    return run.lines;
+  }
+
+  /** Changes the data of a job that waits. For an ended job, this object's `retry` stores it. */
+  async updateData(data: Data): Promise<void> {
+    await this.#change(async ({ app }, task) => {
+      if (task.state === "running") {
+        const advice = "Keep what is done in steps: await job.ctx.step(name, work).";
+        throw unsupported("updateData in a running job", advice);
+      }
+      this.#hasNewData = task.finishedAt !== undefined;
+      if (this.#hasNewData) return;
+      const input = { ...inputOf(task.input), data: pack(data) };
+      await app.tasks.edit(task.id, { input, ifRevision: task.revision });
+    });
+    this.data = data;
+  }
+
+  /** In a processor: runs the job again at that time. Throw a `DelayedError` afterwards. */
+  async moveToDelayed(timestamp: number, _token?: string): Promise<void> {
+    if (!this.#run || this.#run.isOver) {
+      throw unsupported("moving a job outside of its processor", "Use job.changeDelay.");
+    }
+    if (!(timestamp - Date.now() <= PAUSE_MS_MAX)) {
+      throw invalid("The time of moveToDelayed", "at most 30 days ahead", timestamp);
+    }
+    this.#run.movedTo = timestamp;
+    this.delay = delayMs(timestamp - Date.now());
+  }
+
+  /** In a processor: returns the job to its queue. Throw a `WaitingError` afterwards. */
+  async moveToWait(_token?: string): Promise<number> {
+    await this.moveToDelayed(0);
+    return 0;
+  }
+
+  /** Makes a delayed job due in so many milliseconds. */
+  async changeDelay(delay: number): Promise<void> {
+    await this.#change(({ app }, task) => {
+      this.#requireState(task, "delayed");
+      const stored = inputOf(task.input);
+      const input = { ...stored, opts: { ...stored.opts, delay } };
+      return app.tasks.edit(task.id, { input, in: delayMs(delay), ifRevision: task.revision });
+    });
+    this.delay = delay;
+  }
+
+  /** Makes a delayed job due now. */
+  promote(): Promise<void> {
+    return this.changeDelay(0);
+  }
+
+  /** Changes the priority of a job that waits or is delayed. */
+  async changePriority(opts: { priority?: number; lifo?: boolean }): Promise<void> {
+    checkJobOptions(opts);
+    const { priority = 0 } = opts;
+    await this.#change(({ app, priorities }, task) => {
+      if (task.state !== "scheduled" && task.state !== "pending") {
+        this.#requireState(task, "waiting");
+      }
+      const stored = inputOf(task.input);
+      const input = { ...stored, opts: { ...stored.opts, priority } };
+      const level = priorities.levelOf(priority);
+      return app.tasks.edit(task.id, { input, priority: level, ifRevision: task.revision });
+    });
+    this.priority = priority;
+  }
+
+  /** Runs an ended job again. */
+  async retry(
+    state: FinishedStatus = "failed",
+    opts: { resetAttemptsMade?: boolean; resetAttemptsStarted?: boolean } = {},
+  ): Promise<void> {
+    requireKnown("retry", opts, "resetAttemptsMade resetAttemptsStarted");
+    await this.#change(({ app }, task) => {
+      this.#requireState(task, state);
+      const stored = inputOf(task.input);
+      const attemptsOffset = (stored.attemptsOffset ?? 0) - attemptsMadeOf(task);
+      const changes = {
+        ...(this.#hasNewData && { data: pack(this.data) }),
+        ...(opts.resetAttemptsMade && { attemptsOffset }),
+      };
+      const edit = Object.keys(changes).length > 0 && { input: { ...stored, ...changes } };
+      return app.tasks.retry(task.id, { ...edit, ifRevision: task.revision });
+    });
+    this.#hasNewData = false;
+    const cleared = { failedReason: null, finishedOn: null, processedOn: null, returnvalue: null };
+    Object.assign(this, cleared, opts.resetAttemptsMade && { attemptsMade: 0 });
+  }
+
+  /** Removes the job, unless it runs. */
+  async remove(opts: { removeChildren?: boolean } = {}): Promise<void> {
+    requireKnown("remove", opts, "removeChildren");
+    if (!(await this.#owner.use((queue) => removeJob(queue, this.#id)))) {
+      throw new Error(`Job ${this.#id} could not be removed because it is locked by a worker.`);
+    }
+    this.#owner.emit("removed", this);
+  }
+
+  /** Returns the job's result, or rejects with its failure or after `ttl` milliseconds. */
+  async waitUntilFinished(_queueEvents?: unknown, ttl?: number): Promise<Result> {
+    // The wait is outside of `use`, so that it does not hold up `close`.
+    const handle = await this.#owner.use(async (queue) =>
+      queue.app.tasks.handle(queue.taskId(this.#id)),
+    );
+    const wait = ttl ? { timeout: Math.min(Math.ceil(ttl), WAIT_MS_MAX) } : {};
+    const end = await handle.settle(wait).catch((cause) => {
+      if (!isEtaskError(cause) || cause.code !== "WAIT_TIMEOUT") throw cause;
+      const message = `Job wait ${this.name} timed out before finishing, after ${ttl}ms`;
+      throw new Error(`${message} (id=${this.#id})`, { cause });
+    });
+    if (end.state === "succeeded") return unpack(end.result);
+    throw new Error(end.state === "failed" ? end.error.message : end.state);
+  }
+
+  /** Warns instead of throwing, because such calls are often in listeners that nobody awaits. */
+  #runToWrite(method: string): JobRun | undefined {
+    if (this.#run && !this.#run.isOver) return this.#run;
+    const what = `job.${method} outside of a running processor`;
+    warn(unsupported(what, "Nothing was stored. Call it before the processor returns.").message);
+    return undefined;
+  }
+
+  #requireState(task: TaskView, state: JobState): void {
+    if (stateOf(task) !== state) throw new Error(`Job ${this.#id} is not in the ${state} state.`);
+  }
+
+  /** Reads the task and changes it. Starts over if somebody else has changed it in between. */
+  #change(change: (queue: StoredQueue, task: TaskView) => Promise<unknown>): Promise<void> {
+    return this.#owner.use(async (queue) => {
+      for (let tries = 1; ; tries += 1) {
+        const task = await queue.find(this.#id);
+        if (!task) throw new Error(`Missing key for job ${this.#id}: it has been removed.`);
+        try {
+          await change(queue, task);
+          return;
+        } catch (error) {
+          if (!isOvertaken(error) || tries === 10) throw error;
+        }
+      }
+    });
+  }
+}
+
+refuseMethods(
+  Job.prototype,
+  "moveToCompleted moveToFailed moveToWaitingChildren getChildrenValues getDependencies " +
+    "removeDeduplicationKey",
+);
+
+/** @internal Removes a job if it exists. Returns false if it runs. */
+export async function removeJob(queue: StoredQueue, jobId: string): Promise<boolean> {
+  try {
+    await queue.app.tasks.remove(queue.taskId(jobId));
+    return true;
+  } catch (error) {
+    if (isOvertaken(error)) return false;
+    throw error;
+  }
+}
+
+/** @internal The job of a task. */
+export function jobOf(owner: JobOwner, queue: StoredQueue, task: TaskView, run?: JobRun): Job {
+  const input = inputOf(task.input);
+  const job = new Job(owner, queue.jobId(task.id, input), input, run);
+  const failures = task.attempts.filter(({ outcome }) => outcome === "failed");
+  const stacks = failures.flatMap(({ error }) => error?.stack ?? []);
+  const reason = task.error?.message ?? failures.at(-1)?.error?.message;
+  job.timestamp = input.opts.timestamp ?? task.createdAt.getTime();
+  job.attemptsMade = attemptsMadeOf(task);
+  job.attemptsStarted = task.attempt + task.snoozed + Math.max(0, input.attemptsOffset ?? 0);
+  job.stalledCounter = task.attempts.filter(({ outcome }) => outcome === "worker-lost").length;
+  job.stacktrace = lastStacks(stacks, input.opts);
+  job.progress = unpack(task.progress?.detail ?? 0);
+  job.returnvalue = unpack(task.result);
+  if (task.startedAt) Object.assign(job, { processedOn: task.startedAt.getTime(), delay: 0 });
+  if (task.finishedAt) job.finishedOn = task.finishedAt.getTime();
+  if (task.state === "cancelled") job.failedReason = task.cancel?.reason ?? task.state;
+  else if (reason !== undefined) job.failedReason = reason;
+  return job;
+}
+
+/** @internal The stacks that a job keeps. */
+export function lastStacks(stacks: string[], { stackTraceLimit }: JobsOptions): string[] {
+  return stacks.slice(Math.max(0, stacks.length - (stackTraceLimit ?? Infinity)));
+}

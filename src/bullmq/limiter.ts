@@ -1,0 +1,44 @@
+/**
+ * A Worker's `limiter`, as a rate limit of etask.
+ *
+ * A task gets its limits when it is enqueued, but only a Worker knows the limiter. So a job is
+ * added without a limit, which also costs nothing in a queue without a limiter. When a Worker with
+ * a limiter takes such a job, it starts the task over with `limited` in its input, for which the
+ * definition has a limit. Each Worker sets that limit's number when it starts.
+ */
+import type { App, LimitOptions } from "../index.ts";
+import { invalid, requireKnown } from "./refusals.ts";
+import { inputOf } from "./stored-job.ts";
+import type { RateLimiterOptions } from "./types.ts";
+
+const COUNT_MAX = 1_000;
+const PERIOD_MS_MIN = 100;
+const PERIOD_MS_MAX = 86_400_000;
+/** etask's highest rate, which stands for no limiter. */
+const UNLIMITED = `${COUNT_MAX}/${PERIOD_MS_MIN}ms`;
+
+/** The limit of every queue's task type. */
+export const LIMIT: LimitOptions<unknown> = {
+  key: (input) => (inputOf(input).limited ? "limiter" : undefined),
+  starts: UNLIMITED,
+};
+
+/** A limiter as a rate of etask. Beyond etask's bounds, it is the same rate over another period. */
+export function rateOf(limiter: RateLimiterOptions | undefined): string {
+  if (!limiter) return UNLIMITED;
+  requireKnown("limiter", limiter, "max duration");
+  const { max, duration } = limiter;
+  if (!(max >= 1)) throw invalid("limiter.max", "a number from 1", max);
+  if (!(duration > 0 && duration <= PERIOD_MS_MAX)) {
+    throw invalid("limiter.duration", `1 to ${PERIOD_MS_MAX} milliseconds`, duration);
+  }
+  const count = Math.min(Math.floor(max) * Math.ceil(PERIOD_MS_MIN / duration), COUNT_MAX);
+  const periodMs = Math.ceil((duration * count) / Math.floor(max));
+  return `${count}/${Math.max(periodMs, PERIOD_MS_MIN)}ms`;
+}
+
+/** Whether the Worker of the queue that has started last has a limiter. */
+export async function hasLimiter(app: App, key: string): Promise<boolean> {
+  const { count, perMs } = await app.limits.get(key);
+  return `${count}/${perMs}ms` !== UNLIMITED;
+}

@@ -1,0 +1,203 @@
+/**
+ * Runs the jobs of one Worker: calls its processor, converts the end to an outcome of etask, and
+ * emits the Worker's event once etask has stored that outcome.
+ */
+import { again, type Events, isDirective, snooze, type TaskContext } from "../index.ts";
+import { asError, isKind, RATE_LIMITED, RateLimitError } from "./errors.ts";
+import { isFinalInEtask, retryPauseMs, withHints } from "./failures.ts";
+import { Job, type JobOwner, type JobRun, jobOf, lastStacks } from "./job.ts";
+import { ATTEMPTS_MAX, delayMs } from "./job-options.ts";
+import { type JobInput, keepOf, pack } from "./stored-job.ts";
+import type { StoredQueue } from "./stored-queue.ts";
+import type { FinishedStatus, Untyped, WorkerOptions } from "./types.ts";
+
+/** Does a job. `signal` aborts when it is cancelled, or when its Worker has lost it. */
+export type Processor<Data = Untyped, Result = Untyped, Name extends string = string> = (
+  job: Job<Data, Result, Name>,
+  token?: string,
+  signal?: AbortSignal,
+) => Promise<Result>;
+
+/** @internal What processing needs of its Worker. */
+export interface ProcessingWorker extends JobOwner {
+  readonly opts: WorkerOptions;
+}
+
+/** A job whose outcome is not stored yet. */
+interface Attempt {
+  readonly job: Job;
+  readonly run: JobRun;
+  /** Only if the processor takes a signal. */
+  readonly cancel: AbortController | undefined;
+  /** Returns the job to its queue, although the processor goes on. */
+  abandon?: () => void;
+  end?: { readonly result: unknown } | { readonly error: Error; readonly pauseMs?: number };
+}
+
+/** @internal The jobs of one Worker. */
+export class Processing {
+  readonly #worker: ProcessingWorker;
+  readonly #queue: StoredQueue;
+  readonly #processor: Processor;
+  /** By {@link keyOf}. */
+  readonly #attempts = new Map<string, Attempt>();
+  #isAbandoned = false;
+
+  constructor(worker: ProcessingWorker, queue: StoredQueue, processor: Processor) {
+    this.#worker = worker;
+    this.#queue = queue;
+    this.#processor = processor;
+  }
+
+  /** The number of jobs whose outcome is not stored yet. */
+  get size(): number {
+    return this.#attempts.size;
+  }
+
+  /** The handler of a task that etask's worker `workerId` has taken. */
+  async run(input: JobInput, ctx: TaskContext, workerId: string): Promise<unknown> {
+    const run: JobRun = { ctx, isOver: false, lines: 0 };
+    const isFresh = ctx.attempt === 1 && !input.attemptsOffset;
+    const job = (!isFresh && (await this.#storedJob(run))) || this.#freshJob(input, run);
+    if (this.#isAbandoned) return snooze(0);
+    if (this.#worker.opts.limiter && !input.limited) {
+      return again({ ...input, limited: true, attemptsOffset: job.attemptsMade });
+    }
+    const cancel = this.#processor.length === 1 ? undefined : new AbortController();
+    const attempt: Attempt = { job, run, cancel };
+    const key = keyOf({ worker: workerId, id: ctx.id, attempt: ctx.attempt });
+    this.#attempts.set(key, attempt);
+    job.token = String(ctx.fence);
+    try {
+      return await new Promise((resolve, reject) => {
+        attempt.abandon = () => resolve(snooze(0));
+        this.#process(attempt, input).then(resolve, reject);
+      });
+    } finally {
+      run.isOver = true;
+      if (!attempt.end && this.#attempts.get(key) === attempt) this.#attempts.delete(key);
+    }
+  }
+
+  /** Emits the event of an attempt whose outcome etask has stored. */
+  finished(event: Events["etask:task:finished"]): void {
+    const { state, failure } = event;
+    const attempt = this.#attempts.get(keyOf(event));
+    // The job may already run again after a snooze, which has the same number.
+    if (!attempt || (state === "snoozed" && !attempt.end)) return;
+    this.forget(event);
+    const { job, end } = attempt;
+    if (!["succeeded", "retry", "failed", "cancelled"].includes(state)) return;
+    job.attemptsMade += 1;
+    if (state !== "retry") job.finishedOn = Date.now();
+    if (state === "succeeded") {
+      job.returnvalue = end && "result" in end ? end.result : null;
+      this.#trim("completed", job);
+      this.#worker.emit("completed", job, job.returnvalue, "active");
+      return;
+    }
+    // Without an error of the processor, etask has refused the result or cancelled the task.
+    const { error, pauseMs } = { error: undefined, pauseMs: 0, ...end };
+    const reason = error ?? new Error(failure?.message ?? state);
+    job.failedReason = reason.message;
+    job.stacktrace = lastStacks([...job.stacktrace, reason.stack ?? ""], job.opts);
+    if (state === "retry") job.delay = pauseMs;
+    else this.#trim("failed", job);
+    this.#worker.emit("failed", job, reason, "active");
+  }
+
+  /** Forgets an attempt, such as one whose outcome was refused. */
+  forget(event: AttemptId): void {
+    this.#attempts.delete(keyOf(event));
+  }
+
+  /** Aborts the signal of one job, or of all. Returns whether there was one. */
+  cancel(jobId: string | undefined, reason: string | undefined): boolean {
+    const found = [...this.#attempts.values()].filter(
+      ({ job, run, cancel }) => cancel && !run.isOver && (jobId ?? job.id) === job.id,
+    );
+    for (const { cancel } of found) cancel?.abort(reason);
+    return found.length > 0;
+  }
+
+  /** Returns all running jobs to the queue. */
+  abandon(): void {
+    this.#isAbandoned = true;
+    for (const { abandon, run } of this.#attempts.values()) if (!run.isOver) abandon?.();
+  }
+
+  #freshJob(input: JobInput, run: JobRun): Job {
+    const job = new Job(this.#worker, this.#queue.jobId(run.ctx.id, input), input, run);
+    job.attemptsStarted = run.ctx.attempt;
+    job.attemptsMade = run.ctx.attempt - 1 + (input.attemptsOffset ?? 0);
+    job.processedOn = Date.now();
+    job.timestamp = input.opts.timestamp ?? run.ctx.tick?.getTime() ?? job.timestamp;
+    return job;
+  }
+
+  /** The job with its history. A failed read must not cost an attempt. */
+  async #storedJob(run: JobRun): Promise<Job | undefined> {
+    const task = await this.#queue.app.tasks.get(run.ctx.id).catch(() => undefined);
+    return task && jobOf(this.#worker, this.#queue, task, run);
+  }
+
+  async #process(attempt: Attempt, input: JobInput): Promise<unknown> {
+    const { job, run, cancel } = attempt;
+    const { signal } = cancel ? run.ctx : { signal: undefined };
+    if (signal?.aborted) cancel?.abort(signal.reason);
+    signal?.addEventListener("abort", () => cancel?.abort(signal.reason), { once: true });
+    this.#worker.emit("active", job, "waiting");
+    try {
+      const result = await this.#processor(job, job.token, cancel?.signal);
+      if (run.movedTo !== undefined) return moved(run);
+      if (isDirective(result)) return result;
+      const stored = pack(result);
+      attempt.end = { result };
+      return stored;
+    } catch (thrown) {
+      if (run.movedTo !== undefined) return moved(run);
+      const error = asError(thrown);
+      if (isKind(error, RateLimitError, "RateLimitError") || error.message === RATE_LIMITED) {
+        return snooze(0);
+      }
+      return this.#fail(attempt, input, error);
+    }
+  }
+
+  async #fail(attempt: Attempt, input: JobInput, error: Error): Promise<unknown> {
+    const { job, run } = attempt;
+    // In BullMQ, a job that was not moved before such an error stalls, and then runs again.
+    if (error.name === "DelayedError" || error.name === "WaitingError") return snooze("30s");
+    const pauseMs = await retryPauseMs(job, error, this.#worker.opts.settings?.backoffStrategy);
+    if (pauseMs !== undefined && run.ctx.attempt >= ATTEMPTS_MAX) {
+      return again({ ...input, attemptsOffset: job.attemptsMade + 1 });
+    }
+    attempt.end = { error, pauseMs: pauseMs ?? 0 };
+    if (isFinalInEtask(error) || run.ctx.signal.aborted) throw error;
+    throw withHints(error, { final: pauseMs === undefined, retryAfterMs: pauseMs ?? 0 });
+  }
+
+  #trim(status: FinishedStatus, job: Job): void {
+    const option = status === "completed" ? "removeOnComplete" : "removeOnFail";
+    const own = job.opts[option];
+    const keep = keepOf(own ?? this.#worker.opts[option]);
+    // The task's retention covers a job's own `age`, and a `count` of 0.
+    const isNeeded = own === undefined ? (keep.count ?? keep.age) !== undefined : keep.count;
+    if (!isNeeded) return;
+    this.#queue.trimmer.request(status, keep, (error) => this.#worker.emit("error", error));
+  }
+}
+
+interface AttemptId {
+  readonly worker: string;
+  readonly id: string;
+  readonly attempt: number;
+}
+
+function keyOf({ worker, id, attempt }: AttemptId): string {
+  return `${worker} ${id} ${attempt}`;
+}
+
+function moved({ movedTo = 0 }: JobRun) {
+  return snooze(delayMs(movedTo - Date.now()), "moveToDelayed");
+}

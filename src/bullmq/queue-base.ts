@@ -1,0 +1,129 @@
+/** What Queue, Worker and QueueEvents have in common: a name, an app, events and `close`. */
+import { EventEmitter } from "node:events";
+import { StoreClosedError } from "../index.ts";
+import { type AppInUse, acquireApp } from "./apps.ts";
+import { claimConnection } from "./connections.ts";
+import { asError } from "./errors.ts";
+import { queueKey } from "./names.ts";
+import { invalid, requireKnown, unsupported } from "./refusals.ts";
+import { openQueue, type StoredQueue } from "./stored-queue.ts";
+import type { QueueBaseOptions, Untyped } from "./types.ts";
+
+/** An `EventEmitter` whose listeners have the types in `Events`. */
+export interface TypedEmitter<Events> extends EventEmitter {
+  on<Name extends keyof Events>(event: Name, listener: Events[Name]): this;
+  on(event: string | symbol, listener: (...args: Untyped[]) => void): this;
+  once<Name extends keyof Events>(event: Name, listener: Events[Name]): this;
+  once(event: string | symbol, listener: (...args: Untyped[]) => void): this;
+}
+
+const Emitter = EventEmitter as new <Events>() => TypedEmitter<Events>;
+
+const OPTIONS =
+  "app connection prefix blockingConnection sharedConnection skipVersionCheck skipWaitingForReady";
+
+/** The base class of Queue, Worker and QueueEvents. */
+export class QueueBase<
+  Options extends QueueBaseOptions = QueueBaseOptions,
+  Events = unknown,
+> extends Emitter<Events> {
+  readonly name: string;
+  readonly opts: Options;
+  /** `{prefix}:{name}`. */
+  readonly qualifiedName: string;
+  /** Set once `close` has been called. */
+  closing: Promise<void> | undefined;
+  readonly #key: string;
+  readonly #releaseConnection: () => void;
+  readonly #calls = new Set<Promise<unknown>>();
+  #app: AppInUse | undefined;
+  #opened: Promise<StoredQueue> | undefined;
+  #isClosed = false;
+
+  /** @internal `known` has the subclass's own options. */
+  constructor(name: string, opts: Options, known: string, backendFactory: unknown) {
+    super();
+    if (typeof name !== "string" || !name) throw invalid("The queue's name", "a text", name);
+    if (backendFactory !== undefined) throw unsupported("backendFactory");
+    requireKnown(new.target.name, opts, `${known} ${OPTIONS}`);
+    const prefix = opts.prefix ?? "bull";
+    this.name = name;
+    this.opts = { ...opts, prefix };
+    this.qualifiedName = `${prefix}:${name}`;
+    this.#key = queueKey(prefix, name);
+    this.#releaseConnection = claimConnection(name, this.#key, opts);
+    Object.defineProperty(this, "client", { get: () => Promise.reject(unsupported("client")) });
+  }
+
+  /** A listener's error becomes an `error` event, which is printed if nobody listens. */
+  override emit(event: string | symbol, ...args: unknown[]): boolean {
+    try {
+      return super.emit(event, ...args);
+    } catch (error) {
+      if (event === "error") console.error(error);
+      else this.emit("error", asError(error));
+      return false;
+    }
+  }
+
+  /** Resolves when the store is open. */
+  async waitUntilReady(): Promise<void> {
+    await this.use(async () => {});
+  }
+
+  /** Waits for the calls in progress. The app on `ETASK_STORE` closes with its last user. */
+  close(): Promise<void> {
+    this.closing ??= this.release();
+    return this.closing;
+  }
+
+  /** The same as `close`. */
+  disconnect(): Promise<void> {
+    return this.close();
+  }
+
+  /** @internal Calls `work` with the open queue. `close` waits for it. */
+  async use<Result>(work: (queue: StoredQueue) => Promise<Result>): Promise<Result> {
+    if (this.#isClosed) throw new StoreClosedError(`The queue ${this.name} is closed.`);
+    this.#opened ??= this.#open(this.acquire());
+    const call = this.#opened.then(work);
+    this.#calls.add(call);
+    try {
+      return await call;
+    } finally {
+      this.#calls.delete(call);
+    }
+  }
+
+  /** @internal Chooses the app. Throws if there is none. */
+  protected acquire(): AppInUse {
+    try {
+      this.#app ??= acquireApp(this.opts.app);
+      return this.#app;
+    } catch (error) {
+      this.#releaseConnection();
+      throw error;
+    }
+  }
+
+  /** @internal Ends the use of the app. */
+  protected async release(): Promise<void> {
+    this.#isClosed = true;
+    this.#releaseConnection();
+    await Promise.allSettled(this.#calls);
+    await this.#app?.release();
+  }
+
+  /** @internal Emits an error of work in the background. */
+  protected readonly report = (error: unknown): void => void this.emit("error", asError(error));
+
+  async #open({ app }: AppInUse): Promise<StoredQueue> {
+    try {
+      return await openQueue(await app, this.#key);
+    } catch (error) {
+      // The next call tries again.
+      this.#opened = undefined;
+      throw error;
+    }
+  }
+}

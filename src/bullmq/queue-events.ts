@@ -1,0 +1,175 @@
+/** Derives the events of a queue's jobs, in whichever process they run, from etask's watch. */
+import { HistoryLostError, type TaskChange, type TaskState, type TaskView } from "../index.ts";
+import { coalesced, persist } from "./background.ts";
+import { hasLimiter } from "./limiter.ts";
+import { QueueBase } from "./queue-base.ts";
+import { unsupported, warn } from "./refusals.ts";
+import { attemptsMadeOf, inputOf, isRemoved, stateOf, unpack } from "./stored-job.ts";
+import type { StoredQueue } from "./stored-queue.ts";
+import type { JobProgress, QueueEventsOptions, Untyped } from "./types.ts";
+
+/** The events of a queue. `id` is the store's revision. */
+export interface QueueEventsListener<Result = Untyped> {
+  active: (args: { jobId: string; prev?: string }, id: string) => void;
+  added: (args: { jobId: string; name: string }, id: string) => void;
+  completed: (args: { jobId: string; returnvalue: Result; prev?: string }, id: string) => void;
+  delayed: (args: { jobId: string; delay: number }, id: string) => void;
+  drained: (id: string) => void;
+  error: (error: Error) => void;
+  failed: (args: { jobId: string; failedReason: string; prev?: string }, id: string) => void;
+  progress: (args: { jobId: string; data: JobProgress }, id: string) => void;
+  removed: (args: { jobId: string; prev: string }, id: string) => void;
+  "retries-exhausted": (args: { jobId: string; attemptsMade: string }, id: string) => void;
+  stalled: (args: { jobId: string }, id: string) => void;
+  waiting: (args: { jobId: string; prev?: string }, id: string) => void;
+}
+
+/** What was last seen of a job. */
+interface Seen {
+  readonly jobId: string;
+  readonly state: TaskState;
+  readonly shown: string;
+  readonly progress: string | undefined;
+  readonly dueAt: number | undefined;
+  /** Its removal has no event, or it only runs to get its limit; see `limiter.ts`. */
+  readonly isSilent: boolean;
+}
+
+const NEVER_EMITTED = ["cleaned", "deduplicated", "duplicated", "paused", "resumed"];
+const SEEN_MAX = 10_000;
+const LIMITER_CHECK_MS = 1_000;
+
+/** Emits the events of all jobs of a queue, from the moment at which it is ready. */
+export class QueueEvents<Result = Untyped> extends QueueBase<
+  QueueEventsOptions,
+  QueueEventsListener<Result>
+> {
+  readonly #closed = new AbortController();
+  readonly #seen = new Map<string, Seen>();
+  #ready: Promise<void> | undefined;
+  #after = 0;
+  #limiter = { isSet: false, checkedAt: -Infinity };
+
+  constructor(name: string, opts: QueueEventsOptions = {}, backendFactory?: undefined) {
+    super(name, opts, "autorun blockingTimeout", backendFactory);
+    this.on("newListener", (event) => {
+      if (!NEVER_EMITTED.includes(event)) return;
+      warn(unsupported(`the event ${event} of QueueEvents`, "Remove its listener.").message);
+    });
+    if (opts.autorun === false) return;
+    this.acquire();
+    this.run().catch(this.report);
+  }
+
+  /** Starts QueueEvents that have `autorun: false`. Resolves when they are closed. */
+  async run(): Promise<void> {
+    if (this.#ready) throw new Error("QueueEvents is already running.");
+    const { signal } = this.#closed;
+    this.#ready = persist(() => this.use((queue) => this.#skipToNow(queue)), signal, this.report);
+    await this.#ready;
+    await persist(() => this.use((queue) => this.#follow(queue)), signal, this.report);
+  }
+
+  override async waitUntilReady(): Promise<void> {
+    await (this.#ready ?? super.waitUntilReady());
+  }
+
+  override close(): Promise<void> {
+    this.#closed.abort();
+    return super.close();
+  }
+
+  async #skipToNow({ app, prefix }: StoredQueue): Promise<void> {
+    this.#after = (await app.tasks.list({ prefix, limit: 1 })).revision;
+  }
+
+  async #follow(queue: StoredQueue): Promise<void> {
+    const { signal } = this.#closed;
+    const checkDrained = coalesced(async () => {
+      if (signal.aborted || this.listenerCount("drained") === 0) return;
+      if (await this.use(() => queue.isDrained())) this.emit("drained", String(this.#after));
+    }, this.report);
+    while (!signal.aborted) {
+      try {
+        const options = { prefix: queue.prefix, roots: true, after: this.#after, signal };
+        for await (const change of queue.app.tasks.watch(options)) {
+          await this.#handle(queue, change);
+          this.#after = change.resumeAfter;
+          if (change.task?.finishedAt) checkDrained();
+        }
+        return;
+      } catch (error) {
+        if (!(error instanceof HistoryLostError)) throw error;
+        this.report(error);
+        await this.#skipToNow(queue);
+      }
+    }
+  }
+
+  async #handle(queue: StoredQueue, { id, kind, task, revision }: TaskChange): Promise<void> {
+    const before = this.#seen.get(id);
+    const jobId = task ? queue.jobId(id, inputOf(task.input)) : (before?.jobId ?? queue.jobId(id));
+    const emit = (event: string, args?: object) => {
+      this.emit(event, { jobId, ...args }, String(revision));
+      this.emit(`${event}:${jobId}`, { jobId, ...args }, String(revision));
+    };
+    if (!task) {
+      this.#seen.delete(id);
+      if (kind === "removed" && !before?.isSilent) emit("removed", { prev: before?.shown });
+      return;
+    }
+    const { state, progress, dueAt } = task;
+    const isSilent = state === "running" ? await this.#getsLimit(queue, task) : isRemoved(task);
+    const shown = stateOf(task) === "waiting" ? "wait" : stateOf(task);
+    const now = { jobId, state, shown, isSilent, dueAt: dueAt?.getTime() };
+    const detail = JSON.stringify(progress?.detail);
+    this.#seen.delete(id);
+    this.#seen.set(id, { ...now, progress: detail });
+    if (this.#seen.size > SEEN_MAX) this.#seen.delete(this.#seen.keys().next().value as string);
+    const isNew = kind === "enqueued" && before?.state !== "running";
+    if (isNew) emit("added", { name: inputOf(task.input).name });
+    if (detail !== undefined && detail !== before?.progress && (before || kind === "progress")) {
+      emit("progress", { data: unpack(progress?.detail) });
+    }
+    const hasMoved = before
+      ? state !== before.state || now.dueAt !== before.dueAt
+      : kind !== "progress";
+    const isLimiterRound = state === "running" ? isSilent : before?.isSilent && state === "pending";
+    if (!hasMoved || (isLimiterRound && !isNew)) return;
+    // A worker in the producer's process may take a task in the commit that creates it.
+    if (isNew && state === "running") emit("waiting");
+    if (state !== "running" || !isSilent) emitState(task, isNew ? undefined : before, emit);
+  }
+
+  async #getsLimit({ app, key }: StoredQueue, task: TaskView): Promise<boolean> {
+    if (inputOf(task.input).limited) return false;
+    if (performance.now() - this.#limiter.checkedAt > LIMITER_CHECK_MS) {
+      this.#limiter = { isSet: await hasLimiter(app, key), checkedAt: performance.now() };
+    }
+    return this.#limiter.isSet;
+  }
+}
+
+/** Emits the events of a job that has entered a state. */
+function emitState(
+  task: TaskView,
+  before: Seen | undefined,
+  emit: (event: string, args?: object) => void,
+): void {
+  const { state, error, attempts } = task;
+  const prev = before && { prev: before.shown };
+  if (before?.state === "running" && state !== "running") {
+    if (attempts.at(-1)?.outcome === "worker-lost") emit("stalled");
+  }
+  if (state === "pending") emit("waiting", prev);
+  else if (state === "scheduled") emit("delayed", { delay: task.dueAt?.getTime() });
+  else if (state === "running") emit("active", { prev: "waiting" });
+  else if (state === "succeeded") {
+    emit("completed", { returnvalue: unpack(task.result), prev: "active" });
+  } else {
+    emit("failed", { failedReason: error?.message ?? state, prev: "active" });
+    const made = attemptsMadeOf(task);
+    const isExhausted = made >= (inputOf(task.input).opts.attempts ?? 0);
+    if (isExhausted) emit("retries-exhausted", { attemptsMade: String(made) });
+  }
+}

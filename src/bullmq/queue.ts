@@ -1,0 +1,223 @@
+/** Adds jobs to a queue, and manages it. */
+import type { TaskView } from "../index.ts";
+import { addJob, addJobs, type NewJob, newJob } from "./add-jobs.ts";
+import { Job, removeJob } from "./job.ts";
+import { checkJobOptions } from "./job-options.ts";
+import { scheduleName } from "./names.ts";
+import { QueueGetters, rangeOf } from "./queue-getters.ts";
+import { refuseMethods, requireAmount, requireKnown, unsupported } from "./refusals.ts";
+import { schedulerOf, schedulesOf, upsertScheduler } from "./schedulers.ts";
+import { inputOf } from "./stored-job.ts";
+import { changeAll } from "./stored-queue.ts";
+import type {
+  FinishedStatus,
+  JobSchedulerJson,
+  JobsOptions,
+  JobTemplate,
+  JobType,
+  QueueOptions,
+  RepeatOptions,
+  Untyped,
+} from "./types.ts";
+
+/** The events of a Queue, which concern only its own calls. */
+export interface QueueListener<Item = Job> {
+  cleaned: (ids: string[], type: string) => void;
+  error: (error: Error) => void;
+  paused: () => void;
+  removed: (id: string) => void;
+  resumed: () => void;
+  waiting: (job: Item) => void;
+}
+
+/** The first type argument of a Queue is the type of its data, or that of its jobs. */
+export type DataOf<Given> = Given extends Job<infer Data, Untyped, Untyped> ? Data : Given;
+
+/** `@nestjs/bullmq` passes its own options on, which are the last four. */
+const OPTIONS =
+  "defaultJobOptions streams skipMetasUpdate name configKey processors forceDisconnectOnShutdown";
+
+/** A queue of jobs. It is one task type and one queue of etask. */
+export class Queue<
+  DataOrJob = Untyped,
+  Result = Untyped,
+  Name extends string = string,
+  Data = DataOf<DataOrJob>,
+> extends QueueGetters<Job<Data, Result, Name>, QueueListener<Job<Data, Result, Name>>> {
+  jobsOpts: JobsOptions;
+
+  constructor(name: string, opts: QueueOptions = {}, backendFactory?: undefined) {
+    checkJobOptions(opts?.defaultJobOptions ?? {});
+    super(name, opts, OPTIONS, backendFactory);
+    this.jobsOpts = opts.defaultJobOptions ?? {};
+  }
+
+  get defaultJobOptions(): JobsOptions {
+    return { ...this.jobsOpts };
+  }
+
+  async add(name: Name, data: Data, opts?: JobsOptions): Promise<Job<Data, Result, Name>> {
+    const request = newJob(name, data, { ...this.jobsOpts, ...opts });
+    const job = this.#added(await this.use((queue) => addJob(queue, request)), request, data);
+    this.emit("waiting", job);
+    return job;
+  }
+
+  async addBulk(
+    jobs: readonly { name: Name; data: Data; opts?: JobsOptions | undefined }[],
+  ): Promise<Job<Data, Result, Name>[]> {
+    const requests = jobs.map((job) =>
+      newJob(job.name, job.data, { ...this.jobsOpts, ...job.opts }),
+    );
+    const ids = await this.use((queue) => addJobs(queue, requests));
+    return ids.map((id, index) => this.#added(id, requests[index] as NewJob, jobs[index]?.data));
+  }
+
+  /** Creates or changes a scheduler. Returns its next job, which is stored only once it is due. */
+  async upsertJobScheduler(
+    id: string,
+    repeat: RepeatOptions,
+    template: JobTemplate<Data, Name> = {},
+  ): Promise<Job<Data, Result, Name>> {
+    requireKnown("a job template", template, "name data opts");
+    const { delay: _onlyForAdd, ...defaults } = this.jobsOpts;
+    const { jobId, delay, deduplication, tx } = Object(template.opts);
+    for (const [option, value] of Object.entries({ jobId, delay, deduplication, tx })) {
+      if (value) throw unsupported(`the option ${option} of a job template`, "Remove it.");
+    }
+    const job = newJob(template.name ?? id, template.data, { ...defaults, ...template.opts });
+    const { timestamp: _onlyOfThisCall, ...opts } = job.input.opts;
+    const input = { ...job.input, opts };
+    const next = await this.use((queue) => upsertScheduler(queue, String(id), repeat, input));
+    return new Job(this, next, { ...input, scheduler: id });
+  }
+
+  getJobScheduler(id: string): Promise<JobSchedulerJson<Data> | undefined> {
+    return this.use(async ({ app, key }) => {
+      const schedule = await app.schedules.get(scheduleName(key, String(id)));
+      return schedule && schedulerOf(schedule);
+    });
+  }
+
+  /** The schedulers by their next time, the latest first unless `asc`. */
+  async getJobSchedulers(start = 0, end = -1, asc = false): Promise<JobSchedulerJson<Data>[]> {
+    const all = (await this.use(schedulesOf)).map(schedulerOf);
+    all.sort((one, other) => (one.next ?? 0) - (other.next ?? 0));
+    return rangeOf(asc ? all : all.reverse(), start, end);
+  }
+
+  async getJobSchedulersCount(): Promise<number> {
+    return (await this.use(schedulesOf)).length;
+  }
+
+  removeJobScheduler(id: string): Promise<boolean> {
+    return this.use(({ app, key }) => app.schedules.remove(scheduleName(key, String(id))));
+  }
+
+  /** Stops all Workers from taking the queue's jobs. */
+  async pause(): Promise<void> {
+    await this.use(({ app, key }) => app.queues.pause(key));
+    this.emit("paused");
+  }
+
+  async resume(): Promise<void> {
+    await this.use(({ app, key }) => app.queues.resume(key));
+    this.emit("resumed");
+  }
+
+  isPaused(): Promise<boolean> {
+    return this.use(async ({ app, key }) => (await app.queues.get(key)).paused !== undefined);
+  }
+
+  /** Workers with a `limiter` start no job for so many milliseconds. */
+  async rateLimit(ms: number): Promise<void> {
+    await this.use(({ app, key }) => app.limits.pause(key, Math.max(1, Math.ceil(ms))));
+  }
+
+  /** Ends the pause of `rateLimit`. */
+  removeRateLimitKey(): Promise<number> {
+    return this.use(async ({ app, key }) => Number((await app.limits.resume(key)).changed));
+  }
+
+  /** Removes a job. Returns 0 if it runs, and otherwise 1. */
+  async remove(id: string, opts: { removeChildren?: boolean } = {}): Promise<number> {
+    requireKnown("remove", opts, "removeChildren");
+    const isRemoved = await this.use((queue) => removeJob(queue, id));
+    if (isRemoved) this.emit("removed", id);
+    return Number(isRemoved);
+  }
+
+  /** Removes the jobs that wait, and with `delayed` also the delayed ones. */
+  async drain(delayed = false): Promise<void> {
+    await this.use(({ app, key }) =>
+      app.queues.purge(key, { confirm: key, includeScheduled: delayed }),
+    );
+  }
+
+  /** Removes jobs that are `grace` milliseconds old, at most `limit` unless that is 0. */
+  async clean(grace: number, limit: number, type: JobType = "completed"): Promise<string[]> {
+    requireAmount("grace", grace);
+    requireAmount("limit", limit);
+    const newest = Date.now() - grace;
+    const isOld = (task: TaskView) =>
+      Number(task.finishedAt ?? task.startedAt ?? task.createdAt) <= newest;
+    const ids = await this.use(async (queue) => {
+      const old = (await queue.ordered(type)).filter(isOld).slice(0, limit || Infinity);
+      return (await queue.removeAll(old)).map((task) => queue.jobId(task.id, inputOf(task.input)));
+    });
+    this.emit("cleaned", ids, type === "waiting" ? "wait" : type);
+    return ids;
+  }
+
+  /** Removes all jobs and schedulers. Without `force`, a running job leaves the queue paused. */
+  async obliterate(opts: { force?: boolean; count?: number } = {}): Promise<void> {
+    requireKnown("obliterate", opts, "force count");
+    await this.use(async (queue) => {
+      const { app, key } = queue;
+      await app.queues.pause(key);
+      const active = await queue.list("active");
+      if (active.length > 0 && !opts.force) {
+        throw new Error("Cannot obliterate queue with active jobs. Pass { force: true }.");
+      }
+      for (const { name } of await schedulesOf(queue)) await app.schedules.remove(name);
+      await changeAll(active, ({ id }) => app.tasks.cancel(id, { undo: false }));
+      await app.tasks.removeMany({ prefix: queue.prefix, name: key });
+      await app.limits.resume(key);
+      await app.queues.resume(key);
+    });
+  }
+
+  /** Retries all jobs that have ended in `state` until `timestamp`. */
+  async retryJobs(
+    opts: { count?: number; state?: FinishedStatus; timestamp?: number } = {},
+  ): Promise<void> {
+    requireKnown("retryJobs", opts, "count state timestamp");
+    const { state = "failed", timestamp = Infinity } = opts;
+    await this.use(async (queue) => {
+      const tasks = await queue.ordered(state);
+      const due = tasks.filter(({ finishedAt }) => Number(finishedAt) <= timestamp);
+      await changeAll(due, ({ id, revision }) =>
+        queue.app.tasks.retry(id, { ifRevision: revision }),
+      );
+    });
+  }
+
+  /** Makes all delayed jobs due now. */
+  async promoteJobs(opts: { count?: number } = {}): Promise<void> {
+    requireKnown("promoteJobs", opts, "count");
+    await this.use(async (queue) => {
+      const tasks = await queue.ordered("delayed");
+      await changeAll(tasks, ({ id }) => queue.app.tasks.edit(id, { in: 0 }));
+    });
+  }
+
+  #added(id: string, { input }: NewJob, data: unknown): Job<Data, Result, Name> {
+    return Object.assign(new Job<Data, Result, Name>(this, id, input), { data });
+  }
+}
+
+refuseMethods(
+  Queue.prototype,
+  "getRepeatableJobs removeRepeatable removeRepeatableByKey setGlobalConcurrency " +
+    "setGlobalRateLimit getMetrics exportPrometheusMetrics removeDeduplicationKey",
+);

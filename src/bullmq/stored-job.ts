@@ -1,0 +1,93 @@
+/** How a job is stored as a task: its input, its values and its state. */
+import type { TaskState, TaskView } from "../index.ts";
+import type { JobState, JobsOptions, JobType, KeepJobs, Untyped } from "./types.ts";
+
+/** The input of a job's task. */
+export interface JobInput {
+  readonly name: string;
+  /** See {@link pack}. */
+  readonly data: unknown;
+  readonly opts: JobsOptions;
+  /** The scheduler that has added the job. */
+  readonly scheduler?: string;
+  /** The task carries the queue's rate limit; see `limiter.ts`. */
+  readonly limited?: true;
+  /** What to add to the task's attempts to get those of the job. */
+  readonly attemptsOffset?: number;
+}
+
+const AS_TEXT = "$json";
+const RESERVED_FIELDS = ["__proto__", "$etask.encoded", AS_TEXT];
+const DEPTH_MAX = 90;
+
+/**
+ * A value as `JSON.stringify` leaves it. What etask would refuse, such as a field `__proto__`, is
+ * stored as text.
+ */
+export function pack(value: unknown): unknown {
+  const text = JSON.stringify(value);
+  if (text === undefined) return null;
+  const copy: unknown = JSON.parse(text);
+  return isStorable(copy, 0) ? copy : { [AS_TEXT]: text };
+}
+
+/** Reverses {@link pack}. */
+export function unpack(stored: unknown): Untyped {
+  const text = (stored as Record<string, unknown> | null | undefined)?.[AS_TEXT];
+  return typeof text === "string" ? JSON.parse(text) : (stored ?? null);
+}
+
+function isStorable(value: unknown, depth: number): boolean {
+  if (typeof value !== "object" || value === null) return true;
+  if (depth >= DEPTH_MAX || RESERVED_FIELDS.some((name) => Object.hasOwn(value, name)))
+    return false;
+  return Object.values(value).every((each) => isStorable(each, depth + 1));
+}
+
+/** Reads an input. A task that was enqueued without a Queue may lack its fields. */
+export function inputOf(stored: unknown): JobInput {
+  return { name: "", data: {}, opts: {}, ...(typeof stored === "object" && stored) };
+}
+
+/** The states of the tasks that a type of jobs selects. */
+export const TASK_STATES: Readonly<Record<JobType, readonly TaskState[]>> = {
+  active: ["running"],
+  completed: ["succeeded"],
+  delayed: ["scheduled"],
+  failed: ["failed", "cancelled", "expired"],
+  prioritized: ["pending"],
+  waiting: ["pending"],
+  wait: ["pending"],
+  "waiting-children": [],
+  paused: [],
+  repeat: [],
+};
+
+/** The state of a task's job. */
+export function stateOf({ state, input }: TaskView): JobState {
+  if (state === "pending") return inputOf(input).opts.priority ? "prioritized" : "waiting";
+  if (state === "scheduled") return "delayed";
+  if (state === "running") return "active";
+  return state === "succeeded" ? "completed" : "failed";
+}
+
+/** `removeOnComplete` or `removeOnFail` in its long form. */
+export function keepOf(option: JobsOptions["removeOnFail"]): KeepJobs {
+  if (typeof option === "number") return option < 0 ? {} : { count: option };
+  return option === true ? { count: 0 } : option || {};
+}
+
+/** Whether the job was removed at its end, although the Beat has not swept its task yet. */
+export function isRemoved({ state, input, finishedAt }: TaskView): boolean {
+  if (!finishedAt) return false;
+  const { removeOnComplete, removeOnFail } = inputOf(input).opts;
+  return keepOf(state === "succeeded" ? removeOnComplete : removeOnFail).count === 0;
+}
+
+/** The number of attempts that have succeeded or failed. Those of lost workers do not count. */
+export function attemptsMadeOf({ attempt, attempts, input }: TaskView): number {
+  const uncounted = attempts.filter(({ outcome }) =>
+    ["running", "worker-lost", "shutdown"].includes(outcome),
+  );
+  return Math.max(0, attempt - uncounted.length + (inputOf(input).attemptsOffset ?? 0));
+}

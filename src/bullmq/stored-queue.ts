@@ -1,0 +1,177 @@
+/**
+ * One queue in one app: its task type, and the reads and removals of its tasks. All Queues, Workers
+ * and QueueEvents of that queue share it.
+ */
+import {
+  type App,
+  type AttemptCall,
+  defineTask,
+  isEtaskError,
+  snooze,
+  type TaskContext,
+  type TaskView,
+} from "../index.ts";
+import { Priorities } from "./job-options.ts";
+import { LIMIT } from "./limiter.ts";
+import { jobIdOf, taskIdOf } from "./names.ts";
+import { invalid } from "./refusals.ts";
+import { inputOf, isRemoved, type JobInput, stateOf, TASK_STATES } from "./stored-job.ts";
+import { Trimmer } from "./trimmer.ts";
+import type { FinishedStatus, JobType } from "./types.ts";
+
+/** One of etask's workers, with the handler of the Worker that has started it. */
+export interface Runner {
+  readonly worker: { readonly id: string | undefined };
+  run(input: JobInput, ctx: TaskContext): Promise<unknown>;
+}
+
+const PAGE_SIZE = 1_000;
+const CHANGES_AT_ONCE = 64;
+const NO_WORKER = "a Worker of etask/bullmq";
+
+const queuesOfApps = new WeakMap<App, Map<string, Promise<StoredQueue>>>();
+
+/** Adds the queue's task type to the app, unless that has been done. */
+export function openQueue(app: App, key: string): Promise<StoredQueue> {
+  const queues = queuesOfApps.get(app) ?? new Map<string, Promise<StoredQueue>>();
+  queuesOfApps.set(app, queues);
+  const open = async () => {
+    const queue = new StoredQueue(app, key);
+    const run = (input: unknown, ctx: TaskContext) => queue.run(inputOf(input), ctx);
+    await app.addTasks([defineTask({ name: key, queue: key, limit: LIMIT, run })]);
+    return queue;
+  };
+  const forget = (error: unknown) => {
+    queues.delete(key);
+    throw error;
+  };
+  const opening = queues.get(key) ?? open().catch(forget);
+  queues.set(key, opening);
+  return opening;
+}
+
+/** Whether a change was refused because somebody else has changed the task first. */
+export function isOvertaken(error: unknown): boolean {
+  const codes = ["CHANGED_SINCE", "TASK_RUNNING", "TASK_NOT_FOUND", "TASK_ENDED", "TASK_NOT_ENDED"];
+  return isEtaskError(error) && codes.includes(error.code);
+}
+
+/** Changes tasks, several at once. Returns those that nobody else has changed first. */
+export async function changeAll(
+  tasks: readonly TaskView[],
+  change: (task: TaskView) => Promise<unknown>,
+): Promise<TaskView[]> {
+  const changeOne = (task: TaskView) =>
+    change(task).then(
+      () => [task],
+      (error) => (isOvertaken(error) ? [] : Promise.reject(error)),
+    );
+  const changed: TaskView[] = [];
+  for (let start = 0; start < tasks.length; start += CHANGES_AT_ONCE) {
+    const some = tasks.slice(start, start + CHANGES_AT_ONCE);
+    changed.push(...(await Promise.all(some.map(changeOne))).flat());
+  }
+  return changed;
+}
+
+/** The tasks of one queue. */
+export class StoredQueue {
+  readonly app: App;
+  /** The name of the queue, of its task type and of its limit. */
+  readonly key: string;
+  /** Begins the id of each of its tasks, and the name of each of its schedules. */
+  readonly prefix: string;
+  readonly priorities: Priorities;
+  readonly trimmer: Trimmer = new Trimmer(this);
+  readonly runners: Set<Runner> = new Set();
+
+  constructor(app: App, key: string) {
+    this.app = app;
+    this.key = key;
+    this.prefix = `${key}.`;
+    this.priorities = new Priorities(key);
+  }
+
+  /** The handler of the task type. It calls the Worker that has taken the task. */
+  run(input: JobInput, ctx: TaskContext): unknown {
+    const { worker } = ctx as AttemptCall;
+    for (const runner of this.runners) {
+      if (runner.worker.id === worker) return runner.run(input, ctx);
+    }
+    // A worker of the user's own, such as one for all queues, has no processor.
+    return snooze("1s", NO_WORKER);
+  }
+
+  taskId(jobId: string): string {
+    return taskIdOf(this.key, String(jobId));
+  }
+
+  jobId(taskId: string, input?: JobInput): string {
+    return jobIdOf(this.key, taskId, { jobId: input?.opts.jobId, scheduler: input?.scheduler });
+  }
+
+  async jobIdOfTask(taskId: string): Promise<string> {
+    return this.jobId(taskId, inputOf((await this.app.tasks.get(taskId))?.input));
+  }
+
+  /** The task of a job; `undefined` if the job does not exist. */
+  async find(jobId: string): Promise<TaskView | undefined> {
+    const read = () => this.app.tasks.get(this.taskId(jobId));
+    let task = await read();
+    if (task?.finishedAt) task = await this.trimmer.flush().then(read);
+    return task && !isRemoved(task) ? task : undefined;
+  }
+
+  /** The tasks of the jobs of a type, by id. It stops after the page that reaches `countMax`. */
+  async list(type: JobType, countMax: number = Infinity): Promise<TaskView[]> {
+    if (!Object.hasOwn(TASK_STATES, type)) {
+      throw invalid("The type of jobs", `one of ${Object.keys(TASK_STATES).join(", ")}`, type);
+    }
+    const state = TASK_STATES[type];
+    if (state.length === 0) return [];
+    const filter = { prefix: this.prefix, queue: this.key, name: this.key, state };
+    const wanted = type === "wait" ? "waiting" : type;
+    const tasks: TaskView[] = [];
+    let cursor: string | undefined;
+    do {
+      const page = await this.app.tasks.list({
+        ...filter,
+        limit: PAGE_SIZE,
+        ...(cursor && { cursor }),
+      });
+      tasks.push(...page.items.filter((task) => !isRemoved(task) && stateOf(task) === wanted));
+      cursor = page.cursor;
+    } while (cursor && tasks.length < countMax);
+    return tasks;
+  }
+
+  /** The same in the order in which they run or have ended, after pending removals. */
+  async ordered(type: JobType): Promise<TaskView[]> {
+    await this.trimmer.flush();
+    return (await this.list(type)).sort(inOrder);
+  }
+
+  async ended(status: FinishedStatus): Promise<TaskView[]> {
+    return (await this.list(status)).sort(inOrder).reverse();
+  }
+
+  /** Removes tasks, unless they have changed since they were read. */
+  removeAll(tasks: readonly TaskView[]): Promise<TaskView[]> {
+    return changeAll(tasks, ({ id, revision }) =>
+      this.app.tasks.remove(id, { ifRevision: revision }),
+    );
+  }
+
+  /** Whether no job waits. */
+  async isDrained(): Promise<boolean> {
+    return (await this.app.queues.get(this.key)).waiting === 0;
+  }
+}
+
+function inOrder(one: TaskView, other: TaskView): number {
+  const rank = ({ state, input }: TaskView) =>
+    state === "pending" ? (inputOf(input).opts.priority ?? 0) : 0;
+  const time = (task: TaskView) =>
+    Number(task.finishedAt ?? task.dueAt ?? task.startedAt ?? task.createdAt);
+  return rank(one) - rank(other) || time(one) - time(other) || one.revision - other.revision;
+}

@@ -1,0 +1,253 @@
+/**
+ * A Worker runs one of etask's workers. Those can neither pause nor change their concurrency, so it
+ * then stops that one, which finishes its jobs, and starts another.
+ */
+import { randomUUID } from "node:crypto";
+import { setTimeout as sleep } from "node:timers/promises";
+import type { AttemptCall, Worker as EtaskWorker, TaskContext } from "../index.ts";
+import { coalesced, listen, persist } from "./background.ts";
+import { RateLimitError } from "./errors.ts";
+import type { Job } from "./job.ts";
+import { checkRemoval } from "./job-options.ts";
+import { rateOf } from "./limiter.ts";
+import { Processing, type Processor } from "./processing.ts";
+import { QueueBase } from "./queue-base.ts";
+import { invalid, refuseMethods, requireKnown, unsupported } from "./refusals.ts";
+import type { JobInput } from "./stored-job.ts";
+import type { Runner, StoredQueue } from "./stored-queue.ts";
+import type { JobProgress, Untyped, WorkerOptions } from "./types.ts";
+
+/** The events of a Worker. `completed` and `failed` come after the outcome is stored. */
+export interface WorkerListener<Data = Untyped, Result = Untyped, Name extends string = string> {
+  active: (job: Job<Data, Result, Name>, prev: string) => void;
+  closed: () => void;
+  closing: (message: string) => void;
+  completed: (job: Job<Data, Result, Name>, result: Result, prev: string) => void;
+  drained: () => void;
+  error: (error: Error) => void;
+  failed: (job: Job<Data, Result, Name> | undefined, error: Error, prev: string) => void;
+  paused: () => void;
+  progress: (job: Job<Data, Result, Name>, progress: JobProgress) => void;
+  ready: () => void;
+  resumed: () => void;
+  stalled: (jobId: string, prev: string) => void;
+}
+
+const OPTIONS =
+  "name autorun concurrency limiter removeOnComplete removeOnFail settings metrics drainDelay " +
+  "lockDuration lockRenewTime maximumRateLimitDelay maxStalledCount runRetryDelay " +
+  "skipLockRenewal skipStalledCheck stalledInterval";
+const CONCURRENCY_MAX = 10_000;
+const SLOT_CHECK_MS = 10;
+
+function requireConcurrency(given: number): number {
+  if (typeof given === "number" && given >= 1) return Math.floor(given);
+  throw invalid("concurrency", "a number from 1", given);
+}
+
+/** Runs the jobs of one queue. */
+export class Worker<
+  Data = Untyped,
+  Result = Untyped,
+  Name extends string = string,
+> extends QueueBase<WorkerOptions, WorkerListener<Data, Result, Name>> {
+  readonly id: string = randomUUID();
+  readonly #processor: Processor;
+  readonly #rate: string;
+  /** Aborts when `close` is called. */
+  readonly #closed = new AbortController();
+  /** The stops of etask's workers that still finish their jobs. */
+  readonly #stops = new Set<Promise<void>>();
+  #concurrency: number;
+  #processing: Processing | undefined;
+  #current: { readonly worker: EtaskWorker; readonly forget: () => void } | undefined;
+  #started: Promise<void> | undefined;
+  #isPaused = false;
+  #stopListening: (() => void)[] = [];
+
+  constructor(
+    name: string,
+    processor?: string | URL | null | Processor<Data, Result, Name>,
+    opts: WorkerOptions = {},
+    backendFactory?: undefined,
+  ) {
+    if (!processor) throw unsupported("a Worker without a processor", "Use app.tasks.take.");
+    if (typeof processor !== "function") throw unsupported("a sandboxed processor");
+    requireKnown("settings", opts.settings ?? {}, "backoffStrategy");
+    checkRemoval(opts);
+    const [rate, concurrency] = [rateOf(opts.limiter), requireConcurrency(opts.concurrency ?? 1)];
+    super(name, opts, OPTIONS, backendFactory);
+    this.#processor = processor as Processor;
+    this.#rate = rate;
+    this.#concurrency = concurrency;
+    if (opts.autorun === false) return;
+    this.acquire();
+    this.run().catch(this.report);
+  }
+
+  /** The error to throw after `rateLimit`. */
+  static RateLimitError(): Error {
+    return new RateLimitError();
+  }
+
+  get concurrency(): number {
+    return this.#concurrency;
+  }
+
+  set concurrency(given: number) {
+    if (requireConcurrency(given) === this.#concurrency) return;
+    this.#concurrency = requireConcurrency(given);
+    if (!this.#current) return;
+    this.#retire();
+    this.#start().catch(this.report);
+  }
+
+  /** Starts a Worker that has `autorun: false`. Resolves when it is closed. */
+  async run(): Promise<void> {
+    if (this.#started) throw new Error("Worker is already running.");
+    await this.#start();
+    const { signal } = this.#closed;
+    if (!signal.aborted) await new Promise((end) => signal.addEventListener("abort", end));
+    await this.closing;
+  }
+
+  override async waitUntilReady(): Promise<void> {
+    await (this.#started ?? super.waitUntilReady());
+  }
+
+  isRunning(): boolean {
+    return this.#started !== undefined && !this.#closed.signal.aborted;
+  }
+
+  isPaused(): boolean {
+    return this.#isPaused;
+  }
+
+  /** Takes no more jobs, and waits for the running ones unless `doNotWaitActive`. */
+  async pause(doNotWaitActive = false): Promise<void> {
+    if (this.#isPaused) return;
+    this.#isPaused = true;
+    this.#retire();
+    if (!doNotWaitActive) await Promise.all(this.#stops);
+    this.emit("paused");
+  }
+
+  async resume(): Promise<void> {
+    if (!this.#isPaused && this.#started) return;
+    this.#isPaused = false;
+    this.#start().catch(this.report);
+    this.emit("resumed");
+  }
+
+  /** The same as `queue.rateLimit`. */
+  async rateLimit(ms: number): Promise<void> {
+    await this.use(({ app, key }) => app.limits.pause(key, Math.max(1, Math.ceil(ms))));
+  }
+
+  /** Aborts the signal of a job that this Worker runs. Returns whether it did. */
+  cancelJob(jobId: string, reason?: string): boolean {
+    return this.#processing?.cancel(String(jobId), reason) ?? false;
+  }
+
+  cancelAllJobs(reason?: string): void {
+    this.#processing?.cancel(undefined, reason);
+  }
+
+  /** Waits for the running jobs. With `force`, it returns them to the queue instead. */
+  override close(force = false): Promise<void> {
+    this.closing ??= this.#close(force);
+    return this.closing;
+  }
+
+  async #close(force: boolean): Promise<void> {
+    this.#closed.abort();
+    this.#retire();
+    // Lets `close` set `closing` before a listener can call it again.
+    await undefined;
+    this.emit("closing", "closing queue");
+    if (force) this.#processing?.abandon();
+    await this.#started?.catch(() => {});
+    await Promise.all(this.#stops);
+    for (const stop of this.#stopListening) stop();
+    if (this.#processing) await this.use(({ trimmer }) => trimmer.flush()).catch(this.report);
+    await this.release();
+    this.emit("closed");
+  }
+
+  #start(): Promise<void> {
+    const start = () => this.use((queue) => this.#startWorker(queue));
+    this.#started = persist(start, this.#closed.signal, this.report);
+    return this.#started;
+  }
+
+  async #startWorker(queue: StoredQueue): Promise<void> {
+    const { app, key, runners } = queue;
+    const isFirst = !this.#processing;
+    if (isFirst) await app.limits.set(key, { starts: this.#rate });
+    if (this.#current || this.#isPaused || this.#closed.signal.aborted) return;
+    const processing = this.#processing ?? this.#beginProcessing(queue);
+    const concurrency = Math.min(this.#concurrency, CONCURRENCY_MAX);
+    const worker = app.createWorker({ queues: [key], concurrency, drain: "1d", idle: false });
+    const run = (input: JobInput, ctx: TaskContext) => this.#run(processing, input, ctx);
+    const runner: Runner = { worker, run };
+    runners.add(runner);
+    this.#current = { worker, forget: () => runners.delete(runner) };
+    try {
+      await worker.start();
+    } catch (error) {
+      if (this.#current?.worker !== worker) return;
+      this.#retire();
+      throw error;
+    }
+    if (isFirst) this.emit("ready");
+  }
+
+  async #run(processing: Processing, input: JobInput, ctx: TaskContext): Promise<unknown> {
+    // The jobs of a stopped worker still count against the concurrency.
+    const isFull = () => !this.closing && processing.size >= this.#concurrency;
+    while (this.#stops.size > 0 && isFull()) await sleep(SLOT_CHECK_MS);
+    return processing.run(input, ctx, (ctx as AttemptCall).worker);
+  }
+
+  #retire(): void {
+    if (!this.#current) return;
+    const { worker, forget } = this.#current;
+    this.#current = undefined;
+    const stop: Promise<void> = worker
+      .stop()
+      .catch(this.report)
+      .then(() => {
+        forget();
+        this.#stops.delete(stop);
+      });
+    this.#stops.add(stop);
+  }
+
+  #beginProcessing(queue: StoredQueue): Processing {
+    const processing = new Processing(this, queue, this.#processor);
+    const checkDrained = coalesced(async () => {
+      if (this.closing || processing.size > 0 || this.listenerCount("drained") === 0) return;
+      const isDrained = await this.use(() => queue.isDrained());
+      if (isDrained && processing.size === 0) this.emit("drained");
+    }, this.report);
+    this.#processing = processing;
+    this.#stopListening = [
+      listen("etask:task:finished", (event) => {
+        if (event.name !== queue.key) return;
+        processing.finished(event);
+        if (event.worker === this.#current?.worker.id) checkDrained();
+      }),
+      listen("etask:task:stale", (event) => processing.forget(event)),
+      listen("etask:task:rescued", ({ id }) => {
+        if (!id.startsWith(queue.prefix) || this.listenerCount("stalled") === 0) return;
+        this.use(() => queue.jobIdOfTask(id)).then(
+          (jobId) => this.emit("stalled", jobId, "active"),
+          this.report,
+        );
+      }),
+    ];
+    return processing;
+  }
+}
+
+refuseMethods(Worker.prototype, "getNextJob");

@@ -1,0 +1,133 @@
+import { expect, test } from "vitest";
+import { DelayedError, type Job, Worker } from "../../../src/bullmq/index.ts";
+import { gate, next, open } from "./quick.ts";
+
+const fail = async () => Promise.reject(new Error("no"));
+
+test("bullmq: a job runs with steps, progress and a log, and its event follows the store", async () => {
+  const { queue, work } = await open();
+  const worker = work(async (job) => {
+    await job.updateProgress({ done: 1 });
+    await job.log("sent");
+    return job.ctx.step("double", () => job.data.n * 2);
+  });
+  const completed = next(worker, "completed");
+  const job = await queue.add("welcome", { n: 2 });
+  expect((await completed)[0]).toMatchObject([{ id: job.id, attemptsMade: 1 }, 4, "active"]);
+  const stored = { name: "welcome", returnvalue: 4, progress: { done: 1 }, attemptsMade: 1 };
+  expect(await queue.getJob(String(job.id))).toMatchObject(stored);
+  expect(await queue.getJobLogs(String(job.id))).toEqual({ logs: ["sent"], count: 1 });
+  expect(await job.waitUntilFinished()).toBe(4);
+});
+
+test("bullmq: attempts count on through a manual retry, unless it resets them", async () => {
+  const { queue, work } = await open();
+  const made: number[] = [];
+  const pauses: number[] = [];
+  const backoffStrategy = (failures: number) => pauses.push(failures);
+  work((job) => fail().finally(() => made.push(job.attemptsMade)), {
+    settings: { backoffStrategy },
+  });
+  const job = await queue.add("a", {}, { attempts: 2, backoff: { type: "own" } });
+  await expect(job.waitUntilFinished()).rejects.toThrow("no");
+  for (const resetAttemptsMade of [false, true]) {
+    await job.retry("failed", { resetAttemptsMade });
+    await expect(job.waitUntilFinished()).rejects.toThrow("no");
+  }
+  expect({ made, pauses }).toEqual({ made: [0, 1, 2, 0, 1], pauses: [1, 1] });
+  expect(await queue.getFailed()).toMatchObject([{ failedReason: "no", attemptsMade: 2 }]);
+});
+
+test("bullmq: errors are recognized by name, and moves use no attempt", async () => {
+  const { queue, work } = await open();
+  const made: number[] = [];
+  const processor = async (job: Job) => {
+    const round = made.push(job.attemptsMade);
+    if (round === 1) await job.moveToDelayed(Date.now() + 5);
+    if (round === 1) throw new DelayedError();
+    if (round === 2) await queue.rateLimit(5);
+    if (round === 2) throw Worker.RateLimitError();
+    throw Object.assign(new Error("bad"), { name: "UnrecoverableError" });
+  };
+  const failed = next(work(processor, { limiter: { max: 9, duration: 100 } }), "failed");
+  const job = await queue.add("a", {}, { attempts: 5 });
+  expect((await failed)[0]).toMatchObject([{ attemptsMade: 1 }, { message: "bad" }, "active"]);
+  expect([made, await job.getState()]).toEqual([[0, 0, 0], "failed"]);
+});
+
+test("bullmq: close waits for a running job, and close(true) leaves it to the next Worker", async () => {
+  const { queue, work } = await open();
+  const { pass, passed } = gate();
+  const forced = work(() => new Promise(() => {}));
+  const active = next(forced, "active");
+  const job = await queue.add("a", {});
+  await active;
+  await forced.close(true);
+  const patient = work(() => passed.then(() => "second"));
+  const completed = next(patient, "completed");
+  await next(patient, "active");
+  const closed = patient.close();
+  expect(await job.getState()).toBe("active");
+  pass();
+  await closed;
+  expect((await completed)[0]).toMatchObject([{ attemptsMade: 1 }, "second", "active"]);
+});
+
+test("bullmq: each Worker of a queue runs its own processor, and gets its own events", async () => {
+  const { queue, work } = await open();
+  const { pass, passed } = gate();
+  const workers = ["a", "b"].map((name) => work(() => passed.then(() => name)));
+  const active = workers.map((worker) => next(worker, "active"));
+  const completed = workers.map((worker) => next(worker, "completed"));
+  await queue.addBulk([1, 2].map((data) => ({ name: "n", data })));
+  await Promise.all(active);
+  pass();
+  expect((await Promise.all(completed)).map(([args]) => args?.[1])).toEqual(["a", "b"]);
+});
+
+test("bullmq: a Worker pauses, resumes and changes its concurrency", async () => {
+  const { queue, work } = await open();
+  const { pass, passed } = gate();
+  const worker = work(() => passed);
+  await worker.waitUntilReady();
+  await worker.pause();
+  await queue.addBulk([1, 2, 3].map((data) => ({ name: "n", data })));
+  expect(await queue.getWorkersCount()).toBe(0);
+  const [one, three] = [next(worker, "active"), next(worker, "active", 3)];
+  await worker.resume();
+  await one;
+  worker.concurrency = 3;
+  await three;
+  const drained = next(worker, "drained");
+  pass();
+  await drained;
+  expect(await queue.getCompletedCount()).toBe(3);
+});
+
+test("bullmq: removing successes by count keeps the newest, and all failures", async () => {
+  const { queue, work } = await open();
+  const opts = { removeOnComplete: 2 };
+  await queue.addBulk([0, 1, 2, 3, 4].map((data) => ({ name: "n", data, opts })));
+  const worker = work(async (job) => job.data || fail());
+  await next(worker, "completed", 4);
+  expect((await queue.getCompleted()).map(({ data }) => data)).toEqual([4, 3]);
+  expect(await queue.getJobCounts("completed", "failed")).toEqual({ completed: 2, failed: 1 });
+});
+
+test.each([undefined, { max: 9, duration: 100 }])(
+  "bullmq: QueueEvents follow a job (limiter: %o)",
+  async (limiter) => {
+    const { queue, work, events } = await open();
+    const listener = events();
+    const seen: string[] = [];
+    for (const name of ["added", "waiting", "active", "progress", "completed", "failed"]) {
+      listener.on(name, ({ jobId }) => seen.push(`${name} ${jobId}`));
+    }
+    const worker = work((job) => job.updateProgress(50).then(() => "ok"), { limiter });
+    await Promise.all([listener.waitUntilReady(), worker.waitUntilReady()]);
+    const completed = next(listener, "completed");
+    await queue.add("a", {}, { jobId: "é", removeOnComplete: true });
+    expect((await completed)[0]?.[0]).toEqual({ jobId: "é", returnvalue: "ok", prev: "active" });
+    expect(seen).toEqual(["added é", "waiting é", "active é", "progress é", "completed é"]);
+  },
+);
