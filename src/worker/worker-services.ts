@@ -49,6 +49,6 @@ export interface WorkerServices {
   readonly neglected?: (id: string) => void;
   /** Called with the spec of a task that was enqueued without its definition. */
   readonly tookByName?: (spec: SpecRecord) => void;
-  /** Opens the meter of the host; for tests. Default: the real host. */
+  /** Opens the meter of the host; for tests. Workers with the same function share one meter. */
   readonly openMeter?: () => HostMeter;
 }

@@ -3,9 +3,10 @@
  * may run only while the machine has nothing better to do. Workers and agents each run one watch.
  * An *obstacle* is a reason why there is no headroom, such as high CPU usage.
  *
- * Once a second it samples the host and calls the user's probe; `headroom.ts` evaluates both. The
- * host counts as busy until the first sample. A probe that throws or takes over a second counts as
- * false, and is not called again while it is pending. Only the first failure in a row is published.
+ * Once a second it gets a sample from the process's sampler (`host-sampler.ts`), and calls the
+ * user's probe; `headroom.ts` evaluates both. The host counts as busy until the first sample. A
+ * probe that throws or takes over a second counts as false, and is not called again while it is
+ * pending. Only the first failure in a row is published.
  *
  * The cool-down after a busy period has jitter, so that processes on one host do not start and stop
  * idle work in lockstep.
@@ -14,12 +15,13 @@
  * reports the delay.
  */
 
-import { pause, type Runtime } from "../../base/async/loop.ts";
+import type { Runtime } from "../../base/async/loop.ts";
 import { InvalidOptionsError, messageOf } from "../../base/errors.ts";
 import { publish } from "../../base/events/events.ts";
 import { shown } from "../../base/values/options.ts";
 import type { HeadroomRecord } from "../../task/records/process-records.ts";
-import { type HostMeter, type HostSample, openHostMeter } from "../meter/host-meter.ts";
+import { type HostSample, openHostMeter } from "../meter/host-meter.ts";
+import { type OpenMeter, sampleHost } from "../meter/host-sampler.ts";
 import {
   type HeadroomState,
   judgeHeadroom,
@@ -32,7 +34,6 @@ import {
 import type { ResolvedIdleOptions } from "./idle-options.ts";
 import type { IdleWork } from "./idle-work.ts";
 
-const SAMPLE_MS = 1_000;
 /** The cool-down: how long a busy host must stay calm, plus a random part of the spread below. */
 const CALM_MS_MIN = 5_000;
 const CALM_MS_SPREAD = 4_000;
@@ -48,7 +49,7 @@ export interface HeadroomWatchOptions {
   /** Called after each sample. */
   sampled(): void;
   /** Opens the meter; by default that of the real host. */
-  readonly openMeter?: (() => HostMeter) | undefined;
+  readonly openMeter?: OpenMeter | undefined;
 }
 
 /** Samples the host once a second while {@link HeadroomWatch.run} is running. */
@@ -97,23 +98,24 @@ export class HeadroomWatch {
 
   /** Samples until `signal` aborts. */
   async run(signal: AbortSignal): Promise<void> {
-    const { runtime, openMeter = () => openHostMeter(runtime.clock) } = this.#options;
-    const meter = openMeter();
+    const { runtime, work, openMeter = openHostMeter } = this.#options;
+    let answer = this.#startProbe();
+    const sampled = (sample: HostSample, isEarly: boolean) => {
+      // The probe has a whole second, even if the sampler was running before this watch.
+      if (isEarly && this.#isProbePending) return;
+      this.#takeSample(sample, answer());
+      if (!signal.aborted) answer = this.#startProbe();
+    };
     try {
-      while (!signal.aborted) {
-        const answer = this.#startProbe();
-        await pause(runtime, SAMPLE_MS, signal);
-        if (!signal.aborted) this.#takeSample(meter, answer());
-      }
+      const listener = { exceptsOwn: () => work.ranSinceAsked(), sampled };
+      await sampleHost(runtime.clock, openMeter, listener, signal);
     } finally {
-      meter.close();
       this.#state = undefined;
     }
   }
 
-  #takeSample(meter: HostMeter, probe: ProbeAnswer): void {
-    const { runtime, limits, work } = this.#options;
-    const sample = meter.sample(work.ranSinceAsked());
+  #takeSample(sample: HostSample, probe: ProbeAnswer): void {
+    const { runtime, limits } = this.#options;
     this.#sample = sample;
     this.#sampledAt = runtime.clock.now();
     if (limits) {

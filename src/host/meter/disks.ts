@@ -38,6 +38,8 @@ interface Sample {
 
 /** Measures from call to call how much others wait for disks. */
 export class DiskMeter {
+  /** What the last call of {@link sample} would have returned without `own`. */
+  waitOfAll: number | undefined;
   readonly #read: ReadText;
   readonly #files: readonly string[];
   #last: Sample;
@@ -62,14 +64,16 @@ export class DiskMeter {
     const before = this.#last;
     const now = this.#readCounters(at, own);
     this.#last = now;
+    this.waitOfAll = undefined;
     if (now.waited.size === 0) return undefined;
     const waited = (file: string) => {
       const ms = now.waited.get(file) ?? 0;
       return clampShare((ms - (before.waited.get(file) ?? ms)) / Math.max(1, at - before.at));
     };
+    this.waitOfAll = Math.max(...[...now.waited.keys()].map(waited));
     if (own) return waited(HOST_PRESSURE_FILE) * this.#othersShare(before.moved, now.moved);
     this.#ownUnwrittenKib = 0;
-    return Math.max(...[...now.waited.keys()].map(waited));
+    return this.waitOfAll;
   }
 
   #readCounters(at: number, own: readonly number[] | undefined): Sample {

@@ -26,6 +26,13 @@ export interface HostSample {
    * processes. Absent if the system does not report it.
    */
   readonly diskWait?: number | undefined;
+  /** Like `diskWait`, but always with this process and its children. */
+  readonly diskWaitAll?: number | undefined;
+}
+
+/** What a sample that was taken with `exceptOwn` would have been without it. */
+export function withOwnLoad(sample: HostSample): HostSample {
+  return { ...sample, cpuOthers: sample.cpuUsed, diskWait: sample.diskWaitAll };
 }
 
 /** Measures the host between samples. */
@@ -80,6 +87,7 @@ export function openHostMeter(clock: Clock): HostMeter {
         memoryFree: memoryFree(readKernelFile, cgroups),
         eventLoopDelayMs: lateness.take(),
         diskWait: disks.sample(last.at, children?.family),
+        diskWaitAll: disks.waitOfAll,
       };
     },
     close: () => lateness.stop(),
