@@ -12,6 +12,7 @@ import { InvalidOptionsError } from "../base/errors.ts";
 import { limitsOfTasks } from "../broker/limits/declare-limits.ts";
 import type { Store } from "../store/store.ts";
 import { StoreClosedError } from "../store/store-errors.ts";
+import { ADDED_TO, signatureOf } from "../task/define/app-definition.ts";
 import type { RegisteredTask } from "../task/define/task.ts";
 import type { LayoutMonitor } from "../task/processes/layout-monitor.ts";
 import { type AppPlan, layoutNeedsOf, requireTasks } from "./app-options.ts";
@@ -39,6 +40,8 @@ export class TaskAdder {
   declared: Declared;
   readonly #deps: AdderDeps;
   readonly #calls = new PendingCalls();
+  /** That of the app before its first added task. */
+  #signature: string | undefined;
   #lastCall: Promise<unknown> = Promise.resolve();
 
   constructor(deps: AdderDeps, declared: Declared) {
@@ -76,7 +79,9 @@ export class TaskAdder {
     this.declared = declared;
     const served = next.served.filter((task) => !known.has(task));
     bind(tasks, served);
-    // `testApp({ app })` opens the definition again. What a test adds ends with that test.
+    this.#signature ??= signatureOf(definition);
+    for (const task of tasks) ADDED_TO.set(task, this.#signature);
+    // Commands and `testApp({ app })` read the definition. What a test adds ends with that test.
     if (!isTestApp(plan))
       Reflect.set(definition, "tasks", [...(definition.tasks ?? []), ...unknown]);
     warnOfNoRetries(tasks, plan);

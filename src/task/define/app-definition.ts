@@ -4,12 +4,25 @@
  * or to override options before the app is created.
  */
 import { processWide } from "../../base/process/process-wide.ts";
+import { digestOf } from "../../base/values/digest.ts";
 import type { RegisteredTask } from "./task.ts";
 
 /** The options of `createApp`. `app/app.ts` adds the other fields, whose types are out of reach. */
 export interface AppDefinition {
   readonly tasks?: readonly RegisteredTask[];
+  readonly name?: string;
 }
+
+/**
+ * Describes an app by the name and tasks that `createApp` gets. An isolated runner loads the user's
+ * modules again, and recognizes by it the app to which its task will be added.
+ */
+export function signatureOf({ name = "", tasks = [] }: AppDefinition): string {
+  return digestOf([name, ...tasks.map((task) => task.name)]);
+}
+
+/** For each task from `app.addTasks`, the signature of that app. */
+export const ADDED_TO: WeakMap<RegisteredTask, string> = new WeakMap();
 
 /**
  * The property in which an app, and the promise from `createApp`, holds its options. The symbol is

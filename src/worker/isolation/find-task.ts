@@ -3,14 +3,14 @@
  * handler. A function cannot be sent there, so the worker sends the task's name and the modules
  * that may export it. The runner imports them in order until it finds the task.
  *
- * Such a module often calls `createApp` when it is loaded. If that app lists the task, its options
- * are overridden here, so that it uses the worker's store and declares no schedules.
+ * Such a module often calls `createApp` when it is loaded. If the task belongs to that app, its
+ * options are overridden here, so that it uses the worker's store and declares no schedules.
  */
 
 import { existsSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { firstFew } from "../../base/text/first-few.ts";
-import { APP_OVERRIDE } from "../../task/define/app-definition.ts";
+import { APP_OVERRIDE, signatureOf } from "../../task/define/app-definition.ts";
 import { loadFailureText } from "../../task/define/compiler.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import { exportedTask, importModule, isTask } from "../../task/define/task-module.ts";
@@ -34,11 +34,13 @@ const NO_STORE = { store: "memory:", middleware: [{ enqueue: refuseEnqueue }] };
  * @throws TaskNotLoadableError (`TASK_NOT_LOADABLE`) with the reason for each module.
  */
 export async function findTask(location: TaskLocation): Promise<RegisteredTask> {
-  const { name, store, inTest } = location;
+  const { name, store, inTest, addedTo } = location;
   // A command-line flag may have given the worker another store than the module names.
   APP_OVERRIDE.change = (options) => {
-    // Only the app that lists the task is the worker's. In a test, every app is overridden.
-    if (!inTest && !options.tasks?.some((task) => task.name === name)) return options;
+    // Only the app that has the task is the worker's. In a test, every app is overridden.
+    const isListed = options.tasks?.some((task) => task.name === name);
+    const isAdded = addedTo !== undefined && addedTo === signatureOf(options);
+    if (!inTest && !isListed && !isAdded) return options;
     if (store === undefined) return { ...options, schedules: [], ...NO_STORE };
     // If the module configures the same store, keep that: it has credentials, which the URL lacks.
     const isSameStore = typeof options.store === "object" && options.store.url === store;

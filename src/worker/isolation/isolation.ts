@@ -18,6 +18,7 @@ import { PackageReplacedError } from "../../base/package-folder.ts";
 import type { CancelTimer } from "../../base/time/clock.ts";
 import type { BytesMax } from "../../base/values/payload.ts";
 import { asWorkerTrouble } from "../../task/attempts/worker-trouble.ts";
+import { ADDED_TO } from "../../task/define/app-definition.ts";
 import type { HttpContextFields, TaskContext } from "../../task/define/context.ts";
 import { resolveIsolate } from "../../task/define/isolate.ts";
 import { again, retryAt, snooze } from "../../task/define/outcome.ts";
@@ -187,7 +188,8 @@ export class Isolation {
     if (known) return known;
     const isolate = resolveIsolate(task.isolate);
     const { memoryBytes } = this.#deps.options;
-    const worker = { store: this.#deps.store.url, inTest: this.#deps.inTest };
+    const { store, inTest } = this.#deps;
+    const worker = { store: store.url, inTest, addedTo: ADDED_TO.get(task) };
     const isolated: IsolatedSetup | "inline" = isolate
       ? {
           make: { kind: isolate.kind, memoryBytes: isolate.memoryBytes ?? memoryBytes },

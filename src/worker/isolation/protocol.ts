@@ -33,6 +33,8 @@ export interface TaskLocation {
   readonly store?: string | undefined;
   /** Whether the worker belongs to a test app. */
   readonly inTest?: boolean;
+  /** If the task came from `app.addTasks`: the signature of that app. */
+  readonly addedTo?: string | undefined;
 }
 
 /**

@@ -139,6 +139,35 @@ test("loading: a runner has the flags of its worker, and a module may lie in any
   expect(JSON.parse(stdout)).toEqual([seen, seen, seen]);
 });
 
+test("loading: the app of an added task gets its worker's store, and no other app does", async () => {
+  await using made = await makeDirectory();
+  await mkdir(made.directory);
+  const etask = JSON.stringify(new URL("../../../dist/index.js", import.meta.url).href);
+  await writeFile(
+    join(made.directory, "app.mjs"),
+    `import { createApp, defineTask } from ${etask};
+     export const app = await createApp({ store: "memory:" });
+     const plain = defineTask({ name: "plain", run: () => {} });
+     const foreign = defineTask({ name: "foreign", run: () => {} });
+     export const other = await createApp({ store: "memory:", tasks: [foreign] });
+     const tried = (task) => task.delay().then(() => "enqueued", ({ code }) => code);
+     const run = () => Promise.all([plain, foreign].map(tried));
+     export const apart = defineTask({ name: "apart", isolate: "thread", run });
+     await app.addTasks([plain, apart]);`,
+  );
+  await writeFile(
+    join(made.directory, "main.mjs"),
+    `import { app, apart, other } from "./app.mjs";
+     await app.createWorker().start();
+     console.log(JSON.stringify(await (await apart.delay()).result()));
+     await Promise.all([app.close(), other.close()]);`,
+  );
+  const program = [join(made.directory, "main.mjs")];
+  const { stdout } = await promisify(execFile)(process.execPath, program);
+  // A runner cannot reach its worker's memory, so it refuses what would be lost.
+  expect(JSON.parse(stdout)).toEqual(["NOT_IN_RUNNER", "enqueued"]);
+});
+
 test("loading: isolate is a thing of the definition alone", async () => {
   await using world = await startWorker([inline]);
   const options = { isolate: "thread" } as object;

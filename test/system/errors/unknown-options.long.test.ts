@@ -89,6 +89,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
   AppPromise: [["close", BAD]],
   App: [
     ["close createBeat createWorker erase", BAD],
+    ["addTasks", [], BAD],
     ["handle", ID, BAD],
     ["enqueue", "job", 1, BAD],
     ["enqueue", "job", 1, {}, BAD],
@@ -230,7 +231,7 @@ const WITHOUT_ROW = {
     TestApp.close TestApp.enqueued TestApp.skip TestApp.steps TestApp.until VirtualClock.*
     Callback.result chain createSeededRandom createVirtualClock group isEtaskError retryAt snooze
     DurableChatTransport.stop StreamWriter.write StepFailedError.cause.toString toolCallKey
-    messageWriter MessageWriter.write`,
+    messageWriter MessageWriter.write isDirective`,
   "is called by a web framework": `
     Dashboard.fetch Dashboard.node Probe.fetch Probe.node TaskFeed.fetch TaskFeed.node
     ChatHandler.fetch createChatHandler().node`,
@@ -243,7 +244,8 @@ const WITHOUT_ROW = {
     BaseTask.onFailed LimitOptions.cost ReplayCheckOptions.* RpcTask.run
     Codec.* Middleware.* PurgeOptions.* RetryOptions.* TaskExtension.* Telemetry.* UndoOptions.*
     UndoIfUnsureOptions.* UniqueOptions.* action again base handleOf next options work
-    BaseTask.tags KeyedOptions.tags encrypt().* db db.* use`,
+    BaseTask.tags KeyedOptions.tags encrypt().* db db.* use
+    RegisteredTask.* tasks.onFailed`,
   "is the contract between etask and its drivers": `
     EmbeddedStore.* Enqueuer.* EtcdStore.* MemoryStorage.* PendingDeposit.* Store.* StoreInbox.*
     StoreRequests.* StoreUpkeep.*`,
