@@ -353,10 +353,11 @@ export class App implements AsyncDisposable {
   }
 
   /**
-   * Adds tasks to the open app, as if `createApp` had listed them. Once it resolves, their `delay()`
-   * works, and workers that are created from then on run them. A call that rejects adds nothing.
+   * Adds tasks to the open app, as if `createApp` had listed them. Once it resolves, their
+   * `delay()` works, and workers that are created from then on run them. A call that rejects adds
+   * nothing.
    *
-   * @throws TaskDuplicateError (`TASK_DUPLICATE`) when another task of the app has one of the names.
+   * @throws TaskDuplicateError (`TASK_DUPLICATE`) when another task of the app has such a name.
    * @throws StoreClosedError (`STORE_CLOSED`) when the app is closed.
    * @throws the errors about tasks and limits that are listed for `createApp`.
    */
