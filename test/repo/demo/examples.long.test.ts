@@ -12,6 +12,7 @@ const SAYS: Readonly<Record<string, RegExp>> = {
   "recovery.ts": /^shipped with ch_81; charges: 1$/,
   "renamed-step.ts": /^shipped to Ben$/,
   "loop.ts": /^3 mails, ready after 3 polls$/,
+  "bullmq.ts": /^order 7 is shipped; charges: 1$/,
   "run-again.ts": /^100 payouts to 100 people$/,
   "social.ts": /^published: Hello, world; slots in use: 1$/,
   "failure.ts": /^cancel: requested, then cancelled$/,
