@@ -310,12 +310,13 @@ export function jobOf(owner: JobOwner, queue: StoredQueue, task: TaskView, run?:
   const reason = task.error?.message ?? failures.at(-1)?.error?.message;
   job.timestamp = input.opts.timestamp ?? task.createdAt.getTime();
   job.attemptsMade = attemptsMadeOf(task);
-  job.attemptsStarted = task.attempt + task.snoozed + Math.max(0, input.attemptsOffset ?? 0);
+  job.attemptsStarted = Math.max(0, task.attempt + task.snoozed - (input.limited ? 1 : 0));
   job.stalledCounter = task.attempts.filter(({ outcome }) => outcome === "worker-lost").length;
   job.stacktrace = lastStacks(stacks, input.opts);
   job.progress = unpack(task.progress?.detail ?? 0);
   job.returnvalue = unpack(task.result);
-  if (task.startedAt) Object.assign(job, { processedOn: task.startedAt.getTime(), delay: 0 });
+  if (task.startedAt && job.attemptsStarted > 0)
+    Object.assign(job, { processedOn: task.startedAt.getTime(), delay: 0 });
   if (task.finishedAt) job.finishedOn = task.finishedAt.getTime();
   if (task.state === "cancelled") job.failedReason = task.cancel?.reason ?? task.state;
   else if (reason !== undefined) job.failedReason = reason;

@@ -3,12 +3,13 @@
  *
  * A task gets its limits when it is enqueued, but only a Worker knows the limiter. So a job is
  * added without a limit, which also costs nothing in a queue without a limiter. When a Worker with
- * a limiter takes such a job, it starts the task over with `limited` in its input, for which the
- * definition has a limit. Each Worker sets that limit's number when it starts.
+ * a limiter takes such a job, it snoozes the task, and then edits `limited` into its input, for
+ * which the definition has a limit. If the Worker dies in between, the snooze ends, and the next one
+ * repeats this. Each Worker sets the limit's number when it starts.
  */
-import type { App, LimitOptions } from "../index.ts";
+import { type App, type LimitOptions, type Snooze, snooze } from "../index.ts";
 import { invalid, requireKnown } from "./refusals.ts";
-import { inputOf } from "./stored-job.ts";
+import { GETS_LIMIT, inputOf } from "./stored-job.ts";
 import type { RateLimiterOptions } from "./types.ts";
 
 const COUNT_MAX = 1_000;
@@ -35,6 +36,19 @@ export function rateOf(limiter: RateLimiterOptions | undefined): string {
   const count = Math.min(Math.floor(max) * Math.ceil(PERIOD_MS_MIN / duration), COUNT_MAX);
   const periodMs = Math.ceil((duration * count) / Math.floor(max));
   return `${count}/${Math.max(periodMs, PERIOD_MS_MIN)}ms`;
+}
+
+/** The outcome for a job that lacks the limit. Call {@link addLimit} once it is stored. */
+export function snoozeForLimit(): Snooze {
+  return snooze("10s", GETS_LIMIT);
+}
+
+/** Gives the limit to a task that was snoozed for it, and makes it ready. */
+export async function addLimit(app: App, id: string): Promise<void> {
+  const task = await app.tasks.get(id);
+  if (task?.state !== "scheduled" || task.waitsFor !== GETS_LIMIT) return;
+  const input = { ...inputOf(task.input), limited: true };
+  await app.tasks.edit(id, { input, in: 0, ifRevision: task.revision });
 }
 
 /** Whether the Worker of the queue that has started last has a limiter. */

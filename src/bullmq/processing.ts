@@ -7,8 +7,9 @@ import { asError, isKind, RATE_LIMITED, RateLimitError } from "./errors.ts";
 import { isFinalInEtask, retryPauseMs, withHints } from "./failures.ts";
 import { Job, type JobOwner, type JobRun, jobOf, lastStacks } from "./job.ts";
 import { ATTEMPTS_MAX, delayMs } from "./job-options.ts";
+import { addLimit, snoozeForLimit } from "./limiter.ts";
 import { type JobInput, keepOf, pack } from "./stored-job.ts";
-import type { StoredQueue } from "./stored-queue.ts";
+import { isOvertaken, type StoredQueue } from "./stored-queue.ts";
 import type { FinishedStatus, Untyped, WorkerOptions } from "./types.ts";
 
 /** Does a job. `signal` aborts when it is cancelled, or when its Worker has lost it. */
@@ -41,6 +42,8 @@ export class Processing {
   readonly #processor: Processor;
   /** By {@link keyOf}. */
   readonly #attempts = new Map<string, Attempt>();
+  /** The tasks that are being snoozed to get the limit. */
+  readonly #unlimited = new Set<string>();
   #isAbandoned = false;
 
   constructor(worker: ProcessingWorker, queue: StoredQueue, processor: Processor) {
@@ -57,12 +60,13 @@ export class Processing {
   /** The handler of a task that etask's worker `workerId` has taken. */
   async run(input: JobInput, ctx: TaskContext, workerId: string): Promise<unknown> {
     const run: JobRun = { ctx, isOver: false, lines: 0 };
+    if (this.#worker.opts.limiter && !input.limited) {
+      this.#unlimited.add(ctx.id);
+      return snoozeForLimit();
+    }
     const isFresh = ctx.attempt === 1 && !input.attemptsOffset;
     const job = (!isFresh && (await this.#storedJob(run))) || this.#freshJob(input, run);
     if (this.#isAbandoned) return snooze(0);
-    if (this.#worker.opts.limiter && !input.limited) {
-      return again({ ...input, limited: true, attemptsOffset: job.attemptsMade });
-    }
     const cancel = this.#processor.length === 1 ? undefined : new AbortController();
     const attempt: Attempt = { job, run, cancel };
     const key = keyOf({ worker: workerId, id: ctx.id, attempt: ctx.attempt });
@@ -81,7 +85,11 @@ export class Processing {
 
   /** Emits the event of an attempt whose outcome etask has stored. */
   finished(event: Events["etask:task:finished"]): void {
-    const { state, failure } = event;
+    const { id, state, failure } = event;
+    if (this.#unlimited.delete(id)) {
+      const report = (error: unknown) => isOvertaken(error) || this.#worker.emit("error", error);
+      this.#worker.use(({ app }) => addLimit(app, id)).catch(report);
+    }
     const attempt = this.#attempts.get(keyOf(event));
     // The job may already run again after a snooze, which has the same number.
     if (!attempt || (state === "snoozed" && !attempt.end)) return;
@@ -169,8 +177,9 @@ export class Processing {
     // In BullMQ, a job that was not moved before such an error stalls, and then runs again.
     if (error.name === "DelayedError" || error.name === "WaitingError") return snooze("30s");
     const pauseMs = await retryPauseMs(job, error, this.#worker.opts.settings?.backoffStrategy);
-    if (pauseMs !== undefined && run.ctx.attempt >= ATTEMPTS_MAX) {
-      return again({ ...input, attemptsOffset: job.attemptsMade + 1 });
+    if (pauseMs !== undefined && (job.attemptsMade + 1) % ATTEMPTS_MAX === 0) {
+      // A new round gets as many attempts again. etask does not count the one that begins it.
+      return again({ ...input, attemptsOffset: (input.attemptsOffset ?? 0) + 1 });
     }
     attempt.end = { error, pauseMs: pauseMs ?? 0 };
     if (isFinalInEtask(error) || run.ctx.signal.aborted) throw error;

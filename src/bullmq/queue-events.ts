@@ -4,7 +4,7 @@ import { coalesced, persist } from "./background.ts";
 import { hasLimiter } from "./limiter.ts";
 import { QueueBase } from "./queue-base.ts";
 import { unsupported, warn } from "./refusals.ts";
-import { attemptsMadeOf, inputOf, isRemoved, stateOf, unpack } from "./stored-job.ts";
+import { attemptsMadeOf, GETS_LIMIT, inputOf, isRemoved, stateOf, unpack } from "./stored-job.ts";
 import type { StoredQueue } from "./stored-queue.ts";
 import type { JobProgress, QueueEventsOptions, Untyped } from "./types.ts";
 
@@ -119,7 +119,7 @@ export class QueueEvents<Result = Untyped> extends QueueBase<
       return;
     }
     const { state, progress, dueAt } = task;
-    const isSilent = state === "running" ? await this.#getsLimit(queue, task) : isRemoved(task);
+    const isSilent = isRemoved(task) || (await this.#getsLimit(queue, task));
     const shown = stateOf(task) === "waiting" ? "wait" : stateOf(task);
     const now = { jobId, state, shown, isSilent, dueAt: dueAt?.getTime() };
     const detail = JSON.stringify(progress?.detail);
@@ -134,15 +134,16 @@ export class QueueEvents<Result = Untyped> extends QueueBase<
     const hasMoved = before
       ? state !== before.state || now.dueAt !== before.dueAt
       : kind !== "progress";
-    const isLimiterRound = state === "running" ? isSilent : before?.isSilent && state === "pending";
-    if (!hasMoved || (isLimiterRound && !isNew)) return;
     // A worker in the producer's process may take a task in the commit that creates it.
     if (isNew && state === "running") emit("waiting");
-    if (state !== "running" || !isSilent) emitState(task, isNew ? undefined : before, emit);
+    const isLimiterRound = state === "pending" ? before?.isSilent : isSilent && !task.finishedAt;
+    if (isNew && state !== "running") emitState(task, undefined, emit);
+    else if ((hasMoved || isNew) && !isLimiterRound) emitState(task, before, emit);
   }
 
   async #getsLimit({ app, key }: StoredQueue, task: TaskView): Promise<boolean> {
-    if (inputOf(task.input).limited) return false;
+    if (task.state === "scheduled") return task.waitsFor === GETS_LIMIT;
+    if (task.state !== "running" || inputOf(task.input).limited) return false;
     if (performance.now() - this.#limiter.checkedAt > LIMITER_CHECK_MS) {
       this.#limiter = { isSet: await hasLimiter(app, key), checkedAt: performance.now() };
     }

@@ -16,6 +16,9 @@ export interface JobInput {
   readonly attemptsOffset?: number;
 }
 
+/** The reason of the snooze in which a task gets the queue's rate limit. */
+export const GETS_LIMIT = "the limiter of its Worker";
+
 const AS_TEXT = "$json";
 const RESERVED_FIELDS = ["__proto__", "$etask.encoded", AS_TEXT];
 const DEPTH_MAX = 90;
@@ -64,8 +67,10 @@ export const TASK_STATES: Readonly<Record<JobType, readonly TaskState[]>> = {
 };
 
 /** The state of a task's job. */
-export function stateOf({ state, input }: TaskView): JobState {
-  if (state === "pending") return inputOf(input).opts.priority ? "prioritized" : "waiting";
+export function stateOf({ state, input, waitsFor }: TaskView): JobState {
+  if (state === "pending" || (state === "scheduled" && waitsFor === GETS_LIMIT)) {
+    return inputOf(input).opts.priority ? "prioritized" : "waiting";
+  }
   if (state === "scheduled") return "delayed";
   if (state === "running") return "active";
   return state === "succeeded" ? "completed" : "failed";

@@ -104,6 +104,37 @@ test("bullmq: a Worker pauses, resumes and changes its concurrency", async () =>
   expect(await queue.getCompletedCount()).toBe(3);
 });
 
+test("bullmq: a limiter that comes, changes or goes applies to jobs that wait", async () => {
+  const { app, queue, work } = await open();
+  await queue.addBulk([1, 2, 3, 4, 5].map((data) => ({ name: "n", data })));
+  const ran: number[] = [];
+  const processor = async (job: Job) => ran.push(job.data);
+  for (const [max, total] of [
+    [1, 1],
+    [3, 3],
+  ] as const) {
+    const worker = work(processor, { limiter: { max, duration: 3_600_000 } });
+    await next(worker, "completed", total - ran.length);
+    await expect.poll(async () => (await app.limits.get("bull-mail")).waiting).toBe(5 - total);
+    await worker.close();
+    expect(ran).toHaveLength(total);
+  }
+  await next(work(processor), "completed", 2);
+  expect(ran).toEqual([1, 2, 3, 4, 5]);
+});
+
+test("bullmq: a job keeps its attempts when it gets a limiter", async () => {
+  const { queue, work } = await open();
+  const first = work(fail);
+  const failed = next(first, "failed");
+  const job = await queue.add("a", {}, { attempts: 2, backoff: 3_600_000 });
+  await failed;
+  await first.close();
+  await job.promote();
+  work(async ({ attemptsMade }) => attemptsMade, { limiter: { max: 5, duration: 100 } });
+  expect(await job.waitUntilFinished()).toBe(1);
+});
+
 test("bullmq: removing successes by count keeps the newest, and all failures", async () => {
   const { queue, work } = await open();
   const opts = { removeOnComplete: 2 };
