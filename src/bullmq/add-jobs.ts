@@ -52,7 +52,7 @@ export async function addJob(queue: StoredQueue, job: NewJob): Promise<string> {
 export async function addJobs(queue: StoredQueue, jobs: readonly NewJob[]): Promise<string[]> {
   const items = jobs.map((job) => ({ ...optionsOf(queue, job), input: job.input }));
   const ids: string[] = [];
-  if (jobs.some(({ tx }) => tx)) {
+  if (jobs.some(({ tx }) => tx) || mayReuseId(jobs)) {
     for (const job of jobs) ids.push(await addJob(queue, job));
     return ids;
   }
@@ -61,6 +61,20 @@ export async function addJobs(queue: StoredQueue, jobs: readonly NewJob[]): Prom
     ids.push(await finish(queue, job, handles[index] as TaskHandle));
   }
   return ids;
+}
+
+/**
+ * Whether a job has the id of an earlier one that may be deduplicated, and then leaves the id free.
+ * `enqueueMany` would combine the two.
+ */
+function mayReuseId(jobs: readonly NewJob[]): boolean {
+  const uncertain = new Set<string>();
+  for (const { input } of jobs) {
+    const { jobId, deduplication } = input.opts;
+    if (jobId && uncertain.has(jobId)) return true;
+    if (jobId && deduplication) uncertain.add(jobId);
+  }
+  return false;
 }
 
 /** Deals with a call that has joined an existing task. */

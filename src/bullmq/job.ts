@@ -1,6 +1,6 @@
 /** A job: a snapshot of its task, and the operations on it. */
 import { isEtaskError, type TaskContext, type TaskView } from "../index.ts";
-import { checkJobOptions, delayMs, PAUSE_MS_MAX } from "./job-options.ts";
+import { backoffOf, checkJobOptions, delayMs, PAUSE_MS_MAX } from "./job-options.ts";
 import { invalid, refuseMethods, requireKnown, unsupported, warn } from "./refusals.ts";
 import { attemptsMadeOf, inputOf, type JobInput, pack, stateOf, unpack } from "./stored-job.ts";
 import { isOvertaken, type StoredQueue } from "./stored-queue.ts";
@@ -63,7 +63,7 @@ export class Job<Data = Untyped, Result = Untyped, Name extends string = string>
     this.id = id;
     this.name = name as Name;
     this.data = unpack(data);
-    this.opts = { attempts: 0, ...opts };
+    this.opts = { attempts: 0, ...opts, ...(opts.backoff && { backoff: backoffOf(opts) }) };
     this.delay = run ? 0 : (opts.delay ?? 0);
     this.priority = opts.priority ?? 0;
     this.timestamp = opts.timestamp ?? Date.now();
@@ -307,10 +307,13 @@ export function jobOf(owner: JobOwner, queue: StoredQueue, task: TaskView, run?:
   const job = new Job(owner, queue.jobId(task.id, input), input, run);
   const failures = task.attempts.filter(({ outcome }) => outcome === "failed");
   const stacks = failures.flatMap(({ error }) => error?.stack ?? []);
-  const reason = task.error?.message ?? failures.at(-1)?.error?.message;
+  // A retry by hand clears the reason. An automatic one, which has a `retryAt`, does not.
+  const last = failures.at(-1);
+  const reason =
+    task.state === "failed" ? task.error?.message : last?.retryAt && last.error?.message;
   job.timestamp = input.opts.timestamp ?? task.createdAt.getTime();
   job.attemptsMade = attemptsMadeOf(task);
-  job.attemptsStarted = Math.max(0, task.attempt + task.snoozed - (input.limited ? 1 : 0));
+  job.attemptsStarted = task.attempt + Math.max(0, task.snoozed - (input.limited ? 1 : 0));
   job.stalledCounter = task.attempts.filter(({ outcome }) => outcome === "worker-lost").length;
   job.stacktrace = lastStacks(stacks, input.opts);
   job.progress = unpack(task.progress?.detail ?? 0);

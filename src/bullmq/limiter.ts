@@ -35,7 +35,9 @@ export function rateOf(limiter: RateLimiterOptions | undefined): string {
   }
   const count = Math.min(Math.floor(max) * Math.ceil(PERIOD_MS_MIN / duration), COUNT_MAX);
   const periodMs = Math.ceil((duration * count) / Math.floor(max));
-  return `${count}/${Math.max(periodMs, PERIOD_MS_MIN)}ms`;
+  const rate = `${count}/${Math.max(periodMs, PERIOD_MS_MIN)}ms`;
+  // `hasLimiter` must be able to tell the highest limiter from none.
+  return rate === UNLIMITED ? `${count}/${PERIOD_MS_MIN + 1}ms` : rate;
 }
 
 /** The outcome for a job that lacks the limit. Call {@link addLimit} once it is stored. */

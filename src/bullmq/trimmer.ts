@@ -17,10 +17,19 @@ export interface Trimmed {
   removeAll(tasks: readonly TaskView[]): Promise<unknown>;
 }
 
+/** A job has ended, after which only `keep` may remain of those that have ended until then. */
+export interface TrimRequest {
+  readonly status: FinishedStatus;
+  readonly keep: KeepJobs;
+  readonly taskId: string;
+  readonly endedAt: number;
+}
+
 /** Trims the ended jobs of one queue. */
 export class Trimmer {
   readonly #queue: Trimmed;
-  readonly #pending = new Map<FinishedStatus, KeepJobs>();
+  /** The last request for each status and `keep`, oldest first. It covers the earlier ones. */
+  readonly #pending = new Map<string, TrimRequest>();
   #passes: Promise<void> = Promise.resolve();
   #timer: NodeJS.Timeout | undefined;
   #pauseMs = PAUSE_MS_MIN;
@@ -29,9 +38,11 @@ export class Trimmer {
     this.#queue = queue;
   }
 
-  /** Notes that a job has ended, after which only `keep` may remain. */
-  request(status: FinishedStatus, keep: KeepJobs, onError: (error: unknown) => void): void {
-    this.#pending.set(status, keep);
+  /** Notes a request for the next pass. */
+  request(request: TrimRequest, onError: (error: unknown) => void): void {
+    const key = `${request.status} ${request.keep.count} ${request.keep.age}`;
+    this.#pending.delete(key);
+    this.#pending.set(key, request);
     this.#timer ??= setTimeout(() => this.flush().catch(onError), this.#pauseMs).unref();
   }
 
@@ -45,16 +56,24 @@ export class Trimmer {
   async #pass(): Promise<void> {
     clearTimeout(this.#timer);
     this.#timer = undefined;
-    const requests = [...this.#pending];
+    const requests = [...this.#pending.values()];
     this.#pending.clear();
-    for (const [status, { count = Infinity, age = Infinity }] of requests) {
+    for (const request of requests) {
       const began = performance.now();
-      const tasks = await this.#queue.ended(status);
+      const tasks = await this.#queue.ended(request.status);
       this.#pauseMs = Math.max(PAUSE_MS_MIN, (performance.now() - began) * PAUSE_FACTOR);
-      const oldest = Number(tasks[0]?.finishedAt) - age * 1_000;
-      await this.#queue.removeAll(
-        tasks.filter(({ finishedAt }, index) => index >= count || Number(finishedAt) < oldest),
-      );
+      await this.#queue.removeAll(surplusOf(tasks, request));
     }
   }
+}
+
+/** The tasks that a request removes. Those that have ended after its job do not count. */
+function surplusOf(newestFirst: TaskView[], { keep, taskId, endedAt }: TrimRequest): TaskView[] {
+  const { count = Infinity, age = Infinity } = keep;
+  const candidates = newestFirst.filter(({ finishedAt }) => Number(finishedAt) <= endedAt);
+  const own = candidates.findIndex(({ id }) => id === taskId);
+  const oldest = endedAt - age * 1_000;
+  return candidates
+    .slice(Math.max(0, own))
+    .filter(({ finishedAt }, index) => index >= count || Number(finishedAt) < oldest);
 }

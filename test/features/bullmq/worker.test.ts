@@ -162,3 +162,27 @@ test.each([undefined, { max: 9, duration: 100 }])(
     expect(seen).toEqual(["added é", "waiting é", "active é", "progress é", "completed é"]);
   },
 );
+
+test("bullmq: a job's count removes no job that has ended after it", async () => {
+  const { queue, work } = await open();
+  await queue.add("old", {});
+  await queue.add("strict", {}, { removeOnComplete: 1 });
+  await queue.add("later", {});
+  await next(
+    work(async () => {}),
+    "completed",
+    3,
+  );
+  expect((await queue.getCompleted()).map(({ name }) => name)).toEqual(["later", "strict"]);
+});
+
+test("bullmq: a deduplicated job leaves its id to a later job of the same bulk", async () => {
+  const { queue } = await open();
+  const deduplication = { id: "x" };
+  await queue.add("first", {}, { deduplication });
+  await queue.addBulk([
+    { name: "duplicate", data: {}, opts: { jobId: "a", deduplication } },
+    { name: "other", data: {}, opts: { jobId: "a" } },
+  ]);
+  expect((await queue.getJob("a"))?.name).toBe("other");
+});
