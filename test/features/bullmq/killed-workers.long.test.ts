@@ -1,0 +1,101 @@
+import { describe, expect, test } from "vitest";
+import * as library from "../../../src/bullmq/index.ts";
+import { createApp } from "../../../src/index.ts";
+import { Program } from "../../support/program.ts";
+import { dropSessions } from "../../support/sessions.ts";
+import { scenarioStores } from "../../system/scenario/stores.ts";
+import type { Stage } from "./judge/player.ts";
+import { startBullMq } from "./judge/real-bullmq.ts";
+
+const RUNNING = 4;
+const KEPT = { removeOnComplete: 100, removeOnFail: 100 };
+
+/** The first four run when their worker is killed. */
+const JOBS = [
+  { name: "default", data: {}, opts: KEPT },
+  { name: "one attempt", data: {}, opts: { ...KEPT, attempts: 1 } },
+  { name: "backoff", data: {}, opts: { ...KEPT, attempts: 2, backoff: 86_400_000 } },
+  { name: "fails once", data: {}, opts: { ...KEPT, attempts: 2 } },
+  { name: "waiting", data: {}, opts: KEPT },
+];
+
+/** The kill has used up no attempt, and has started no backoff. */
+const OUTCOMES = JOBS.map(({ name }) => ({
+  name,
+  state: "completed",
+  returnvalue: `${name} is done`,
+  attemptsMade: name === "fails once" ? 2 : 1,
+}));
+
+/** A worker whose jobs never end. */
+function doomed(module: string, options: object): string {
+  return `const { Worker } = ${module};
+    let running = 0;
+    const run = () => new Promise(() => console.log("running", ++running));
+    new Worker("mail", run, ${JSON.stringify({ ...options, concurrency: RUNNING })});`;
+}
+
+/** Kills a worker in mid-job, and returns what another worker makes of the jobs. */
+async function outcomesAfterKill(
+  { library: { Queue, Worker }, options }: Stage,
+  start: () => Program,
+  expireLease: () => Promise<void>,
+) {
+  const queue = new Queue("mail", options);
+  const jobs = await queue.addBulk(JOBS);
+  await using victim = start();
+  await victim.line(new RegExp(`running ${RUNNING}`));
+  victim.signal("SIGKILL");
+  expect(await victim.ended).toBe("SIGKILL");
+  await expireLease();
+
+  const runs: string[] = [];
+  const heir = new Worker(
+    "mail",
+    async ({ name, attemptsMade }) => {
+      runs.push(name);
+      if (name === "fails once" && attemptsMade === 0) throw new Error("Not yet.");
+      return `${name} is done`;
+    },
+    { ...options, stalledInterval: 100 },
+  );
+  try {
+    const states = () => Promise.all(jobs.map((job) => job.getState()));
+    const hasEnded = (state: string) => state === "completed" || state === "failed";
+    await expect.poll(async () => (await states()).every(hasEnded)).toBe(true);
+    expect(runs.sort()).toEqual([...JOBS.map(({ name }) => name), "fails once"].sort());
+    return await Promise.all(
+      jobs.map(async ({ id }) => {
+        const job = await queue.getJob(String(id));
+        const { name, returnvalue, attemptsMade } = job ?? {};
+        return { name, state: await job?.getState(), returnvalue, attemptsMade };
+      }),
+    );
+  } finally {
+    await heir.close();
+    await queue.close();
+  }
+}
+
+test("BullMQ runs the jobs of a killed worker again, also those with one attempt", async () => {
+  await using bullMq = await startBullMq();
+  const text = doomed(`require("./bench/peers/packages/node_modules/bullmq")`, {
+    ...bullMq.options,
+    lockDuration: 500,
+    skipStalledCheck: true,
+  });
+  const start = () => new Program(["-e", text]);
+  expect(await outcomesAfterKill(bullMq, start, async () => {})).toEqual(OUTCOMES);
+});
+
+describe.each(scenarioStores)("$name", ({ open }) => {
+  test("the jobs of a killed worker end as they do on BullMQ", async () => {
+    await using store = await open();
+    await using app = await createApp({ store: store.url, logger: false });
+    const text = doomed(`await import("etask/bullmq")`, {});
+    const start = () =>
+      new Program(["--input-type=module", "-e", text], { ETASK_STORE: store.url });
+    const stage = { library, options: { app } };
+    expect(await outcomesAfterKill(stage, start, () => dropSessions(app))).toEqual(OUTCOMES);
+  });
+});
