@@ -31,7 +31,7 @@ const { values, number } = readOptions(import.meta.url, {
 });
 
 await runMain(async () => {
-  const queues = ENTRANTS.filter(({ name }) => name !== "dbos");
+  const queues = ENTRANTS.filter(({ name }) => name !== "dbos" && name !== "bullmq-layer");
   const contenders = chosen("only", values.only, queues);
   const seconds = number("seconds", SLICE_SECONDS, 3_600);
   const rounds = number("rounds", 0, 100);

@@ -1,5 +1,6 @@
 import type { Contender } from "./contender.ts";
 import { bullMqContenders } from "./contenders/bullmq.ts";
+import { bullMqLayer } from "./contenders/bullmq-layer.ts";
 import { celeryContenders } from "./contenders/celery.ts";
 import { etaskContenders } from "./contenders/etask.ts";
 import { graphileContenders } from "./contenders/graphile.ts";
@@ -10,6 +11,7 @@ import { rawLmdbContenders } from "./contenders/raw-lmdb.ts";
 /** Everyone who takes part, in the order of each round. */
 export const CONTENDERS: readonly Contender[] = [
   ...etaskContenders,
+  bullMqLayer,
   ...bullMqContenders,
   ...graphileContenders,
   pgBoss,

@@ -130,11 +130,11 @@ export const bullMqContenders: readonly Contender[] = [
 ];
 
 /** BullMQ's classes for one kind of server, and what they take as their `connection`. */
-interface Backend {
+export interface Backend {
   readonly bull: BullMq;
-  connect(): object;
+  connect(): object | undefined;
   /** Closes what BullMQ was given, which it leaves open. */
-  disconnect(): void;
+  disconnect(): void | Promise<void>;
 }
 
 async function backendOf(connection: Connection): Promise<Backend> {
@@ -162,9 +162,13 @@ async function backendOf(connection: Connection): Promise<Backend> {
   };
 }
 
-/** The client of `program.ts`. It reads a queue's events only once it awaits a result there. */
+/** The client of `program.ts`. */
 export async function open(connection: Connection): Promise<Client> {
-  const { bull, connect, disconnect } = await backendOf(connection);
+  return clientOf(await backendOf(connection));
+}
+
+/** A client that reads a queue's events only once it awaits a result there. */
+export function clientOf({ bull, connect, disconnect }: Backend): Client {
   const { Queue, Worker, QueueEvents, FlowProducer } = bull;
   const queues = new Map<string, BullQueue>();
   const events = new Map<string, Promise<BullEvents>>();
@@ -222,7 +226,7 @@ export async function open(connection: Connection): Promise<Client> {
       await workflows?.close();
       for (const opened of events.values()) await (await opened).close();
       for (const queue of queues.values()) await queue.close();
-      disconnect();
+      await disconnect();
     },
   };
 }

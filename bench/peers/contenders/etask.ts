@@ -93,7 +93,8 @@ export const etaskContenders: readonly Contender[] = [
   },
 ];
 
-async function etaskVersion(): Promise<string> {
+/** The version of this checkout, for the results. */
+export async function etaskVersion(): Promise<string> {
   const text = await readFile(new URL("../../../package.json", import.meta.url), "utf8");
   return `etask ${(JSON.parse(text) as { version: string }).version}`;
 }
