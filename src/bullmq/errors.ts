@@ -42,7 +42,7 @@ export class RateLimitError extends Error {
 
 /** Whether an error is of this class, or of BullMQ's own class of that name. */
 export function isKind(error: Error, kind: new () => Error, name: string): boolean {
-  return error instanceof kind || error.name === name;
+  return error.name === name || error instanceof kind;
 }
 
 /** Makes an `Error` of whatever was thrown. */
