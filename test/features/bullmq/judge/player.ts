@@ -58,7 +58,7 @@ export class Player implements AsyncDisposable {
     this.#ordered = ordered;
     this.#limited = limited;
     this.#queue = new library.Queue<Script>(name, queueOptions);
-    this.#processor = new Processor(library, this.#queue);
+    this.#processor = new Processor(library, this.#queue, ordered);
     this.#scheduled = new library.Queue(`${name} scheduled`, queueOptions);
     this.#scheduledWorker = new library.Worker(`${name} scheduled`, async () => {}, options);
     this.#scheduledWorker.on("completed", (job) => {

@@ -22,10 +22,12 @@ export class Processor {
   /** A run with the act `hold` resolves `started`, and waits for `released`. */
   hold = { started: createDeferred<void>(), released: createDeferred<void>() };
   readonly #turns = new Map<string, number>();
+  readonly #ordered: boolean;
   readonly #library: Library;
   readonly #queue: Layer.Queue<Script>;
 
-  constructor(library: Library, queue: Layer.Queue<Script>) {
+  constructor(library: Library, queue: Layer.Queue<Script>, ordered: boolean) {
+    this.#ordered = ordered;
     this.#library = library;
     this.#queue = queue;
   }
@@ -47,8 +49,8 @@ export class Processor {
       await job.updateProgress(turn % 2 === 0 ? 10 + turn : { turn });
       await job.log(`turn ${turn}`);
     }
-    // Real time: jobs that end in the same millisecond have no order, which removal by count needs.
-    await sleep(2);
+    // Real time. Difference: jobs that last under 50 ms are taken ahead, and may change places.
+    if (this.#ordered) await sleep(55);
     switch (act) {
       case "throw":
         throw new Error(`${tag} failed in turn ${turn}`);
