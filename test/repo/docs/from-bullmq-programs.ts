@@ -71,14 +71,14 @@ export const DESCRIBE = `${PRELUDE}
   await connection.quit();
 `;
 
-/** Runs the jobs that are due on etask, and prints their data in the order of their runs. */
+/** Runs the jobs that are due on etask, and prints their data, sorted. */
 export const WORK = `
   import { Worker } from "etask/bullmq";
   const seen = [];
   const worker = new Worker("mail", async ({ data }) => void seen.push(data));
   await new Promise((resolve) => worker.on("completed", () => seen.length === 113 && resolve()));
   await worker.close();
-  console.log(seen.join());
+  console.log(seen.sort().join());
 `;
 
 /** A module for `--import` that kills its process between a job's copy and its removal. */

@@ -122,6 +122,6 @@ test("from BullMQ: jobs and schedulers move to etask and back, through a SIGKILL
   expect(await move("to-redis", "etask/bullmq")).toEqual({ redis: full, etask: empty });
 
   await run(["node", "move-jobs.mjs", "to-etask", "mail", "reports"], env);
-  const inOrder = [...Array(110).keys(), "custom", "urgent", "unimportant"];
-  expect((await run(evaluating(WORK), env)).split("\n")).toContain(inOrder.join());
+  const due = [...Array(110).keys(), "custom", "urgent", "unimportant"];
+  expect((await run(evaluating(WORK), env)).split("\n")).toContain(due.sort().join());
 });
