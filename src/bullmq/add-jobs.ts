@@ -15,14 +15,13 @@ export interface NewJob {
 /** Checks a job, and copies its data as it is now. */
 export function newJob(name: string, data: unknown, given: JobsOptions): NewJob {
   checkJobOptions(given);
-  const { tx, ...rest } = given;
-  // A handler's context does not have the time at which its task was created.
-  const opts = { ...rest, timestamp: rest.timestamp ?? Date.now() };
+  const { tx, ...opts } = given;
   if (opts.sizeLimit && Buffer.byteLength(JSON.stringify(data) ?? "") > opts.sizeLimit) {
     throw new Error(`The size of job ${name} exceeds the limit ${opts.sizeLimit} bytes`);
   }
   const stored = pack(data === undefined ? {} : data);
-  return { input: { name: String(name), data: stored, opts: pack(opts) as JobsOptions }, tx };
+  const input = { name: String(name), data: stored, opts: pack(opts) as JobsOptions };
+  return { input: { ...input, timestamp: opts.timestamp ?? Date.now() }, tx };
 }
 
 /** Refuses options that the queue's store cannot afford. */

@@ -19,5 +19,5 @@ export { QueueBase, type TypedEmitter } from "./queue-base.ts";
 export { QueueEvents, type QueueEventsListener } from "./queue-events.ts";
 export { QueueGetters } from "./queue-getters.ts";
 export { FlowProducer } from "./refusals.ts";
-export type * from "./types.ts";
+export * from "./types.ts";
 export { Worker, type WorkerListener } from "./worker.ts";

@@ -66,7 +66,7 @@ export class Job<Data = Untyped, Result = Untyped, Name extends string = string>
     this.opts = { attempts: 0, ...opts, ...(opts.backoff && { backoff: backoffOf(opts) }) };
     this.delay = run ? 0 : (opts.delay ?? 0);
     this.priority = opts.priority ?? 0;
-    this.timestamp = opts.timestamp ?? Date.now();
+    this.timestamp = input.timestamp ?? Date.now();
     this.queueQualifiedName = owner.qualifiedName;
     if (opts.deduplication) this.deduplicationId = opts.deduplication.id;
     if (scheduler !== undefined) this.repeatJobKey = scheduler;
@@ -176,6 +176,11 @@ export class Job<Data = Untyped, Result = Untyped, Name extends string = string>
     return 0;
   }
 
+  /** Does nothing: a job stays with its Worker for as long as that process lives. */
+  async extendLock(_token: string, _duration: number): Promise<number> {
+    return this.#run && !this.#run.isOver ? 1 : 0;
+  }
+
   /** Makes a delayed job due in so many milliseconds. */
   async changeDelay(delay: number): Promise<void> {
     await this.#change(({ app }, task) => {
@@ -194,6 +199,7 @@ export class Job<Data = Untyped, Result = Untyped, Name extends string = string>
 
   /** Changes the priority of a job that waits or is delayed. */
   async changePriority(opts: { priority?: number; lifo?: boolean }): Promise<void> {
+    requireKnown("changePriority", opts, "priority lifo");
     checkJobOptions(opts);
     const { priority = 0 } = opts;
     await this.#change(({ app, priorities }, task) => {

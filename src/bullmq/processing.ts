@@ -139,7 +139,7 @@ export class Processing {
     job.attemptsStarted = run.ctx.attempt;
     job.attemptsMade = run.ctx.attempt - 1 + (input.attemptsOffset ?? 0);
     job.processedOn = Date.now();
-    job.timestamp = input.opts.timestamp ?? run.ctx.tick?.getTime() ?? job.timestamp;
+    job.timestamp = input.timestamp ?? run.ctx.tick?.getTime() ?? job.timestamp;
     return job;
   }
 

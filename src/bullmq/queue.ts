@@ -86,8 +86,7 @@ export class Queue<
       if (value) throw unsupported(`the option ${option} of a job template`, "Remove it.");
     }
     const job = newJob(template.name ?? id, template.data, { ...defaults, ...template.opts });
-    const { timestamp: _onlyOfThisCall, ...opts } = job.input.opts;
-    const input = { ...job.input, opts };
+    const { timestamp: _onlyOfThisCall, ...input } = job.input;
     const next = await this.use((queue) => upsertScheduler(queue, String(id), repeat, input));
     return new Job(this, next, { ...input, scheduler: id });
   }

@@ -8,6 +8,8 @@ export interface JobInput {
   /** See {@link pack}. */
   readonly data: unknown;
   readonly opts: JobsOptions;
+  /** When the job was added, which a handler's context does not say. A scheduler's has none. */
+  readonly timestamp?: number;
   /** The scheduler that has added the job. */
   readonly scheduler?: string;
   /** The task carries the queue's rate limit; see `limiter.ts`. */

@@ -17,6 +17,21 @@ export type JobType = JobState | "wait" | "paused" | "repeat";
 /** The address of a Redis, or a client. It is never opened. */
 export type ConnectionOptions = object;
 
+/** Only for the types of `@nestjs/bullmq`. The option `telemetry` is refused; use `etask/otel`. */
+export type Telemetry = never;
+
+/** Minutes, for a Worker's option `metrics`, which has no effect. */
+export const MetricsTime = {
+  ONE_MINUTE: 1,
+  FIVE_MINUTES: 5,
+  FIFTEEN_MINUTES: 15,
+  THIRTY_MINUTES: 30,
+  ONE_HOUR: 60,
+  ONE_WEEK: 10_080,
+  TWO_WEEKS: 20_160,
+  ONE_MONTH: 80_640,
+} as const;
+
 /** The pause before a retry. */
 export interface BackoffOptions {
   /** Any other type than these two calls the Worker's `settings.backoffStrategy`. */

@@ -54,7 +54,8 @@ export function publicMethods(): Map<string, string[]> {
 
   const { exports } = JSON.parse(readFileSync(`${ROOT}/package.json`, "utf8"));
   for (const { default: built } of Object.values<{ default?: string }>(exports)) {
-    if (built === undefined) continue;
+    // Its classes have the names of etask's own, so its test has a separate table.
+    if (built === undefined || built.startsWith("./dist/bullmq/")) continue;
     const source = sourceOf(built.slice("./dist/".length)).replace(/js$/, "ts");
     const file = program.getSourceFile(`${ROOT}/src/${source}`);
     const module = file && checker.getSymbolAtLocation(file);

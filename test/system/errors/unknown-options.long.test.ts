@@ -5,6 +5,7 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { afterAll, expect, onTestFinished, test } from "vitest";
 import * as agents from "../../../src/ai/index.ts";
+import * as bullmq from "../../../src/bullmq/index.ts";
 import * as canvas from "../../../src/canvas/index.ts";
 import * as client from "../../../src/client/index.ts";
 import * as codec from "../../../src/codec/index.ts";
@@ -341,4 +342,36 @@ test("every public method has a row, and every row a public method", () => {
   expect(rows.filter((name) => !methods.has(name))).toEqual(internal);
   const plain = WITHOUT_ROW["takes only values, or nothing"].split(/\s+/);
   expect(plain.filter((name) => methods.get(name)?.includes("options"))).toEqual([]);
+});
+
+test("etask/bullmq refuses an unknown option wherever it takes options", async () => {
+  await using app = await etask.createApp({ store: "memory:", logger: false });
+  const queue = new bullmq.Queue("a", { app });
+  const added = await queue.add("a", 1);
+  const bad = Object(BAD);
+  const every = { every: 1_000 };
+  const work = (options: object) => new bullmq.Worker("a", async () => {}, { app, ...options });
+  const calls = [
+    () => new bullmq.Queue("a", bad),
+    () => new bullmq.Queue("a", { defaultJobOptions: bad }),
+    () => new bullmq.QueueEvents("a", bad),
+    () => work(bad),
+    ...["limiter", "settings", "removeOnFail"].map((name) => () => work({ [name]: bad })),
+    () => queue.add("a", 1, bad),
+    ...["backoff", "deduplication", "removeOnComplete"].map(
+      (name) => () => queue.add("a", 1, { [name]: bad }),
+    ),
+    () => queue.addBulk([{ name: "a", data: 1, opts: bad }]),
+    () => queue.upsertJobScheduler("a", { ...every, ...bad }),
+    () => queue.upsertJobScheduler("a", every, bad),
+    () => queue.upsertJobScheduler("a", every, { opts: bad }),
+    () => queue.obliterate(bad),
+    () => queue.promoteJobs(bad),
+    () => queue.remove("a", bad),
+    () => queue.retryJobs(bad),
+    () => added.changePriority(bad),
+    () => added.remove(bad),
+    () => added.retry("failed", bad),
+  ];
+  for (const call of calls) await expect(async () => call()).rejects.toThrow("unheardOf");
 });
