@@ -1,4 +1,5 @@
 /** Stores new jobs as tasks. */
+import { systemClock } from "../base/time/clock.ts";
 import type { DelayOptions, TaskHandle } from "../index.ts";
 import { isEtcd } from "./apps.ts";
 import { checkJobOptions, delayMs, requireRemoval, settingsOf, timingOf } from "./job-options.ts";
@@ -21,7 +22,7 @@ export function newJob(name: string, data: unknown, given: JobsOptions): NewJob 
   }
   const stored = pack(data === undefined ? {} : data);
   const input = { name: String(name), data: stored, opts: pack(opts) as JobsOptions };
-  return { input: { ...input, timestamp: opts.timestamp ?? Date.now() }, tx };
+  return { input: { ...input, timestamp: opts.timestamp ?? systemClock.now() }, tx };
 }
 
 /** Refuses options that the queue's store cannot afford. */

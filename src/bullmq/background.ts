@@ -1,6 +1,7 @@
 /** What Worker and QueueEvents need to work in the background. */
+
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
-import { setTimeout as sleep } from "node:timers/promises";
+import { systemClock } from "../base/time/clock.ts";
 import { type Events, StoreBusyError, StoreUnavailableError } from "../index.ts";
 
 const RETRY_MS = 1_000;
@@ -28,7 +29,7 @@ export async function persist(
       if (signal.aborted) return;
       if (!(error instanceof StoreUnavailableError || error instanceof StoreBusyError)) throw error;
       report(error);
-      await sleep(RETRY_MS, undefined, { signal }).catch(() => {});
+      await systemClock.sleep(RETRY_MS, signal).catch(() => {});
     }
   }
 }

@@ -29,6 +29,7 @@ export class WaitingError extends Error {
   }
 }
 
+/** The message by which BullMQ recognizes a `RateLimitError`. */
 export const RATE_LIMITED = "bullmq:rateLimitExceeded";
 
 /** Returns the job to its queue after `queue.rateLimit`, without using an attempt. */

@@ -1,4 +1,5 @@
 /** Decides, by BullMQ's rules, what follows a processor's error, and tells etask. */
+import { systemRandom } from "../base/values/random.ts";
 import { isEtaskError } from "../index.ts";
 import { isKind, UnrecoverableError } from "./errors.ts";
 import type { Job } from "./job.ts";
@@ -21,7 +22,7 @@ export async function retryPauseMs(
   if (failures >= (job.opts.attempts ?? 0) || isFinalInEtask(error)) return undefined;
   if (isKind(error, UnrecoverableError, "UnrecoverableError")) return undefined;
   const { type = "fixed", delay = 0, jitter = 0 } = backoffOf(job.opts) ?? {};
-  let ms = delay * (1 - jitter * Math.random());
+  let ms = delay * (1 - jitter * systemRandom.next());
   if (type === "exponential") ms *= 2 ** Math.min(failures - 1, 60);
   else if (type !== "fixed") {
     const rule = '"fixed" or "exponential", unless the Worker has settings.backoffStrategy';

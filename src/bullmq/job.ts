@@ -1,4 +1,5 @@
 /** A job: a snapshot of its task, and the operations on it. */
+import { systemClock } from "../base/time/clock.ts";
 import { isEtaskError, type TaskContext, type TaskView } from "../index.ts";
 import { backoffOf, checkJobOptions, delayMs, PAUSE_MS_MAX } from "./job-options.ts";
 import { invalid, refuseMethods, requireKnown, unsupported, warn } from "./refusals.ts";
@@ -66,7 +67,7 @@ export class Job<Data = Untyped, Result = Untyped, Name extends string = string>
     this.opts = { attempts: 0, ...opts, ...(opts.backoff && { backoff: backoffOf(opts) }) };
     this.delay = run ? 0 : (opts.delay ?? 0);
     this.priority = opts.priority ?? 0;
-    this.timestamp = input.timestamp ?? Date.now();
+    this.timestamp = input.timestamp ?? systemClock.now();
     this.queueQualifiedName = owner.qualifiedName;
     if (opts.deduplication) this.deduplicationId = opts.deduplication.id;
     if (scheduler !== undefined) this.repeatJobKey = scheduler;
@@ -163,11 +164,11 @@ export class Job<Data = Untyped, Result = Untyped, Name extends string = string>
     if (!this.#run || this.#run.isOver) {
       throw unsupported("moving a job outside of its processor", "Use job.changeDelay.");
     }
-    if (!(timestamp - Date.now() <= PAUSE_MS_MAX)) {
+    if (!(timestamp - systemClock.now() <= PAUSE_MS_MAX)) {
       throw invalid("The time of moveToDelayed", "at most 30 days ahead", timestamp);
     }
     this.#run.movedTo = timestamp;
-    this.delay = delayMs(timestamp - Date.now());
+    this.delay = delayMs(timestamp - systemClock.now());
   }
 
   /** In a processor: returns the job to its queue. Throw a `WaitingError` afterwards. */

@@ -4,8 +4,8 @@
  * A task gets its limits when it is enqueued, but only a Worker knows the limiter. So a job is
  * added without a limit, which also costs nothing in a queue without a limiter. When a Worker with
  * a limiter takes such a job, it snoozes the task, and then edits `limited` into its input, for
- * which the definition has a limit. If the Worker dies in between, the snooze ends, and the next one
- * repeats this. Each Worker sets the limit's number when it starts.
+ * which the definition has a limit. If the Worker dies in between, the snooze ends, and the next
+ * one repeats this. Each Worker sets the limit's number when it starts.
  */
 import { type App, type LimitOptions, type Snooze, snooze } from "../index.ts";
 import { invalid, requireKnown } from "./refusals.ts";

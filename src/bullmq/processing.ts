@@ -2,6 +2,7 @@
  * Runs the jobs of one Worker: calls its processor, converts the end to an outcome of etask, and
  * emits the Worker's event once etask has stored that outcome.
  */
+import { systemClock } from "../base/time/clock.ts";
 import { again, type Events, isDirective, snooze, type TaskContext } from "../index.ts";
 import { asError, isKind, RATE_LIMITED, RateLimitError } from "./errors.ts";
 import { isFinalInEtask, retryPauseMs, withHints } from "./failures.ts";
@@ -97,7 +98,7 @@ export class Processing {
     const { job, end } = attempt;
     if (!["succeeded", "retry", "failed", "cancelled"].includes(state)) return;
     job.attemptsMade += 1;
-    if (state !== "retry") job.finishedOn = Date.now();
+    if (state !== "retry") job.finishedOn = systemClock.now();
     if (state === "succeeded") {
       job.returnvalue = end && "result" in end ? end.result : null;
       this.#trim("completed", job);
@@ -138,7 +139,7 @@ export class Processing {
     const job = new Job(this.#worker, this.#queue.jobId(run.ctx.id, input), input, run);
     job.attemptsStarted = run.ctx.attempt;
     job.attemptsMade = run.ctx.attempt - 1 + (input.attemptsOffset ?? 0);
-    job.processedOn = Date.now();
+    job.processedOn = systemClock.now();
     job.timestamp = input.timestamp ?? run.ctx.tick?.getTime() ?? job.timestamp;
     return job;
   }
@@ -209,5 +210,5 @@ function keyOf({ worker, id, attempt }: AttemptId): string {
 }
 
 function moved({ movedTo = 0 }: JobRun) {
-  return snooze(delayMs(movedTo - Date.now()), "moveToDelayed");
+  return snooze(delayMs(movedTo - systemClock.now()), "moveToDelayed");
 }

@@ -55,12 +55,12 @@ export class QueueBase<
     Object.defineProperty(this, "client", { get: () => Promise.reject(unsupported("client")) });
   }
 
-  /** A listener's error becomes an `error` event, which is printed if nobody listens. */
+  /** A listener's error becomes an `error` event, and a warning if nobody listens. */
   override emit(event: string | symbol, ...args: unknown[]): boolean {
     try {
       return super.emit(event, ...args);
     } catch (error) {
-      if (event === "error") console.error(error);
+      if (event === "error") process.emitWarning(asError(error));
       else this.emit("error", asError(error));
       return false;
     }

@@ -1,4 +1,5 @@
 /** Derives the events of a queue's jobs, in whichever process they run, from etask's watch. */
+import { systemClock } from "../base/time/clock.ts";
 import { HistoryLostError, type TaskChange, type TaskState, type TaskView } from "../index.ts";
 import { coalesced, persist } from "./background.ts";
 import { hasLimiter } from "./limiter.ts";
@@ -144,8 +145,8 @@ export class QueueEvents<Result = Untyped> extends QueueBase<
   async #getsLimit({ app, key }: StoredQueue, task: TaskView): Promise<boolean> {
     if (task.state === "scheduled") return task.waitsFor === GETS_LIMIT;
     if (task.state !== "running" || inputOf(task.input).limited) return false;
-    if (performance.now() - this.#limiter.checkedAt > LIMITER_CHECK_MS) {
-      this.#limiter = { isSet: await hasLimiter(app, key), checkedAt: performance.now() };
+    if (systemClock.monotonic() - this.#limiter.checkedAt > LIMITER_CHECK_MS) {
+      this.#limiter = { isSet: await hasLimiter(app, key), checkedAt: systemClock.monotonic() };
     }
     return this.#limiter.isSet;
   }

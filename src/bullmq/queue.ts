@@ -1,4 +1,5 @@
 /** Adds jobs to a queue, and manages it. */
+import { systemClock } from "../base/time/clock.ts";
 import type { TaskView } from "../index.ts";
 import { addJob, addJobs, type NewJob, newJob } from "./add-jobs.ts";
 import { Job, removeJob } from "./job.ts";
@@ -157,7 +158,7 @@ export class Queue<
   async clean(grace: number, limit: number, type: JobType = "completed"): Promise<string[]> {
     requireAmount("grace", grace);
     requireAmount("limit", limit);
-    const newest = Date.now() - grace;
+    const newest = systemClock.now() - grace;
     const isOld = (task: TaskView) =>
       Number(task.finishedAt ?? task.startedAt ?? task.createdAt) <= newest;
     const ids = await this.use(async (queue) => {

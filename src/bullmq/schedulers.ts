@@ -1,4 +1,5 @@
 /** Job schedulers, as schedules of etask. */
+import { systemClock } from "../base/time/clock.ts";
 import { ScheduleExistsError, type ScheduleSettings, type ScheduleView } from "../index.ts";
 import { addJob, checkForStore } from "./add-jobs.ts";
 import { settingsOf } from "./job-options.ts";
@@ -50,7 +51,7 @@ async function timesOf(queue: StoredQueue, repeat: Repeat, first: number | undef
       : (await queue.app.schedules.preview(times, left)).at(-1);
     end = Math.min(end, Number(last ?? Infinity));
   }
-  if (end < Math.max(start ?? 0, Date.now())) return undefined;
+  if (end < Math.max(start ?? 0, systemClock.now())) return undefined;
   // The end has to be after the start, also if there is only one run.
   return end === Infinity ? times : { ...times, end: new Date(end + 1) };
 }
@@ -67,7 +68,7 @@ export async function upsertScheduler(
   const repeat = repeatOf(given);
   checkForStore(queue, template.opts);
   const before = await schedules.get(name);
-  const now = Date.now();
+  const now = systemClock.now();
   const isSame = JSON.stringify(Object(before?.input).repeat) === JSON.stringify(repeat);
   const { startDate = 0, endDate = Infinity } = repeat;
   const startsNow = (repeat.every || given.immediately) && startDate <= now && now <= endDate;

@@ -3,7 +3,8 @@
  * count successes and failures together. A pass lists all that are kept, so passes are spaced out,
  * and whoever reads ended jobs in this process runs the pending one first.
  */
-import type { TaskView } from "../index.ts";
+import { systemClock } from "../base/time/clock.ts";
+import type { CancelTimer, TaskView } from "../index.ts";
 import type { FinishedStatus, KeepJobs } from "./types.ts";
 
 const PAUSE_MS_MIN = 1_000;
@@ -31,7 +32,7 @@ export class Trimmer {
   /** The last request for each status and `keep`, oldest first. It covers the earlier ones. */
   readonly #pending = new Map<string, TrimRequest>();
   #passes: Promise<void> = Promise.resolve();
-  #timer: NodeJS.Timeout | undefined;
+  #timer: CancelTimer | undefined;
   #pauseMs = PAUSE_MS_MIN;
 
   constructor(queue: Trimmed) {
@@ -54,7 +55,7 @@ export class Trimmer {
   }
 
   async #pass(): Promise<void> {
-    clearTimeout(this.#timer);
+    this.#timer?.();
     this.#timer = undefined;
     const requests = [...this.#pending.values()];
     this.#pending.clear();

@@ -2,8 +2,9 @@
  * A Worker runs one of etask's workers. Those can neither pause nor change their concurrency, so it
  * then stops that one, which finishes its jobs, and starts another.
  */
-import { randomUUID } from "node:crypto";
-import { setTimeout as sleep } from "node:timers/promises";
+
+import { systemClock } from "../base/time/clock.ts";
+import { systemRandom } from "../base/values/random.ts";
 import type { AttemptCall, Worker as EtaskWorker, TaskContext } from "../index.ts";
 import { coalesced, listen, persist } from "./background.ts";
 import { RateLimitError } from "./errors.ts";
@@ -51,7 +52,7 @@ export class Worker<
   Result = Untyped,
   Name extends string = string,
 > extends QueueBase<WorkerOptions, WorkerListener<Data, Result, Name>> {
-  readonly id: string = randomUUID();
+  readonly id: string = systemRandom.hex(16);
   readonly #processor: Processor;
   readonly #rate: string;
   /** Aborts when `close` is called. */
@@ -205,7 +206,7 @@ export class Worker<
   async #run(processing: Processing, input: JobInput, ctx: TaskContext): Promise<unknown> {
     // The jobs of a stopped worker still count against the concurrency.
     const isFull = () => !this.closing && processing.size >= this.#concurrency;
-    while (this.#stops.size > 0 && isFull()) await sleep(SLOT_CHECK_MS);
+    while (this.#stops.size > 0 && isFull()) await systemClock.sleep(SLOT_CHECK_MS);
     return processing.run(input, ctx, (ctx as AttemptCall).worker);
   }
 

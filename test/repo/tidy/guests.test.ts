@@ -229,10 +229,12 @@ test("tidy: etask/ai takes only public names from the heart", () => {
   expect(findings).toEqual([]);
 });
 
-test("tidy: etask/bullmq imports only the public entry", () => {
+test("tidy: etask/bullmq imports only the public entry, the clock and random numbers", () => {
   const findings = sources
     .filter(({ path }) => path.startsWith("src/bullmq/"))
     .flatMap((source) => importsOf(source).map(({ target }) => target))
     .filter((target) => /^src\/(?!bullmq\/|index\.ts$)/.test(target));
-  expect(findings).toEqual([]);
+  expect(new Set(findings)).toEqual(
+    new Set(["src/base/time/clock.ts", "src/base/values/random.ts"]),
+  );
 });
