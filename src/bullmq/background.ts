@@ -7,7 +7,7 @@ import { type Events, StoreBusyError, StoreUnavailableError } from "../index.ts"
 const RETRY_MS = 1_000;
 
 /** Calls `listener` with each of etask's events of this name, until the result is called. */
-export function listen<Name extends keyof Events>(
+export function onEvent<Name extends keyof Events>(
   name: Name,
   listener: (event: Events[Name]) => void,
 ): () => void {

@@ -3,7 +3,7 @@ import { systemRandom } from "../base/values/random.ts";
 import { isEtaskError } from "../index.ts";
 import { isKind, UnrecoverableError } from "./errors.ts";
 import type { Job } from "./job.ts";
-import { backoffOf, PAUSE_MS_MAX } from "./job-options.ts";
+import { backoffOf, JOB_PAUSE_MS_MAX } from "./job-options.ts";
 import { invalid } from "./refusals.ts";
 import type { BackoffStrategy } from "./types.ts";
 
@@ -29,7 +29,7 @@ export async function retryPauseMs(
     if (!strategy) throw invalid("backoff.type", rule, type);
     ms = await strategy(failures, type, error, job);
   }
-  return ms === -1 ? undefined : Math.min(Math.max(0, Math.round(ms) || 0), PAUSE_MS_MAX);
+  return ms === -1 ? undefined : Math.min(Math.max(0, Math.round(ms) || 0), JOB_PAUSE_MS_MAX);
 }
 
 /** A copy of the processor's error, with only these of etask's hints. */

@@ -1,16 +1,16 @@
 /** Checks the options of a job, and converts them to those of a task. */
 import type { DelayOptions, StoredRetryOptions } from "../index.ts";
 import { idPart } from "./names.ts";
-import { invalid, requireAmount, requireKnown, unsupported, warn } from "./refusals.ts";
+import { invalid, refuseUnknown, requireAmount, unsupported, warn } from "./refusals.ts";
 import { keepOf } from "./stored-job.ts";
 import type { BackoffOptions, JobsOptions } from "./types.ts";
 
 const DAY_MS = 86_400_000;
 const YEAR_MS = 365 * DAY_MS;
 /** etask's longest retention and delay. */
-export const TEN_YEARS_MS: number = 10 * YEAR_MS;
+const RETENTION_MS_MAX: number = 10 * YEAR_MS;
 /** etask's longest snooze, and longest pause before a retry. */
-export const PAUSE_MS_MAX: number = 30 * DAY_MS;
+export const JOB_PAUSE_MS_MAX: number = 30 * DAY_MS;
 /** etask's highest number of attempts. */
 export const ATTEMPTS_MAX = 1_000;
 const PRIORITY_MAX = 2 ** 21;
@@ -23,7 +23,7 @@ const OPTIONS =
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed. */
 export function checkJobOptions(opts: JobsOptions): void {
-  requireKnown("a job", opts, opts?.lifo ? OPTIONS : `${OPTIONS} lifo`);
+  refuseUnknown("a job", opts, opts?.lifo ? OPTIONS : `${OPTIONS} lifo`);
   const { jobId, priority, backoff, deduplication, delay } = opts;
   if (jobId && typeof jobId !== "string") throw invalid("jobId", "a string", jobId);
   if (delay && !Number.isFinite(delay)) throw invalid("delay", "a number of milliseconds", delay);
@@ -32,12 +32,13 @@ export function checkJobOptions(opts: JobsOptions): void {
   for (const name of ["attempts", "keepLogs", "sizeLimit", "stackTraceLimit"] as const) {
     requireAmount(name, opts[name]);
   }
-  if (backoff && typeof backoff !== "number") requireKnown("backoff", backoff, "type delay jitter");
+  if (backoff && typeof backoff !== "number")
+    refuseUnknown("backoff", backoff, "type delay jitter");
   requireAmount("backoff.delay", backoffOf(opts)?.delay);
   requireAmount("backoff.jitter", backoffOf(opts)?.jitter, 1);
   checkRemoval(opts);
   if (!deduplication) return;
-  requireKnown("deduplication", deduplication, "id ttl extend replace keepLastIfActive");
+  refuseUnknown("deduplication", deduplication, "id ttl extend replace keepLastIfActive");
   if (!deduplication.id) throw invalid("deduplication.id", "a text", deduplication.id);
   requireAmount("deduplication.ttl", deduplication.ttl, YEAR_MS);
 }
@@ -46,7 +47,7 @@ export function checkJobOptions(opts: JobsOptions): void {
 export function checkRemoval(opts: Pick<JobsOptions, "removeOnComplete" | "removeOnFail">): void {
   for (const name of ["removeOnComplete", "removeOnFail"] as const) {
     const keep = keepOf(opts[name]);
-    requireKnown(name, keep, "count age limit");
+    refuseUnknown(name, keep, "count age limit");
     requireAmount(`${name}.count`, keep.count);
     requireAmount(`${name}.age`, keep.age);
   }
@@ -109,7 +110,7 @@ export function settingsOf(
 
 function retentionMs(option: JobsOptions["removeOnFail"]): number {
   const { count, age = Infinity } = keepOf(option);
-  return count === 0 ? 0 : Math.min(Math.ceil(age * 1_000), TEN_YEARS_MS);
+  return count === 0 ? 0 : Math.min(Math.ceil(age * 1_000), RETENTION_MS_MAX);
 }
 
 /** The policy has the shortest pauses. The Worker sets the exact one with each failure. */
@@ -121,7 +122,7 @@ function retryOf(opts: JobsOptions): StoredRetryOptions {
     attempts,
     backoff: type === "fixed" ? "constant" : "exponential",
     delay: Math.min(Math.floor(delay * (1 - jitter)), DAY_MS),
-    max: PAUSE_MS_MAX,
+    max: JOB_PAUSE_MS_MAX,
     jitter: "none",
   };
 }

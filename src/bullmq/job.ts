@@ -1,9 +1,9 @@
 /** A job: a snapshot of its task, and the operations on it. */
 import { systemClock } from "../base/time/clock.ts";
 import { isEtaskError, type TaskContext, type TaskView } from "../index.ts";
-import { backoffOf, checkJobOptions, delayMs, PAUSE_MS_MAX } from "./job-options.ts";
-import { invalid, refuseMethods, requireKnown, unsupported, warn } from "./refusals.ts";
-import { attemptsMadeOf, inputOf, type JobInput, pack, stateOf, unpack } from "./stored-job.ts";
+import { backoffOf, checkJobOptions, delayMs, JOB_PAUSE_MS_MAX } from "./job-options.ts";
+import { invalid, refuseMethods, refuseUnknown, unsupported, warn } from "./refusals.ts";
+import { attemptsMadeOf, type JobInput, jobInputOf, pack, stateOf, unpack } from "./stored-job.ts";
 import { isOvertaken, type StoredQueue } from "./stored-queue.ts";
 import type { FinishedStatus, JobProgress, JobState, JobsOptions, Untyped } from "./types.ts";
 
@@ -153,7 +153,7 @@ export class Job<Data = Untyped, Result = Untyped, Name extends string = string>
       }
       this.#hasNewData = task.finishedAt !== undefined;
       if (this.#hasNewData) return;
-      const input = { ...inputOf(task.input), data: pack(data) };
+      const input = { ...jobInputOf(task.input), data: pack(data) };
       await app.tasks.edit(task.id, { input, ifRevision: task.revision });
     });
     this.data = data;
@@ -164,7 +164,7 @@ export class Job<Data = Untyped, Result = Untyped, Name extends string = string>
     if (!this.#run || this.#run.isOver) {
       throw unsupported("moving a job outside of its processor", "Use job.changeDelay.");
     }
-    if (!(timestamp - systemClock.now() <= PAUSE_MS_MAX)) {
+    if (!(timestamp - systemClock.now() <= JOB_PAUSE_MS_MAX)) {
       throw invalid("The time of moveToDelayed", "at most 30 days ahead", timestamp);
     }
     this.#run.movedTo = timestamp;
@@ -186,7 +186,7 @@ export class Job<Data = Untyped, Result = Untyped, Name extends string = string>
   async changeDelay(delay: number): Promise<void> {
     await this.#change(({ app }, task) => {
       this.#requireState(task, "delayed");
-      const stored = inputOf(task.input);
+      const stored = jobInputOf(task.input);
       const input = { ...stored, opts: { ...stored.opts, delay } };
       return app.tasks.edit(task.id, { input, in: delayMs(delay), ifRevision: task.revision });
     });
@@ -200,14 +200,14 @@ export class Job<Data = Untyped, Result = Untyped, Name extends string = string>
 
   /** Changes the priority of a job that waits or is delayed. */
   async changePriority(opts: { priority?: number; lifo?: boolean }): Promise<void> {
-    requireKnown("changePriority", opts, "priority lifo");
+    refuseUnknown("changePriority", opts, "priority lifo");
     checkJobOptions(opts);
     const { priority = 0 } = opts;
     await this.#change(({ app, priorities }, task) => {
       if (task.state !== "scheduled" && task.state !== "pending") {
         this.#requireState(task, "waiting");
       }
-      const stored = inputOf(task.input);
+      const stored = jobInputOf(task.input);
       const input = { ...stored, opts: { ...stored.opts, priority } };
       const level = priorities.levelOf(priority);
       return app.tasks.edit(task.id, { input, priority: level, ifRevision: task.revision });
@@ -220,10 +220,10 @@ export class Job<Data = Untyped, Result = Untyped, Name extends string = string>
     state: FinishedStatus = "failed",
     opts: { resetAttemptsMade?: boolean; resetAttemptsStarted?: boolean } = {},
   ): Promise<void> {
-    requireKnown("retry", opts, "resetAttemptsMade resetAttemptsStarted");
+    refuseUnknown("retry", opts, "resetAttemptsMade resetAttemptsStarted");
     await this.#change(({ app }, task) => {
       this.#requireState(task, state);
-      const stored = inputOf(task.input);
+      const stored = jobInputOf(task.input);
       const attemptsOffset = (stored.attemptsOffset ?? 0) - attemptsMadeOf(task);
       const changes = {
         ...(this.#hasNewData && { data: pack(this.data) }),
@@ -239,7 +239,7 @@ export class Job<Data = Untyped, Result = Untyped, Name extends string = string>
 
   /** Removes the job, unless it runs. */
   async remove(opts: { removeChildren?: boolean } = {}): Promise<void> {
-    requireKnown("remove", opts, "removeChildren");
+    refuseUnknown("remove", opts, "removeChildren");
     if (!(await this.#owner.use((queue) => removeJob(queue, this.#id)))) {
       throw new Error(`Job ${this.#id} could not be removed because it is locked by a worker.`);
     }
@@ -310,7 +310,7 @@ export async function removeJob(queue: StoredQueue, jobId: string): Promise<bool
 
 /** @internal The job of a task. */
 export function jobOf(owner: JobOwner, queue: StoredQueue, task: TaskView, run?: JobRun): Job {
-  const input = inputOf(task.input);
+  const input = jobInputOf(task.input);
   const job = new Job(owner, queue.jobId(task.id, input), input, run);
   const failures = task.attempts.filter(({ outcome }) => outcome === "failed");
   const stacks = failures.flatMap(({ error }) => error?.stack ?? []);
@@ -318,7 +318,7 @@ export function jobOf(owner: JobOwner, queue: StoredQueue, task: TaskView, run?:
   const last = failures.at(-1);
   const reason =
     task.state === "failed" ? task.error?.message : last?.retryAt && last.error?.message;
-  job.timestamp = input.opts.timestamp ?? task.createdAt.getTime();
+  job.timestamp = input.timestamp ?? task.createdAt.getTime();
   job.attemptsMade = attemptsMadeOf(task);
   job.attemptsStarted = task.attempt + Math.max(0, task.snoozed - (input.limited ? 1 : 0));
   job.stalledCounter = task.attempts.filter(({ outcome }) => outcome === "worker-lost").length;

@@ -8,8 +8,8 @@
  * one repeats this. Each Worker sets the limit's number when it starts.
  */
 import { type App, type LimitOptions, type Snooze, snooze } from "../index.ts";
-import { invalid, requireKnown } from "./refusals.ts";
-import { GETS_LIMIT, inputOf } from "./stored-job.ts";
+import { invalid, refuseUnknown } from "./refusals.ts";
+import { GETS_LIMIT, jobInputOf } from "./stored-job.ts";
 import type { RateLimiterOptions } from "./types.ts";
 
 const COUNT_MAX = 1_000;
@@ -19,15 +19,15 @@ const PERIOD_MS_MAX = 86_400_000;
 const UNLIMITED = `${COUNT_MAX}/${PERIOD_MS_MIN}ms`;
 
 /** The limit of every queue's task type. */
-export const LIMIT: LimitOptions<unknown> = {
-  key: (input) => (inputOf(input).limited ? "limiter" : undefined),
+export const QUEUE_LIMIT: LimitOptions<unknown> = {
+  key: (input) => (jobInputOf(input).limited ? "limiter" : undefined),
   starts: UNLIMITED,
 };
 
 /** A limiter as a rate of etask. Beyond etask's bounds, it is the same rate over another period. */
 export function rateOf(limiter: RateLimiterOptions | undefined): string {
   if (!limiter) return UNLIMITED;
-  requireKnown("limiter", limiter, "max duration");
+  refuseUnknown("limiter", limiter, "max duration");
   const { max, duration } = limiter;
   if (!(max >= 1)) throw invalid("limiter.max", "a number from 1", max);
   if (!(duration > 0 && duration <= PERIOD_MS_MAX)) {
@@ -49,7 +49,7 @@ export function snoozeForLimit(): Snooze {
 export async function addLimit(app: App, id: string): Promise<void> {
   const task = await app.tasks.get(id);
   if (task?.state !== "scheduled" || task.waitsFor !== GETS_LIMIT) return;
-  const input = { ...inputOf(task.input), limited: true };
+  const input = { ...jobInputOf(task.input), limited: true };
   await app.tasks.edit(id, { input, in: 0, ifRevision: task.revision });
 }
 

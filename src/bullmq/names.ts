@@ -25,7 +25,7 @@ function hashed(parts: readonly string[], lengthMax: number): string {
 }
 
 /** The name of a queue in etask, which is also that of its task type. It has no dot. */
-export function queueKey(prefix: string, name: string): string {
+export function storedQueueName(prefix: string, name: string): string {
   const key = `${prefix}-${name}`;
   const isKept = /^[A-Za-z0-9]+$/.test(prefix) && isSimple(key, /^[\w-]+$/, KEY_LENGTH_MAX);
   return isKept ? key : hashed([prefix, name], KEY_LENGTH_MAX);

@@ -194,7 +194,7 @@ export class Processing {
     // The task's retention covers a job's own `age`, and a `count` of 0.
     const isNeeded = own === undefined ? (keep.count ?? keep.age) !== undefined : keep.count;
     if (!isNeeded) return;
-    const request = { status, keep, taskId: job.ctx.id, endedAt: Date.now() };
+    const request = { status, keep, taskId: job.ctx.id, endedAt: systemClock.now() };
     this.#queue.trimmer.request(request, (error) => this.#worker.emit("error", error));
   }
 }

@@ -4,8 +4,8 @@ import { StoreClosedError } from "../index.ts";
 import { type AppInUse, acquireApp } from "./apps.ts";
 import { claimConnection } from "./connections.ts";
 import { asError } from "./errors.ts";
-import { queueKey } from "./names.ts";
-import { invalid, requireKnown, unsupported } from "./refusals.ts";
+import { storedQueueName } from "./names.ts";
+import { invalid, refuseUnknown, unsupported } from "./refusals.ts";
 import { openQueue, type StoredQueue } from "./stored-queue.ts";
 import type { QueueBaseOptions, Untyped } from "./types.ts";
 
@@ -45,12 +45,12 @@ export class QueueBase<
     super();
     if (typeof name !== "string" || !name) throw invalid("The queue's name", "a text", name);
     if (backendFactory !== undefined) throw unsupported("backendFactory");
-    requireKnown(new.target.name, opts, `${known} ${OPTIONS}`);
+    refuseUnknown(new.target.name, opts, `${known} ${OPTIONS}`);
     const prefix = opts.prefix ?? "bull";
     this.name = name;
     this.opts = { ...opts, prefix };
     this.qualifiedName = `${prefix}:${name}`;
-    this.#key = queueKey(prefix, name);
+    this.#key = storedQueueName(prefix, name);
     this.#releaseConnection = claimConnection(name, this.#key, opts);
     Object.defineProperty(this, "client", { get: () => Promise.reject(unsupported("client")) });
   }

@@ -5,7 +5,14 @@ import { coalesced, persist } from "./background.ts";
 import { hasLimiter } from "./limiter.ts";
 import { QueueBase } from "./queue-base.ts";
 import { unsupported, warn } from "./refusals.ts";
-import { attemptsMadeOf, GETS_LIMIT, inputOf, isRemoved, stateOf, unpack } from "./stored-job.ts";
+import {
+  attemptsMadeOf,
+  GETS_LIMIT,
+  isRemoved,
+  jobInputOf,
+  stateOf,
+  unpack,
+} from "./stored-job.ts";
 import type { StoredQueue } from "./stored-queue.ts";
 import type { JobProgress, QueueEventsOptions, Untyped } from "./types.ts";
 
@@ -109,7 +116,9 @@ export class QueueEvents<Result = Untyped> extends QueueBase<
 
   async #handle(queue: StoredQueue, { id, kind, task, revision }: TaskChange): Promise<void> {
     const before = this.#seen.get(id);
-    const jobId = task ? queue.jobId(id, inputOf(task.input)) : (before?.jobId ?? queue.jobId(id));
+    const jobId = task
+      ? queue.jobId(id, jobInputOf(task.input))
+      : (before?.jobId ?? queue.jobId(id));
     const emit = (event: string, args?: object) => {
       this.emit(event, { jobId, ...args }, String(revision));
       this.emit(`${event}:${jobId}`, { jobId, ...args }, String(revision));
@@ -128,7 +137,7 @@ export class QueueEvents<Result = Untyped> extends QueueBase<
     this.#seen.set(id, { ...now, progress: detail });
     if (this.#seen.size > SEEN_MAX) this.#seen.delete(this.#seen.keys().next().value as string);
     const isNew = kind === "enqueued" && before?.state !== "running";
-    if (isNew) emit("added", { name: inputOf(task.input).name });
+    if (isNew) emit("added", { name: jobInputOf(task.input).name });
     if (detail !== undefined && detail !== before?.progress && (before || kind === "progress")) {
       emit("progress", { data: unpack(progress?.detail) });
     }
@@ -144,7 +153,7 @@ export class QueueEvents<Result = Untyped> extends QueueBase<
 
   async #getsLimit({ app, key }: StoredQueue, task: TaskView): Promise<boolean> {
     if (task.state === "scheduled") return task.waitsFor === GETS_LIMIT;
-    if (task.state !== "running" || inputOf(task.input).limited) return false;
+    if (task.state !== "running" || jobInputOf(task.input).limited) return false;
     if (systemClock.monotonic() - this.#limiter.checkedAt > LIMITER_CHECK_MS) {
       this.#limiter = { isSet: await hasLimiter(app, key), checkedAt: systemClock.monotonic() };
     }
@@ -171,7 +180,7 @@ function emitState(
   } else {
     emit("failed", { failedReason: error?.message ?? state, prev: "active" });
     const made = attemptsMadeOf(task);
-    const isExhausted = made >= (inputOf(task.input).opts.attempts ?? 0);
+    const isExhausted = made >= (jobInputOf(task.input).opts.attempts ?? 0);
     if (isExhausted) emit("retries-exhausted", { attemptsMade: String(made) });
   }
 }

@@ -1,7 +1,7 @@
 /** The counts and lists of a Queue. */
 import { type Job, jobOf } from "./job.ts";
 import { QueueBase } from "./queue-base.ts";
-import { inputOf, stateOf } from "./stored-job.ts";
+import { jobInputOf, stateOf } from "./stored-job.ts";
 import type { StoredQueue } from "./stored-queue.ts";
 import type { JobState, JobType, QueueOptions } from "./types.ts";
 
@@ -20,7 +20,7 @@ const ENDED_COUNT_MAX = 10_000;
 const SAMPLE_SIZE = 1_000;
 
 /** @internal The items from `start` to `end` inclusive, where -1 is the last. */
-export function rangeOf<Item>(items: readonly Item[], start = 0, end = -1): Item[] {
+export function itemsBetween<Item>(items: readonly Item[], start = 0, end = -1): Item[] {
   return items.slice(start, end === -1 ? undefined : end + 1);
 }
 
@@ -75,7 +75,7 @@ export class QueueGetters<Item = Job, Events = unknown> extends QueueBase<QueueO
       const lists: Item[][] = [];
       for (const type of typesOf(types)) {
         const tasks = await queue.ordered(type);
-        const range = rangeOf(asc ? tasks : tasks.reverse(), start, end);
+        const range = itemsBetween(asc ? tasks : tasks.reverse(), start, end);
         lists.push(range.map((task) => jobOf(this, queue, task) as Item));
       }
       return lists.flat();
@@ -157,8 +157,10 @@ export class QueueGetters<Item = Job, Events = unknown> extends QueueBase<QueueO
       const task = await queue.find(id);
       if (!task) return { logs: [], count: 0 };
       const { lines } = await queue.app.tasks.log(task.id);
-      const rows = lines.slice(-(inputOf(task.input).opts.keepLogs ?? 0)).map(({ text }) => text);
-      return { logs: rangeOf(asc ? rows : rows.reverse(), start, end), count: rows.length };
+      const rows = lines
+        .slice(-(jobInputOf(task.input).opts.keepLogs ?? 0))
+        .map(({ text }) => text);
+      return { logs: itemsBetween(asc ? rows : rows.reverse(), start, end), count: rows.length };
     });
   }
 

@@ -5,10 +5,10 @@ import { addJob, addJobs, type NewJob, newJob } from "./add-jobs.ts";
 import { Job, removeJob } from "./job.ts";
 import { checkJobOptions } from "./job-options.ts";
 import { scheduleName } from "./names.ts";
-import { QueueGetters, rangeOf } from "./queue-getters.ts";
-import { refuseMethods, requireAmount, requireKnown, unsupported } from "./refusals.ts";
+import { itemsBetween, QueueGetters } from "./queue-getters.ts";
+import { refuseMethods, refuseUnknown, requireAmount, unsupported } from "./refusals.ts";
 import { schedulerOf, schedulesOf, upsertScheduler } from "./schedulers.ts";
-import { inputOf } from "./stored-job.ts";
+import { jobInputOf } from "./stored-job.ts";
 import { changeAll } from "./stored-queue.ts";
 import type {
   FinishedStatus,
@@ -80,7 +80,7 @@ export class Queue<
     repeat: RepeatOptions,
     template: JobTemplate<Data, Name> = {},
   ): Promise<Job<Data, Result, Name>> {
-    requireKnown("a job template", template, "name data opts");
+    refuseUnknown("a job template", template, "name data opts");
     const { delay: _onlyForAdd, ...defaults } = this.jobsOpts;
     const { jobId, delay, deduplication, tx } = Object(template.opts);
     for (const [option, value] of Object.entries({ jobId, delay, deduplication, tx })) {
@@ -103,7 +103,7 @@ export class Queue<
   async getJobSchedulers(start = 0, end = -1, asc = false): Promise<JobSchedulerJson<Data>[]> {
     const all = (await this.use(schedulesOf)).map(schedulerOf);
     all.sort((one, other) => (one.next ?? 0) - (other.next ?? 0));
-    return rangeOf(asc ? all : all.reverse(), start, end);
+    return itemsBetween(asc ? all : all.reverse(), start, end);
   }
 
   async getJobSchedulersCount(): Promise<number> {
@@ -141,7 +141,7 @@ export class Queue<
 
   /** Removes a job. Returns 0 if it runs, and otherwise 1. */
   async remove(id: string, opts: { removeChildren?: boolean } = {}): Promise<number> {
-    requireKnown("remove", opts, "removeChildren");
+    refuseUnknown("remove", opts, "removeChildren");
     const isRemoved = await this.use((queue) => removeJob(queue, id));
     if (isRemoved) this.emit("removed", id);
     return Number(isRemoved);
@@ -163,7 +163,9 @@ export class Queue<
       Number(task.finishedAt ?? task.startedAt ?? task.createdAt) <= newest;
     const ids = await this.use(async (queue) => {
       const old = (await queue.ordered(type)).filter(isOld).slice(0, limit || Infinity);
-      return (await queue.removeAll(old)).map((task) => queue.jobId(task.id, inputOf(task.input)));
+      return (await queue.removeAll(old)).map((task) =>
+        queue.jobId(task.id, jobInputOf(task.input)),
+      );
     });
     this.emit("cleaned", ids, type === "waiting" ? "wait" : type);
     return ids;
@@ -171,7 +173,7 @@ export class Queue<
 
   /** Removes all jobs and schedulers. Without `force`, a running job leaves the queue paused. */
   async obliterate(opts: { force?: boolean; count?: number } = {}): Promise<void> {
-    requireKnown("obliterate", opts, "force count");
+    refuseUnknown("obliterate", opts, "force count");
     await this.use(async (queue) => {
       const { app, key } = queue;
       await app.queues.pause(key);
@@ -191,7 +193,7 @@ export class Queue<
   async retryJobs(
     opts: { count?: number; state?: FinishedStatus; timestamp?: number } = {},
   ): Promise<void> {
-    requireKnown("retryJobs", opts, "count state timestamp");
+    refuseUnknown("retryJobs", opts, "count state timestamp");
     const { state = "failed", timestamp = Infinity } = opts;
     await this.use(async (queue) => {
       const tasks = await queue.ordered(state);
@@ -204,7 +206,7 @@ export class Queue<
 
   /** Makes all delayed jobs due now. */
   async promoteJobs(opts: { count?: number } = {}): Promise<void> {
-    requireKnown("promoteJobs", opts, "count");
+    refuseUnknown("promoteJobs", opts, "count");
     await this.use(async (queue) => {
       const tasks = await queue.ordered("delayed");
       await changeAll(tasks, ({ id }) => queue.app.tasks.edit(id, { in: 0 }));

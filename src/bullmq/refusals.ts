@@ -46,7 +46,7 @@ export function invalid(field: string, rule: string, given: unknown): InvalidOpt
 }
 
 /** Refuses each option that has a value and is not among `known`, separated by spaces. */
-export function requireKnown(owner: string, options: object, known: string): void {
+export function refuseUnknown(owner: string, options: object, known: string): void {
   if (Object(options) !== options) throw invalid(`The options of ${owner}`, "an object", options);
   for (const [name, value] of Object.entries(options)) {
     if (value === undefined || ` ${known} `.includes(` ${name} `)) continue;

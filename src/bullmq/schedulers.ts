@@ -4,8 +4,8 @@ import { ScheduleExistsError, type ScheduleSettings, type ScheduleView } from ".
 import { addJob, checkForStore } from "./add-jobs.ts";
 import { settingsOf } from "./job-options.ts";
 import { scheduledJobId, scheduleName } from "./names.ts";
-import { invalid, requireKnown, unsupported } from "./refusals.ts";
-import { inputOf, type JobInput, pack, unpack } from "./stored-job.ts";
+import { invalid, refuseUnknown, unsupported } from "./refusals.ts";
+import { type JobInput, jobInputOf, pack, unpack } from "./stored-job.ts";
 import type { StoredQueue } from "./stored-queue.ts";
 import type { JobSchedulerJson, RepeatOptions } from "./types.ts";
 
@@ -16,7 +16,7 @@ type Repeat = Pick<
 >;
 
 function repeatOf(given: RepeatOptions): Repeat {
-  requireKnown("a scheduler", given, "pattern every tz startDate endDate limit immediately");
+  refuseUnknown("a scheduler", given, "pattern every tz startDate endDate limit immediately");
   const { pattern, every, tz, limit, startDate, endDate, immediately } = given;
   if (!pattern === !every) throw invalid("A scheduler", "given either pattern or every", given);
   if (immediately && startDate) throw unsupported("immediately with startDate", "Remove one.");
@@ -100,7 +100,7 @@ function timesIn({ every, cron, timeZone, start, end }: ScheduleView): ScheduleS
 
 /** The scheduler of a schedule. */
 export function schedulerOf({ input, fired, nextRun }: ScheduleView): JobSchedulerJson {
-  const { name, data, opts, scheduler = "" } = inputOf(input);
+  const { name, data, opts, scheduler = "" } = jobInputOf(input);
   const repeat: Repeat = Object(input).repeat;
   return {
     key: scheduler,

@@ -50,12 +50,12 @@ function isStorable(value: unknown, depth: number): boolean {
 }
 
 /** Reads an input. A task that was enqueued without a Queue may lack its fields. */
-export function inputOf(stored: unknown): JobInput {
+export function jobInputOf(stored: unknown): JobInput {
   return { name: "", data: {}, opts: {}, ...(typeof stored === "object" && stored) };
 }
 
 /** The states of the tasks that a type of jobs selects. */
-export const TASK_STATES: Readonly<Record<JobType, readonly TaskState[]>> = {
+export const STATES_OF_TYPE: Readonly<Record<JobType, readonly TaskState[]>> = {
   active: ["running"],
   completed: ["succeeded"],
   delayed: ["scheduled"],
@@ -71,7 +71,7 @@ export const TASK_STATES: Readonly<Record<JobType, readonly TaskState[]>> = {
 /** The state of a task's job. */
 export function stateOf({ state, input, waitsFor }: TaskView): JobState {
   if (state === "pending" || (state === "scheduled" && waitsFor === GETS_LIMIT)) {
-    return inputOf(input).opts.priority ? "prioritized" : "waiting";
+    return jobInputOf(input).opts.priority ? "prioritized" : "waiting";
   }
   if (state === "scheduled") return "delayed";
   if (state === "running") return "active";
@@ -87,7 +87,7 @@ export function keepOf(option: JobsOptions["removeOnFail"]): KeepJobs {
 /** Whether the job was removed at its end, although the Beat has not swept its task yet. */
 export function isRemoved({ state, input, finishedAt }: TaskView): boolean {
   if (!finishedAt) return false;
-  const { removeOnComplete, removeOnFail } = inputOf(input).opts;
+  const { removeOnComplete, removeOnFail } = jobInputOf(input).opts;
   return keepOf(state === "succeeded" ? removeOnComplete : removeOnFail).count === 0;
 }
 
@@ -96,5 +96,5 @@ export function attemptsMadeOf({ attempt, attempts, input }: TaskView): number {
   const uncounted = attempts.filter(({ outcome }) =>
     ["running", "worker-lost", "shutdown"].includes(outcome),
   );
-  return Math.max(0, attempt - uncounted.length + (inputOf(input).attemptsOffset ?? 0));
+  return Math.max(0, attempt - uncounted.length + (jobInputOf(input).attemptsOffset ?? 0));
 }

@@ -12,15 +12,15 @@ import {
   type TaskView,
 } from "../index.ts";
 import { Priorities } from "./job-options.ts";
-import { LIMIT } from "./limiter.ts";
+import { QUEUE_LIMIT } from "./limiter.ts";
 import { jobIdOf, taskIdOf } from "./names.ts";
 import { invalid } from "./refusals.ts";
-import { inputOf, isRemoved, type JobInput, stateOf, TASK_STATES } from "./stored-job.ts";
-import { Trimmer } from "./trimmer.ts";
+import { isRemoved, type JobInput, jobInputOf, STATES_OF_TYPE, stateOf } from "./stored-job.ts";
+import { JobTrimmer } from "./trimmer.ts";
 import type { FinishedStatus, JobType } from "./types.ts";
 
 /** One of etask's workers, with the handler of the Worker that has started it. */
-export interface Runner {
+export interface QueueRunner {
   readonly worker: { readonly id: string | undefined };
   run(input: JobInput, ctx: TaskContext): Promise<unknown>;
 }
@@ -37,8 +37,8 @@ export function openQueue(app: App, key: string): Promise<StoredQueue> {
   queuesOfApps.set(app, queues);
   const open = async () => {
     const queue = new StoredQueue(app, key);
-    const run = (input: unknown, ctx: TaskContext) => queue.run(inputOf(input), ctx);
-    await app.addTasks([defineTask({ name: key, queue: key, limit: LIMIT, run })]);
+    const run = (input: unknown, ctx: TaskContext) => queue.run(jobInputOf(input), ctx);
+    await app.addTasks([defineTask({ name: key, queue: key, limit: QUEUE_LIMIT, run })]);
     return queue;
   };
   const forget = (error: unknown) => {
@@ -82,8 +82,8 @@ export class StoredQueue {
   /** Begins the id of each of its tasks, and the name of each of its schedules. */
   readonly prefix: string;
   readonly priorities: Priorities;
-  readonly trimmer: Trimmer = new Trimmer(this);
-  readonly runners: Set<Runner> = new Set();
+  readonly trimmer: JobTrimmer = new JobTrimmer(this);
+  readonly runners: Set<QueueRunner> = new Set();
 
   constructor(app: App, key: string) {
     this.app = app;
@@ -111,7 +111,7 @@ export class StoredQueue {
   }
 
   async jobIdOfTask(taskId: string): Promise<string> {
-    return this.jobId(taskId, inputOf((await this.app.tasks.get(taskId))?.input));
+    return this.jobId(taskId, jobInputOf((await this.app.tasks.get(taskId))?.input));
   }
 
   /** The task of a job; `undefined` if the job does not exist. */
@@ -124,10 +124,10 @@ export class StoredQueue {
 
   /** The tasks of the jobs of a type, by id. It stops after the page that reaches `countMax`. */
   async list(type: JobType, countMax: number = Infinity): Promise<TaskView[]> {
-    if (!Object.hasOwn(TASK_STATES, type)) {
-      throw invalid("The type of jobs", `one of ${Object.keys(TASK_STATES).join(", ")}`, type);
+    if (!Object.hasOwn(STATES_OF_TYPE, type)) {
+      throw invalid("The type of jobs", `one of ${Object.keys(STATES_OF_TYPE).join(", ")}`, type);
     }
-    const state = TASK_STATES[type];
+    const state = STATES_OF_TYPE[type];
     if (state.length === 0) return [];
     const filter = { prefix: this.prefix, queue: this.key, name: this.key, state };
     const wanted = type === "wait" ? "waiting" : type;
@@ -170,7 +170,7 @@ export class StoredQueue {
 
 function inOrder(one: TaskView, other: TaskView): number {
   const rank = ({ state, input }: TaskView) =>
-    state === "pending" ? (inputOf(input).opts.priority ?? 0) : 0;
+    state === "pending" ? (jobInputOf(input).opts.priority ?? 0) : 0;
   const time = (task: TaskView) =>
     Number(task.finishedAt ?? task.dueAt ?? task.startedAt ?? task.createdAt);
   return rank(one) - rank(other) || time(one) - time(other) || one.revision - other.revision;

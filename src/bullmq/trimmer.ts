@@ -27,7 +27,7 @@ export interface TrimRequest {
 }
 
 /** Trims the ended jobs of one queue. */
-export class Trimmer {
+export class JobTrimmer {
   readonly #queue: Trimmed;
   /** The last request for each status and `keep`, oldest first. It covers the earlier ones. */
   readonly #pending = new Map<string, TrimRequest>();
@@ -44,7 +44,7 @@ export class Trimmer {
     const key = `${request.status} ${request.keep.count} ${request.keep.age}`;
     this.#pending.delete(key);
     this.#pending.set(key, request);
-    this.#timer ??= setTimeout(() => this.flush().catch(onError), this.#pauseMs).unref();
+    this.#timer ??= systemClock.after(this.#pauseMs, () => this.flush().catch(onError));
   }
 
   /** Resolves when all requests so far have been carried out. */
@@ -60,9 +60,9 @@ export class Trimmer {
     const requests = [...this.#pending.values()];
     this.#pending.clear();
     for (const request of requests) {
-      const began = performance.now();
+      const began = systemClock.monotonic();
       const tasks = await this.#queue.ended(request.status);
-      this.#pauseMs = Math.max(PAUSE_MS_MIN, (performance.now() - began) * PAUSE_FACTOR);
+      this.#pauseMs = Math.max(PAUSE_MS_MIN, (systemClock.monotonic() - began) * PAUSE_FACTOR);
       await this.#queue.removeAll(surplusOf(tasks, request));
     }
   }

@@ -6,16 +6,16 @@
 import { systemClock } from "../base/time/clock.ts";
 import { systemRandom } from "../base/values/random.ts";
 import type { AttemptCall, Worker as EtaskWorker, TaskContext } from "../index.ts";
-import { coalesced, listen, persist } from "./background.ts";
+import { coalesced, onEvent, persist } from "./background.ts";
 import { RateLimitError } from "./errors.ts";
 import type { Job } from "./job.ts";
 import { checkRemoval } from "./job-options.ts";
 import { rateOf } from "./limiter.ts";
 import { Processing, type Processor } from "./processing.ts";
 import { QueueBase } from "./queue-base.ts";
-import { invalid, refuseMethods, requireKnown, unsupported } from "./refusals.ts";
+import { invalid, refuseMethods, refuseUnknown, unsupported } from "./refusals.ts";
 import type { JobInput } from "./stored-job.ts";
-import type { Runner, StoredQueue } from "./stored-queue.ts";
+import type { QueueRunner, StoredQueue } from "./stored-queue.ts";
 import type { JobProgress, Untyped, WorkerOptions } from "./types.ts";
 
 /** The events of a Worker. `completed` and `failed` come after the outcome is stored. */
@@ -74,7 +74,7 @@ export class Worker<
   ) {
     if (!processor) throw unsupported("a Worker without a processor", "Use app.tasks.take.");
     if (typeof processor !== "function") throw unsupported("a sandboxed processor");
-    requireKnown("settings", opts.settings ?? {}, "backoffStrategy");
+    refuseUnknown("settings", opts.settings ?? {}, "backoffStrategy");
     checkRemoval(opts);
     const [rate, concurrency] = [rateOf(opts.limiter), requireConcurrency(opts.concurrency ?? 1)];
     super(name, opts, OPTIONS, backendFactory);
@@ -190,7 +190,7 @@ export class Worker<
     const concurrency = Math.min(this.#concurrency, CONCURRENCY_MAX);
     const worker = app.createWorker({ queues: [key], concurrency, drain: "1d", idle: false });
     const run = (input: JobInput, ctx: TaskContext) => this.#run(processing, input, ctx);
-    const runner: Runner = { worker, run };
+    const runner: QueueRunner = { worker, run };
     runners.add(runner);
     this.#current = { worker, forget: () => runners.delete(runner) };
     try {
@@ -233,13 +233,13 @@ export class Worker<
     }, this.report);
     this.#processing = processing;
     this.#stopListening = [
-      listen("etask:task:finished", (event) => {
+      onEvent("etask:task:finished", (event) => {
         if (event.name !== queue.key) return;
         processing.finished(event);
         if (event.worker === this.#current?.worker.id) checkDrained();
       }),
-      listen("etask:task:stale", (event) => processing.forget(event)),
-      listen("etask:task:rescued", ({ id }) => {
+      onEvent("etask:task:stale", (event) => processing.forget(event)),
+      onEvent("etask:task:rescued", ({ id }) => {
         if (!id.startsWith(queue.prefix) || this.listenerCount("stalled") === 0) return;
         this.use(() => queue.jobIdOfTask(id)).then(
           (jobId) => this.emit("stalled", jobId, "active"),

@@ -152,11 +152,13 @@ test("tidy: the rooms of a folder import each other one way", () => {
 });
 
 test("tidy: an exported name means one thing", () => {
+  const namedByBullmq = ["QueueOptions", "Telemetry", "Worker", "WorkerOptions"];
   const homes = new Map<string, Set<string>>();
   for (const { path, tree } of product) {
     if (path.includes("/generated/")) continue;
     for (const statement of tree.statements.filter(isExported)) {
       const name = declaredName(statement, tree);
+      if (path.startsWith("src/bullmq/") && namedByBullmq.includes(name)) continue;
       homes.set(name, (homes.get(name) ?? new Set()).add(path));
     }
   }
