@@ -132,12 +132,8 @@ export class Player implements AsyncDisposable {
         for (const [id, label] of this.#labels) if (id !== label) this.#labels.delete(id);
         return queue.obliterate();
       case "retryJobs":
-        return (await queue.getFailed()).some(isUnique) ? "omitted" : queue.retryJobs();
       case "promoteJobs":
-        // Difference: BullMQ drops their priorities.
-        return (await queue.getDelayed()).some((job) => job.priority)
-          ? "omitted"
-          : queue.promoteJobs();
+        return this.#moveAll(step.do);
       case "drain":
         return queue.drain(step.delayed);
       case "clean":
@@ -189,6 +185,13 @@ export class Player implements AsyncDisposable {
       () => "refused",
     );
     return `${this.#label(job.id)}: ${outcome}`;
+  }
+
+  async #moveAll(act: "retryJobs" | "promoteJobs"): Promise<unknown> {
+    const jobs = await this.#queue.getJobs([act === "retryJobs" ? "failed" : "delayed"]);
+    // Difference: BullMQ drops their priorities.
+    if (jobs.some(({ priority }) => priority > 0)) return "omitted";
+    return act === "retryJobs" && jobs.some(isUnique) ? "omitted" : this.#queue[act]();
   }
 
   async #open(concurrency: number): Promise<void> {
