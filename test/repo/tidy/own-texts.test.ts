@@ -25,6 +25,11 @@ const WORDING: Readonly<Record<string, RegExp>> = {
   "src/dashboard/views/concerns.ts": /endsWith\("\."\)/,
 };
 
+/** etask/bullmq has only the public API, where the reason alone identifies its own snooze. */
+const OWN_SNOOZE = Object.fromEntries(
+  ["limiter", "queue-events", "stored-job"].map((name) => [`src/bullmq/${name}.ts`, /GETS_LIMIT/]),
+);
+
 function linesWith(pattern: RegExp, paths: readonly string[], allowed: typeof WORDING = {}) {
   return paths.flatMap((path) =>
     textOf(path)
@@ -38,7 +43,7 @@ const explainers = SOURCES.filter((path) => EXPLAINERS.test(path));
 
 test("tidy: findings and reasons are judged by their fields, not by their texts", () => {
   expect(linesWith(READS_TEXT, explainers, WORDING)).toEqual([]);
-  expect(linesWith(READS_SNOOZE, SOURCES)).toEqual([]);
+  expect(linesWith(READS_SNOOZE, SOURCES, OWN_SNOOZE)).toEqual([]);
 });
 
 test("tidy: all advice that changes something is in changes.ts, where it needs a case", () => {
