@@ -17,10 +17,12 @@ const PERIOD_MS_MIN = 100;
 const PERIOD_MS_MAX = 86_400_000;
 /** etask's highest rate, which stands for no limiter. */
 const UNLIMITED = `${COUNT_MAX}/${PERIOD_MS_MIN}ms`;
+/** A limiter is the number of this key, so the limit's own number stays as it is declared. */
+const KEY = "limiter";
 
 /** The limit of every queue's task type. */
 export const QUEUE_LIMIT: LimitOptions<unknown> = {
-  key: (input) => (jobInputOf(input).limited ? "limiter" : undefined),
+  key: (input) => (jobInputOf(input).limited ? KEY : undefined),
   starts: UNLIMITED,
 };
 
@@ -53,8 +55,14 @@ export async function addLimit(app: App, id: string): Promise<void> {
   await app.tasks.edit(id, { input, in: 0, ifRevision: task.revision });
 }
 
+/** Stores the rate of a Worker for its queue. */
+export async function setRate(app: App, limit: string, starts: string): Promise<void> {
+  await app.limits.set(limit, { key: KEY, starts });
+}
+
 /** Whether the Worker of the queue that has started last has a limiter. */
 export async function hasLimiter(app: App, key: string): Promise<boolean> {
-  const { count, perMs } = await app.limits.get(key);
+  const limit = await app.limits.get(key);
+  const { count, perMs } = limit.keys[KEY] ?? limit;
   return `${count}/${perMs}ms` !== UNLIMITED;
 }

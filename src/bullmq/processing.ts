@@ -3,7 +3,14 @@
  * emits the Worker's event once etask has stored that outcome.
  */
 import { systemClock } from "../base/time/clock.ts";
-import { again, type Events, isDirective, snooze, type TaskContext } from "../index.ts";
+import {
+  type AttemptCall,
+  again,
+  type Events,
+  isDirective,
+  snooze,
+  type TaskContext,
+} from "../index.ts";
 import { asError, isKind, RATE_LIMITED, RateLimitError } from "./errors.ts";
 import { isFinalInEtask, retryPauseMs, withHints } from "./failures.ts";
 import { Job, type JobOwner, type JobRun, jobOf, lastStacks } from "./job.ts";
@@ -65,7 +72,8 @@ export class Processing {
       this.#unlimited.add(ctx.id);
       return snoozeForLimit();
     }
-    const isFresh = ctx.attempt === 1 && !input.attemptsOffset;
+    const hasMoved = ((ctx as AttemptCall).snoozed ?? 0) > (input.limited ? 1 : 0);
+    const isFresh = ctx.attempt === 1 && !input.attemptsOffset && !hasMoved;
     const job = (!isFresh && (await this.#storedJob(run))) || this.#freshJob(input, run);
     if (this.#isAbandoned) return snooze(0);
     const cancel = this.#processor.length === 1 ? undefined : new AbortController();

@@ -221,5 +221,6 @@ export class Queue<
 refuseMethods(
   Queue.prototype,
   "getRepeatableJobs removeRepeatable removeRepeatableByKey setGlobalConcurrency " +
-    "setGlobalRateLimit getMetrics exportPrometheusMetrics removeDeduplicationKey",
+    "setGlobalRateLimit getMetrics exportPrometheusMetrics removeDeduplicationKey " +
+    "getDeduplicationJobId",
 );

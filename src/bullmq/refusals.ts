@@ -26,6 +26,7 @@ const ADVICE: Readonly<Record<string, string>> = {
   ...each("lifo", "Use the option priority."),
   ...each("lastEventId", "Use app.tasks.watch({ after })."),
   ...each("offset", "Use startDate."),
+  ...each("getDeduplicationJobId", "Use the id of the job that add returns for a duplicate."),
   ...each("removeDeduplicationKey", "Remove the job, or add the next one with another id."),
 };
 

@@ -10,7 +10,7 @@ import { coalesced, onEvent, persist } from "./background.ts";
 import { RateLimitError } from "./errors.ts";
 import type { Job } from "./job.ts";
 import { checkRemoval } from "./job-options.ts";
-import { rateOf } from "./limiter.ts";
+import { rateOf, setRate } from "./limiter.ts";
 import { Processing, type Processor } from "./processing.ts";
 import { QueueBase } from "./queue-base.ts";
 import { invalid, refuseMethods, refuseUnknown, unsupported } from "./refusals.ts";
@@ -184,7 +184,7 @@ export class Worker<
   async #startWorker(queue: StoredQueue): Promise<void> {
     const { app, key, runners } = queue;
     const isFirst = !this.#processing;
-    if (isFirst) await app.limits.set(key, { starts: this.#rate });
+    if (isFirst) await setRate(app, key, this.#rate);
     if (this.#current || this.#isPaused || this.#closed.signal.aborted) return;
     const processing = this.#processing ?? this.#beginProcessing(queue);
     const concurrency = Math.min(this.#concurrency, CONCURRENCY_MAX);

@@ -58,6 +58,8 @@ export interface AttemptCall extends TaskContext {
   readonly worker: string;
   /** 1, plus the number of times that the ended task was retried by hand. */
   readonly generation: number;
+  /** How often the handler has snoozed the task. Every attempt has it. */
+  readonly snoozed?: number;
   /** The schedule that created the task. */
   readonly schedule: string | undefined;
   /**

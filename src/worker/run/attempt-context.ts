@@ -31,7 +31,7 @@ import {
 } from "../../task/define/put-off-calls.ts";
 import type { TaskSteps } from "../../task/define/steps.ts";
 import { requireStreamName } from "../../task/define/stream.ts";
-import { editionOf, generationOf, outcomesOf } from "../../task/records/current.ts";
+import { editionOf, generationOf, outcomesOf, snoozesOf } from "../../task/records/current.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { idempotencyKeyOf } from "../../task/steps/idempotency-key.ts";
 import { stepMethods } from "../steps/engine/methods.ts";
@@ -161,6 +161,15 @@ export class AttemptContext
 
   get generation(): number {
     return generationOf(this.#run.attempt.state);
+  }
+
+  get snoozed(): number {
+    return snoozesOf(this.#run.attempt.state);
+  }
+
+  /** Middleware may set a field of its own with this name. */
+  set snoozed(value: number) {
+    Object.defineProperty(this, "snoozed", { value, writable: true, enumerable: true });
   }
 
   get edition(): string {

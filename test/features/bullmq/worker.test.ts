@@ -41,8 +41,10 @@ test("bullmq: attempts count on through a manual retry, unless it resets them", 
 test("bullmq: errors are recognized by name, and moves use no attempt", async () => {
   const { queue, work } = await open();
   const made: number[] = [];
+  const started: number[] = [];
   const processor = async (job: Job) => {
     const round = made.push(job.attemptsMade);
+    started.push(job.attemptsStarted);
     if (round === 1) await job.moveToDelayed(Date.now() + 5);
     if (round === 1) throw new DelayedError();
     if (round === 2) await queue.rateLimit(5);
@@ -53,6 +55,15 @@ test("bullmq: errors are recognized by name, and moves use no attempt", async ()
   const job = await queue.add("a", {}, { attempts: 5 });
   expect((await failed)[0]).toMatchObject([{ attemptsMade: 1 }, { message: "bad" }, "active"]);
   expect([made, await job.getState()]).toEqual([[0, 0, 0], "failed"]);
+  expect(started).toEqual([1, 2, 3]);
+});
+
+test("bullmq: a limiter leaves the declared number of the limit, so that no app warns", async () => {
+  const { app, work } = await open();
+  await work(async () => {}, { limiter: { max: 9, duration: 200 } }).waitUntilReady();
+  await expect
+    .poll(() => app.limits.get("bull-mail"))
+    .toMatchObject({ count: 1_000, keys: { limiter: { count: 9, perMs: 200 } } });
 });
 
 test("bullmq: close waits for a running job, and close(true) leaves it to the next Worker", async () => {

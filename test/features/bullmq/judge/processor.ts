@@ -42,8 +42,9 @@ export class Processor {
     if (act === "park" || (act === "throw" && backoffOf(job) === LONG_MS)) this.parked.add(tag);
     else this.parked.delete(tag);
     const { name, attemptsMade, data } = job;
-    // Difference: `attemptsStarted` may not count the runs that have moved the job.
-    const attemptsStarted = acts.some((each) => MOVES.includes(each)) ? null : job.attemptsStarted;
+    // Difference: after a manual retry, `attemptsStarted` omits earlier runs that moved the job.
+    const moves = acts.slice(0, turn).filter((each) => MOVES.includes(each)).length;
+    const attemptsStarted = moves > 0 && moves < turn ? null : job.attemptsStarted;
     this.runs.push({ tag, saw: { act, name, attemptsMade, attemptsStarted, data, worker } });
     if (reports) {
       await job.updateProgress(turn % 2 === 0 ? 10 + turn : { turn });
