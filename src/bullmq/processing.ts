@@ -72,7 +72,7 @@ export class Processing {
       this.#unlimited.add(ctx.id);
       return snoozeForLimit();
     }
-    const hasMoved = ((ctx as AttemptCall).snoozed ?? 0) > (input.limited ? 1 : 0);
+    const hasMoved = ((ctx as AttemptCall).snoozes ?? 0) > (input.limited ? 1 : 0);
     const isFresh = ctx.attempt === 1 && !input.attemptsOffset && !hasMoved;
     const job = (!isFresh && (await this.#storedJob(run))) || this.#freshJob(input, run);
     if (this.#isAbandoned) return snooze(0);

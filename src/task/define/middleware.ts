@@ -59,7 +59,7 @@ export interface AttemptCall extends TaskContext {
   /** 1, plus the number of times that the ended task was retried by hand. */
   readonly generation: number;
   /** How often the handler has snoozed the task. Every attempt has it. */
-  readonly snoozed?: number;
+  readonly snoozes?: number;
   /** The schedule that created the task. */
   readonly schedule: string | undefined;
   /**

@@ -163,13 +163,13 @@ export class AttemptContext
     return generationOf(this.#run.attempt.state);
   }
 
-  get snoozed(): number {
+  get snoozes(): number {
     return snoozesOf(this.#run.attempt.state);
   }
 
   /** Middleware may set a field of its own with this name. */
-  set snoozed(value: number) {
-    Object.defineProperty(this, "snoozed", { value, writable: true, enumerable: true });
+  set snoozes(value: number) {
+    Object.defineProperty(this, "snoozes", { value, writable: true, enumerable: true });
   }
 
   get edition(): string {
