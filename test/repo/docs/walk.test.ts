@@ -9,13 +9,7 @@ const ROOT = new URL("../../../", import.meta.url);
 const text = textOf("contributing/architecture.md");
 const tour = textOf("src/README.md");
 /** The guides that are about no feature. */
-const INTRODUCTIONS = [
-  "getting-started.md",
-  "how-do-i.md",
-  "from-bullmq.md",
-  "from-celery.md",
-  "from-temporal.md",
-];
+const INTRODUCTIONS = ["getting-started.md", "how-do-i.md", "from-celery.md", "from-temporal.md"];
 
 function section(heading: string): string {
   return text.split(`\n## ${heading}\n`)[1]?.split("\n## ")[0] ?? "";
