@@ -17,7 +17,12 @@ export interface TypedEmitter<Events> extends EventEmitter {
   once(event: string | symbol, listener: (...args: Untyped[]) => void): this;
 }
 
-const Emitter = EventEmitter as new <Events>() => TypedEmitter<Events>;
+/** The constructor of a {@link TypedEmitter}. */
+interface EmitterClass {
+  new <Events>(): TypedEmitter<Events>;
+}
+
+const Emitter = EventEmitter as EmitterClass;
 
 const OPTIONS =
   "app connection prefix blockingConnection sharedConnection skipVersionCheck skipWaitingForReady";
