@@ -100,10 +100,7 @@ export class Job<Data = Untyped, Result = Untyped, Name extends string = string>
   }
 
   getState(): Promise<JobState | "unknown"> {
-    return this.#owner.use(async (queue) => {
-      const task = await queue.find(this.#id);
-      return task ? stateOf(task) : "unknown";
-    });
+    return this.#owner.use((queue) => queue.jobState(this.#id));
   }
 
   async isCompleted(): Promise<boolean> {

@@ -63,10 +63,7 @@ export class QueueGetters<Item = Job, Events = unknown> extends QueueBase<QueueO
   }
 
   getJobState(id: string): Promise<JobState | "unknown"> {
-    return this.use(async (queue) => {
-      const task = await queue.find(id);
-      return task ? stateOf(task) : "unknown";
-    });
+    return this.use((queue) => queue.jobState(id));
   }
 
   /** The range applies to each type, newest first unless `asc`. All jobs of a type are read. */

@@ -131,7 +131,7 @@ export class Queue<
 
   /** Workers with a `limiter` start no job for so many milliseconds. */
   async rateLimit(ms: number): Promise<void> {
-    await this.use(({ app, key }) => app.limits.pause(key, Math.max(1, Math.ceil(ms))));
+    await this.use((queue) => queue.pauseLimit(ms));
   }
 
   /** Ends the pause of `rateLimit`. */

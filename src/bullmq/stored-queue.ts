@@ -17,7 +17,7 @@ import { jobIdOf, taskIdOf } from "./names.ts";
 import { invalid } from "./refusals.ts";
 import { isRemoved, type JobInput, jobInputOf, STATES_OF_TYPE, stateOf } from "./stored-job.ts";
 import { JobTrimmer } from "./trimmer.ts";
-import type { FinishedStatus, JobType } from "./types.ts";
+import type { FinishedStatus, JobState, JobType } from "./types.ts";
 
 /** One of etask's workers, with the handler of the Worker that has started it. */
 export interface QueueRunner {
@@ -165,6 +165,16 @@ export class StoredQueue {
   /** Whether no job waits. */
   async isDrained(): Promise<boolean> {
     return (await this.app.queues.get(this.key)).waiting === 0;
+  }
+
+  async jobState(jobId: string): Promise<JobState | "unknown"> {
+    const task = await this.find(jobId);
+    return task ? stateOf(task) : "unknown";
+  }
+
+  /** Lets no job with the queue's limit start for `ms`. */
+  async pauseLimit(ms: number): Promise<void> {
+    await this.app.limits.pause(this.key, Math.max(1, Math.ceil(ms)));
   }
 }
 

@@ -142,7 +142,7 @@ export class Worker<
 
   /** The same as `queue.rateLimit`. */
   async rateLimit(ms: number): Promise<void> {
-    await this.use(({ app, key }) => app.limits.pause(key, Math.max(1, Math.ceil(ms))));
+    await this.use((queue) => queue.pauseLimit(ms));
   }
 
   /** Aborts the signal of a job that this Worker runs. Returns whether it did. */
