@@ -14,6 +14,8 @@ import { mkdirSync, rmSync } from "node:fs";
 import { join, relative } from "node:path";
 import { buildIfStale } from "./build.mjs";
 import { reportCoverage } from "./coverage.mjs";
+import { judgeGuards } from "./guards/refusals.mjs";
+import { markGuards } from "./guards/sites.mjs";
 import { Refusal, ROOT } from "./setup.mjs";
 import { recordCpuSeconds, runsInCi } from "./tests/ci-set.mjs";
 import { judgeMissing } from "./tests/missing.mjs";
@@ -82,6 +84,7 @@ function refuseOptions(flag, args) {
 async function prepare(plan) {
   const servers = plan.hasLong ? prepareLong(plan) : prepareQuick();
   const [missing] = await Promise.all([servers, buildIfStale()]);
+  markGuards();
   // Read by vitest.config.ts.
   process.env.ETASK_TESTS_BUILT = "1";
   return missing;
@@ -103,9 +106,20 @@ async function runTests(plan, passes) {
   ];
   const listsSlowest = hasLong && filter.length === 0;
   const selects = isCiSet ? runsInCi : undefined;
-  const result = await runVitest({ projects, filter, selects, passes, options, listsSlowest });
+  // With `-t`, only a part of each file runs, and unit tests on the sources count no guards.
+  const recordsRefusals = plan.needsBuild && options.testNamePattern === undefined;
+  const run = { projects, filter, selects, passes, options, listsSlowest, recordsRefusals };
+  const result = await runVitest(run);
+  if (recordsRefusals && filter.length === 0) result.failures.push(...untestedGuards(plan, result));
   if (coverage) reportCoverage(COVERAGE);
   if (measure) recordCpuSeconds(result.cpuSeconds ?? []);
   const untried = [...(hasLong ? [] : [NOT_QUICK]), ...(isCiSet ? [NOT_IN_CI] : [])];
   return { ...result, untried };
+}
+
+/** A test that has failed or was omitted would make its guards look untested. */
+function untestedGuards({ hasQuick, hasLong }, { failures, missing = [] }) {
+  if (failures.length > 0) return [];
+  const hasPostgres = hasLong && missing.length === 0;
+  return [...(hasQuick ? judgeGuards("quick") : []), ...(hasPostgres ? judgeGuards("long") : [])];
 }

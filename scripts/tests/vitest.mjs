@@ -1,5 +1,6 @@
 // Runs projects of vitest.config.ts, with a short output.
 import { relative } from "node:path";
+import { recordRefusals } from "../guards/refusals.mjs";
 import { ROOT, say } from "../setup.mjs";
 import { NO_PASSES } from "./passes.mjs";
 
@@ -10,7 +11,8 @@ const SKIPS_ITSELF = "This test calls skip(). Throw a MissingProgram, which a ca
 
 /**
  * Runs the files of `projects` that match `filter` and `selects`, unless they are among `passes`.
- * `options` are Vitest's. With `listsSlowest`, it ends with the files that took longest.
+ * `options` are Vitest's. With `listsSlowest`, it ends with the files that took longest. With
+ * `isSilent`, it prints nothing.
  */
 export async function runVitest(run) {
   const { projects, filter = [], selects = () => true, passes = NO_PASSES, options = {} } = run;
@@ -19,11 +21,11 @@ export async function runVitest(run) {
   process.env.ETASK_TESTS_SEQUENCE = JSON.stringify(sequence);
   process.env.NODE_ENV ??= "test";
   const passOf = (file) => passes.ofTestFile(file.project.name, nameOf(file));
-  const recorder = createRecorder(passOf);
+  const recorder = createRecorder(passOf, run.recordsRefusals);
   const { createVitest } = await import("vitest/node");
   const vitest = await createVitest("test", {
     project: projects,
-    reporters: [recorder, createProgress(), ...[reporter].flat()],
+    reporters: [recorder, ...(run.isSilent ? [] : [createProgress()]), ...[reporter].flat()],
     onUnhandledError: recorder.onUnhandledError,
     ...others,
     watch: false,
@@ -56,6 +58,7 @@ function resultOf(state) {
       ...unhandled.map((error) => `outside of all tests: ${error.stack ?? error.message}`),
     ],
     missing: files.flatMap(missingOf),
+    errors: files.flatMap(errorsOf),
     cpuSeconds: files.filter(hasPassed).map((file) => [nameOf(file), file.meta().cpuSeconds]),
   };
 }
@@ -64,7 +67,7 @@ function resultOf(state) {
  * Records each file that passes at once, because the run may be interrupted. Vitest reports a file
  * as passed despite an unhandled error, whose cause may be any file that shares its process.
  */
-function createRecorder(passOf) {
+function createRecorder(passOf, recordsRefusals) {
   let due = [];
   const suspects = new Set();
   return {
@@ -72,7 +75,10 @@ function createRecorder(passOf) {
       due = files;
     },
     onTestModuleEnd: (file) => {
-      if (hasPassed(file) && !suspects.has(file.moduleId)) passOf(file).record();
+      if (!hasPassed(file) || suspects.has(file.moduleId)) return;
+      // Before the pass, because a run that resumes will not repeat this file.
+      if (recordsRefusals) recordRefusals(`${file.project.name} ${nameOf(file)}`, refusalsOf(file));
+      passOf(file).record();
     },
     onUnhandledError: ({ VITEST_TEST_PATH: path }) => {
       const running = due.filter(({ moduleId }) => moduleId === path);
@@ -120,6 +126,20 @@ function failuresOf(file) {
     ...tests.map((test) => describe(test, test.result().errors)),
     ...suites.map((suite) => describe(suite, suite.errors())),
   ];
+}
+
+/** The first error of each failed test. */
+function errorsOf(file) {
+  return [...file.children.allTests("failed")].map((test) => {
+    return { file: nameOf(file), test: test.fullName, message: test.result().errors[0].message };
+  });
+}
+
+/** vitest.runner.ts notes the guards that have refused commits in a test. */
+function refusalsOf(file) {
+  return [...file.children.allTests("passed")]
+    .map((test) => ({ file: nameOf(file), test: test.fullName, refusals: test.meta().refusals }))
+    .filter(({ refusals }) => refusals !== undefined);
 }
 
 /** vitest.runner.ts notes the program that a test or a suite lacks. */

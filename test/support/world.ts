@@ -6,6 +6,7 @@ import type { Store } from "../../src/store/store.ts";
 import type { RegisteredTask } from "../../src/task/define/task.ts";
 import { createSeededRandom } from "../../src/testing/seeded-random.ts";
 import { createVirtualClock, type VirtualClock } from "../../src/testing/virtual-clock.ts";
+import { CommitHolds, type Held, type PartMatcher } from "./commit-holds.ts";
 import { undeclaredIn } from "./declared-keys.ts";
 import { wrongStateIn } from "./written-states.ts";
 
@@ -27,11 +28,15 @@ export interface World extends AsyncDisposable {
   drive<T>(promise: Promise<T>): Promise<T>;
   /** Moves the time until `holds` does. */
   until(holds: () => boolean | Promise<boolean>): Promise<void>;
+  /**
+   * Makes a race happen: calls `start`, and moves the time until any client sends a commit with a
+   * part that `matches`. That commit waits until it is released; all others go on.
+   */
+  hold<T = void>(matches: PartMatcher, start?: () => T | Promise<T>): Promise<Held<T>>;
 }
 
-/** Opens a client that refuses wrong states, and keys that the table of key families lacks. */
-function openStrictly(storage: MemoryStorage, refusals: Error[], checksStates: boolean): Store {
-  const store = storage.open();
+/** Makes a client refuse wrong states, and keys that the table of key families lacks. */
+function strictly(store: Store, storage: MemoryStorage, refusals: Error[], checksStates: boolean) {
   const commit = store.commit.bind(store);
   store.commit = (parts) => {
     const wrong = checksStates && wrongStateIn(parts, storage);
@@ -72,13 +77,16 @@ export function createWorld(
     await until(() => settled);
     return promise;
   };
+  const holds = new CommitHolds({ until, drive });
   return {
     clock,
     random,
     storage,
-    store: storage.open(),
+    store: holds.apply(storage.open()),
     app: async (tasks = [], { decorate = (store: Store) => store, ...options } = {}) => {
-      const store = decorate(openStrictly(storage, refusals, checksStates));
+      const store = decorate(
+        holds.apply(strictly(storage.open(), storage, refusals, checksStates)),
+      );
       const app = await drive(
         createApp({ store, tasks, clock, random, logger: false, ...options }),
       );
@@ -87,7 +95,9 @@ export function createWorld(
     },
     drive,
     until,
+    hold: (matches, start) => holds.hold(matches, start),
     [Symbol.asyncDispose]: async () => {
+      holds.releaseAll();
       await drive(Promise.all(apps.map((app) => app.close())));
       // The loops of an app survive the errors of their store.
       if (refusals[0]) throw refusals[0];

@@ -8,7 +8,7 @@
  * deletes `over/{id}` when the workflow starts a new run, so a marker that is left behind cannot
  * stop a later undo. Whoever reads an invalid marker deletes it.
  */
-import { del, type Guard, keyUnchanged, put, type Write } from "../../store/part.ts";
+import { del, type Guard, keyCreatedAt, keyUnchanged, put, type Write } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
 import { noUndoKey, treeStopKey } from "../keys/step-keys.ts";
 import { readOr } from "../read/task-reader.ts";
@@ -47,7 +47,7 @@ export async function readNoUndoMarker(
     await store.commit([{ guards, writes: [del(marker.key)] }]);
     return undefined;
   }
-  const sameOver = { key: over.key, is: "created", createRevision: over.createRevision } as const;
+  const sameOver = keyCreatedAt(over.key, over.createRevision);
   const { graceMs = 0 } = readOr(marker, decodeCancel) ?? {};
   return { id, graceMs, guards: [keyUnchanged(marker.key, revision), sameOver] };
 }
