@@ -497,15 +497,21 @@ export class Tasks {
   }
 
   /** Removes a task that waits or has ended, or else its request. Returns whether it existed. */
-  remove(id: string, options?: IfRevision): Promise<boolean> {
+  async remove(id: string, options?: IfRevision): Promise<boolean> {
     const { writer, order } = this.#services;
     const remove = (store: Store, found: string) => removeTask(store, found, options);
-    // The empty callback lets the removal go ahead even if earlier requests for the task are stuck.
-    const removed = order.change(writer, id, remove, () => {});
-    // If no task existed, delete the requests that would create it, unless the caller named a
-    // revision.
-    if (options?.ifRevision !== undefined) return removed;
-    return removed.then((existed) => existed || removeRequests(writer, id));
+    // The removal goes ahead even if earlier requests for the task are stuck.
+    let wasStuck = false;
+    const removeStored = () =>
+      order.change(writer, id, remove, () => {
+        wasStuck = true;
+      });
+    if (await removeStored()) return true;
+    // A revision can only refer to a task, not to the requests that would create it.
+    if (options?.ifRevision !== undefined) return false;
+    if (await removeRequests(writer, id)) return true;
+    // Another process may have created the task since.
+    return wasStuck && (await removeStored());
   }
 
   /**
