@@ -8,6 +8,7 @@ import { del, put } from "../../store/part.ts";
 import { prefixRange } from "../../store/range.ts";
 import { StoreUnavailableError } from "../../store/store-errors.ts";
 import type { PlainStore } from "../../store/views.ts";
+import { taskKey } from "../../task/keys/keyspace.ts";
 import { sequenceFloor } from "../../task/keys/ready-keys.ts";
 import { REQUESTS_RANGE } from "../../task/keys/request-keys.ts";
 import { Producer } from "../producer.ts";
@@ -90,6 +91,8 @@ test("requests: one that is refused keeps its position, and the others still sha
   const { records, commits } = await outcomeOf(callAt, COUNT);
   expect(records).toEqual((await outcomeOf(callAt, 1)).records);
   expect(records.join()).toContain("ID_TAKEN");
+  // The task that has the id still waits.
+  expect(records.filter((record) => record.startsWith(taskKey("same", "state")))).toEqual([]);
   expect(commits).toBeLessThan(8);
 });
 

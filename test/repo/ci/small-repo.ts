@@ -20,6 +20,7 @@ const COPIED = [
   "vitest.runner.ts",
   "test/support/coverage.ts",
   "test/support/cpu-time.ts",
+  "test/support/guard-counter.ts",
 ];
 /** One process runs the files in turn, the largest first. */
 const CONFIG = `export default { cacheDir: ".cache/vite", test: {
