@@ -130,13 +130,16 @@ export async function register(
 async function untilNameIsFree(store: Store, options: ResolvedAgentOptions, identity: Identity) {
   const { clock, tls, name } = options;
   const key = agentKey(name);
-  const entry = await store.get(key);
+  let entry = await store.get(key);
+  while (entry && agentIn(entry)?.incarnation === identity.incarnation) {
+    const guards = [keyUnchanged(key, entry.modRevision)];
+    const [result] = await store.commit([{ guards, writes: [del(key)], otherwise: [key] }]);
+    if (result?.applied) return;
+    // The key may have expired, and another agent may have taken the name.
+    entry = result?.reads[0];
+  }
   if (!entry) return;
   const other = agentIn(entry);
-  if (other?.incarnation === identity.incarnation) {
-    await store.commit([{ guards: [keyUnchanged(key, entry.modRevision)], writes: [del(key)] }]);
-    return;
-  }
   if (other && !other.leaving) {
     const material = other.tls ? (tls?.() ?? {}) : undefined;
     using connection = new AgentConnection(other.address, material, identity.dial);
