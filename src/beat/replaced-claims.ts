@@ -32,6 +32,7 @@ import { keysOfOpenTree } from "../broker/retry/deferral.ts";
 import { del, keyUnchanged, lastWrites } from "../store/part.ts";
 import type { Entry, Store } from "../store/store.ts";
 import { claimOf } from "../task/define/claim.ts";
+import { claimCopyKey } from "../task/keys/claim-keys.ts";
 import { awaitedKeyOf } from "../task/read/awaited-keys.ts";
 import { readOr, readRecords, type StoredTask } from "../task/read/task-reader.ts";
 import { continuesAt, currentState, generationOf, hasBegun } from "../task/records/current.ts";
@@ -47,6 +48,10 @@ export async function checkUniqueClaim(
   { at, claim }: { readonly at: number; readonly claim: string },
 ): Promise<boolean> {
   const { store, entry, now } = check;
+  // An absent claim may be taken and then deleted by the end of a replaced task. Only its copy
+  // shows that, so the copy is read first.
+  const copy = claimCopyKey(claim);
+  const copyEntry = await store.get(copy);
   const claimEntry = await readOrRestoreClaim(store, claim, now);
   const record = claimEntry && readOr(claimEntry, decodeClaim);
   // A record of a newer etask is left alone.
@@ -60,6 +65,7 @@ export async function checkUniqueClaim(
   const guards = [
     keyUnchanged(entry.key, entry.modRevision),
     keyUnchanged(claim, claimEntry?.modRevision ?? 0),
+    keyUnchanged(copy, copyEntry?.modRevision ?? 0),
   ];
   const [result] = await store.commit([{ guards, writes: lastWrites(writes) }]);
   return result?.applied === true;
