@@ -135,10 +135,11 @@ export async function waitForHooksToStop(
  */
 export async function hookRetryGuard(store: Store, hook: StoredTask, id: string): Promise<Part> {
   const read = await readRecords(store, id);
-  // If the task has been removed, a cancel record on the hook shows a retry or resolve.
+  // If the task has been removed, a cancel record on the hook shows a retry or resolve. That may
+  // have been written since the hook was read, and changes no guarded key, so it is read again.
   const isCurrent = read.task
     ? hookOfEnd(read.task.state) === hook.id
-    : hook.state?.state === "failed" && !hook.cancel;
+    : hook.state?.state === "failed" && !(await store.get(taskKey(hook.id, "cancel")));
   if (isCurrent) return { guards: [stateAsRead(read)], writes: [] };
   throw new TaskEndedError(
     `Task ${hook.id} is the onFailed hook of task ${id}, which has since been retried, resolved ` +

@@ -64,7 +64,7 @@ test("a slow retry of many backoffs does not repeat steps that have succeeded si
   await using world = createWorld();
   const tries = Array.from({ length: 9 }, () => 0);
   const flaky = (index: number) => () => {
-    tries[index] += 1;
+    tries[index] = (tries[index] ?? 0) + 1;
     if (tries[index] === 1) throw new Error("Not yet.");
   };
   const flow = defineFlow(async (ctx) => {
@@ -182,8 +182,8 @@ test("a new run goes on waiting for a missing hook that a worker has just begun"
   const loopOf = (child: typeof plain | typeof ship) =>
     defineTask({
       name: "loop",
-      run: (round: number | null, ctx) =>
-        round ? events.push("next round") : ctx.run(child).catch(() => again(2)),
+      run: async (round: number | null, ctx) =>
+        round ? void events.push("next round") : ctx.run(child).catch(() => again(2)),
     });
   const pauser = await world.app([], NO_BEAT);
   const { app, worker, hookOf } = await started(world, [loopOf(ship), ship]);
@@ -233,6 +233,20 @@ test("a failed hook is not retried if its task has just been resolved", async ()
   await expect(held.release()).rejects.toMatchObject({ code: "TASK_ENDED" });
   await work();
   expect(hook.runs).toBe(1);
+});
+
+test("a failed hook is not retried if its task is resolved and removed during the call", async () => {
+  await using world = createWorld();
+  const { app, hook, work } = await withFailedHook(world);
+  const slow = await appWithStalledRead(world, "task/w#");
+  const retried = slow.app.tasks.retry(hook.id).catch(({ code }) => code);
+  await slow.stalled();
+  await world.drive(app.tasks.resolve("w", { result: 1 }));
+  await world.drive(app.tasks.remove("w"));
+  slow.resume();
+  const answer = await world.drive(retried);
+  await work();
+  expect([hook.runs, answer]).toEqual([1, "TASK_ENDED"]);
 });
 
 test("a waiting task is not resolved if its queue has just been resumed", async () => {

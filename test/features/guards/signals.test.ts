@@ -1,4 +1,4 @@
-// Races of signals, callbacks, streams and manual takes. contributing/guards.md explains these tests.
+// Races of signals, callbacks, streams and takes. contributing/guards.md explains these tests.
 import { expect, test } from "vitest";
 import { defineSignal, defineTask, type Store, type TaskContext } from "../../../src/index.ts";
 import { type Part, put } from "../../../src/store/part.ts";
