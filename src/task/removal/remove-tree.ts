@@ -8,7 +8,8 @@
  *
  * 1. The first commit writes `removing/{id}`. From then on no task of the tree can be retried, and
  *    the later deletions require that key. Until then a step whose undo has failed can be retried
- *    by itself, so this commit also requires that such steps are unchanged.
+ *    by itself, so this commit also requires that such steps are unchanged. If steps have hooks, it
+ *    requires that the workflow has no no-undo marker.
  * 2. The belongings are deleted: in that same commit if they are few, and otherwise in batches.
  *    Children go before their parents, so that if the process dies, the next one finds the rest.
  * 3. The last commit removes the workflow itself, and `removing/{id}`.
@@ -20,13 +21,21 @@
 
 import { PART_OPS_MAX } from "../../store/limits.ts";
 import { PageReader, type RangeSource } from "../../store/page-reader.ts";
-import { del, type Guard, keyPresent, type Part, put, type Write } from "../../store/part.ts";
+import {
+  del,
+  type Guard,
+  keyAbsent,
+  keyPresent,
+  type Part,
+  put,
+  type Write,
+} from "../../store/part.ts";
 import { pagesOf, prefixRange } from "../../store/range.ts";
 import type { PartResult, Store } from "../../store/store.ts";
 import { progressWrite } from "../attempts/progress.ts";
 import { stateAsRead, taskAsRead } from "../changes/change.ts";
 import { familiesRemovedBy, PREFIX, type RemovedBy } from "../keys/families.ts";
-import { notificationKey, removingKey } from "../keys/step-keys.ts";
+import { notificationKey, noUndoKey, removingKey } from "../keys/step-keys.ts";
 import { tasksBelow } from "../read/steps-of.ts";
 import { isBeingRemoved, type StoredTask } from "../read/task-reader.ts";
 import { currentState, hasSteps } from "../records/current.ts";
@@ -184,7 +193,9 @@ async function beginRemoval(
     if (mayBeRetried(below) && hasRoomForGuard()) undoGuards.push(stateAsRead(below.task));
   }
   if (await anyHasNoUndoMarker(store, hookAncestors)) return false;
-  const [result] = await store.commit([{ guards: [...guards, ...undoGuards], writes }]);
+  const unmarked = hookAncestors.has(id) ? [keyAbsent(noUndoKey(id))] : [];
+  const part = { guards: [...guards, ...undoGuards, ...unmarked], writes };
+  const [result] = await store.commit([part]);
   if (!result?.applied) return false;
   if (hasRoomForGuard()) return true;
   // Some steps may have had no guard, so check that none was retried before the commit.
