@@ -236,12 +236,13 @@ class Erasure {
         if (!task) return [];
         const reason = await whyNotRemovable(store, task, calls);
         const removed = reason ? [] : await eraseTask(store, task, calls, this.#treesToBlank);
-        if (removed.length === 0) {
+        const goneAt = removed[0]?.[1];
+        if (goneAt === undefined) {
           if (!reason || reason === "running") needsAnotherPass = true;
           return [];
         }
         this.#report.removed += 1;
-        if (task.spec.hookOf) await dismissFindings(store, task.id);
+        if (task.spec.hookOf) await dismissFindings(store, task.id, goneAt);
         // The task's failure has started an `onFailed` task, which may be newer than this page.
         if (task.state?.hooks) needsAnotherPass = true;
         return removed;

@@ -11,7 +11,7 @@ import { commitEach } from "../../coordination/commit-bulk.ts";
 import { readBounded } from "../../store/bounded-reads.ts";
 import { del, keyUnchanged, put, type Write } from "../../store/part.ts";
 import { pagesOf } from "../../store/range.ts";
-import type { Entry, Store } from "../../store/store.ts";
+import type { Entry, Revision, Store } from "../../store/store.ts";
 import { isOutcomeUnknown } from "../failure.ts";
 import { findingKey, findingRange } from "../keys/diagnosis-keys.ts";
 import { readOutline } from "../read/outline.ts";
@@ -129,11 +129,20 @@ export async function findingsIn(
   return (await readBounded(store, entries, read)).flat();
 }
 
-/** Deletes the findings of a task, or with `"steps"` those of its steps. Returns their number. */
-export async function dismissFindings(store: Store, id: string, scope?: "steps"): Promise<number> {
+/**
+ * Deletes the findings of a task, or with `"steps"` those of its steps. Returns their number. For a
+ * removed task, `goneAt` is a revision at which its id was free: later findings are another task's.
+ */
+export async function dismissFindings(
+  store: Store,
+  id: string,
+  goneAt: Revision = Number.POSITIVE_INFINITY,
+  scope?: "steps",
+): Promise<number> {
   let count = 0;
   for await (const { entries } of pagesOf(store, findingRange(scope ? `${id}/` : `${id}#`))) {
     const parts = entries
+      .filter(({ modRevision }) => modRevision <= goneAt)
       .filter((entry) => !scope || readOr(entry, decodeFinding)?.root === id)
       .map(({ key, modRevision }) => ({
         guards: [keyUnchanged(key, modRevision)],

@@ -74,8 +74,8 @@ export async function removeTask(
     if (mayLeaveKeys) await cleanUpTrees(store, new Map([[id, goneAt]])).catch(() => {});
     if (findings === "keep") return true;
     // If dismissing fails, the finding stays, and its text says how to dismiss it.
-    if (mayHaveFinding(task.spec, state)) await dismissFindings(store, id).catch(() => {});
-    if (hasSteps(state)) await dismissFindings(store, id, "steps").catch(() => {});
+    if (mayHaveFinding(task.spec, state)) await dismissFindings(store, id, goneAt).catch(() => {});
+    if (hasSteps(state)) await dismissFindings(store, id, goneAt, "steps").catch(() => {});
     return true;
   } catch (error) {
     if (error instanceof TaskNotFoundError) return false;
