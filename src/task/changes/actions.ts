@@ -17,7 +17,7 @@
 import { digestOf } from "../../base/values/digest.ts";
 import { deleteRange } from "../../store/delete-range.ts";
 import type { Extras } from "../../store/extras.ts";
-import { keyPresent, put, type Write } from "../../store/part.ts";
+import { keyCreatedAt, put, type Write } from "../../store/part.ts";
 import { afterKey, prefixRange } from "../../store/range.ts";
 import type { Store } from "../../store/store.ts";
 import { TaskNotFoundError } from "../failure.ts";
@@ -93,7 +93,7 @@ export async function actOnTask<T>(
     ];
     const onCommitted: Extras["settle"] = ({ applied, didFit: wasRecordIncluded }) => {
       const unwritten = wasRecordIncluded ? [] : writes;
-      if (applied) finishRecord = () => writeAndTrim(store, id, prefix, unwritten);
+      if (applied) finishRecord = () => writeAndTrim(store, task, prefix, unwritten);
     };
     return { ...decision, record: { guards: [], writes, settle: onCommitted } };
   };
@@ -104,9 +104,14 @@ export async function actOnTask<T>(
 }
 
 /** Writes the record if it did not fit into the change's commit, and deletes the oldest records. */
-async function writeAndTrim(store: Store, id: string, prefix: string, writes: readonly Write[]) {
+async function writeAndTrim(
+  store: Store,
+  { id, createRevision }: StoredTask,
+  prefix: string,
+  writes: readonly Write[],
+) {
   if (writes.length > 0)
-    await store.commit([{ guards: [keyPresent(taskKey(id, "spec"))], writes }]);
+    await store.commit([{ guards: [keyCreatedAt(taskKey(id, "spec"), createRevision)], writes }]);
   const range = prefixRange(prefix);
   const { entries, more } = await store.range(range, { limit: KEPT_MAX });
   const oldest = entries[KEPT_MAX - 1];
