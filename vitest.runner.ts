@@ -2,14 +2,12 @@ import type { File, Suite, Task } from "@vitest/runner";
 import { VitestTestRunner } from "vitest/runners";
 import { recordCoverage } from "./test/support/coverage.ts";
 import { cpuSecondsWithChildren } from "./test/support/cpu-time.ts";
-import { GuardCounter } from "./test/support/guard-counter.ts";
+import { guardCounter } from "./test/support/guard-counter.ts";
 
 // The programs that tests start stand for those of users, and must not count as tests themselves.
 delete process.env.NODE_ENV;
 delete process.env.VITEST;
 
-globalThis.guardCounter ??= new GuardCounter();
-const guards = globalThis.guardCounter;
 /** Only with `npm run guards`: the tests to run, and the guards that each runs without. */
 const REMOVALS: Record<string, string[]> | null = JSON.parse(
   process.env.ETASK_TESTS_WITHOUT ?? "null",
@@ -38,13 +36,13 @@ export default class Runner extends VitestTestRunner {
   override async onBeforeRunTask(test: Task): Promise<void> {
     const removed = REMOVALS?.[`${test.file.name} ${test.fullTestName}`];
     if (REMOVALS && !removed) test.mode = "skip";
-    guards.begin(removed);
+    guardCounter.begin(removed);
     await super.onBeforeRunTask(test);
   }
 
   override onAfterRunTask(test: Task): void {
     leaveOut(test);
-    const refusals = guards.end();
+    const refusals = guardCounter.end();
     if (refusals.length > 0) Object.assign(test.meta, { refusals });
     super.onAfterRunTask(test);
   }

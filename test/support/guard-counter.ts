@@ -5,11 +5,7 @@
 import type { MemoryStorage } from "../../src/store/memory/memory-storage.ts";
 import type { Guard, guardHolds, Part } from "../../src/store/part.ts";
 
-declare global {
-  var guardCounter: GuardCounter | undefined;
-}
-
-export class GuardCounter {
+class GuardCounter {
   /** The sites that have built each guard: several, if one builder calls another. */
   readonly #sites = new WeakMap<Guard, readonly string[]>();
   #refusals = new Set<string>();
@@ -70,3 +66,9 @@ export class GuardCounter {
     return this.#sites.get(guard) ?? [];
   }
 }
+
+/** The marked modules find the counter here. Test files may load this module a second time. */
+const shared = globalThis as { guardCounter?: GuardCounter };
+shared.guardCounter ??= new GuardCounter();
+
+export const guardCounter = shared.guardCounter;

@@ -9,12 +9,13 @@ import type { Store } from "../../../src/store/store.ts";
 import { removeTask } from "../../../src/task/removal/remove-task.ts";
 import { connect } from "../../stores/postgres/support.ts";
 import { CommitHolds, deleting, putting } from "../../support/commit-holds.ts";
+import { guardCounter } from "../../support/guard-counter.ts";
 import { newStoreIn, openDriverAt, postgresForFile } from "../../support/postgres-harness.ts";
 
 const server = postgresForFile();
 const codec = encrypt({ keys: [Buffer.alloc(32).toString("base64")] });
 
-/** Counts and removes guards as on the memory store. No key changes after a race, so it reads them. */
+/** Counts and removes guards as on the memory store. After a refusal, it reads their keys. */
 function counted(store: Store): Store {
   const commit = store.commit.bind(store);
   const holds = async (guard: Guard) =>
@@ -22,11 +23,11 @@ function counted(store: Store): Store {
       ? !store.inbox?.requests?.isUsed
       : guardHolds(guard, await store.get(guard.key));
   store.commit = async (sent) => {
-    const parts = guardCounter?.withoutRemoved(sent) ?? sent;
+    const parts = guardCounter.withoutRemoved(sent);
     const results = await commit(parts);
     for (const { guards } of parts.filter((_, index) => !results[index]?.applied)) {
       const held = await Promise.all(guards.map(holds));
-      guardCounter?.noteRefusal(guards.filter((_, index) => !held[index]));
+      guardCounter.noteRefusal(guards.filter((_, index) => !held[index]));
     }
     return results;
   };
