@@ -10,6 +10,7 @@ import { acceptanceKey, restartKey } from "../../../src/task/keys/call-keys.ts";
 import { PREFIX } from "../../../src/task/keys/families.ts";
 import { agentKey, taskKey } from "../../../src/task/keys/keyspace.ts";
 import { nodeKey, unreachableKey } from "../../../src/task/keys/node-keys.ts";
+import type { TaskView } from "../../../src/task/read/view.ts";
 import { isFinal } from "../../../src/task/records/state.ts";
 import { deleting, type PartMatcher, putting, writing } from "../../support/commit-holds.ts";
 import { revokeLeaseOf } from "../../support/leases.ts";
@@ -64,7 +65,7 @@ async function open(options: TaskOptions = {}, { isRestorable = false } = {}) {
     return { app, store: stores[0] as TroubledStore };
   };
   const worker = await startWorker();
-  const get = (id = "t") => world.drive(operator.tasks.get(id));
+  const get = async () => (await world.drive(operator.tasks.get("t"))) as TaskView;
   return {
     ...fleet,
     world,
@@ -186,7 +187,7 @@ describe("an agent that is about to accept a call", () => {
     return { node, release };
   }
 
-  test("does not run a task that is cancelled, although its worker has not heard of it", async () => {
+  test("does not run a cancelled task, even if its worker has not heard of that", async () => {
     await using scene = await open();
     const { release } = await holdAcceptance(scene);
     scene.worker.store.away = true;
