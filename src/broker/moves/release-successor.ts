@@ -13,9 +13,11 @@
  * both. The task's other permits stay taken.
  */
 import { commitEach } from "../../coordination/commit-bulk.ts";
+import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
 import { del, keyUnchanged, type Part } from "../../store/part.ts";
 import { type KeyRange, pagesOf, prefixRange } from "../../store/range.ts";
 import type { Entry, Store } from "../../store/store.ts";
+import { StoreBusyError } from "../../store/store-errors.ts";
 import { successorLimitName, successorLimitOf } from "../../task/define/limit-options.ts";
 import { claimKey, ZOMBIE_MARKERS, zombiesPrefix } from "../../task/keys/claim-keys.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
@@ -58,13 +60,18 @@ export function releaseSuccessorOfRemoved(store: Store, id: string): Promise<boo
   return releaseIn(store, id, PERMITS_RANGE);
 }
 
-async function releaseIn(store: Store, id: string, range: KeyRange): Promise<boolean> {
+/** Reads again after a refusal: the task may have changed, and still block its successor. */
+function releaseIn(store: Store, id: string, range: KeyRange): Promise<boolean> {
   let hasFound = false;
-  for await (const parts of deletionsIn(store, id, range)) {
-    await commitEach(store, parts);
-    hasFound ||= parts.length > 0;
-  }
-  return hasFound;
+  const tryOnce = async () => {
+    for await (const parts of deletionsIn(store, id, range)) {
+      hasFound ||= parts.length > 0;
+      if ((await commitEach(store, parts)).includes(false)) return AGAIN;
+    }
+    return hasFound;
+  };
+  const busy = `Task ${id} kept changing, so its successor still waits. Try again later.`;
+  return untilHeld(tryOnce, () => new StoreBusyError(busy));
 }
 
 /** Yields, page by page, the parts that delete what task `id` has left in `range`. */
