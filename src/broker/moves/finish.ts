@@ -14,7 +14,7 @@
  */
 
 import { del, type Part, put, type Write } from "../../store/part.ts";
-import type { PartResult } from "../../store/store.ts";
+import type { PartResult, Revision } from "../../store/store.ts";
 import { type Attempt, attemptHolds, indexFieldsOf } from "../../task/attempts/attempt.ts";
 import { uniqueDeletes } from "../../task/define/claim.ts";
 import { missingHookDeletes } from "../../task/indexes/lasting-findings.ts";
@@ -42,6 +42,8 @@ import { giveBackPart, newSpecPart, nextAttemptPart, sleepPart } from "./wait-ag
 export interface AttemptEndResult {
   /** The recorded outcome: a requested cancellation replaces one that lets the task wait again. */
   readonly kind: Outcome["kind"];
+  /** The revision of the commit, and so of the task's new state. */
+  readonly revision: Revision;
   /** For a step: its parent's state just before the commit. */
   readonly parent: ParentSnapshot | undefined;
   /** {@link FinishPart.sweep}. Commit it once those who wait for the task have seen its end. */
@@ -82,7 +84,7 @@ export async function endAttempt(
       // A workflow with steps to undo has not ended yet: it has returned to its queue to undo them.
       const recorded = undoesFirst(plan.attempt.state, kind) ? "released" : kind;
       const stored = parent && writtenState(id, finish.part, result.revision);
-      return { kind: recorded, parent, sweep: finish.sweep, stored };
+      return { kind: recorded, revision: result.revision, parent, sweep: finish.sweep, stored };
     }
     plan = replanEnd(plan, parent, result);
   }

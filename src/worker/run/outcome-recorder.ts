@@ -18,12 +18,7 @@
 import { createIdSource, type IdSource } from "../../base/time/ids.ts";
 import type { FinishContext, Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { type EndPartWithExpiry, withOwnExpiry } from "../../broker/moves/expiry.ts";
-import {
-  type AttemptEndResult,
-  cancelRequestDeletes,
-  type EndingCommit,
-  endAttempt,
-} from "../../broker/moves/finish.ts";
+import { type AttemptEndResult, type EndingCommit, endAttempt } from "../../broker/moves/finish.ts";
 import { encodeState } from "../../broker/moves/move-writes.ts";
 import type { ParentSnapshot } from "../../broker/moves/parent-update.ts";
 import { Parents } from "../../broker/moves/parents.ts";
@@ -33,7 +28,7 @@ import { zombieKey, zombieWrites } from "../../broker/moves/zombie-markers.ts";
 import { sweepIfRetentionZero } from "../../broker/sweep-entries.ts";
 import { commitHeld } from "../../coordination/commit-until-known.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
-import { del, type Part, put, type Write } from "../../store/part.ts";
+import { del, keyUnchanged, type Part, put, type Write } from "../../store/part.ts";
 import { InvalidCommitError, isUnavailable, StoreBusyError } from "../../store/store-errors.ts";
 import {
   type Attempt,
@@ -45,7 +40,7 @@ import { explainedIfTooLarge } from "../../task/changes/too-large.ts";
 import { decodingStore } from "../../task/codec/decoding-store.ts";
 import { DEFAULT_RETENTION, resolveRetention } from "../../task/define/enqueue-options.ts";
 import { failureOf } from "../../task/failure.ts";
-import { taskKey } from "../../task/keys/keyspace.ts";
+import { signalKey, taskKey } from "../../task/keys/keyspace.ts";
 import { notificationKey } from "../../task/keys/step-keys.ts";
 import type { Acceptance } from "../../task/nodes/acceptances.ts";
 import { usesSeeds } from "../../task/processes/known-layout.ts";
@@ -294,12 +289,17 @@ export class OutcomeRecorder {
   /** Deletes a cancel request that came during the commit, and a task whose retention is 0. */
   #cleanUpAfter(
     run: AttemptRun,
-    { sweep }: AttemptEndResult,
+    { sweep, revision }: AttemptEndResult,
     { acknowledge }: FinishContext,
   ): void {
     if (run.cancelRequest && !acknowledge) {
-      const writes = cancelRequestDeletes(run.attempt.id, this.#deps.worker);
-      this.#commitCleanup([{ guards: [], writes }]);
+      const { id } = run.attempt;
+      // A retry or a removal deletes the request itself. After that, one is for the next run.
+      const guards = [keyUnchanged(taskKey(id, "state"), revision)];
+      this.#commitCleanup([
+        { guards, writes: [del(taskKey(id, "cancel"))] },
+        { guards: [], writes: [del(signalKey(this.#deps.worker, id))] },
+      ]);
     }
     if (sweep) this.#commitCleanup([sweep]);
   }
