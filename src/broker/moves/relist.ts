@@ -10,8 +10,10 @@
  * `rescue-worker.ts` if the worker is gone, or else the worker's own check of its lists. A list may
  * name too many tasks, so an unnecessary repair does no harm.
  */
+import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
 import { keyAbsent, keyPresent, keyUnchanged, put } from "../../store/part.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
+import { StoreBusyError } from "../../store/store-errors.ts";
 import { inFlightKey, taskKey, workerKey } from "../../task/keys/keyspace.ts";
 import { EMPTY_IN_FLIGHT_LIST, stoppingKey } from "../../task/processes/stopping-key.ts";
 import { readOr, readRecords } from "../../task/read/task-reader.ts";
@@ -48,8 +50,13 @@ export async function isUnlisted(
   return (await store.get(taskKey(id, "state")))?.modRevision === stateRevision;
 }
 
-/** Lists a task if it is running and on no list. False if nothing was changed. */
-export async function relist(store: Store, id: string): Promise<boolean> {
+/** Lists a task if it is running and on no list. False if that was not needed. */
+export function relist(store: Store, id: string): Promise<boolean> {
+  const contended = () => new StoreBusyError(`The records of task ${id} kept changing.`);
+  return untilHeld(() => tryRelist(store, id), contended);
+}
+
+async function tryRelist(store: Store, id: string): Promise<boolean | typeof AGAIN> {
   const { task, state, stateRevision } = await readRecords(store, id);
   if (state?.state !== "running" || state.worker === undefined) return false;
   const key = inFlightKeyOf(state);
@@ -74,5 +81,5 @@ export async function relist(store: Store, id: string): Promise<boolean> {
     isGone ? keyAbsent(sessionKey) : keyPresent(sessionKey),
   ];
   const [result] = await store.commit([{ guards, writes }]);
-  return result?.applied === true;
+  return result?.applied ? true : AGAIN;
 }
