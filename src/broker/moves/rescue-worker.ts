@@ -18,7 +18,7 @@
 
 import type { Runtime } from "../../base/async/loop.ts";
 import { listAll } from "../../coordination/follower.ts";
-import { del, keyAbsent, keyPresent, put } from "../../store/part.ts";
+import { del, keyAbsent, keyPresent, keyUnchanged, type Part, put } from "../../store/part.ts";
 import { afterKey, type KeyRange, prefixEnd } from "../../store/range.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import {
@@ -158,14 +158,21 @@ export async function rescueOwn(
 export interface InFlightList {
   readonly key: string;
   readonly ids: readonly string[];
+  readonly revision: Revision;
 }
 
 /** Decodes in-flight lists. Skips damaged ones, which stay for an operator to inspect. */
 export function decodeInFlightLists(entries: readonly Entry[]): InFlightList[] {
   return entries.flatMap((entry) => {
     const record = readOr(entry, decodeInFlight);
-    return record ? [{ key: entry.key, ids: Object.values(record.queues).flat() }] : [];
+    const { key, modRevision: revision } = entry;
+    return record ? [{ key, ids: Object.values(record.queues).flat(), revision }] : [];
   });
+}
+
+/** Makes the deletion of a list fail if a repair has added a task since the read (`relist.ts`). */
+export function unlessRelisted(deletion: Part, { key, revision }: InFlightList): Part {
+  return { ...deletion, guards: [...deletion.guards, keyUnchanged(key, revision)] };
 }
 
 /** Whether a worker has taken nothing since the store lost writes, which explains its end. */
@@ -198,7 +205,10 @@ async function deleteLists(
 ): Promise<void> {
   for (let index = 0; index < lists.length; index += PARTS_AT_ONCE) {
     const some = lists.slice(index, index + PARTS_AT_ONCE);
-    await store.commit(some.map(({ key }) => deleteInFlightPart(key, worker)));
+    const deletions = some.map((list) =>
+      unlessRelisted(deleteInFlightPart(list.key, worker), list),
+    );
+    await store.commit(deletions);
   }
 }
 

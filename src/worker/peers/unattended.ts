@@ -12,7 +12,11 @@
  */
 import { pause, type Runtime } from "../../base/async/loop.ts";
 import { type AdoptableTask, type Adopter, buildAdoption } from "../../broker/moves/adopt.ts";
-import { decodeInFlightLists, rescueOwn } from "../../broker/moves/rescue-worker.ts";
+import {
+  decodeInFlightLists,
+  rescueOwn,
+  unlessRelisted,
+} from "../../broker/moves/rescue-worker.ts";
 import { commitUntilKnown } from "../../coordination/commit-until-known.ts";
 import { listAll } from "../../coordination/follower.ts";
 import { QuietRanges } from "../../coordination/quiet-ranges.ts";
@@ -83,16 +87,17 @@ export class Unattended implements Adopter {
     // The range also has status keys of the worker, which have no batch number.
     const hasBatch = entries.some(({ key }) => batchOfInFlightKey(key) !== undefined);
     if (!hasBatch) this.#inFlightWatch.readAt(revision, signal);
-    for (const { key, ids } of decodeInFlightLists(entries)) {
-      const batch = batchOfInFlightKey(key);
+    for (const list of decodeInFlightLists(entries)) {
+      const batch = batchOfInFlightKey(list.key);
       if (batch === undefined) continue;
-      const unattendedIds = ids.filter((id) => !takenBatches.attends(batch, id));
+      const unattendedIds = list.ids.filter((id) => !takenBatches.attends(batch, id));
       if (unattendedIds.length === 0) continue;
       const own = { worker, batch, adopter: this };
       const isRescued = await rescueOwn(store, runtime, own, unattendedIds);
       // Delete the list if none of its tasks runs here any more.
       const deletions = isRescued ? takenBatches.leftOver(batch) : [];
-      if (deletions.length > 0) await store.commit(deletions);
+      if (deletions.length > 0)
+        await store.commit(deletions.map((each) => unlessRelisted(each, list)));
     }
   }
 
