@@ -8,7 +8,7 @@ import { guardCounter } from "./test/support/guard-counter.ts";
 delete process.env.NODE_ENV;
 delete process.env.VITEST;
 
-/** Only with `npm run guards`: the tests to run, and the guards that each runs without. */
+/** Only with scripts/guards.mjs: the tests to run, and the guards that each runs without. */
 const REMOVALS: Record<string, string[]> | null = JSON.parse(
   process.env.ETASK_TESTS_WITHOUT ?? "null",
 );

@@ -1,10 +1,10 @@
-// `npm run guards`: removes guards, and checks that a test fails without each. Run `npm test` first,
-// which records the tests in which each guard refuses a commit.
+// Removes guards, and checks that a test fails without each. Run `npm test` first, which records
+// the tests in which each guard refuses a commit.
 //
-//   npm run guards                     all guards
-//   npm run guards -- PATH[:LINE]…     those in these folders, files or lines of src/
-//   npm run guards -- --draw 30        that many at random, each in a run of its own
-//   npm run guards -- --list           only prints each guard, with a test in which it refuses
+//   node scripts/guards.mjs                all guards
+//   node scripts/guards.mjs PATH[:LINE]…   those in these folders, files or lines of src/
+//   node scripts/guards.mjs --draw 30      that many at random, each in a run of its own
+//   node scripts/guards.mjs --list         only prints each guard, with a test in which it refuses
 import { randomInt } from "node:crypto";
 import { parseArgs } from "node:util";
 import { buildIfStale } from "./build.mjs";
@@ -17,7 +17,7 @@ import { runVitest } from "./tests/vitest.mjs";
 
 const OPTIONS = { draw: { type: "string" }, list: { type: "boolean" } };
 /** How many of the tests in which a guard refuses are run without it. */
-const TRIES_MAX = 4;
+const TRIES_MAX = 8;
 /** Without its guard, code may wait forever. Such a test proves nothing, so it may end early. */
 const TIMEOUT_MS = 30_000;
 const TIMED_OUT = /^Test timed out/;
@@ -44,7 +44,7 @@ function sitesIn(paths) {
   const isIn = ({ path, line }, where) => `${path}:${line}` === where || path.startsWith(where);
   const sites = markGuards();
   const empty = paths.find((where) => !sites.some((site) => isIn(site, where)));
-  if (empty) throw new Refusal(`There is no guard in ${empty}. Run: npm run guards -- --list`);
+  if (empty) throw new Refusal(`There is no guard in ${empty}. Use --list to see them all.`);
   return sites.filter((site) => paths.length === 0 || paths.some((where) => isIn(site, where)));
 }
 

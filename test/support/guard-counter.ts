@@ -1,6 +1,6 @@
 /**
- * Notes which guards refuse commits, and removes guards for `npm run guards`. The compiled modules
- * call it, once scripts/guards/sites.mjs has marked them.
+ * Notes which guards refuse commits, and removes guards for scripts/guards.mjs. The compiled
+ * modules call it, once scripts/guards/sites.mjs has marked them.
  */
 import type { MemoryStorage } from "../../src/store/memory/memory-storage.ts";
 import type { Guard, guardHolds, Part } from "../../src/store/part.ts";

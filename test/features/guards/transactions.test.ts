@@ -54,7 +54,8 @@ test("two workers give a store without a salt one name, so that each finds the o
   await using world = createWorld();
   const { store, clock, random } = world;
   const giveUp = new AbortController().signal;
-  const ask = () => storeNameOf({ store, runtime: { clock, random }, giveUp } as unknown as StepsHost);
+  const ask = () =>
+    storeNameOf({ store, runtime: { clock, random }, giveUp } as unknown as StepsHost);
   const held = await world.hold(putting(IDENTITY_KEY), ask);
   const first = await world.drive(ask());
   expect(await held.release()).toBe(first);
