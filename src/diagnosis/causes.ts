@@ -98,7 +98,8 @@ function findRoot(finding: Finding, roots: ReadonlyMap<Finding, Finding>): Findi
 function linkedToRoot(finding: Finding, root: Finding): Finding {
   const causedBy = root.key;
   if (causedBy === undefined || causedBy === finding.key) return finding;
-  const { advice: _words, hint: _hint, command: _command, fix, ...withoutAdvice } = finding;
+  const { advice: _words, hint: _hint, caution: _caution, ...withoutWords } = finding;
+  const { command: _command, commandTemplate: _template, fix, ...withoutAdvice } = withoutWords;
   if (root[INTERNAL]?.stopsWrites) {
     const headline = finding[INTERNAL]?.headlineIfNoWrites;
     return { ...withoutAdvice, causedBy, ...(headline && { headline, message: headline }) };

@@ -11,6 +11,7 @@ import { groupBy } from "../base/collections/group-by.ts";
 import { counted } from "../base/text/counted.ts";
 import type { CheckedRemedy, ReadOnlyCommand } from "../broker/why/changes.ts";
 import type { EndedSelection, Fix } from "../broker/why/fix.ts";
+import type { NextStep } from "../broker/why/next-step.ts";
 import type { RedactTask, WhyReason } from "../broker/why/reason.ts";
 import {
   type ProblemSeverity,
@@ -86,8 +87,12 @@ export interface Finding extends Partial<ProblemStatement> {
   readonly command?: string;
   /** What that command does, if the dashboard can do the same. */
   readonly fix?: Fix;
-  /** The advice as whole sentences that need no command; absent if it only introduces one. */
+  /** The next step, as one sentence without a command. */
   readonly hint?: string;
+  /** One sentence to read before the next step or its command. */
+  readonly caution?: string;
+  /** The advised command, if it has a placeholder such as `JSON`. `command` then only reads. */
+  readonly commandTemplate?: string;
   /** Identifies the problem. It stays the same while that lasts, even if its numbers change. */
   readonly key?: string;
   /** When the problem began, if that is recorded. */
@@ -131,17 +136,20 @@ const LISTED_MAX = 20;
 const STORE_CHECKS = ["store", "restore", "space", "history", "disk", "postgres", "etcd"];
 
 /** What to do: words alone, or the result of {@link advise}. */
-export type Advice = string | AdviceFields;
+export type Advice = string | NextStep | AdviceFields;
 
 /** The fields of a finding that hold its advice. */
-export type AdviceFields = Pick<Finding, "advice" | "command" | "fix" | "hint">;
+export type AdviceFields = Pick<
+  Finding,
+  "advice" | "command" | "commandTemplate" | "fix" | "hint" | "caution"
+>;
 
 /**
  * The words before a command. A string merely introduces the command. A pair has a hint, which is
  * also shown alone as a sentence, and the text that joins it to the command:
  * `["Start a worker", ", or run:"]`.
  */
-export type AdviceWords = string | readonly [hint: string, connector: string];
+export type AdviceWords = NextStep | string | readonly [hint: string, connector: string];
 
 /**
  * Builds advice from words and a command. A plain string must be a read-only command; one that
@@ -153,11 +161,24 @@ export function advise(
 ): AdviceFields {
   if (typeof action === "string") return { ...adviceTexts(words, action), command: action };
   const { remedy, command, fix } = action;
-  return { ...adviceTexts(words, remedy), ...(command && { command }), ...(fix && { fix }) };
+  return {
+    ...adviceTexts(words, remedy),
+    ...(command && { command }),
+    ...(remedy && remedy !== command && { commandTemplate: remedy }),
+    ...(fix && { fix }),
+  };
 }
 
 function adviceTexts(words: AdviceWords = "", command = ""): AdviceFields {
   if (typeof words === "string") return command ? { advice: `${words} ${command}`.trim() } : {};
+  if ("hint" in words) {
+    const hint = `${words.hint}.`;
+    const advice = command ? `${words.hint}${words.connector} ${command}` : hint;
+    if (words.caution === undefined) return { advice, hint };
+    // The command stays at the end, where it is easy to copy.
+    const caution = `${words.caution}.`;
+    return { advice: `${caution} ${advice}`, hint, caution };
+  }
   const hint = `${words[0]}.`;
   return { advice: command ? `${words.join("")} ${command}`.trim() : hint, hint };
 }
@@ -202,7 +223,8 @@ export function problem(
   };
   const severity = findingSeverity(kind.level, kind.code, statement.subject);
   const message = statementText(statement);
-  const fields = typeof advice === "string" ? { advice, hint: advice } : advice;
+  const plain = typeof advice === "string" ? { advice, hint: advice } : advice;
+  const fields = "connector" in plain ? adviceTexts(plain) : plain;
   return { ...kind, severity, message, ...statement, ...fields };
 }
 

@@ -1,3 +1,5 @@
+import { groupBy } from "./group-by.ts";
+
 /** An item, and those that follow from it. */
 export interface CauseGroup<Item> {
   readonly cause: Item;
@@ -23,4 +25,29 @@ export function byCause<Item extends { readonly causedBy?: string | undefined }>
     groups.set(cause, consequences);
   }
   return [...groups].map(([cause, consequences]) => ({ cause, consequences }));
+}
+
+/** What one card or paragraph shows: items that are alike, and their consequences, alike too. */
+export interface IncidentGroup<Item> {
+  readonly alike: readonly [Item, ...Item[]];
+  readonly consequences: readonly (readonly [Item, ...Item[]])[];
+}
+
+/**
+ * Like {@link byCause}, but also joins the items for which `kindOf` returns the same text. Groups
+ * that have consequences come first.
+ */
+export function byIncident<Item extends { readonly causedBy?: string | undefined }>(
+  items: readonly Item[],
+  keyOf: (item: Item) => string | undefined,
+  kindOf: (item: Item) => string | undefined,
+): IncidentGroup<Item>[] {
+  const consequencesOf = new Map(byCause(items, keyOf).map((of) => [of.cause, of.consequences]));
+  const joined = (some: Iterable<Item>) =>
+    [...groupBy(some, (item) => kindOf(item) ?? item).values()] as [Item, ...Item[]][];
+  const groups = joined(consequencesOf.keys()).map((alike) => {
+    return { alike, consequences: joined(alike.flatMap((item) => consequencesOf.get(item) ?? [])) };
+  });
+  const explains = ({ consequences }: IncidentGroup<Item>) => Number(consequences.length > 0);
+  return groups.sort((a, b) => explains(b) - explains(a));
 }
