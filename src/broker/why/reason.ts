@@ -91,8 +91,12 @@ export interface WhyReason {
   readonly headline?: string;
   /** The error behind it. */
   readonly cause?: string;
-  /** The further sentences of `text`, except those about the options of its command. */
+  /** The further sentences of `text`, except its advice. */
   readonly details?: readonly string[];
+  /** The next step, as one sentence without a command or a flag. */
+  readonly hint?: string;
+  /** One sentence to read before the next step or its command. */
+  readonly caution?: string;
   /** What blocks the task, or where it failed. */
   readonly subject?: ProblemSubject;
   /** Absent if nothing is wrong. */
