@@ -425,6 +425,7 @@ export class App implements AsyncDisposable {
         this.#workforce.remove(worker, departure);
       },
       ran: () => this.#workforce.stopCompanionBeat(),
+      beforeExit: () => this.#alerter?.postBeforeExit(),
     };
     const worker: Worker = new Worker(deps, options);
     // The workers check the declarations for the Beat that starts with them.

@@ -45,6 +45,8 @@ export interface WorkerServices {
   readonly stopped?: (departure: Promise<void> | undefined) => void;
   /** Called and awaited at the end of `run()`, after which the program may exit. */
   readonly ran?: () => Promise<void>;
+  /** Called when `runUntilEmpty` has stopped the worker. Never rejects. */
+  readonly beforeExit?: () => Promise<void> | undefined;
   /** Called with a task that this worker does not take, to check whether another one does. */
   readonly neglected?: (id: string) => void;
   /** Called with the spec of a task that was enqueued without its definition. */

@@ -215,7 +215,7 @@ export class Worker implements AsyncDisposable {
   /**
    * Like {@link run}, but also stops when none of its handlers runs, and nothing that it could take
    * is ready or due within 5 s. Before that, it lets the Beat handle what was due at its start.
-   * Failed tasks are no error; the report counts them.
+   * Failed tasks are no error; the report counts them, and an app with `alerts` posts them.
    *
    * ```ts
    * const { reason, left } = await app.createWorker().runUntilEmpty();
@@ -239,6 +239,7 @@ export class Worker implements AsyncDisposable {
       await this.stop();
       report = { reason, left: await readLeft(store, queues, runtime.clock.now()) };
     }, options.signal);
+    await this.#deps.beforeExit?.();
     return report;
   }
 

@@ -7,6 +7,7 @@
  * write, so that a queue without any worker is still reported.
  */
 
+import { within } from "../../base/async/within.ts";
 import { publish } from "../../base/events/events.ts";
 import { outside } from "../../base/events/outside.ts";
 import type { CancelTimer } from "../../base/time/clock.ts";
@@ -23,6 +24,8 @@ const FIRST_ROUND_MS = 2_000;
  * process that has died, and to post.
  */
 const PRODUCER_ROUNDS = 6;
+/** How long the post before an exit may delay that exit. */
+const EXIT_POST_MS = 15_000;
 
 /** What an {@link Alerter} needs. */
 export interface AlerterDeps extends Omit<AlertRoundsDeps, "signal"> {
@@ -38,6 +41,10 @@ export class Alerter implements AsyncDisposable {
   /** The number of rounds in which this process still takes part because of its last write. */
   #roundsLeft = 0;
   #cancelTimer: CancelTimer | undefined;
+  /** Calls of `postBeforeExit` under way. A round that waited behind one would delay the exit. */
+  #exitPosts = 0;
+  /** Settles when all rounds have ended. They share a ledger, so they take turns. */
+  #lastTurn: Promise<void> = Promise.resolve();
 
   constructor(deps: AlerterDeps) {
     this.#deps = deps;
@@ -65,6 +72,16 @@ export class Alerter implements AsyncDisposable {
     });
   }
 
+  /** Posts the failures that a process which exits now would leave unreported. Never rejects. */
+  async postBeforeExit(): Promise<void> {
+    const over = new AbortController();
+    this.#exitPosts += 1;
+    const posted = this.#inTurn((rounds) => rounds.runBeforeExit(over.signal));
+    await within(posted, { ms: EXIT_POST_MS, clock: this.#deps.clock });
+    this.#exitPosts -= 1;
+    over.abort();
+  }
+
   /** Stops, after a post that is under way has been recorded. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#ending.abort();
@@ -75,19 +92,30 @@ export class Alerter implements AsyncDisposable {
   /** Schedules the next round, which schedules the one after it. */
   #scheduleRound(ms: number): void {
     this.#cancelTimer = this.#deps.clock.after(ms, async () => {
-      await this.#round().catch((error) => publish("etask:loop:failed", { loop: "alerts", error }));
+      if (this.#exitPosts === 0) await this.#inTurn((rounds) => this.#round(rounds));
       if (!this.#ending.signal.aborted) this.#scheduleRound(ROUND_MS);
     });
   }
 
-  async #round(): Promise<void> {
-    const { signal } = this.#ending;
-    const { AlertRounds } = ALERT_ROUNDS.loaded ?? (await ALERT_ROUNDS.load());
-    if (signal.aborted) return;
+  #round(rounds: AlertRounds): Promise<void> {
     void this.prepare();
     const isWanted = this.#roundsLeft > 0 || this.#deps.expectsWork();
     this.#roundsLeft = Math.max(0, this.#roundsLeft - 1);
-    this.#rounds ??= new AlertRounds({ ...this.#deps, signal });
-    await this.#rounds.run(isWanted);
+    return rounds.run(isWanted);
+  }
+
+  /** Runs a round after the earlier ones, unless the app has closed. Logs its error. */
+  #inTurn(round: (rounds: AlertRounds) => Promise<void>): Promise<void> {
+    const { signal } = this.#ending;
+    const run = async () => {
+      const { AlertRounds } = ALERT_ROUNDS.loaded ?? (await ALERT_ROUNDS.load());
+      if (signal.aborted) return;
+      this.#rounds ??= new AlertRounds({ ...this.#deps, signal });
+      await round(this.#rounds);
+    };
+    this.#lastTurn = this.#lastTurn
+      .then(run)
+      .catch((error) => publish("etask:loop:failed", { loop: "alerts", error }));
+    return this.#lastTurn;
   }
 }

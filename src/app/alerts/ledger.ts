@@ -17,7 +17,13 @@
 
 import { shortened } from "../../base/text/printable.ts";
 import { digestOf } from "../../base/values/digest.ts";
-import { adviceOf, type Finding, INTERNAL, type Incident } from "../../diagnosis/finding.ts";
+import {
+  adviceOf,
+  type Finding,
+  INTERNAL,
+  type Incident,
+  LATELY_MS,
+} from "../../diagnosis/finding.ts";
 import { type Affected, affectedBy, TYPES_MAX } from "../../diagnosis/leftovers.ts";
 import { excludingNoAlert } from "../../task/failure-kind.ts";
 import { isId, isQueue } from "../../task/keys/names.ts";
@@ -34,7 +40,8 @@ const ABSENT_ROUNDS = { once: MINUTE, again: 15 * MINUTE, forgotten: 60 * MINUTE
 /** The rate limit: `BURST` posts may go out at once, and then one per this many rounds. */
 const ROUNDS_PER_POST = 5 * MINUTE;
 const BURST = 5;
-const ALERTS_MAX = 200;
+/** The most alerts in a ledger. */
+export const ALERTS_MAX = 200;
 const LENGTH_MAX = { message: 500, advice: 600 };
 
 /** One alert. It is stored as JSON, so its fields cannot be renamed. */
@@ -283,7 +290,7 @@ function mergeAffected(
 function whenMissing(alert: LedgerEntry): LedgerEntry[] {
   const gone = alert.gone + 1;
   if (alert.status === "new" || (gone > ABSENT_ROUNDS.forgotten && !isUnposted(alert))) return [];
-  const isResolved = gone >= (alert.hasReturned ? ABSENT_ROUNDS.again : ABSENT_ROUNDS.once);
+  const isResolved = gone >= absentRoundsOf(alert);
   return [{ ...alert, gone, ...(isResolved && { status: "resolved", advice: "" }) }];
 }
 
@@ -292,7 +299,8 @@ export function isOpen({ status }: LedgerEntry): boolean {
   return status === "warning" || status === "error";
 }
 
-function isUnposted({ status, told: lastPosted }: LedgerEntry): boolean {
+/** Whether an alert has changed since its last post. */
+export function isUnposted({ status, told: lastPosted }: LedgerEntry): boolean {
   return status !== "new" && status !== lastPosted;
 }
 
@@ -328,6 +336,44 @@ export function afterFailedPost(ledger: AlertLedger, askedMs = 0): AlertLedger {
   const asked = Math.min(Math.ceil(askedMs / ROUND_MS), 60 * MINUTE);
   const wait = Math.max(asked, Math.min(2 ** ledger.failures, ROUNDS_PER_POST));
   return { ...ledger, failures: ledger.failures + 1, wait };
+}
+
+/** Resolves all open alerts at once. */
+export function withAllResolved(ledger: AlertLedger): AlertLedger {
+  const resolve = (alert: LedgerEntry) =>
+    isOpen(alert) ? whenMissing({ ...alert, gone: absentRoundsOf(alert) }) : alert;
+  return { ...ledger, alerts: ledger.alerts.flatMap(resolve) };
+}
+
+/** Counts the rounds that nobody has run in the last `ms`, as between the runs of a cron job. */
+export function afterVacancy(ledger: AlertLedger, ms: number): AlertLedger {
+  const rounds = Math.floor(ms / ROUND_MS);
+  if (!(rounds > 0)) return ledger;
+  const older = (alert: LedgerEntry) => {
+    if (!alert.incident) return alert;
+    // A finding about failures lasts for a fixed time after the last one.
+    const gone = alert.gone > 0 ? alert.gone + rounds : rounds - LATELY_MS / ROUND_MS;
+    return { ...alert, gone: Math.max(0, gone) };
+  };
+  const [spent, wait] = [Math.max(0, ledger.spent - rounds), Math.max(0, ledger.wait - rounds)];
+  return { ...ledger, alerts: ledger.alerts.map(older), spent, wait };
+}
+
+/**
+ * Drops the open alerts whose incidents have ended during a vacancy, if tasks fail like that again.
+ * Those failures are then posted as new.
+ */
+export function withoutEnded(ledger: AlertLedger, findings: readonly Finding[]): AlertLedger {
+  const found = byAlertId(ledger, findings);
+  const hasEnded = (alert: LedgerEntry) =>
+    alert.incident && isOpen(alert) && alert.gone >= absentRoundsOf(alert);
+  const alerts = ledger.alerts.filter((alert) => !(hasEnded(alert) && found.has(alert.id)));
+  return { ...ledger, alerts };
+}
+
+/** After how many rounds without its finding an alert is resolved. */
+function absentRoundsOf({ hasReturned }: LedgerEntry): number {
+  return hasReturned ? ABSENT_ROUNDS.again : ABSENT_ROUNDS.once;
 }
 
 /** Parses a stored ledger. Drops damaged alerts, and is empty if anything else is damaged. */

@@ -20,7 +20,7 @@ import type { Store } from "../../store/store.ts";
 import { StoreUnavailableError } from "../../store/store-errors.ts";
 import { encodeRecord } from "../../task/records/records.ts";
 import { ROUND_MS } from "./alert-options.ts";
-import { type AlertLedger, ledgerIn, NO_ALERTS } from "./ledger.ts";
+import { type AlertLedger, afterVacancy, ledgerIn, NO_ALERTS } from "./ledger.ts";
 
 /** A record that is this old may be taken over. */
 const VACANT_MS = 2 * ROUND_MS;
@@ -72,7 +72,7 @@ export class AlertRole {
         return false;
       }
     }
-    const holder = await this.#adoptRecord();
+    const holder = await this.adoptRecord();
     this.#otherHolderSeenAt = holder === "other" ? clock.monotonic() : Number.NEGATIVE_INFINITY;
     return holder !== "other";
   }
@@ -83,18 +83,20 @@ export class AlertRole {
   }
 
   /** Updates this view from the whole record, and returns who holds the role. */
-  async #adoptRecord(): Promise<"self" | "other" | "nobody"> {
+  async adoptRecord(): Promise<"self" | "other" | "nobody"> {
     const { clock } = this.#runtime;
     const entry = await this.#withTimeout(this.#store.get(this.#key));
     const { by, at, ledger } = fieldsIn(entry?.value);
     if (entry?.modRevision !== this.#revision) this.#recordChangedAt = clock.monotonic();
     this.#revision = entry?.modRevision ?? 0;
+    const wasHeld = this.isHeld;
+    const ageMs = clock.now() - Number(at ?? 0);
     this.isHeld = by === this.#id;
+    if (!wasHeld || !this.isHeld) this.ledger = afterVacancy(ledgerIn(ledger), ageMs - VACANT_MS);
     if (this.isHeld) return "self";
-    this.ledger = ledgerIn(ledger);
     // The record's own time may be wrong if the holder's clock was ahead. So the role is also
     // vacant if we have seen no change for long enough.
-    const ages = [clock.now() - Number(at ?? 0), clock.monotonic() - this.#recordChangedAt];
+    const ages = [ageMs, clock.monotonic() - this.#recordChangedAt];
     return ages.some((ms) => ms >= VACANT_MS) ? "nobody" : "other";
   }
 
@@ -102,10 +104,20 @@ export class AlertRole {
    * Takes or renews the role, and stores `ledger`, in one write. Returns false if another process
    * has written the record since it was read.
    */
-  async hold(ledger: AlertLedger = NO_ALERTS): Promise<boolean> {
+  hold(ledger: AlertLedger = NO_ALERTS): Promise<boolean> {
+    return this.#write(ledger, this.#runtime.clock.now());
+  }
+
+  /** Stores `ledger`, in a record that another process may take over at once. */
+  async resign(ledger: AlertLedger): Promise<void> {
+    await this.#write(ledger, this.#runtime.clock.now() - VACANT_MS);
+    this.isHeld = false;
+  }
+
+  async #write(ledger: AlertLedger, at: number): Promise<boolean> {
     const key = this.#key;
     this.ledger = ledger;
-    const value = encodeRecord({ by: this.#id, at: this.#runtime.clock.now(), ledger });
+    const value = encodeRecord({ by: this.#id, at, ledger });
     const guards = [this.#revision ? keyUnchanged(key, this.#revision) : keyAbsent(key)];
     const part = { guards, writes: [put(key, value)], witness: key };
     const [result] = await this.#withTimeout(this.#store.commit([part]));

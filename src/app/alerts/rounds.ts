@@ -13,10 +13,13 @@
  *   see whether the deputy is still alive.
  * - While the store is down, no election is possible. The last poster reports the outage from a
  *   ledger in its memory. The deputy does so later, because the poster may be gone too.
+ * - A poster whose posts fail leaves its role to a live deputy, because the fault may be its own.
+ * - A process that is about to exit cannot wait for a vacancy. If it has something to post, it
+ *   takes the role from any poster, and resigns after the post.
  */
 
 import { hostname } from "node:os";
-import type { Runtime } from "../../base/async/loop.ts";
+import { pause, type Runtime } from "../../base/async/loop.ts";
 import { loadAll } from "../../base/async/on-demand.ts";
 import { within } from "../../base/async/within.ts";
 import { publish } from "../../base/events/events.ts";
@@ -32,6 +35,7 @@ import { alertsKey } from "../../task/keys/diagnosis-keys.ts";
 import { readOutline } from "../../task/read/outline.ts";
 import { viewOf } from "../../task/read/view.ts";
 import type { AlertTarget } from "./alert-options.ts";
+import { findFailures, withConfirmed } from "./failures-at-exit.ts";
 import { withLastPosts } from "./last-post.ts";
 import {
   type AlertLedger,
@@ -40,9 +44,12 @@ import {
   afterRepeatedRound,
   afterRound,
   byAlertId,
+  isUnposted,
   NO_ALERTS,
   openTasksIn,
   unpostedIn,
+  withAllResolved,
+  withoutEnded,
 } from "./ledger.ts";
 import { quoteOf } from "./quote.ts";
 import { AlertRole } from "./role.ts";
@@ -51,6 +58,12 @@ import { alertOf, HTTP_CLIENT, postBody, postTo } from "./webhook.ts";
 
 /** Rounds without the store after which the deputy reports that too. */
 const DEPUTY_ROUNDS = 12;
+/** After this many failed posts in a row, the poster hands its role over. */
+const FAILED_POSTS_MAX = 2;
+/** It then stays out of this many rounds, so that a third process can become the deputy. */
+const ROUNDS_AFTER_HANDOVER = 8;
+/** How often a process that is about to exit looks whether another's post has ended. */
+const POLL_MS = 250;
 
 /** What {@link AlertRounds} need. */
 export interface AlertRoundsDeps extends Runtime {
@@ -80,6 +93,9 @@ export class AlertRounds {
   #outageLedger = NO_ALERTS;
   /** The number of rounds in a row in which the store has failed. */
   #failedRounds = 0;
+  /** The number of this poster's own posts that have failed in a row. */
+  #failedPosts = 0;
+  #roundsToStayOut = 0;
   /** Of the last diagnosis that went into the ledger. A round may get the same one again. */
   #lastDiagnosisNumber: number | undefined;
   #posting: Promise<unknown> | undefined;
@@ -101,17 +117,55 @@ export class AlertRounds {
    * gives them up, unless it still has to report the end of an outage.
    */
   async run(isWanted: boolean): Promise<void> {
-    const { title } = this.#deps;
-    const outageLedger = this.#outageLedger;
-    const hasOutageAlert = outageLedger.alerts.some(({ status }) => status !== "resolved");
-    const isCandidate = isWanted || hasOutageAlert;
+    const hasOutageAlert = this.#outageLedger.alerts.some(({ status }) => status !== "resolved");
+    const isCandidate = (isWanted || hasOutageAlert) && this.#roundsToStayOut === 0;
+    this.#roundsToStayOut = Math.max(0, this.#roundsToStayOut - 1);
     // A role is given up by no longer renewing its record.
     if (!isCandidate) for (const role of [this.#poster, this.#deputy]) role.isHeld = false;
-    const outage = isCandidate ? await this.#competeAndPost() : [];
-    this.#outageLedger = afterRound(outageLedger, outage);
-    await this.#post(`${title}, as seen from ${hostname()}`, this.#outageLedger, (ledger) => {
-      this.#outageLedger = ledger;
+    await this.#postOutage(isCandidate ? await this.#competeAndPost() : []);
+  }
+
+  /**
+   * Posts the failures that need no second round, and what an earlier process has left unposted.
+   * Begins no post once `over` has aborted.
+   */
+  async runBeforeExit(over: AbortSignal): Promise<void> {
+    const { store, clock } = this.#deps;
+    const poster = this.#poster;
+    const findings = await findFailures(store, clock);
+    while (!over.aborted) {
+      const isOthers = (await poster.adoptRecord()) === "other";
+      const isOtherPosting = isOthers && unpostedIn(poster.ledger).length > 0;
+      // No later round of this process would try again, so the backoff does not apply.
+      const ledger = { ...withConfirmed(poster.ledger, findings, clock.now()), wait: 0 };
+      // Without a live poster, the ledger must also record that known failures go on.
+      const mustWrite = ledger.alerts.some(isUnposted) || (findings.length > 0 && !isOthers);
+      if (!mustWrite) break;
+      if (!isOtherPosting && !over.aborted && (await poster.hold(ledger))) {
+        const quotes = await this.#quotesOf(ledger, findings);
+        await poster.resign(await this.#send(this.#deps.title, ledger, quotes));
+        break;
+      }
+      await pause(this.#deps, POLL_MS, over);
+    }
+    // The store has just answered.
+    const { alerts } = this.#outageLedger;
+    if (alerts.length === 0 || over.aborted) return;
+    this.#outageLedger = await this.#send(this.#outageTitle(), withAllResolved(this.#outageLedger));
+  }
+
+  /** Posts the beginning of an outage, or its end. */
+  async #postOutage(outage: readonly Finding[]): Promise<void> {
+    const ledger = afterRound(this.#outageLedger, outage);
+    // The end does not wait for further rounds, because a restart would lose this ledger.
+    this.#outageLedger = this.#failedRounds === 0 ? withAllResolved(ledger) : ledger;
+    await this.#post(this.#outageTitle(), this.#outageLedger, (afterwards) => {
+      this.#outageLedger = afterwards;
     });
+  }
+
+  #outageTitle(): string {
+    return `${this.#deps.title}, as seen from ${hostname()}`;
   }
 
   /**
@@ -140,8 +194,15 @@ export class AlertRounds {
     const deputy = this.#deputy;
     if (this.#poster.isHeld) {
       // The poster leaves the deputy's role to another process.
+      const handsOver = this.#failedPosts >= FAILED_POSTS_MAX && !(await deputy.isAvailable());
       deputy.isHeld = false;
+      if (handsOver) {
+        await this.#poster.resign(this.#poster.ledger);
+        this.#roundsToStayOut = ROUNDS_AFTER_HANDOVER;
+        return false;
+      }
     } else {
+      this.#failedPosts = 0;
       const isDeputy = (await deputy.isAvailable()) && (await deputy.hold());
       if (!isDeputy) return false;
     }
@@ -150,7 +211,7 @@ export class AlertRounds {
 
   /** The poster's work: diagnoses the store, stores the new ledger, and posts the changes. */
   async #postFindings(): Promise<void> {
-    const { store, clock, title, hasMessages, decoded } = this.#deps;
+    const { store, clock, title } = this.#deps;
     const poster = this.#poster;
     const diagnosis = periodicDiagnosis(store, clock);
     // The diagnosis samples tasks. Make it include those that open alerts are about.
@@ -162,9 +223,10 @@ export class AlertRounds {
     // Missing workers raise no alert, because they may be scaled to zero on purpose.
     const findings = result.findings.filter(({ code }) => code !== UNALERTED);
     const previous = poster.ledger;
+    const current = withoutEnded(previous, findings);
     const isRepeated = diagnosisNumber === this.#lastDiagnosisNumber;
     const now = clock.now();
-    const draft = isRepeated ? afterRepeatedRound(previous) : afterRound(previous, findings, now);
+    const draft = isRepeated ? afterRepeatedRound(previous) : afterRound(current, findings, now);
     // Double-checks the alerts that the draft has resolved, and says what became of their tasks.
     const ledger = await withLastPosts({ store, now, see: forAlerts }, draft, previous);
     const isStillPoster = await poster.hold(ledger).catch((error: unknown) => {
@@ -175,30 +237,46 @@ export class AlertRounds {
     });
     this.#lastDiagnosisNumber = diagnosisNumber;
     if (!isStillPoster || unpostedIn(ledger).length === 0) return;
-    const quotes = hasMessages ? await quotesOf(ledger, findings, decoded) : undefined;
-    await this.#post(title, ledger, (afterwards) => poster.hold(afterwards), quotes);
+    const record = (afterwards: AlertLedger) => {
+      this.#failedPosts = afterwards.failures > 0 ? this.#failedPosts + 1 : 0;
+      return poster.hold(afterwards);
+    };
+    await this.#post(title, ledger, record, await this.#quotesOf(ledger, findings));
   }
 
-  /** Sends the ledger's unposted alerts, and passes the ledger with the outcome to `record`. */
+  async #quotesOf(ledger: AlertLedger, findings: readonly Finding[]) {
+    const { hasMessages, decoded } = this.#deps;
+    return hasMessages ? await quotesOf(ledger, findings, decoded) : undefined;
+  }
+
+  /** Sends the unposted alerts, and passes the new ledger to `record`. `posted` waits for both. */
   async #post(
     title: string,
     ledger: AlertLedger,
     record: (ledger: AlertLedger) => unknown,
     quotes?: ReadonlyMap<string, string>,
   ) {
+    if (unpostedIn(ledger).length === 0 || this.#deps.signal.aborted) return;
+    this.#posting = this.#send(title, ledger, quotes).then(record);
+    await this.#posting;
+  }
+
+  /** Sends the ledger's unposted alerts, if any may go out, and returns it with the outcome. */
+  async #send(
+    title: string,
+    ledger: AlertLedger,
+    quotes?: ReadonlyMap<string, string>,
+  ): Promise<AlertLedger> {
     const { target, clock } = this.#deps;
     const unposted = unpostedIn(ledger);
-    if (unposted.length === 0 || this.#deps.signal.aborted) return;
+    if (unposted.length === 0) return ledger;
     const alert = alertOf(title, unposted, ledger.alerts, quotes);
-    const sent =
-      typeof target === "string"
-        ? postTo(target, postBody(alert), clock)
-        : sendWith(target, alert, clock);
-    this.#posting = sent.then((failure) => {
-      if (failure) publish("etask:alert:failed", { reason: failure.reason });
-      return record(failure ? afterFailedPost(ledger, failure.waitMs) : afterPost(ledger));
-    });
-    await this.#posting;
+    const failure = await (typeof target === "string"
+      ? postTo(target, postBody(alert), clock)
+      : sendWith(target, alert, clock));
+    if (!failure) return afterPost(ledger);
+    publish("etask:alert:failed", { reason: failure.reason });
+    return afterFailedPost(ledger, failure.waitMs);
   }
 }
 
