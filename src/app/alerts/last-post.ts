@@ -8,24 +8,19 @@
  */
 
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
-import { shortened } from "../../base/text/printable.ts";
 import { readAftermath } from "../../diagnosis/aftermath.ts";
 import type { CheckContext, Finding, Incident } from "../../diagnosis/finding.ts";
 import { type Leftover, LeftoverSearch } from "../../diagnosis/leftovers.ts";
-import {
-  type AlertLedger,
-  boundedTexts,
-  byAlertId,
-  isOpen,
-  type LedgerEntry,
-  type Texts,
-  unpostedIn,
-} from "./ledger.ts";
+import { type AlertLedger, byAlertId, isOpen, type LedgerEntry, unpostedIn } from "./ledger.ts";
+import { boundedStatement, partsOf, type Texts } from "./texts.ts";
 
-/** Limits the first sentence of a last post, to leave space for the sentences that follow it. */
-const HEADLINE_LENGTH_MAX = 200;
 const NOTHING_LEFT = "No such task is left waiting, paused or failed";
 const OTHER_OPEN = "Another alert about such tasks is still open";
+
+/** The texts of a last post, and the leftover tasks that have yet to be added to them. */
+interface LastPost extends Texts {
+  readonly leftovers: readonly Leftover[];
+}
 
 /**
  * Returns `ledger` with each newly resolved alert either reopened, or given the text of its last
@@ -38,37 +33,56 @@ export async function withLastPosts(
 ): Promise<AlertLedger> {
   const search = new LeftoverSearch(context);
   const unposted = new Set(unpostedIn(ledger));
-  /** The alert with the texts of its last post; `undefined` if its incident still goes on. */
-  const withLastPost = async (alert: LedgerEntry) => {
-    const texts = alert.incident
-      ? await incidentTexts(context, search, alert.incident)
-      : await affectedTexts(search, alert, ledger);
-    return texts && { ...alert, ...boundedTexts(texts) };
+  const lastPosts = new Map<string, LastPost>();
+  /** Notes the alert's last post. Returns false if its incident still goes on. */
+  const noteLastPost = async (alert: LedgerEntry) => {
+    const post = alert.incident
+      ? await incidentPost(context, search, alert.incident)
+      : await affectedPost(search, alert, ledger);
+    if (post) lastPosts.set(alert.id, post);
+    return post !== undefined;
   };
   const alerts = await mapConcurrent(ledger.alerts, async (alert) => {
     if (alert.status !== "resolved") return alert;
     const { id, code, affected } = alert;
     const earlier = previous.alerts.find((each) => each.id === id) ?? alert;
     // An alert that was resolved earlier gets a fresh text only if it is about to be posted.
-    if (earlier.status === "resolved")
-      return unposted.has(alert) ? ((await withLastPost(alert)) ?? alert) : alert;
+    if (earlier.status === "resolved") {
+      if (unposted.has(alert)) await noteLastPost(alert);
+      return alert;
+    }
 
     const reopened = { ...earlier, gone: 0 };
     const isThisAlert = (finding: Finding) => byAlertId(previous, [finding]).has(id);
     const taskWithProblem =
       affected && (await search.findStillAffected(code, affected, isThisAlert));
     if (taskWithProblem) return { ...reopened, affected: { ...affected, task: taskWithProblem } };
-    return (await withLastPost(alert)) ?? reopened;
+    return (await noteLastPost(alert)) ? alert : reopened;
   });
-  return { ...ledger, alerts };
+  return { ...ledger, alerts: withTexts(alerts, lastPosts) };
+}
+
+/** Gives the alerts their last texts. They share one post, so only the first names a leftover. */
+function withTexts(
+  alerts: readonly LedgerEntry[],
+  lastPosts: ReadonlyMap<string, LastPost>,
+): LedgerEntry[] {
+  const named = new Set<string>();
+  return alerts.map((alert) => {
+    const post = lastPosts.get(alert.id);
+    if (!post) return alert;
+    const leftovers = post.leftovers.filter(({ text }) => !named.has(text));
+    for (const { text } of leftovers) named.add(text);
+    return { ...alert, ...withLeftovers(post, leftovers) };
+  });
 }
 
 /** The last post about tasks that failed or expired alike; `undefined` if that still happens. */
-async function incidentTexts(
+async function incidentPost(
   { store, now }: CheckContext,
   search: LeftoverSearch,
   incident: Incident,
-) {
+): Promise<LastPost | undefined> {
   const texts = await readAftermath(store, now, incident);
   if (!texts) return undefined;
   const { name, since, state = "failed" } = incident.filter;
@@ -80,28 +94,26 @@ async function incidentTexts(
     if (group.kind !== state) return group;
     return hasOwnTasks ? [] : { ...group, text: `Apart from these: ${group.text}` };
   });
-  return withLeftovers(texts, otherGroups);
+  return { ...texts, leftovers: otherGroups };
 }
 
 /** The last post of any other alert. `affected` describes its tasks, if it is about tasks. */
-async function affectedTexts(
+async function affectedPost(
   search: LeftoverSearch,
-  { affected, message }: LedgerEntry,
+  alert: LedgerEntry,
   { alerts }: AlertLedger,
-): Promise<Texts> {
-  if (!affected) return { message, advice: "" };
-  const [first = ""] = message.split(". ");
-  const headline = shortened(first.replace(/\.$/, ""), HEADLINE_LENGTH_MAX);
-  const groups = await search.listLeftovers(affected);
-  if (groups.length > 0) return withLeftovers({ message: headline, advice: "" }, groups);
-  const { types } = affected;
-  if (!types) return { message, advice: "" };
+): Promise<LastPost> {
+  const { affected } = alert;
+  const { headline } = partsOf(alert);
+  const leftovers = affected ? await search.listLeftovers(affected) : [];
+  const types = affected?.types;
+  if (leftovers.length > 0 || !types) return { message: headline, advice: "", leftovers };
   // Do not claim that all is well while the finding of another alert about these types is present.
   const hasOther = alerts.some(
     (other) =>
       isOpen(other) && other.gone === 0 && other.affected?.types?.some((t) => types.includes(t)),
   );
-  return { message: `${headline}. ${hasOther ? OTHER_OPEN : NOTHING_LEFT}`, advice: "" };
+  return { message: `${headline}. ${hasOther ? OTHER_OPEN : NOTHING_LEFT}`, advice: "", leftovers };
 }
 
 /**
@@ -110,7 +122,7 @@ async function affectedTexts(
  */
 function withLeftovers({ message, advice }: Texts, groups: readonly Leftover[]): Texts {
   return {
-    message: [message, ...groups.map(({ text }) => text)].join(". "),
+    message: [message, ...groups.map(({ text }) => boundedStatement(text))].join(". "),
     advice: advice || (groups[0] ? `For details, run: ${groups[0].command}` : ""),
   };
 }

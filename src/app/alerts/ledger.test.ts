@@ -1,7 +1,8 @@
 import { expect, test } from "vitest";
 import { error, type Finding, INTERNAL, warning, withKeys } from "../../diagnosis/finding.ts";
 import { afterPost, afterRound, ledgerIn, NO_ALERTS, unpostedIn } from "./ledger.ts";
-import { alertOf, postBody } from "./webhook.ts";
+import { alertOf } from "./post-text.ts";
+import { postBody } from "./webhook.ts";
 
 const slow = (message = "slow") => warning("store-slow", message, "Fix it.");
 
@@ -99,14 +100,6 @@ test("alerts: one that 0.7.0 has stored without its error stays open, and hides 
   const [first, second] = [failed("mail declined", "mail"), failed("mail refused")];
   expect(postsOf((n) => (n < 9 ? old : [first]))).toEqual(["1 warning"]);
   expect(postsOf((n) => (n < 9 ? old : [first, second]))).toEqual(["1 warning", "10 warning"]);
-});
-
-test("alerts: a long message is cut after a sentence", () => {
-  const first = "x".repeat(480);
-  const { alerts } = afterRound(NO_ALERTS, [
-    slow(`${first}. Cancelling helps, but loses the work`),
-  ]);
-  expect(alerts[0]?.message).toBe(first);
 });
 
 test("alerts: an incident whose tasks were once unsafe to retry stays so", () => {

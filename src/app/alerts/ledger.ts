@@ -15,19 +15,15 @@
  * Durations are counted in rounds, so no clock has to be right.
  */
 
-import { shortened } from "../../base/text/printable.ts";
 import { digestOf } from "../../base/values/digest.ts";
-import {
-  adviceOf,
-  type Finding,
-  INTERNAL,
-  type Incident,
-  LATELY_MS,
-} from "../../diagnosis/finding.ts";
+
+import { type Finding, INTERNAL, type Incident, LATELY_MS } from "../../diagnosis/finding.ts";
+
 import { type Affected, affectedBy, TYPES_MAX } from "../../diagnosis/leftovers.ts";
 import { excludingNoAlert } from "../../task/failure-kind.ts";
 import { isId, isQueue } from "../../task/keys/names.ts";
 import { ROUND_MS } from "./alert-options.ts";
+import { partsOf, type Texts, textsOf } from "./texts.ts";
 
 /** One minute, in rounds. */
 const MINUTE = 60_000 / ROUND_MS;
@@ -42,18 +38,19 @@ const ROUNDS_PER_POST = 5 * MINUTE;
 const BURST = 5;
 /** The most alerts in a ledger. */
 export const ALERTS_MAX = 200;
-const LENGTH_MAX = { message: 500, advice: 600 };
 
 /** One alert. It is stored as JSON, so its fields cannot be renamed. */
-export interface LedgerEntry {
+export interface LedgerEntry extends Texts {
   /** A digest of the finding's key, which stays the same while the problem lasts. */
   readonly id: string;
   readonly code: string;
   readonly status: "new" | "warning" | "error" | "resolved";
   /** The last status that was posted. */
   readonly told?: LedgerEntry["status"];
-  readonly message: string;
-  readonly advice: string;
+  /** A digest of the finding's `cause`, by which a post joins alerts. */
+  readonly kind?: string | undefined;
+  /** For an alert with a `kind`: how many tasks it is about, if it is about tasks. */
+  readonly tasks?: number | undefined;
   /** The number of rounds since its finding was last seen. */
   readonly gone: number;
   /** Whether its finding has come back after the alert was resolved. */
@@ -198,11 +195,11 @@ function whenFound(
   idOf: (key: string) => string,
   now: number,
 ): LedgerEntry {
-  const { check, code = check, level, message } = finding;
+  const { check, code = check, level } = finding;
   // An open alert that was posted with a cause keeps it, even if the finding no longer names one.
   const postedCause = before?.told && before.status !== "resolved" ? before.causedBy : undefined;
   const causedBy = finding.causedBy ? idOf(finding.causedBy) : postedCause;
-  const texts = boundedTexts({ message, advice: adviceOf(finding) });
+  const texts = { ...textsOf(finding), ...groupingOf(finding) };
   const incident = mergeIncident(before?.incident, finding[INTERNAL]?.incident);
   const affected = incident ? undefined : mergeAffected(before, affectedBy(finding, now));
   const { graceMs } = finding[INTERNAL] ?? {};
@@ -227,29 +224,15 @@ function whenFound(
     gone: 0,
     ...(isBack && { hasReturned: true }),
   } as const;
-  return isUnposted(alert) ? { ...alert, code, ...texts } : alert;
+  if (isUnposted(alert)) return { ...alert, code, ...texts };
+  // Its end was never posted, so the text of that post is void.
+  return isBack ? { ...alert, message: partsOf(texts).headline, advice: "" } : alert;
 }
 
-/** What a post says about one alert. */
-export type Texts = Pick<LedgerEntry, "message" | "advice">;
-
-/** Shortens the texts of an alert. */
-export function boundedTexts({ message, advice }: Texts): Texts {
-  return {
-    message: wholeSentences(message, LENGTH_MAX.message),
-    // A command that is cut short could do something else.
-    advice: advice.length > LENGTH_MAX.advice ? "For the remedy, run: etask doctor" : advice,
-  };
-}
-
-/**
- * Shortens a text at the end of a sentence if possible, because half a sentence of advice can say
- * the opposite of the whole one.
- */
-function wholeSentences(text: string, lengthMax: number): string {
-  if (text.length <= lengthMax) return text;
-  const end = text.lastIndexOf(". ", lengthMax);
-  return end > lengthMax / 2 ? text.slice(0, end) : shortened(text, lengthMax);
+function groupingOf({ cause, subject }: Finding): Pick<LedgerEntry, "kind" | "tasks"> {
+  if (cause === undefined) return { kind: undefined, tasks: undefined };
+  const isAboutTasks = subject?.kind === "task" || subject?.kind === "type";
+  return { kind: digestOf(cause), tasks: isAboutTasks ? (subject.count ?? 1) : undefined };
 }
 
 /**
@@ -319,12 +302,12 @@ export function unpostedIn({ alerts, spent, wait }: AlertLedger): LedgerEntry[] 
 
 /**
  * Updates the ledger after a successful post. The posted texts are dropped, except that an open
- * alert keeps its first sentence for the post that will resolve it.
+ * alert keeps its headline for the post that will resolve it.
  */
 export function afterPost(ledger: AlertLedger): AlertLedger {
   const alerts = ledger.alerts.map((alert) => {
     if (!isUnposted(alert)) return alert;
-    const [message = ""] = alert.status === "resolved" ? [] : alert.message.split(". ");
+    const message = alert.status === "resolved" ? "" : partsOf(alert).headline;
     return { ...alert, told: alert.status, message, advice: "" };
   });
   const spent = Math.min(ledger.spent + ROUNDS_PER_POST, BURST * ROUNDS_PER_POST);
@@ -380,7 +363,18 @@ function absentRoundsOf({ hasReturned }: LedgerEntry): number {
 export function ledgerIn(stored: unknown): AlertLedger {
   const { alerts, spent, failures, wait } = Object(stored);
   const isAlert = (alert: unknown) => {
-    const { id, code, status, message, advice, gone, incident, affected } = Object(alert);
+    const {
+      id,
+      code,
+      status,
+      message,
+      advice,
+      gone,
+      incident,
+      affected,
+      tasks = 0,
+    } = Object(alert);
+    if (!Number.isInteger(tasks)) return false;
     if (affected !== undefined && !isAffected(affected)) return false;
     const texts = [id, code, status, message, advice];
     if (incident !== undefined) texts.push(...Object.values(Object(incident?.filter)));

@@ -51,10 +51,11 @@ import {
   withAllResolved,
   withoutEnded,
 } from "./ledger.ts";
+import { alertOf } from "./post-text.ts";
 import { quoteOf } from "./quote.ts";
 import { AlertRole } from "./role.ts";
 import { sendWith } from "./sender.ts";
-import { alertOf, HTTP_CLIENT, postBody, postTo } from "./webhook.ts";
+import { HTTP_CLIENT, postBody, postTo } from "./webhook.ts";
 
 /** Rounds without the store after which the deputy reports that too. */
 const DEPUTY_ROUNDS = 12;

@@ -1,23 +1,13 @@
 /**
- * Formats alerts as text, and posts them to a webhook such as Slack's.
- *
- * `alertOf` builds one post from the alerts whose status has changed since the last post (the
- * "unposted" ones). An alert that is caused by another is listed beneath it:
- *
- *     etask: shop
- *     ERROR {code}: {message}
- *         {advice}
- *         ↳ WARNING {code}: {message}
+ * Sends a post to a webhook such as Slack's.
  *
  * `postTo` sends the post once, and says why that failed, if it did. The webhook's URL is a secret,
  * so no such reason contains it.
  */
 
 import { OnDemand } from "../../base/async/on-demand.ts";
-import { byCause } from "../../base/collections/by-cause.ts";
 import { publish } from "../../base/events/events.ts";
 import { PackageReplacedError } from "../../base/package-folder.ts";
-import { printable } from "../../base/text/printable.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { unlessThrows } from "../../base/unless-throws.ts";
 import { VERSION } from "../../base/version.ts";
@@ -25,16 +15,11 @@ import type { HttpAnswer } from "../../kinds/http/http-client.ts";
 import { retryAfterMs } from "../../kinds/http/retry-after.ts";
 import { preloadParser } from "../../kinds/http/undici-parser.ts";
 import type { AlertPost } from "./alert-options.ts";
-import { isOpen, type LedgerEntry } from "./ledger.ts";
 
 /** How long to wait for the answer to a post, and how much of it to read. */
 export const ALERT_ANSWER = { ms: 10_000, bytesMax: 65_536 } as const;
 /** The values of `errcode` or `code` in an answer's JSON that mean success. */
 const SUCCESS_CODES: readonly unknown[] = [0, 200, "0", "200"];
-/** A post lists at most this many top-level alerts, and only counts the others. */
-const LISTED_MAX = 10;
-/** The most consequences that are listed beneath one cause. */
-const NESTED_MAX = 5;
 const HEADERS = {
   "content-type": "application/json",
   "user-agent": `etask/${VERSION}`,
@@ -67,76 +52,12 @@ interface PostAnswer extends Pick<HttpAnswer, "status" | "header"> {
 }
 
 /**
- * Builds one post about the `unposted` alerts. `all` is every known alert, among which their causes
- * are found. `quotes` has error messages to include, by alert id. A name such as `@channel` gets a
- * zero-width space, so that it notifies nobody.
- */
-export function alertOf(
-  title: string,
-  unposted: readonly LedgerEntry[],
-  all: readonly LedgerEntry[] = unposted,
-  quotes: ReadonlyMap<string, string> = new Map(),
-): AlertPost {
-  const groups = groupsOf(unposted, all);
-  const lines = groups.flatMap((group) =>
-    group.flatMap((alert, index) =>
-      linesOf(alert, unposted.includes(alert), index > 0, quotes.get(alert.id)),
-    ),
-  );
-  const listed = new Set(groups.flat());
-  const unlisted = unposted.filter((alert) => !listed.has(alert));
-  if (unlisted.length > 0) {
-    const kinds = new Set(unlisted.map(({ status, code }) => `${status} ${code}`));
-    lines.push(`And ${unlisted.length} more (${[...kinds].join(", ")}). Run: etask doctor`);
-  }
-  const text = [title, ...lines]
-    .map((line) => printable(line))
-    .join("\n")
-    .replace(/@(?=(channel|here|everyone|all)\b)/gi, "@\u200b");
-  // An unposted alert is never `new`; the test only narrows the type.
-  const findings = unposted.flatMap(({ id, code, status }) =>
-    status === "new" ? [] : { id, code, status },
-  );
-  return { text, findings };
-}
-
-/** The alerts that a post lists. Each group is a cause, followed by its consequences. */
-function groupsOf(unposted: readonly LedgerEntry[], all: readonly LedgerEntry[]): LedgerEntry[][] {
-  const isUnposted = (alert: LedgerEntry) => unposted.includes(alert);
-  const candidates = all.filter((alert) => isUnposted(alert) || isOpen(alert));
-  return byCause(candidates, ({ id }) => id)
-    .filter(({ cause, consequences }) => [cause, ...consequences].some(isUnposted))
-    .slice(0, LISTED_MAX)
-    .map(({ cause, consequences }) => {
-      // When a cause is posted, its consequences that were posted earlier are repeated beneath it.
-      const repeats = isUnposted(cause) && cause.status !== "resolved";
-      const earlier = repeats ? consequences.filter((each) => !isUnposted(each)) : [];
-      return [cause, ...[...consequences.filter(isUnposted), ...earlier].slice(0, NESTED_MAX)];
-    });
-}
-
-/**
  * The request's JSON body in Slack's format. The text is escaped and Markdown is off, so that names
  * which users have chosen cannot act as formatting.
  */
 export function postBody({ text, findings }: AlertPost): string {
   const escaped = text.replaceAll("&", "&amp;").replaceAll("<", "&lt;").replaceAll(">", "&gt;");
   return JSON.stringify({ text: escaped, mrkdwn: false, unfurl_links: false, findings });
-}
-
-function linesOf(
-  alert: LedgerEntry,
-  isUnposted: boolean,
-  isConsequence: boolean,
-  quote?: string,
-): string[] {
-  const { status, code, message, advice } = alert;
-  const [prefix, indent] = isConsequence ? ["    ↳ ", "        "] : ["", "    "];
-  return [
-    `${prefix}${isUnposted ? status.toUpperCase() : "ONGOING"} ${code}: ${message}`,
-    ...(quote && isUnposted && status !== "resolved" ? [`${indent}Message: "${quote}"`] : []),
-    ...(advice ? [`${indent}${advice}`] : []),
-  ];
 }
 
 /** Posts once, without redirects, and resolves to why that failed, if it did. Never rejects. */

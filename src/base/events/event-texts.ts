@@ -171,7 +171,7 @@ export const LOG_LINES: {
   "etask:beat:elected": ["info", "this process is now the Beat leader"],
   "etask:beat:finding": ({ severity, finding, resolved, cause }) =>
     resolved
-      ? ["info", `resolved: ${finding}`]
+      ? ["info", `resolved: no longer the case: "${finding}"`]
       : [
           severity === "error" ? "error" : "warn",
           cause ? `because of ${cause}: ${finding}` : finding,

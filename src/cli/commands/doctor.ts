@@ -10,7 +10,7 @@ import { messageOf } from "../../base/errors.ts";
 import { printable } from "../../base/text/printable.ts";
 import { checkEtcd } from "../../diagnosis/etcd.ts";
 import { causesFirst, examineStore, examineWork } from "../../diagnosis/examine.ts";
-import { adviceOf, error, type Finding, warning } from "../../diagnosis/finding.ts";
+import { error, type Finding, warning } from "../../diagnosis/finding.ts";
 import { checkPostgres, refusalFindings } from "../../diagnosis/postgres.ts";
 import { blocksWrites } from "../../diagnosis/servers.ts";
 import { checkSpace } from "../../diagnosis/space.ts";
@@ -168,9 +168,17 @@ function printFinding({ output }: Cli, finding: Finding): void {
   const { level, check, causedBy } = finding;
   const prefix = causedBy === undefined ? "" : "↳ ";
   const message = `${prefix}${finding.message}`;
-  const advice = adviceOf(finding);
   const label = output.paint(COLOURS[level], level.padEnd(7));
   output.paintedLine(`${label}  ${check.padEnd(WIDTH)}  ${printable(message)}`);
   const indent = " ".repeat(11 + WIDTH + prefix.length);
-  if (advice) output.paintedLine(`${indent}${output.paint("faint", printable(advice))}`);
+  if (finding.caution) output.paintedLine(`${indent}Caution: ${printable(finding.caution)}`);
+  for (const line of adviceLines(finding)) {
+    output.paintedLine(`${indent}${output.paint("faint", printable(line))}`);
+  }
+}
+
+/** The advice without its caution. A command that it does not contain gets a line of its own. */
+function adviceLines({ advice = "", caution = "", command = "" }: Finding): string[] {
+  const step = advice.replace(caution, "").trim();
+  return [step, step.includes(command) ? "" : `Run: ${command}`].filter((line) => line !== "");
 }
