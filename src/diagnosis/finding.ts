@@ -183,11 +183,6 @@ function adviceTexts(words: AdviceWords = "", command = ""): AdviceFields {
   return { advice: command ? `${words.join("")} ${command}`.trim() : hint, hint };
 }
 
-/** The advice as one text, with its command. */
-export function adviceOf({ advice = "", command = "" }: Finding): string {
-  return advice.includes(command) ? advice : `${advice} Run: ${command}`.trimStart();
-}
-
 /** As in "1 task is" and "2 tasks are". */
 export function countedWithVerb(count: number, noun: string): string {
   return `${counted(count, noun)} ${count === 1 ? "is" : "are"}`;
