@@ -136,3 +136,18 @@ test("a consequence that outlasts its cause is posted again, with its own advice
   await world.clock.advance("7m");
   expect(lines(/RESOLVED limit/)).toHaveLength(1);
 });
+
+test("alerts that end together name their leftover tasks once", async () => {
+  await using world = createWorld();
+  const run = (n: number) => (n < 0 ? failWith("EPIPE") : undefined);
+  const mail = defineTask({ name: "mail", retry: { attempts: 1 }, run });
+  const { app, lines } = await openCrowd(world, [mail]);
+  for (const queue of ["one", "other"]) await world.drive(mail.delay(0, { queue }));
+  await world.clock.advance("3m");
+  await world.drive(mail.delay(-1));
+  await world.drive(app.createWorker({ queues: ["one", "other"], idle: false }).start());
+  await world.clock.advance("3m");
+  expect(lines(/RESOLVED no-worker: no longer the case/)).toHaveLength(2);
+  expect(lines(/1 mail task is still failed/)).toHaveLength(1);
+  expect(lines(/For details, run: etask tasks list --name mail --state failed/)).toHaveLength(1);
+});
