@@ -46,7 +46,10 @@ function trialOf(way: Way, option: Option, from: Trial["from"]): Trial {
   const notes: string[] = [];
   types += 1;
   // A process warns once for each type, so each cell has its own.
-  const name = from === "definition" && option === "isolate" ? "threaded" : `type-${types}-x`;
+  const isIsolated = from === "definition" && option === "isolate";
+  // The ways run at once, and hear each other's warnings. Only a chunk warns of an isolated task.
+  const isolatedName = way.defined === "chunk" ? "unchunkable" : "threaded";
+  const name = isIsolated ? isolatedName : `type-${types}-x`;
   const value = probe.defined ?? probe.given;
   const own = from === "definition" && { ...probe.needs, [fieldOf(option)]: value };
   const run = (_input: unknown, ctx: Parameters<NonNullable<Probe["run"]>>[0]) => {
