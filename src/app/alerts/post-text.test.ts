@@ -54,7 +54,7 @@ test("alike findings share a paragraph, beneath the finding that explains them",
     expect.stringMatching(/^ERROR failures-on-release: v2 fails/),
     "    Run: etask tasks retry release",
     expect.stringMatching(/^ {4}↳ ERROR undo-failed: task a could not be undone\. Cause/),
-    "        Also: task b could not be undone; task c could not be undone; and 2 more (5 tasks in all)",
+    "        Also: task b could not be undone; task c could not be undone; and 2 more (5 tasks together)",
     "        For the first only, run: etask tasks retry a",
     "        To list them all, run: etask findings list",
     expect.stringMatching(/^ERROR undo-failed: task other .*EPIPE/),
@@ -87,7 +87,7 @@ test("a paragraph about several types counts and lists the tasks of all", () => 
       [INTERNAL]: { incident: { filter: { name, since }, mayRetry: true } },
     });
   const lines = linesAbout(failed("mail", 3, "2030-01-02"), failed("sms", 4, "2030-01-01"));
-  expect(lines[1]).toMatch(/\(7 tasks in all\)$/);
+  expect(lines[1]).toMatch(/\(7 tasks together\)$/);
   expect(lines[3]).toMatch(/tasks list --name mail --name sms --state failed --since 2030-01-01$/);
 });
 
@@ -99,6 +99,17 @@ test("the end of a problem neither states it nor advises, even if it was never p
       '    Also: "task b could not be undone"',
     ]);
   }
+});
+
+test("ended alerts share a paragraph, although only the first names their leftovers", () => {
+  const ledger = afterRounds(6, [], afterPost(afterRounds(2, [undoOf("a"), undoOf("b")])));
+  const alerts = ledger.alerts.map((alert, index) =>
+    index > 0 ? alert : { ...alert, message: `${alert.message}. 2 tasks are still failed` },
+  );
+  expect(linesOf({ ...ledger, alerts })).toEqual([
+    expect.stringMatching(/^RESOLVED .*"task a could not be undone"\. 2 tasks are still failed$/),
+    '    Also: "task b could not be undone"',
+  ]);
 });
 
 test("long names displace neither the step nor the caution, and cut no command", () => {

@@ -7,7 +7,7 @@
  *         Caution: {caution}
  *         Run: {command}
  *         ↳ WARNING {code}: {headline}. Cause: {cause}. Next: {hint}
- *             Also: {headline}; {headline}; and 3 more (6 tasks in all)
+ *             Also: {headline}; {headline}; and 3 more (6 tasks together)
  *             For the first only, run: {command}
  *             To list them all, run: {command}
  */
@@ -86,7 +86,8 @@ export function alertOf(
 function paragraphsOf(unposted: readonly LedgerEntry[], all: readonly LedgerEntry[]): Paragraph[] {
   const isUnposted = ([first]: Alike) => unposted.includes(first);
   const candidates = all.filter((alert) => unposted.includes(alert) || isOpen(alert));
-  const kindOf = (alert: LedgerEntry) => paragraphKind(alert, unposted.includes(alert));
+  const kindOf = (alert: LedgerEntry) =>
+    paragraphKind(representativeOf(alert, unposted), unposted.includes(alert));
   return byIncident(candidates, ({ id }) => id, kindOf)
     .filter(({ alike, consequences }) => [alike, ...consequences].some(isUnposted))
     .slice(0, LISTED_MAX)
@@ -99,6 +100,14 @@ function paragraphsOf(unposted: readonly LedgerEntry[], all: readonly LedgerEntr
         return { alike, isUnposted: isUnposted(alike), isConsequence: alike !== cause };
       });
     });
+}
+
+/** An ended alert that has nothing to add joins the first of its kind, which names the leftovers. */
+function representativeOf(alert: LedgerEntry, unposted: readonly LedgerEntry[]): LedgerEntry {
+  if (!quotesEndedProblem(alert) || partsOf(alert).rest !== "") return alert;
+  const isAlike = (other: LedgerEntry) =>
+    quotesEndedProblem(other) && other.code === alert.code && other.kind === alert.kind;
+  return unposted.find(isAlike) ?? alert;
 }
 
 /**
@@ -124,13 +133,13 @@ function linesOf(
   const quote = isNews && quotes.get(first.id);
   const { caution, command } = partsOf(first);
   const isGroup = alike.length > 1;
-  const isCommandShared = alike.every((alert) => partsOf(alert).command === command);
+  const isFirstOnly = isNews && alike.some((alert) => partsOf(alert).command !== command);
   const list = isGroup && isNews && listCommand(alike);
   const lines = [
     isGroup && alsoLine(alike),
     quote && `Message: "${quote}"`,
     caution,
-    command && (isCommandShared ? command : forFirstOnly(command)),
+    command && (isFirstOnly ? forFirstOnly(command) : command),
     list && !command.endsWith(list) && `To list them all, run: ${list}`,
   ];
   const [prefix, indent] = isConsequence ? ["    ↳ ", "        "] : ["", "    "];
@@ -169,7 +178,7 @@ function alsoLine(alike: Alike): string {
   if (alike.some(({ tasks, status }) => tasks === undefined || status === "resolved")) return line;
   const sum = alike.reduce((total, { tasks = 0 }) => total + tasks, 0);
   const isLowerBound = alike.some(({ message }) => message.startsWith("at least "));
-  return `${line} (${isLowerBound ? "at least " : ""}${counted(sum, "task")} in all)`;
+  return `${line} (${isLowerBound ? "at least " : ""}${counted(sum, "task")} together)`;
 }
 
 /** The command that lists the tasks of these alerts, or else the findings themselves. */

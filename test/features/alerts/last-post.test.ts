@@ -142,8 +142,10 @@ test("alerts that end together name their leftover tasks once", async () => {
   const run = (n: number) => (n < 0 ? failWith("EPIPE") : undefined);
   const mail = defineTask({ name: "mail", retry: { attempts: 1 }, run });
   const { app, lines } = await openCrowd(world, [mail]);
-  for (const queue of ["one", "other"]) await world.drive(mail.delay(0, { queue }));
-  await world.clock.advance("3m");
+  for (const queue of ["one", "other"]) {
+    await world.drive(mail.delay(0, { queue }));
+    await world.clock.advance("3m");
+  }
   await world.drive(mail.delay(-1));
   await world.drive(app.createWorker({ queues: ["one", "other"], idle: false }).start());
   await world.clock.advance("3m");

@@ -24,7 +24,7 @@ const HANDLERS = {
     failWith("EPIPE");
   },
   failed: (ctx: TaskContext) => ctx.step(stepOf("a"), () => failWith("EPIPE")),
-  "task-late": (ctx: TaskContext) => ctx.waitFor(signal, { warnAfter: "1m" }),
+  "signal-overdue": (ctx: TaskContext) => ctx.waitFor(signal, { warnAfter: "1m" }),
 };
 
 test.each(Object.entries(HANDLERS))("the longest names: %s", async (code, handler) => {
