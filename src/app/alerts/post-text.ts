@@ -102,7 +102,7 @@ function paragraphsOf(unposted: readonly LedgerEntry[], all: readonly LedgerEntr
     });
 }
 
-/** An ended alert that has nothing to add joins the first of its kind, which names the leftovers. */
+/** An ended alert with nothing to add joins the first of its kind, which names the leftovers. */
 function representativeOf(alert: LedgerEntry, unposted: readonly LedgerEntry[]): LedgerEntry {
   if (!quotesEndedProblem(alert) || partsOf(alert).rest !== "") return alert;
   const isAlike = (other: LedgerEntry) =>

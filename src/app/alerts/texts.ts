@@ -1,13 +1,13 @@
 /**
- * The two texts that the ledger stores for an alert, and how a finding's parts are laid out in them:
+ * The two texts that the ledger stores for an alert, and the places of a finding's parts:
  *
  *     message:  {headline}. Cause: {cause}. Next: {hint}
  *     advice:   Caution: {caution}\nRun: {command}
  *
  * Only the headline is always there.
  *
- * compat(live, 0.9): the parts have no fields of their own, because 0.9 posts and rewrites only these
- * two texts. Its own have no labels, and are posted as they are.
+ * compat(live, 0.9): the parts have no fields of their own, because 0.9 posts and rewrites only
+ * these two texts. Its own have no labels, and are posted as they are.
  */
 
 import { printable, shortened } from "../../base/text/printable.ts";
@@ -23,8 +23,8 @@ const CAUSE = ". Cause: ";
 const NEXT = ". Next: ";
 const CAUTION = "Caution: ";
 /**
- * Each part has its own bound, so that a long one cannot displace another. A step and a command have
- * space for the longest step name in ASCII. A full ledger still fits into one stored value.
+ * Each part has its own bound, so that a long one cannot displace another. A step and a command
+ * have space for the longest step name in ASCII. A full ledger still fits into one stored value.
  */
 const BYTES_MAX = { statement: 500, hint: 1_400, caution: 400, command: 1_600 };
 const NAME_LENGTH_MAX = 60;
