@@ -6,8 +6,8 @@
 
 import { fieldsIn } from "../base/values/json.ts";
 import { HEARTBEAT_MS } from "../beat/heartbeat.ts";
-import { BEAT_RESTART } from "../broker/why/rules.ts";
-import { beatName, DOUBT_ADVICE, doubtText } from "../broker/why/why-no-beat.ts";
+import { OPERATING_STEPS } from "../broker/why/operating-steps.ts";
+import { beatName, DOUBT_NOTE, doubtText } from "../broker/why/why-no-beat.ts";
 import type { Entry, Store } from "../store/store.ts";
 import { DOUBT_KEY } from "../task/keys/diagnosis-keys.ts";
 import { PREFIX } from "../task/keys/families.ts";
@@ -38,9 +38,10 @@ export async function checkBeat(store: Store, now: () => number): Promise<readon
   const leadership = leaderFinding(leader, typeof writtenAt === "number" ? now() - writtenAt : 0);
   const doubt = await store.get(DOUBT_KEY);
   if (!doubt) return [leadership];
-  const effect = leader ? "" : ". Delayed tasks, schedules and retries wait meanwhile";
-  const headline = `${doubtText(doubt)}${effect}`;
-  const badClock = { ...warning("beat-clock", headline, `${DOUBT_ADVICE}.`), key: "doubted Beat" };
+  const effects = leader ? [] : ["Delayed tasks, schedules and retries wait meanwhile"];
+  const statement = { headline: doubtText(doubt), details: [...effects, DOUBT_NOTE] };
+  const finding = warning("beat-clock", statement, OPERATING_STEPS.syncClocks());
+  const badClock = { ...finding, key: "doubted Beat" };
   if (leader) return [leadership, badClock];
   // The suspect clock is why nobody leads, so it is reported in place of the missing Beat.
   return [{ ...badClock, [INTERNAL]: { explains: EFFECTS_OF_NO_BEAT } }];
@@ -52,7 +53,7 @@ function leaderFinding(leader: Entry | undefined, ageMs: number): Finding {
     return warning(
       "beat-missing",
       "no Beat is running: delayed tasks, schedules and retries will not start",
-      advise(["Start a worker", ", or run:"], "etask beat"),
+      advise(OPERATING_STEPS.startBeat(), "etask beat"),
     );
   }
   const who = beatName(leader);
@@ -60,14 +61,14 @@ function leaderFinding(leader: Entry | undefined, ageMs: number): Finding {
     return warning(
       "beat-clock",
       `${who} is the leader, but its clock is ahead of this machine's by at least ${seconds(-ageMs)}`,
-      "Sync all hosts with NTP: the leader's clock decides when delayed tasks start.",
+      OPERATING_STEPS.syncClocks(),
     );
   }
   if (ageMs > HEARTBEAT_MS + LATE_MS_MAX) {
     const silent = warning(
       "beat-silent",
       `${who} is the leader, but its last heartbeat is ${seconds(ageMs)} old by this machine's clock`,
-      `Its clock is behind, or the process is stuck. Compare the clocks, then ${BEAT_RESTART}.`,
+      OPERATING_STEPS.restartBeat(),
     );
     const headlineIfNoWrites = `${who} is the leader, but cannot write its heartbeat`;
     return { ...silent, [INTERNAL]: { headlineIfNoWrites } };

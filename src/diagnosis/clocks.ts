@@ -15,16 +15,13 @@
 
 import { counted } from "../base/text/counted.ts";
 import type { LiveWorker, RunningList } from "../broker/queues/work-view.ts";
+import { OPERATING_STEPS } from "../broker/why/operating-steps.ts";
 import { type Finding, ok, warning } from "./finding.ts";
 
 /** Smaller differences have no noticeable effect. */
 const AHEAD_MS_MIN = 1_000;
 /** The longest delay of a registration: its lease and its commit are each tried for 10 s. */
 const REGISTRATION_MS_MAX = 20_000;
-
-const ADVICE =
-  "Sync all hosts with NTP: start times of delayed tasks and displayed ages depend on the " +
-  "clocks of the workers.";
 
 /** Findings about clocks; `now` must be read on this machine after everything else. */
 export function clockFindings(
@@ -58,7 +55,9 @@ function aheadFindings(
     if (aheadMs < AHEAD_MS_MIN) return [];
     const by = `by at least ${seconds(aheadMs)}`;
     const headline = `the clock of ${host} is ahead of this machine's ${by}`;
-    return [{ ...warning("clock-skew", headline, ADVICE), key: `clock of ${host}` }];
+    return [
+      { ...warning("clock-skew", headline, OPERATING_STEPS.syncClocks()), key: `clock of ${host}` },
+    ];
   });
 }
 
@@ -82,7 +81,10 @@ function orderFindings(workers: readonly LiveWorker[]): Finding[] {
     const headline =
       `clock skew between ${hosts} of at least ${seconds(byMs)}: ` +
       `${later.host} registered later, but with an earlier timestamp`;
-    return { key: `clocks of ${hosts}`, ...warning("clock-skew", headline, ADVICE) };
+    return {
+      key: `clocks of ${hosts}`,
+      ...warning("clock-skew", headline, OPERATING_STEPS.syncClocks()),
+    };
   });
 }
 

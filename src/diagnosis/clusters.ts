@@ -12,8 +12,8 @@ import { groupBy } from "../base/collections/group-by.ts";
 import { shellOption } from "../base/text/shell-word.ts";
 import { digestOf } from "../base/values/digest.ts";
 import { listNodes } from "../broker/nodes/list.ts";
-import type { ProblemStatement } from "../broker/why/statement.ts";
-import { failureText } from "../task/failure.ts";
+import { OPERATING_STEPS } from "../broker/why/operating-steps.ts";
+import { causeLine, type ProblemStatement } from "../broker/why/statement.ts";
 import { MINUTES_KEPT_MS } from "../task/keys/stat-keys.ts";
 import { locationText } from "../task/keys/worker-name.ts";
 import {
@@ -189,9 +189,8 @@ async function findingOf(
   const isLocation = kind === "node" || kind === "worker";
   const statement: ProblemStatement = {
     headline: `attempts of ${worstRow.name} are failing ${location}`,
-    cause:
-      `Recently ${share(sumOfTallies(rows))} have failed, ` +
-      `against ${share(others)} others${failure ? `: ${failureText(failure)}` : ""}`,
+    ...(failure && { cause: causeLine(failure) }),
+    details: [`Recently ${share(sumOfTallies(rows))} have failed, against ${share(others)} others`],
     subject: isLocation ? { kind, name: cluster.subject } : { kind: "type", name: worstRow.name },
   };
   return {
@@ -210,24 +209,18 @@ async function describeLocation(
   task: TaskView | undefined,
 ): Promise<[location: string, advice: Advice]> {
   switch (kind) {
-    case "release": {
-      const words = ["Roll it back, or deploy a fix", ". For its workers, run:"] as const;
-      return [`on release ${subject}`, advise(words, "etask workers list")];
-    }
+    case "release":
+      return [`on release ${subject}`, advise(OPERATING_STEPS.deployFix(), "etask workers list")];
     case "worker":
-      return [
-        `on worker ${locationText(worker)}`,
-        "Stop this worker, so that the others take its tasks. Then check its host and settings. " +
-          "Queues and task types that only it serves wait meanwhile.",
-      ];
+      return [`on worker ${locationText(worker)}`, OPERATING_STEPS.stopWorker()];
     case "node": {
-      const hint = "Keep tasks off it until it is repaired. Those that need this node then wait";
-      const advice = adviseDrain([hint, ":"], subject, await listNodes(store), { isFailing: true });
+      const nodes = await listNodes(store);
+      const advice = adviseDrain(OPERATING_STEPS.drainNode(), subject, nodes, { isFailing: true });
       return [`on node ${subject}`, advice];
     }
     case "tag": {
       const tag = task?.tags.find((each) => digestOf(each) === subject);
-      const words = ["Check the data and accounts that these tasks share", ":"] as const;
+      const words = OPERATING_STEPS.checkSharedData();
       if (tag === undefined) return ["with one tag", advise(words, `etask tasks get ${tasks[0]}`)];
       const command = `etask tasks list ${shellOption("--tag", tag)}` as const;
       return [`with the tag ${tag}`, advise(words, command)];

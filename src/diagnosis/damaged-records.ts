@@ -35,10 +35,9 @@ export function recordFindings({ reasons }: RecordListener, tasks: number): Find
   if (reasons.size === 0) return ok("records", `no damaged records in ${counted(tasks, "task")}`);
   const [first = ""] = reasons.values();
   const least = reasons.size < KEYS_MAX ? "" : ", possibly more";
-  return warning(
-    "damaged-records",
-    `damaged or not written by etask: ${firstFew([...reasons.keys()], 3)}${least} (${first})`,
-    "etask ignores these records, and other tasks are not affected. Delete the keys if you " +
-      "do not need them, unless a newer etask wrote them.",
-  );
+  const statement = {
+    headline: `damaged or not written by etask: ${firstFew([...reasons.keys()], 3)}${least} (${first})`,
+    details: ["etask ignores these records, which a newer etask may have written"],
+  };
+  return warning("damaged-records", statement, {});
 }

@@ -4,6 +4,7 @@
  * schedule or limit. The check warns if a declarer's version is not the stored one, and says what
  * keeps it from being stored (a `Difference`; see `broker/declarations/rule.ts`).
  */
+
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { differenceText } from "../broker/declarations/difference-text.ts";
 import { processOf, readDeclarers } from "../broker/declarations/live-declarers.ts";
@@ -15,6 +16,8 @@ import {
 } from "../broker/declarations/rule.ts";
 import { isSetByHand } from "../broker/limits/declare-limits.ts";
 import { readLimit } from "../broker/limits/limit-settings.ts";
+import type { NextStep } from "../broker/why/next-step.ts";
+import { OPERATING_STEPS } from "../broker/why/operating-steps.ts";
 import { readDeclared } from "../schedule/declare-schedules.ts";
 import type { Store } from "../store/store.ts";
 import { numberText } from "../task/define/limit-options.ts";
@@ -136,9 +139,31 @@ function runsBeside(one: LiveWorker, other: LiveWorker): boolean {
 function findingOf(what: string, { process }: Declarer, obstacle: Difference): Finding {
   const { reason, remedy } = differenceText(obstacle);
   const headline = `${what} is not stored as ${process} declares it`;
+  const step = stepFor(obstacle);
+  // Without a step, the remedy only states what happens next.
   const statement = { headline, cause: capitalized(reason) };
-  const finding = warning("definition-differs", statement, `${capitalized(remedy)}.`);
+  const finding = step
+    ? warning("definition-differs", statement, step)
+    : warning("definition-differs", { ...statement, details: [capitalized(remedy)] }, {});
   return { ...finding, key: `definition of ${what}` };
+}
+
+function stepFor(obstacle: Difference): NextStep | undefined {
+  switch (obstacle.is) {
+    case "lower-version":
+      return OPERATING_STEPS.startStoredVersion(obstacle.storedVersion);
+    case "disagreement":
+    case "overtaken":
+      return OPERATING_STEPS.finishDeploy();
+    case "removed":
+      return OPERATING_STEPS.removeFromCode();
+    case "created-by-hand":
+      return OPERATING_STEPS.renameSchedule();
+    case "next-check":
+    case "earlier":
+    case "set-by-hand":
+      return undefined;
+  }
 }
 
 function capitalized(text: string): string {

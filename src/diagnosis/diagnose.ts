@@ -6,8 +6,11 @@
 
 import { isEtaskError } from "../base/errors.ts";
 import { counted } from "../base/text/counted.ts";
+import { sentencesOf } from "../base/text/sentences.ts";
 import type { Clock } from "../base/time/clock.ts";
 import { listNodes } from "../broker/nodes/list.ts";
+import type { NextStep } from "../broker/why/next-step.ts";
+import { OPERATING_STEPS } from "../broker/why/operating-steps.ts";
 import type { RedactTask } from "../broker/why/reason.ts";
 import { type HeldWork, viewHeldWork } from "../broker/why/why-queue.ts";
 import type { Store } from "../store/store.ts";
@@ -19,6 +22,7 @@ import { checkClusters } from "./clusters.ts";
 import { checkDefinitions } from "./definitions.ts";
 import { advise, error, type Finding, firstFindings, ok } from "./finding.ts";
 import { checkKeyWaits } from "./key-waits.ts";
+import { withLastReleases } from "./last-releases.ts";
 import { checkLasting } from "./lasting.ts";
 import { checkLostWrites } from "./lost-writes.ts";
 import { withNodeOutages } from "./node-outages.ts";
@@ -65,8 +69,24 @@ export async function outageFindings(
 ): Promise<Finding[]> {
   const isCause = ({ level, code }: Finding) => level === "error" && code !== "postgres-setup";
   const cause = [...refusalFindings(thrown), ...(await checkServers(store, clock))].find(isCause);
-  const advice = advise(["Check the store's servers and the network", ":"], "etask doctor");
-  return [{ ...(cause ?? error("store-unavailable", thrown.message, advice)), key: "store" }];
+  return [{ ...(cause ?? storeErrorFinding(thrown)), key: "store" }];
+}
+
+function storeErrorFinding(thrown: Error): Finding {
+  const [headline, cause, ...details] = sentencesOf(thrown.message);
+  // Only the errors of `whileAvailable` go on with a cause. Others go on with their advice.
+  const statement =
+    headline.endsWith(" is unavailable") && cause
+      ? { headline, cause, details }
+      : { headline, details: cause ? [cause, ...details] : [] };
+  return error("store-unavailable", statement, advise(stepAfter(thrown), "etask doctor"));
+}
+
+/** A store that has refused a call has answered it, so its servers and the network work. */
+function stepAfter(thrown: Error): NextStep | undefined {
+  const code = isEtaskError(thrown) ? thrown.code : undefined;
+  if (code === "STORE_DENIED") return OPERATING_STEPS.restoreAccess();
+  return code === "STORE_UNAVAILABLE" ? OPERATING_STEPS.checkStore() : undefined;
 }
 
 /** Leaves out the findings that are ok, puts errors first, and sets keys and causes. */
@@ -102,7 +122,8 @@ export async function checkWork(
       checkStuckRequests(context),
     ]);
   const { workers, running, queues } = work;
-  const { outages, others } = withNodeOutages(await checkTasks(context, work), nodes, context.now);
+  const ofTasks = await withLastReleases(store, work, await checkTasks(context, work));
+  const { outages, others } = withNodeOutages(ofTasks, nodes, context.now);
   const hasNodes = nodes.length > 0;
   const downNodes = hasNodes ? [...outages, ...(await checkDownNodes(store))] : [];
   const restarts = hasNodes ? await checkRestarts(context, nodes) : [];

@@ -9,18 +9,20 @@
 
 import { throwReplaced } from "../base/package-folder.ts";
 import { firstFew } from "../base/text/first-few.ts";
+import { sentencesOf } from "../base/text/sentences.ts";
+import { shellOption } from "../base/text/shell-word.ts";
+import { OPERATING_STEPS } from "../broker/why/operating-steps.ts";
 import type { ProblemStatement } from "../broker/why/statement.ts";
 import type { EtcdEndpointStatus, EtcdSilentMember } from "../store/etcd/cluster-report.ts";
 import type { Store } from "../store/store.ts";
 import type { EtcdLocation } from "../store/store-url.ts";
 import { NO_WRITES } from "./causes.ts";
-import { error, type Finding, INTERNAL, ok, warning } from "./finding.ts";
-import { mebibytes, OTHERS_ADVICE, takenByOthers } from "./space.ts";
+import { type Advice, error, type Finding, INTERNAL, ok, warning } from "./finding.ts";
+import { adviseShell } from "./server-commands.ts";
+import { mebibytes, QUOTA_FLAG, SPACE_OF_TASKS, takenByOthers } from "./space.ts";
 
 const QUOTA_SHARE = 0.75;
 const WORTH_DEFRAGMENTING_BYTES = 256 * 1024 ** 2;
-const RESTORE_MEMBER =
-  "Restore this member. The cluster works as long as a majority of its members are up.";
 
 /**
  * Asks every member for its status, which works even without a quorum. If none answers, nothing is
@@ -51,14 +53,14 @@ export async function judgeServers(
 /** The finding about a member that is known only from the cluster's member list. */
 export function otherFinding({ id, name, urls, why, connected }: EtcdSilentMember): Finding {
   if (name === "" && urls.length === 0) {
-    const advice = `Start it, or remove it: \`etcdctl member remove ${id}\`.`;
+    const advice = adviseShell(OPERATING_STEPS.removeMember(), `etcdctl member remove ${id}`);
     const headline = `the member ${id} was added but has never started`;
     return warning("etcd-member-down", about(id, headline), advice);
   }
   const who = `the member ${name || id} (${firstFew(urls, 3)})`;
   if (connected === false) {
     const headline = `${who} is not connected to the other members`;
-    return warning("etcd-member-down", about(id, headline), RESTORE_MEMBER);
+    return warning("etcd-member-down", about(id, headline), OPERATING_STEPS.restoreMember());
   }
   const seen = connected ? "is connected to the other members" : "is in the member list";
   return ok("etcd", `${who} ${seen}; its status is unknown because its address ${why}`);
@@ -80,7 +82,10 @@ function silentFinding({ endpoint, error, denied }: Silent): Finding {
     return ok("etcd", note);
   }
   const statement = about(endpoint, `${endpoint} does not respond: ${error}`);
-  return { ...warning("etcd-member-down", statement, RESTORE_MEMBER), key: `silent ${endpoint}` };
+  return {
+    ...warning("etcd-member-down", statement, OPERATING_STEPS.restoreMember()),
+    key: `silent ${endpoint}`,
+  };
 }
 
 type Silent = Extract<EtcdEndpointStatus, { readonly error: string }>;
@@ -90,7 +95,7 @@ function serverFindings(server: Answered): Finding[] {
   const { endpoint, version, leader, hasLeader, learner, alarms, errors } = server;
   const { dbSizeBytes, dbSizeInUseBytes } = server;
   if (!hasLeader) {
-    const advice = "A majority of the members must be running and able to reach each other.";
+    const advice = OPERATING_STEPS.restoreMajority();
     const headline = `${endpoint} has no leader: writes are not possible`;
     return [error("etcd-no-leader", about(endpoint, headline), advice)];
   }
@@ -100,7 +105,7 @@ function serverFindings(server: Answered): Finding[] {
   const unexplained = alarms.some((alarm) => alarm !== "NONE") ? [] : errors;
   const reports = unexplained.map((text) => {
     const statement = about(endpoint, `${endpoint} reports: ${text}`);
-    const alarm = error("etcd-alarm", statement, "Check the etcd log on that server.");
+    const alarm = error("etcd-alarm", statement, {});
     return { ...alarm, key: `${endpoint} reports ${text}` };
   });
   return [ok("etcd", `${endpoint} runs ${version}, ${role}, ${size}, ${limit}`), ...reports];
@@ -116,18 +121,23 @@ function spaceFindings(server: Answered, ownBytes: number | undefined): Finding[
   const { endpoint, alarms, dbSizeBytes, dbSizeInUseBytes, quota } = server;
   const findings: Finding[] = [];
   if (alarms.includes("CORRUPT")) {
-    const advice = "Stop writing, and restore the member from the others or from a backup.";
-    const alarm = error("etcd-alarm", about(endpoint, `${endpoint} has a CORRUPT alarm`), advice);
+    const details = ["Its data is damaged, and has to come from the other members or a backup"];
+    const statement = { ...about(endpoint, `${endpoint} has a CORRUPT alarm`), details };
+    const alarm = error("etcd-alarm", statement, {});
     findings.push({ ...alarm, key: `corrupt ${endpoint}`, [INTERNAL]: NO_WRITES });
   }
   if (alarms.includes("NOSPACE")) findings.push(outOfSpace(server, ownBytes));
   else if (isNearQuota(server)) findings.push(nearQuota(server, quota.bytes ?? 0, ownBytes));
   if (dbSizeBytes > WORTH_DEFRAGMENTING_BYTES && dbSizeInUseBytes < dbSizeBytes / 2) {
     const headline = `More than half of ${endpoint}'s database file is free space`;
-    const advice = "Run `etcdctl defrag` on one member at a time.";
-    findings.push(warning("etcd-setup", about(endpoint, headline), advice));
+    findings.push(warning("etcd-setup", about(endpoint, headline), adviseDefrag(endpoint)));
   }
   return findings;
+}
+
+function adviseDefrag(endpoint: string): Advice {
+  const command = `etcdctl defrag ${shellOption("--endpoints", endpoint)}`;
+  return adviseShell(OPERATING_STEPS.defragment(), command);
 }
 
 function isNearQuota({ quota, dbSizeBytes }: Answered): boolean {
@@ -137,15 +147,15 @@ function isNearQuota({ quota, dbSizeBytes }: Answered): boolean {
 function outOfSpace(server: Answered, ownBytes: number | undefined): Finding {
   const { endpoint, dbSizeBytes } = server;
   const others = takenByOthers(dbSizeBytes, ownBytes);
-  const first = others
-    ? OTHERS_ADVICE
-    : "If tasks take the space, remove some, which still works. Compact etcd, or " +
-      "raise --quota-backend-bytes.";
-  const advice =
-    `Workers hold task results until there is space. ${first} Then defragment each member, and ` +
-    "run `etcdctl alarm disarm`.";
+  const details = [
+    "Workers hold task results until there is space",
+    ...(others ? [] : ["Tasks can still be removed"]),
+    "Space is free only after a compaction, and once each member is defragmented",
+    QUOTA_FLAG,
+  ];
+  const advice = adviseShell(OPERATING_STEPS.disarmAlarm(), "etcdctl alarm disarm");
   const statement = about(endpoint, `${endpoint} has a NOSPACE alarm and rejects new tasks`);
-  const alarm = error("etcd-alarm", { ...statement, ...others }, advice);
+  const alarm = error("etcd-alarm", { ...statement, ...others, details }, advice);
   return { ...alarm, key: `no space ${endpoint}`, [INTERNAL]: NO_WRITES };
 }
 
@@ -156,16 +166,15 @@ function nearQuota(server: Answered, quotaBytes: number, ownBytes: number | unde
     mebibytes(quotaBytes);
   const isFree = dbSizeInUseBytes < QUOTA_SHARE * dbSizeBytes;
   const others = isFree ? undefined : takenByOthers(dbSizeInUseBytes, ownBytes);
-  const storeLess =
-    "Raise --quota-backend-bytes. If tasks take the space, lower retention, the queues' keep " +
-    "limits or the compaction window.";
-  const shrink =
-    "Much of the file is free space that etcd will reuse. Run `etcdctl defrag` to shrink it.";
-  const advice = isFree ? shrink : others ? OTHERS_ADVICE : storeLess;
-  const unsure = "If its quota is different, set it in the store URL: ?quota=8GiB.";
-  const statement = { ...about(endpoint, headline), ...others };
-  const fullAdvice = quota.source === "assumed" ? `${advice} ${unsure}` : advice;
-  return warning("etcd-near-quota", statement, fullAdvice);
+  const details = [
+    isFree ? "Much of the file is free space that etcd will reuse" : QUOTA_FLAG,
+    ...(isFree || others ? [] : [SPACE_OF_TASKS]),
+    ...(quota.source === "assumed"
+      ? ["This quota is assumed; a URL states one as ?quota=8GiB"]
+      : []),
+  ];
+  const advice = isFree ? adviseDefrag(endpoint) : OPERATING_STEPS.raiseQuota();
+  return warning("etcd-near-quota", { ...about(endpoint, headline), ...others, details }, advice);
 }
 
 /** A statement about one member. */
@@ -186,8 +195,11 @@ function hazardFindings(servers: readonly EtcdEndpointStatus[]): Finding[] {
     }
   }
   return [...found].map(([hazard, { advice, versions, endpoints }]) => {
-    const headline = `${[...versions].join(", ")} on ${firstFew(endpoints, 3)}: ${hazard}`;
-    const finding = warning("etcd-setup", { headline, subject: { kind: "store" } }, advice);
+    const headline = `${[...versions].join(", ")} on ${firstFew(endpoints, 3)}: ${sentencesOf(hazard)[0]}`;
+    const [upgrade, ...details] = sentencesOf(advice);
+    const statement = { headline, details, subject: { kind: "store" } } as const;
+    const step = OPERATING_STEPS.upgradeEtcd(upgrade.replace(/^Upgrade to /, ""));
+    const finding = warning("etcd-setup", statement, step);
     return { ...finding, key: hazard };
   });
 }

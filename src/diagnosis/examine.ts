@@ -11,6 +11,7 @@ import { firstFew } from "../base/text/first-few.ts";
 import type { Clock } from "../base/time/clock.ts";
 import { findStrandedTasks } from "../beat/stranded-tasks.ts";
 import type { LimitView } from "../broker/limits/limit-view.ts";
+import { statementText } from "../broker/why/statement.ts";
 import type { Store } from "../store/store.ts";
 import { parseStoreUrl, type StoreLocation } from "../store/store-url.ts";
 import { META_KEY } from "../task/keys/keyspace.ts";
@@ -102,10 +103,13 @@ export async function* examineWork(
 function layoutFinding(layout: number): Finding {
   const message = `key layout version ${layout}; this etask reads up to version ${LAYOUT_MAX}`;
   if (layout >= SEED_LAYOUT) return ok("schema", message);
-  const words =
-    `With layout ${SEED_LAYOUT}, children, ticks and hooks keep their idempotency keys through ` +
-    "a failover or restore. Once all processes have this release, and you will not roll back, check:";
-  return { ...ok("schema", message), ...advise(words, "etask store upgrade --dry-run") };
+  const details = [
+    `With layout ${SEED_LAYOUT}, children, ticks and hooks keep their idempotency keys through a failover or restore`,
+    "That layout needs this release in all processes, and rules out a rollback",
+  ];
+  const statement = { headline: message, details };
+  const plan = advise(undefined, "etask store upgrade --dry-run");
+  return { ...ok("schema", statementText(statement)), ...statement, ...plan };
 }
 
 /** The findings of both examinations, each cause followed by its consequences. */
@@ -134,7 +138,7 @@ async function checkStranded(store: Store, now: number): Promise<Finding[]> {
     if (found.length === 0) return [];
     const count = `${complete ? "" : "at least "}${counted(found.length, "task")}`;
     const ids = found.map(({ id }) => id);
-    const advice = advise("See what a repair would do:", "etask store repair --dry-run");
+    const advice = advise(undefined, "etask store repair --dry-run");
     return [error("stranded", `${count} ${what}: ${firstFew(ids, 3)}`, advice)];
   };
   // An orphan is a running task without a live worker. `checkWork` reports those that are listed.

@@ -12,6 +12,7 @@ import { counted } from "../base/text/counted.ts";
 import type { CheckedRemedy, ReadOnlyCommand } from "../broker/why/changes.ts";
 import type { EndedSelection, Fix } from "../broker/why/fix.ts";
 import type { NextStep } from "../broker/why/next-step.ts";
+import { OPERATING_STEPS } from "../broker/why/operating-steps.ts";
 import type { RedactTask, WhyReason } from "../broker/why/reason.ts";
 import {
   type ProblemSeverity,
@@ -169,7 +170,8 @@ export function advise(
   };
 }
 
-function adviceTexts(words: AdviceWords = "", command = ""): AdviceFields {
+/** The words of advice, as they are shown with this command. */
+export function adviceTexts(words: AdviceWords = "", command = ""): AdviceFields {
   if (typeof words === "string") return command ? { advice: `${words} ${command}`.trim() } : {};
   if ("hint" in words) {
     const hint = `${words.hint}.`;
@@ -235,7 +237,7 @@ export function firstFindings(findings: readonly Finding[], noun: string): Findi
   const [next] = others;
   if (!next) return [...findings];
   const message = `the same applies to at least ${counted(others.length, `more ${noun}`)}`;
-  const advice = advise(["Fix the ones above", ", then list the rest:"], "etask doctor");
+  const advice = advise(OPERATING_STEPS.listRest(), "etask doctor");
   const { check, code, severity } = next;
   const rest = { check, ...(code && { code }), ...(severity && { severity }), message, ...advice };
   const otherKeys = withKeys(others).flatMap(({ key }) => key ?? []);

@@ -3,9 +3,11 @@
  * while some node has long been down or drained. Nothing records what a hook waits for, so the
  * warning states both observations, and does not claim that one causes the other.
  */
+
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { groupBy } from "../base/collections/group-by.ts";
 import { isNodeDown, listNodes } from "../broker/nodes/list.ts";
+import { OPERATING_STEPS } from "../broker/why/operating-steps.ts";
 import {
   isPostponedOften,
   longUnavailableNodes,
@@ -31,15 +33,6 @@ const TYPES_MAX = 10;
 /** Most running tasks that are read in addition, the most recently started first. */
 const JUST_TAKEN_MAX = 20;
 
-const ADVICE_IF_DOWN = [
-  "If their beforeCall waits for a node, bring that back, or forget it if it is gone for good",
-  ". For what forgetting would cancel, run:",
-] as const;
-const ADVICE_IF_DRAINED = [
-  "If their beforeCall waits for a node, resume that when its maintenance is done",
-  ". To see who drained it and why, run:",
-] as const;
-
 /** One finding for each type whose calls are held back, among these tasks and the running ones. */
 export async function checkHeldCalls(
   { store, now }: CheckContext,
@@ -60,7 +53,9 @@ export async function checkHeldCalls(
   );
   const types = [...groupBy(postponed.flat(), ({ spec }) => spec.name)];
   const advice = advise(
-    isNodeDown(absentNodes[0]) ? ADVICE_IF_DOWN : ADVICE_IF_DRAINED,
+    isNodeDown(absentNodes[0])
+      ? OPERATING_STEPS.restoreAwaitedNode()
+      : OPERATING_STEPS.resumeAwaitedNode(),
     `etask agents get ${absentNodes[0].name}`,
   );
   return mapConcurrent(types.slice(0, TYPES_MAX), async ([name, ofType]) => {

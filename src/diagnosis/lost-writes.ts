@@ -1,4 +1,5 @@
 import { lostWritesText } from "../base/text/lost-writes.ts";
+import { OPERATING_STEPS } from "../broker/why/operating-steps.ts";
 import { isOpenLoss, LOSS_FINDING_ID, readLoss } from "../task/processes/loss-record.ts";
 import { advise, type CheckContext, error, type Finding } from "./finding.ts";
 
@@ -11,10 +12,7 @@ export async function checkLostWrites({ store, now }: CheckContext): Promise<Fin
   if (!loss || !isOpenLoss(loss, now)) return [];
   const effects = "Tasks enqueued then may be gone, and tasks that ran then may run again";
   const statement = { headline: lostWritesText(loss), details: [effects] };
-  const advice = advise(
-    ["Check the atMostOnce tasks that may begin again", ":"],
-    "etask store review",
-  );
+  const advice = advise(OPERATING_STEPS.reviewRestore(), "etask store review");
   const finding = error("store-restored", statement, advice);
   const key = `restored ${loss.at}`;
   return [{ ...finding, key, since: new Date(loss.at), dismiss: LOSS_FINDING_ID }];

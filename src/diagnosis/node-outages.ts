@@ -4,12 +4,14 @@
  * are reported alone, after a grace period, unless a task took them down. Nodes that seem to be
  * retired are left out.
  */
+
 import { groupBy } from "../base/collections/group-by.ts";
 import { firstFew } from "../base/text/first-few.ts";
 import { shellOption } from "../base/text/shell-word.ts";
 import { ageText } from "../base/time/duration.ts";
 import { judgeNode } from "../broker/nodes/judge-node.ts";
 import { flagsOfNode, type NodeView } from "../broker/nodes/list.ts";
+import { OPERATING_STEPS } from "../broker/why/operating-steps.ts";
 import { GRACE_MS } from "../broker/why/rules.ts";
 import { advise, type Finding, firstFindings, INTERNAL, LATELY_MS, warning } from "./finding.ts";
 import { nodesAway, type Trait } from "./traits.ts";
@@ -148,7 +150,7 @@ function outageFinding({ label, off, all, waiting }: Outage, now: number): Findi
     subject: { kind: "label", name: label, count: off.length },
   } as const;
   const advice = advise(
-    ["Check what they share, such as power or network", ". To list them, run:"],
+    OPERATING_STEPS.checkRack(),
     `etask agents list ${shellOption("--label", label)}`,
   );
   const explains = [
@@ -172,13 +174,7 @@ function singleFinding(node: OffNode, waiting: readonly Finding[], now: number):
     details: waitingDetails("it", waiting),
     subject: { kind: "node", name, count: 1 },
   } as const;
-  const advice = advise(
-    [
-      "Check the node and its agent, or forget the node if it is gone for good",
-      ". For what forgetting would cancel, run:",
-    ],
-    `etask agents get ${name}`,
-  );
+  const advice = advise(OPERATING_STEPS.restoreNode(), `etask agents get ${name}`);
   const taskFindings = waiting.map((finding): Trait[] => [
     "code agent-away",
     ...(finding[INTERNAL]?.traits ?? []),

@@ -12,10 +12,11 @@ import { flagsOfNode, isNodeDown, type NodeView } from "../broker/nodes/list.ts"
 import { isRebooting } from "../broker/nodes/reboots.ts";
 import { firstAwaited } from "../broker/nodes/waiting.ts";
 import { CHANGES } from "../broker/why/changes.ts";
+import { OPERATING_STEPS } from "../broker/why/operating-steps.ts";
 import type { ProblemSubject } from "../broker/why/statement.ts";
 import type { Store } from "../store/store.ts";
 import { hasLeftNodeDown, listAcceptances } from "../task/nodes/acceptances.ts";
-import { downNodeAdvice, listNodePermits } from "../task/nodes/node-permits.ts";
+import { listNodePermits } from "../task/nodes/node-permits.ts";
 import { isExpiredCertificate } from "../task/nodes/nodes.ts";
 import { listLiveAgents } from "../task/read/live-agents.ts";
 import { advise, error, type Finding, firstFindings, INTERNAL, ok, warning } from "./finding.ts";
@@ -49,7 +50,7 @@ export async function checkNodes(
 function expiredFinding(nodes: readonly NodeView[]): Finding {
   const detail = nodes[0]?.unreachable ? ` (${nodes[0].unreachable})` : "";
   const headline = `workers cannot call these agents, because a certificate has expired or is not valid yet: ${namesText(nodes)}${detail}`;
-  const advice = "Renew the certificate in its file. No restart is needed, and the tasks wait.";
+  const advice = OPERATING_STEPS.renewCertificate();
   const finding = error("certificate-expired", { headline, subject: subjectOf(nodes) }, advice);
   const explains = nodesAway(nodes.map(nameOf));
   // The key has the names, so that a node that stays broken does not hide the next from alerts.
@@ -58,7 +59,7 @@ function expiredFinding(nodes: readonly NodeView[]): Finding {
 
 function unreachableFinding(nodes: readonly NodeView[]): Finding {
   const headline = `workers cannot reach these registered agents: ${namesText(nodes)} (${nodes[0]?.unreachable})`;
-  const advice = "Check the agent's advertise option and the firewall.";
+  const advice = OPERATING_STEPS.checkAgentAddress();
   const finding = error("agents-unreachable", { headline, subject: subjectOf(nodes) }, advice);
   const explains = nodesAway(nodes.map(nameOf));
   return { ...finding, key: `unreachable ${namesText(nodes)}`, [INTERNAL]: { explains } };
@@ -66,8 +67,12 @@ function unreachableFinding(nodes: readonly NodeView[]): Finding {
 
 function outdatedFinding(nodes: readonly NodeView[]): Finding {
   const headline = `these agents do not record their calls: ${namesText(nodes)}`;
-  const advice = "Upgrade them, and grant their etcd role the keys listed in docs/guides/fleet.md.";
-  return { ...warning("agents-outdated", headline, advice), [INTERNAL]: { explains: [] } };
+  const details = ["That takes a current agent, with the etcd keys listed in docs/guides/fleet.md"];
+  const advice = advise(undefined, "etask agents list");
+  return {
+    ...warning("agents-outdated", { headline, details }, advice),
+    [INTERNAL]: { explains: [] },
+  };
 }
 
 const nameOf = ({ name }: NodeView) => name;
@@ -92,16 +97,13 @@ async function drainedFinding(
   );
   const agent = await firstAwaited(store, resumable);
   const headline = `these nodes are drained, so they take no new calls: ${namesText(drained)}`;
-  const advice = agent
-    ? advise(
-        [`Tasks are waiting for ${agent}. When its maintenance is done, resume it`, ":"],
-        CHANGES.resumeAgent(agent),
-      )
-    : advise(
-        ["Resume each node when it is repaired or its maintenance is done", ". To list them, run:"],
-        "etask agents list --all",
-      );
-  const finding = warning("nodes-drained", { headline, subject: subjectOf(drained) }, advice);
+  const action = agent ? CHANGES.resumeAgent(agent) : "etask agents list --all";
+  const statement = {
+    headline,
+    ...(agent && { details: [`Tasks are waiting for ${agent}`] }),
+    subject: subjectOf(drained),
+  };
+  const finding = warning("nodes-drained", statement, advise(OPERATING_STEPS.resumeNode(), action));
   const waitTraits = (name: string): Trait[] => ["code agent-drained", `waits for node ${name}`];
   const explains = drained.map(nameOf).map(waitTraits);
   return { ...finding, key: `drained ${namesText(drained)}`, [INTERNAL]: { explains } };
@@ -121,7 +123,7 @@ export async function checkDownNodes(store: Store): Promise<Finding[]> {
     const explains = nodesAway([node]);
     for (const name of limits) explains.push(["code limit", `limit ${name}`]);
     // The command shows the tasks that forgetting the node would cancel.
-    const advice = { advice: downNodeAdvice(node), command: `etask agents get ${node}` };
+    const advice = advise(OPERATING_STEPS.restoreNode(), `etask agents get ${node}`);
     const subject = { kind: "node", name: node } as const;
     const finding = error("node-not-back", { headline: text, subject }, advice);
     return {

@@ -8,18 +8,22 @@
 
 import { messageOf } from "../base/errors.ts";
 import { throwReplaced } from "../base/package-folder.ts";
+import { counted } from "../base/text/counted.ts";
 import { firstFew } from "../base/text/first-few.ts";
+import { sentencesOf } from "../base/text/sentences.ts";
 import { causesOf } from "../base/values/causes.ts";
-import {
-  CONNECTIONS_ADVICE,
-  lacksConnection,
-  READ_ONLY_ADVICE,
-} from "../store/postgres/failure.ts";
+import { OPERATING_STEPS } from "../broker/why/operating-steps.ts";
+import { HOLDERS_SQL, lacksConnection } from "../store/postgres/failure.ts";
 import type { PostgresReport, PostgresState } from "../store/postgres/report.ts";
-import { outdatedText, schemaWarnings } from "../store/postgres/schema-warnings.ts";
+import {
+  outdatedText,
+  type SchemaWarning,
+  schemaWarnings,
+} from "../store/postgres/schema-warnings.ts";
 import type { PostgresLocation } from "../store/postgres/url.ts";
 import { NO_WRITES } from "./causes.ts";
-import { error, type Finding, INTERNAL, ok, warning } from "./finding.ts";
+import { type Advice, error, type Finding, INTERNAL, ok, warning } from "./finding.ts";
+import { adviseShell, adviseSql } from "./server-commands.ts";
 import { mebibytes } from "./space.ts";
 
 const CHECK = "postgres";
@@ -46,20 +50,42 @@ function postgresFindings({ schema }: PostgresLocation, report: PostgresReport):
     ...roleTexts(schema, report).map((text) => ok(CHECK, text)),
     ...(outdated ? [ok(CHECK, outdated)] : []),
     ...postgresProblems(report),
-    ...warnings.map(({ problem, advice }) => warning("postgres-setup", problem, advice)),
+    ...warnings.map((each) => schemaFinding(schema, each)),
   ];
   if (!report.listens) {
-    const message =
+    const headline =
       "notifications do not arrive, as behind a pooler: tasks start up to 100 ms later";
-    const advice = "Name the server itself in the store URL: ?listen=HOST:PORT";
-    found.push(warning("postgres-setup", message, advice));
+    const details = ["With ?listen=HOST:PORT in the store URL, they come from the server itself"];
+    found.push(warning("postgres-setup", { headline, details }, {}));
   }
   if (report.replicas > 0 && !report.synchronous) {
-    const message = "replication is asynchronous: a failover can lose the last accepted tasks";
-    const advice = "To prevent that, set synchronous_standby_names.";
-    found.push(warning("postgres-setup", message, advice));
+    const headline = "replication is asynchronous: a failover can lose the last accepted tasks";
+    const details = ["No replica is named in synchronous_standby_names"];
+    found.push(warning("postgres-setup", { headline, details }, {}));
   }
   return found;
+}
+
+function schemaFinding(schema: string, { problem, note }: SchemaWarning): Finding {
+  const [headline, ...details] = sentencesOf(problem);
+  if (note) return warning("postgres-setup", { headline, details: [...details, note] }, {});
+  const command = `npx etask postgres sql --schema ${schema}`;
+  const advice = adviseShell(OPERATING_STEPS.upgradeSchema(), command);
+  return warning("postgres-setup", { headline, details }, advice);
+}
+
+function adviseSetting(setting: "fsync" | "autovacuum"): Advice {
+  const step = OPERATING_STEPS.turnOnSetting(setting);
+  return adviseSql(step, `ALTER SYSTEM SET ${setting} = on`, "SELECT pg_reload_conf()");
+}
+
+function adviseEnding(pid: number): Advice {
+  return adviseSql(OPERATING_STEPS.endTransaction(), `SELECT pg_terminate_backend(${pid})`);
+}
+
+/** A higher limit of connections would not help against a leak. */
+function adviseConnections(): Advice {
+  return adviseSql(OPERATING_STEPS.freeConnections(), HOLDERS_SQL);
 }
 
 /**
@@ -92,11 +118,11 @@ export function postgresProblems(report: PostgresState): Finding[] {
   }));
   if (!report.fsync && !report.isNeon) {
     const message = "fsync is off: a power failure can lose tasks and damage the database";
-    const advice = "Run: ALTER SYSTEM SET fsync = on; SELECT pg_reload_conf()";
+    const advice = adviseSetting("fsync");
     found.push({ ...error("postgres-setup", message, advice), key: "fsync" });
   }
   if (!report.autovacuum) {
-    const advice = "Run: ALTER SYSTEM SET autovacuum = on; SELECT pg_reload_conf()";
+    const advice = adviseSetting("autovacuum");
     const message = "autovacuum is off: the tables grow without limit";
     found.push({ ...error("postgres-setup", message, advice), key: "autovacuum" });
   }
@@ -106,15 +132,19 @@ export function postgresProblems(report: PostgresState): Finding[] {
         `${count} by role ${user}${application && ` (${application})`}`,
     );
     const message = `${connectionsText(report)}: ${holders.join(", ")}`;
-    found.push(warning("postgres-connections", message, CONNECTIONS_ADVICE));
+    found.push(warning("postgres-connections", message, adviseConnections()));
   }
   if (oldest && ((oldest.seconds ?? 0) >= LONG.seconds || oldest.behind >= LONG.behind)) {
-    const { pid, user, application, seconds, behind } = oldest;
+    const { pid, user, application, seconds, behind, blocked } = oldest;
     const age = seconds === null ? `${behind} transactions` : `${seconds} s`;
+    const effect =
+      blocked > 0
+        ? `its locks block ${counted(blocked, "other session")}`
+        : "until it ends, nothing is vacuumed and the tables grow";
     const message =
       `a transaction of ${user} (process ${pid}${application && `, ${application}`}) has been open ` +
-      `for ${age}: until it ends, nothing is vacuumed and the tables grow`;
-    const advice = `End it. To roll back its work instead, run: SELECT pg_terminate_backend(${pid})`;
+      `for ${age}: ${effect}`;
+    const advice = adviseEnding(pid);
     found.push(warning("postgres-long-transaction", message, advice));
   }
   return found.map((each) => ({ key: `${each.code}`, ...each }));
@@ -125,7 +155,7 @@ export function refusalFindings(thrown: unknown): Finding[] {
   if (!lacksConnection(thrown)) return [];
   const reason = messageOf([...causesOf(thrown)].at(-1));
   const message = `PostgreSQL has no free connection: ${reason}`;
-  return [error("postgres-connections", message, CONNECTIONS_ADVICE)];
+  return [error("postgres-connections", message, adviseConnections())];
 }
 
 /** What keeps a running server from confirming writes. */
@@ -133,18 +163,16 @@ function blockerFindings({ lockedBy, waitsForReplica, readOnly }: PostgresState)
   const found: Finding[] = [];
   if (readOnly) {
     const message = "the database is read-only: no task can be enqueued, started or finished";
-    found.push(error("store-read-only", message, READ_ONLY_ADVICE));
+    found.push(error("store-read-only", message, OPERATING_STEPS.allowWrites()));
   }
   if (lockedBy !== null) {
-    const message = `process ${lockedBy} locks a table of the store: no task can be written`;
-    const advice =
-      `See what it does: SELECT * FROM pg_stat_activity WHERE pid = ${lockedBy}. ` +
-      `If its transaction may be rolled back, run: SELECT pg_terminate_backend(${lockedBy})`;
-    found.push(error("postgres-locked", message, advice));
+    const headline = `process ${lockedBy} locks a table of the store: no task can be written`;
+    const details = [`SELECT * FROM pg_stat_activity WHERE pid = ${lockedBy} shows what it does`];
+    found.push(error("postgres-locked", { headline, details }, adviseEnding(lockedBy)));
   }
   if (waitsForReplica) {
     const message = "the synchronous replica does not answer: no write is confirmed";
-    const advice = "Start the replica that synchronous_standby_names names.";
+    const advice = OPERATING_STEPS.startReplica();
     found.push(error("postgres-replica-silent", message, advice));
   }
   return found;

@@ -9,6 +9,7 @@ import { counted } from "../base/text/counted.ts";
 import { ageText } from "../base/time/duration.ts";
 import { movingFrom, STUCK_MS } from "../broker/requests/progress.ts";
 import { uncheckedRequestIn } from "../broker/requests/request-record.ts";
+import { OPERATING_STEPS } from "../broker/why/operating-steps.ts";
 import { REQUEST_PREFIX } from "../store/inbox.ts";
 import { isId } from "../task/keys/names.ts";
 import { parseRequestKey, REQUEST_LEADER_KEY, REQUESTS_RANGE } from "../task/keys/request-keys.ts";
@@ -36,13 +37,16 @@ export async function checkStuckRequests({ store, now }: CheckContext): Promise<
   const { key, op, id, at = now } = stuck[0];
   const count = `${page.more ? "at least " : ""}${counted(stuck.length, "request")}`;
   const task = isId(id) ? id : "unknown";
+  const name = REQUEST_PREFIX + parseRequestKey(key).position;
   const statement = {
     headline: `${count} from committed transactions made no progress`,
-    details: [`The first, ${op} for task ${task}, was made ${ageText(now - at)} ago`],
+    details: [
+      `The first, ${op} for task ${task}, was made ${ageText(now - at)} ago`,
+      `That request is named ${name}`,
+      ...(leader ? ["Only a worker whose codec has its key can carry it out"] : []),
+    ],
   };
-  const remedy = leader ? "Check the workers' logs, and the keys of their codec" : "Start a worker";
-  const name = REQUEST_PREFIX + parseRequestKey(key).position;
   // Its transaction has committed, so no command offers to give it up.
-  const advice = advise([`${remedy}. That request is named ${name}`, ":"], "etask workers list");
+  const advice = advise(leader ? undefined : OPERATING_STEPS.startWorker(), "etask workers list");
   return [{ ...error("request-stuck", statement, advice), key: "requests", since: new Date(at) }];
 }

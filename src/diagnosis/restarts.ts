@@ -3,6 +3,7 @@
 import { ageText } from "../base/time/duration.ts";
 import { readRestartingAgents } from "../broker/nodes/faults.ts";
 import type { NodeView } from "../broker/nodes/list.ts";
+import { OPERATING_STEPS } from "../broker/why/operating-steps.ts";
 import { adviseDrain } from "./drain-advice.ts";
 import { type CheckContext, type Finding, firstFindings, INTERNAL, warning } from "./finding.ts";
 import { nodesAway, type Trait } from "./traits.ts";
@@ -19,9 +20,8 @@ export async function checkRestarts(
     const headline =
       `the agent of node ${name} keeps restarting: at least ${starts.length} times in ` +
       `${ageText(now - first)}, most recently ${ageText(Math.max(0, now - last))} ago`;
-    const hint = `Check the agent's log and the memory of host ${host}`;
-    const words = [hint, ". To keep new calls off the node, run:"] as const;
-    const advice = adviseDrain(words, name, nodes, { isRestarting: true });
+    const step = OPERATING_STEPS.checkAgent(host);
+    const advice = adviseDrain(step, name, nodes, { isRestarting: true });
     const subject = { kind: "node", name } as const;
     const finding = warning("agent-restarting", { headline, subject }, advice);
     const lost = LOST_CALL_CODES.map((code): Trait[] => [`node ${name}`, `error code ${code}`]);

@@ -9,6 +9,7 @@ import { counted } from "../base/text/counted.ts";
 import { ageText } from "../base/time/duration.ts";
 import { declaredIn } from "../broker/declarations/live-declarers.ts";
 import { CHANGES } from "../broker/why/changes.ts";
+import { OPERATING_STEPS } from "../broker/why/operating-steps.ts";
 import { GRACE_MS } from "../broker/why/rules.ts";
 import type { ProblemStatement } from "../broker/why/statement.ts";
 import { readSchedules } from "../schedule/change-schedule.ts";
@@ -85,11 +86,9 @@ export async function checkSchedules({ store, now }: CheckContext): Promise<Find
 
 /** Advice for overlapping runs. It points to the last run first, which may be stuck waiting. */
 function overlapAdvice(runs: ScheduleRecord["runs"]): Advice {
-  const fix =
-    "Fix what holds up its last run. If runs are just slow, schedule them less often or change " +
-    "the overlap option";
+  const step = OPERATING_STEPS.endOverlap();
   const last = runs.at(-1);
-  return last ? advise([fix, ". For the cause, run:"], `etask tasks why ${last.id}`) : `${fix}.`;
+  return last ? advise(step, `etask tasks why ${last.id}`) : step;
 }
 
 /** The first problem that applies to a schedule, if any. */
@@ -100,7 +99,9 @@ function problemOf(
 ): ScheduleProblem | undefined {
   if (nextTick !== undefined && now - nextTick >= GRACE_MS) {
     const what = `has not started the run that was due ${ageText(now - nextTick)} ago`;
-    const advice = advise("", paused ? CHANGES.resumeSchedule(name) : "etask beat");
+    const advice = paused
+      ? advise(undefined, CHANGES.resumeSchedule(name))
+      : advise(OPERATING_STEPS.startBeat(), "etask beat");
     return { kind: "late", since: nextTick, what, cause: paused ? "paused" : "unhandled", advice };
   }
   if (paused) return undefined;
@@ -110,9 +111,7 @@ function problemOf(
   // followed by one that catches up, so they stay visible for a while longer.
   if (cause && (skips.fired === fired || (isMissed && now - skips.last < LATELY_MS))) {
     const what = `has skipped ${counted(skips.count, "run")}, the first ${ageText(now - skips.since)} ago`;
-    const advice = isMissed
-      ? "Keep a worker or a Beat running, or set catchUp."
-      : overlapAdvice(runs);
+    const advice = isMissed ? OPERATING_STEPS.keepBeatRunning() : overlapAdvice(runs);
     return { kind: "skips", since: skips.since, what, cause, advice };
   }
   const [oldest = now] = buffered;
@@ -127,6 +126,6 @@ function problemOf(
     kind: "dropped",
     since: declared.droppedAt,
     what: "was removed from the code but is still running",
-    advice: advise("If you renamed or removed it on purpose, run:", remove),
+    advice: advise(OPERATING_STEPS.removeSchedule(), remove),
   };
 }

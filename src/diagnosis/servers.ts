@@ -77,7 +77,7 @@ export async function checkDisk(directory: string): Promise<Finding> {
   const free = mib >= 1024 ? `${(mib / 1024).toFixed(1)} GiB` : `${Math.floor(mib)} MiB`;
   const message = `${free} free on the disk that holds ${directory}`;
   if (freeBytes >= FREE_BYTES_MIN) return ok("disk", message);
-  const advice = "Free up disk space: tasks cannot be stored on a full disk.";
+  const statement = { headline: message, details: ["A full disk cannot store tasks"] };
   const links = freeBytes < FULL_BYTES ? NO_WRITES : {};
-  return { ...error("disk-full", message, advice), key: "disk", [INTERNAL]: links };
+  return { ...error("disk-full", statement, {}), key: "disk", [INTERNAL]: links };
 }

@@ -3,17 +3,15 @@
  * namespaces (key prefixes) overlap, and whether the Beat's compaction deletes history that other
  * programs may need. Compaction always applies to the whole etcd.
  */
+
 import { readHistoryPolicy } from "../beat/shared-history.ts";
+import { OPERATING_STEPS } from "../broker/why/operating-steps.ts";
 import type { Store } from "../store/store.ts";
 import type { StoreSharing } from "../store/upkeep.ts";
 import { COMPACTION_KEY } from "../task/keys/diagnosis-keys.ts";
 import { META_KEY } from "../task/keys/keyspace.ts";
 import { findMixedNamespace } from "../task/records/mixed-namespaces.ts";
 import { error, type Finding, ok, warning } from "./finding.ts";
-
-const ADVICE =
-  'To compact after 3 minutes, set beat: { compaction: "3m" }. To keep their history, set ' +
-  "beat: { compaction: false } and start etcd with --auto-compaction-retention.";
 
 /** This is no warning, because the Beat may run as another user than this process. */
 const MAY_NOT_COMPACT =
@@ -32,13 +30,13 @@ async function checkMixing(store: Store, { prefix }: StoreSharing): Promise<Find
   if (other === undefined) return [];
   const statement = {
     headline: `the keys under ${prefix} mix with those of the etask namespace ${other}`,
-    details: ["The outer namespace may misread or remove the keys of the inner one"],
+    details: [
+      "The outer namespace may misread or remove the keys of the inner one",
+      "A prefix outside of the outer one is another store, without the inner one's tasks",
+    ],
     subject: { kind: "store", name: other },
   } as const;
-  const advice =
-    "Point the inner namespace's apps at a prefix outside of the outer one, and let its " +
-    "remaining tasks finish.";
-  return [error("namespaces-mixed", statement, advice)];
+  return [error("namespaces-mixed", statement, {})];
 }
 
 async function checkHistory(store: Store, sharing: StoreSharing): Promise<Finding[]> {
@@ -60,5 +58,11 @@ async function checkHistory(store: Store, sharing: StoreSharing): Promise<Findin
   // Without a look at the other keys, nothing shows that another program exists.
   if (otherKeys === "hidden") return [];
   const headline = "by default, the Beat removes the history of other programs after 3 minutes";
-  return [warning("history-shared", { headline, cause, subject: { kind: "store" } }, ADVICE)];
+  return [
+    warning(
+      "history-shared",
+      { headline, cause, subject: { kind: "store" } },
+      OPERATING_STEPS.chooseCompaction(),
+    ),
+  ];
 }

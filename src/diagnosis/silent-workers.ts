@@ -1,11 +1,8 @@
 /** Reports workers that no longer renew their leases. The periodic diagnosis omits this. */
+import { OPERATING_STEPS } from "../broker/why/operating-steps.ts";
 import { listSilent, releaseText, silenceText } from "../broker/why/silent-workers.ts";
 import type { Store } from "../store/store.ts";
 import { type Finding, firstFindings, INTERNAL, warning } from "./finding.ts";
-
-const ADVICE =
-  "Check its process and its connection to the store. Do not cancel its tasks: they would not " +
-  "run again, and their permits would not be freed any sooner.";
 
 /** One finding for each such worker. */
 export async function checkSilentWorkers(store: Store, now: number): Promise<Finding[]> {
@@ -16,7 +13,7 @@ export async function checkSilentWorkers(store: Store, now: number): Promise<Fin
       subject: { kind: "worker", name: worker.id },
     } as const;
     return {
-      ...warning("worker-silent", statement, ADVICE),
+      ...warning("worker-silent", statement, OPERATING_STEPS.checkSilentWorker()),
       key: `silent ${worker.id}`,
       since: new Date(now - worker.silentMs),
       [INTERNAL]: { explains: [[`worker ${worker.id}`, "state running"]] },

@@ -5,8 +5,10 @@
  * about equally slow are compared with the median of the earlier ones. A type is reported if it is
  * at least ten times slower, and chance is very unlikely to explain that.
  */
+
 import { shellWord } from "../base/text/shell-word.ts";
 import { ageText } from "../base/time/duration.ts";
+import { OPERATING_STEPS } from "../broker/why/operating-steps.ts";
 import {
   PRESENT_MS,
   type TimesByType,
@@ -44,7 +46,7 @@ export function slowdowns(types: TimesByType, now: number): Finding[] {
     const headline = `${name} tasks have become slower: they take ${ageText(ms)} instead of ${usual}`;
     const statement = { headline, subject: { kind: "type", name } } as const;
     const advice = advise(
-      ["Check the services that they call, and the last deploy", ":"],
+      OPERATING_STEPS.checkServices(),
       `etask tasks list --name ${shellWord(name)}`,
     );
     const since = new Date((periods[from] ?? last).at);

@@ -5,6 +5,7 @@
  */
 
 import { isOverdue, readDenied } from "../beat/denied-compaction.ts";
+import { OPERATING_STEPS } from "../broker/why/operating-steps.ts";
 import type { Store } from "../store/store.ts";
 import type { StoreUsage } from "../store/upkeep.ts";
 import { ADMISSION_KEY } from "../task/keys/keyspace.ts";
@@ -14,19 +15,14 @@ const FILLING_SHARE = 0.5;
 /** Below this share of the used space, removing all tasks would not help. */
 const MINOR_SHARE = 0.1;
 
-const WAIT_ADVICE =
-  "Space is freed automatically as finished tasks are removed and history is compacted. To speed " +
-  "this up, raise the quota.";
-const COMPACT_ADVICE =
-  "The Beat's user may not compact, so compact etcd as root, or raise the quota.";
-const CLEANUP_ADVICE =
-  "If tasks take the space, remove finished ones, shorten retention or set keep limits on " +
-  "queues, which deletes results, and failed tasks that could be retried. If the database file " +
-  "itself is at the quota, defragment each member.";
+const FREED = "Space is freed as finished tasks are removed and history is compacted";
+const NOT_FREED = "The Beat's user may not compact, so only root can free the space of history";
 
-/** The advice for a store whose space is taken by something other than its tasks. */
-export const OTHERS_ADVICE: string =
-  "Compact etcd, find the program whose keys take the space, or raise --quota-backend-bytes.";
+/** What decides the space that tasks take. */
+export const SPACE_OF_TASKS =
+  "Retention and the queues' keep limits bound the space of ended tasks";
+/** Where etcd's quota is set. */
+export const QUOTA_FLAG = "The quota is each member's --quota-backend-bytes";
 
 /**
  * Checks whether the store accepts new tasks, how full it is, and who compacts it if the Beat may
@@ -53,12 +49,8 @@ function compactionFinding(isNeglected: boolean, since: number, now: number): Fi
   const headline =
     `${lacksPermission}, and nothing has compacted it for ` +
     `${Math.floor(age / 60_000)} min: the store will fill up`;
-  return warning(
-    "not-compacted",
-    headline,
-    "Enable etcd's auto-compaction (--auto-compaction-retention=5m), or give the Beat a user with " +
-      "the root role. See Compaction in docs/operating/etcd.md.",
-  );
+  const details = ["The flag for auto-compaction is --auto-compaction-retention=5m"];
+  return warning("not-compacted", { headline, details }, OPERATING_STEPS.enableCompaction());
 }
 
 /**
@@ -73,20 +65,23 @@ export function spaceFindings(
 ): Finding[] {
   const used = usage && `${mebibytes(usage.usedBytes)} of ${mebibytes(usage.quotaBytes)} in use`;
   const otherCause = usage && takenByOthers(usage.usedBytes, ownBytes);
+  const ofTasks = otherCause ? [] : [SPACE_OF_TASKS];
+  const advice = OPERATING_STEPS.raiseQuota();
   if (isRefusing) {
     const headline = `nearly full: new tasks are refused${used ? ` (${used})` : ""}`;
-    const advice = otherCause
-      ? `${OTHERS_ADVICE} Then defragment each member.`
-      : `Running tasks can finish. ${isDenied ? COMPACT_ADVICE : WAIT_ADVICE} ${CLEANUP_ADVICE}`;
-    return [error("store-full", { headline, ...otherCause }, advice)];
+    const details = [
+      "Running tasks can finish",
+      isDenied ? NOT_FREED : FREED,
+      ...ofTasks,
+      QUOTA_FLAG,
+    ];
+    return [error("store-full", { headline, ...otherCause, details }, advice)];
   }
   if (!usage || !used) return [];
   if (usage.usedBytes < FILLING_SHARE * usage.quotaBytes) return [ok("space", used)];
-  const advice =
-    (isDenied ? "" : "History is now compacted after 30 s. ") +
-    "At 80%, new tasks are refused. " +
-    (otherCause ? OTHERS_ADVICE : "If tasks take the space, check your retention settings.");
-  return [warning("store-filling", { headline: used, ...otherCause }, advice)];
+  const compaction = isDenied ? [] : ["History is now compacted after 30 s"];
+  const details = [...compaction, "At 80%, new tasks are refused", ...ofTasks, QUOTA_FLAG];
+  return [warning("store-filling", { headline: used, ...otherCause, details }, advice)];
 }
 
 /** The cause of a full etcd, if the namespace is known to be a minor part of it. */

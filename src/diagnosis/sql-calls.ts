@@ -5,7 +5,9 @@
  */
 
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
+import { sentencesOf } from "../base/text/sentences.ts";
 import { ageText } from "../base/time/duration.ts";
+import { OPERATING_STEPS } from "../broker/why/operating-steps.ts";
 import {
   decodeSqlCall,
   missingText,
@@ -34,8 +36,12 @@ export async function checkSqlCalls({ store, now }: CheckContext): Promise<Findi
     const missing = pickPublished((await readPublished(store, name)) ?? {}, call.missing);
     if (!missing) return [];
     const headline = `${missingText(name, missing)}, from SQL, ${ageText(now - call.at)} ago`;
-    const statement = { headline, subject: { kind: "type", name } } as const;
-    const finding = warning("sql-options-missing", statement, optionsAdvice(missing));
+    const details = sentencesOf(optionsAdvice(missing));
+    const statement = { headline, details, subject: { kind: "type", name } } as const;
+    // A codec is no option of the call.
+    const options = Object.keys(missing).filter((option) => option !== "codec");
+    const advice = options.length > 0 ? OPERATING_STEPS.passOptions(options) : {};
+    const finding = warning("sql-options-missing", statement, advice);
     return [{ ...finding, key: `sql ${name}` }];
   });
   return found.flat();

@@ -1,6 +1,8 @@
 /** The check of `etask doctor` that times a few writes and reads, and warns of a slow store. */
+
 import type { Clock } from "../base/time/clock.ts";
 import type { Random } from "../base/values/random.ts";
+import { OPERATING_STEPS } from "../broker/why/operating-steps.ts";
 import { keyAbsent, put } from "../store/part.ts";
 import type { Store } from "../store/store.ts";
 import { probeKey } from "../task/keys/diagnosis-keys.ts";
@@ -34,8 +36,7 @@ export async function probeStore(
     `reachable; a conditional write takes ${writeMs.toFixed(1)} ms, a read ` +
     `${median(reads).toFixed(1)} ms (medians of ${ROUNDS})`;
   if (writeMs <= SLOW_MS) return ok("store", text);
-  const advice = "Slow writes delay tasks. Check the store's disks and network.";
-  return warning("store-slow", text, advice);
+  return warning("store-slow", text, OPERATING_STEPS.checkStoreSpeed());
 }
 
 async function timed(clock: Clock, action: () => Promise<unknown>): Promise<number> {

@@ -10,6 +10,7 @@
 
 import { readDeclarers } from "../broker/declarations/live-declarers.ts";
 import { isSetByHand } from "../broker/limits/declare-limits.ts";
+import { OPERATING_STEPS } from "../broker/why/operating-steps.ts";
 import type { StoredSchedule } from "../schedule/change-schedule.ts";
 import { readRunning, withoutWorker } from "../schedule/dropped-schedules.ts";
 import { PageReader } from "../store/page-reader.ts";
@@ -44,36 +45,30 @@ export async function checkUnattended(store: Store): Promise<Finding[]> {
 
 function refusedSchedule({ name, record: { declared } }: StoredSchedule): Finding[] {
   if (!declared?.refused) return [];
-  const advice = `To apply that code, raise the schedule's version to ${declared.version + 1}.`;
-  return [refusalFinding("schedule", name, advice)];
+  const version = `Its version must be at least ${declared.version}`;
+  return [refusalFinding("schedule", name, declared.version ? [version] : [])];
 }
 
 function refusedLimit(entry: Entry): Finding[] {
   const settings = readOr(entry, decodeLimit);
   if (!settings?.declared?.refused || isSetByHand(settings)) return [];
-  const advice = `To replace ${numberText(settings)}, start a worker that has that code.`;
-  return [refusalFinding("limit", nameOfKey(entry.key), advice)];
+  const stored = `The stored number is ${numberText(settings)}`;
+  return [refusalFinding("limit", nameOfKey(entry.key), [stored])];
 }
 
-function refusalFinding(kind: "schedule" | "limit", name: string, advice: string): Finding {
+function refusalFinding(kind: "schedule" | "limit", name: string, details: string[]): Finding {
   const headline = `${kind} ${name} is not stored as the last program that opened its app declares it`;
   const cause =
     "That program has an earlier definition, which returns only through a worker or Beat";
-  const statement = { headline, cause, subject: { kind, name } };
-  const finding = warning("definition-differs", statement, advice);
+  const statement = { headline, cause, details, subject: { kind, name } };
+  const finding = warning("definition-differs", statement, OPERATING_STEPS.startDeclarer());
   return { ...finding, key: `definition of ${kind} ${name}` };
 }
 
 function unknownTask({ name, record: { definition } }: StoredSchedule): Finding {
   const headline = `schedule ${name} starts the task ${definition.task}, which no live worker has`;
   const statement = { headline, subject: { kind: "schedule", name } } as const;
-  const advice = advise(
-    [
-      "Add the task to a worker's createApp({ tasks }), or start its worker",
-      ". To see whether the schedule is obsolete, run:",
-    ],
-    `etask schedules get ${name}`,
-  );
+  const advice = advise(OPERATING_STEPS.addScheduledTask(), `etask schedules get ${name}`);
   const finding = warning("schedule-task-unknown", statement, advice);
   return { ...finding, key: `task of schedule ${name}` };
 }

@@ -3,13 +3,14 @@
  * handlers hang, an event loop is blocked, or a worker has died. One more check finds a queue that
  * has been paused for very long.
  */
+
 import { counted } from "../base/text/counted.ts";
 import { firstFew } from "../base/text/first-few.ts";
 import { ageText } from "../base/time/duration.ts";
 import type { QueueLoad } from "../broker/queues/queue-view.ts";
 import { listLostWorkers } from "../broker/queues/worker-view.ts";
-import type { ReadOnlyCommand } from "../broker/why/changes.ts";
-import { RESTART_CAUTION } from "../broker/why/rules.ts";
+import { type ReadOnlyCommand, template } from "../broker/why/changes.ts";
+import { OPERATING_STEPS } from "../broker/why/operating-steps.ts";
 import type { HeldWork } from "../broker/why/why-queue.ts";
 import { resumeRemedy } from "../broker/why/why-waiting.ts";
 import { BLOCKED_RANGE } from "../task/keys/diagnosis-keys.ts";
@@ -33,12 +34,13 @@ const LONG_PAUSE_MS = 86_400_000;
 export function workerFinding(workers: readonly LiveWorker[]): Finding {
   const working = workers.filter(({ concurrency }) => concurrency > 0);
   if (working.length === 0) {
-    return warning("workers-missing", "no worker is running", "Start one: etask worker --app FILE");
+    const advice = advise(OPERATING_STEPS.startWorker(), template("etask worker --app FILE"));
+    return warning("workers-missing", "no worker is running", advice);
   }
   const stuck = working.filter(({ hanging = 0 }) => hanging > 0).map(locationText);
   if (stuck.length > 0) {
     const text = "handlers are still running after their attempts ended, and hold worker slots on";
-    const advice = `Restart these workers, one at a time: ${RESTART_CAUTION}.`;
+    const advice = OPERATING_STEPS.restartWorkers();
     return warning("handlers-hanging", `${text} ${firstFew(stuck, 5)}`, advice);
   }
   const hosts = new Set(working.map(({ host }) => host)).size;
@@ -59,15 +61,11 @@ export async function checkBlockedWorkers(
     const held = ids.length > 0 ? `, and holds these: ${firstFew(ids, 3)}` : "";
     const statement = {
       headline: `the event loop of worker ${location} has been blocked for ${ageText(now - at)}`,
-      details: [`It takes no tasks${held}`],
+      details: [`It takes no tasks${held}`, "A task with the option isolate blocks no worker"],
       subject: { kind: "worker", name: worker.id },
     } as const;
-    const advice =
-      "If it does not recover, kill its process with SIGKILL, which interrupts all its tasks: " +
-      "they run again, or with atMostOnce fail with an unknown outcome. " +
-      "Give tasks that compute for long the options isolate and timeout.";
     return {
-      ...warning("worker-blocked", statement, advice),
+      ...warning("worker-blocked", statement, OPERATING_STEPS.killWorker()),
       key: `blocked ${worker.id}`,
       // Marks this finding as the cause of other findings about tasks that run on this worker.
       [INTERNAL]: { explains: [[`worker ${worker.id}`, "state running"]] },
@@ -91,7 +89,7 @@ export async function checkLostWorkers({ store, now }: CheckContext): Promise<Fi
   const command: ReadOnlyCommand = last.tasks[0]
     ? `etask tasks why ${last.tasks[0]}`
     : "etask workers lost";
-  const advice = advise(["Check its log and its host's memory", ". For its tasks, run:"], command);
+  const advice = advise(OPERATING_STEPS.checkLostWorker(), command);
   const since = (lost.at(-1) ?? last).at;
   return [{ ...warning("worker-lost", statement, advice), key: "lost", since }];
 }
@@ -100,7 +98,7 @@ export async function checkLostWorkers({ store, now }: CheckContext): Promise<Fi
 export function forgottenPause({ queue, paused, waiting }: QueueLoad, now: number): Finding[] {
   if (!paused || waiting > 0 || now - paused.at.getTime() < LONG_PAUSE_MS) return [];
   const headline = `queue ${queue} has been paused for ${ageText(now - paused.at.getTime())}`;
-  const advice = advise("", resumeRemedy(queue, paused.by));
+  const advice = advise(undefined, resumeRemedy(queue, paused.by));
   const subject = { kind: "queue", name: queue } as const;
   const finding = warning("pause-forgotten", { headline, subject }, advice);
   return [{ ...finding, key: `paused ${queue}`, since: paused.at, queue }];

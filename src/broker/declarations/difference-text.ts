@@ -15,7 +15,7 @@ export function differenceText(difference: Difference): DifferenceText {
     case "lower-version":
       return {
         reason: `a higher version is stored (${difference.storedVersion}, not ${difference.version})`,
-        remedy: `to apply the code, raise its version to ${difference.storedVersion + 1}`,
+        remedy: `only after a rollback, raise its version to ${difference.storedVersion + 1}`,
       };
     case "disagreement":
       return {

@@ -10,9 +10,8 @@ import { DOUBT_KEY } from "../../task/keys/diagnosis-keys.ts";
 import { LEADER_KEY } from "../../task/keys/keyspace.ts";
 import { because, type WhyReason, withDetails } from "./reason.ts";
 
-/** What to do about a Beat that doubts its clock. */
-export const DOUBT_ADVICE =
-  "If that clock is correct, the Beat can lead again within a minute. Otherwise sync it with NTP";
+/** When a Beat that doubts a correct clock leads again. */
+export const DOUBT_NOTE = "If that clock is correct, the Beat can lead again within a minute";
 
 /** Empty if a Beat leads. */
 export async function whyNoBeat(store: Store): Promise<readonly WhyReason[]> {
@@ -20,7 +19,7 @@ export async function whyNoBeat(store: Store): Promise<readonly WhyReason[]> {
   const doubt = await store.get(DOUBT_KEY);
   if (doubt) {
     const text = `Scheduled tasks do not start for now: ${doubtText(doubt)}`;
-    return [withDetails(because("no-beat", text), [DOUBT_ADVICE])];
+    return [withDetails(because("no-beat", text), [DOUBT_NOTE])];
   }
   const text = "No Beat is running, standalone or in a worker: scheduled tasks will not start";
   return [because("no-beat", text, "etask beat")];

@@ -70,11 +70,10 @@ export const READ_ONLY_ADVICE: string =
   "default_transaction_read_only off.";
 /** The server, the role or the database has reached its limit of connections. */
 export const TOO_MANY_CONNECTIONS = "53300";
-/** What to do about too many connections. A higher limit would not help against a leak. */
-export const CONNECTIONS_ADVICE: string =
-  "Fix a program that leaks connections, or connect many processes through PgBouncer. To see " +
-  "who holds them, run as a superuser: SELECT usename, application_name, client_addr, state, " +
-  "count(*) FROM pg_stat_activity WHERE datname IS NOT NULL GROUP BY 1, 2, 3, 4 ORDER BY 5 DESC";
+/** Lists who holds the server's connections. */
+export const HOLDERS_SQL: string =
+  "SELECT usename, application_name, client_addr, state, count(*) FROM pg_stat_activity " +
+  "WHERE datname IS NOT NULL GROUP BY 1, 2, 3, 4 ORDER BY 5 DESC";
 const BALANCING_ADVICE =
   "If a proxy balances reads over replicas, send all of etask's statements to the primary. In " +
   "pgpool.conf, set: app_name_redirect_preference_list = 'etask:primary'";

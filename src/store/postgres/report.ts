@@ -72,6 +72,8 @@ export interface OldestTransaction {
   readonly seconds: number | null;
   /** How many transactions have begun since. */
   readonly behind: number;
+  /** How many sessions wait for its locks. */
+  readonly blocked: number;
 }
 
 /** The expression for the id of a process whose table lock blocks writes to the schema `$1`. */
@@ -108,8 +110,10 @@ export const STATE_SQL: string = `json_build_object(
   'oldest', (select row_to_json(t) from (
     select pid, usename as user, application_name as application,
       extract(epoch from now() - xact_start)::int as seconds,
-      greatest(age(backend_xid), age(backend_xmin)) as behind
-    from pg_stat_activity where datname = current_database() and pid <> pg_backend_pid()
+      greatest(age(backend_xid), age(backend_xmin)) as behind,
+      (select count(*)::int from pg_locks waiting
+        where not granted and activity.pid = any(pg_blocking_pids(waiting.pid))) as blocked
+    from pg_stat_activity activity where datname = current_database() and pid <> pg_backend_pid()
       and usename is not null and coalesce(backend_xid, backend_xmin) is not null
     order by behind desc, seconds desc nulls last limit 1) t))`;
 

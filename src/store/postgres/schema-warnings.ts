@@ -34,6 +34,8 @@ export interface SchemaState {
 export interface SchemaWarning {
   readonly problem: string;
   readonly advice: string;
+  /** What `doctor` states in place of the advice. Absent if the advice is an upgrade. */
+  readonly note?: string;
 }
 
 /** The expression for the {@link SchemaState} of `schema`, as JSON. */
@@ -149,6 +151,7 @@ export function schemaWarnings(schema: string, state: SchemaState): SchemaWarnin
     warnings.push({
       problem: `tables in schema ${schema} have no indexes (${firstFew(state.unindexed)})`,
       advice: "Finish the restore of the schema: pg_restore --section=post-data creates them.",
+      note: "A restore creates them last, with pg_restore --section=post-data",
     });
   }
   if (state.otherTables.length > 0) {
@@ -160,6 +163,7 @@ export function schemaWarnings(schema: string, state: SchemaState): SchemaWarnin
       advice:
         `Give etask a schema of its own: set schema=${own} in the URL that etask gets. That is ` +
         "another store, so keep a worker on this one until its tasks have ended.",
+      note: `A URL with schema=${own} names another store, which has none of this one's tasks`,
     });
   }
   return warnings;

@@ -1,6 +1,7 @@
 /** Checks whether any live worker could take a task. Used by `why`, the diagnosis and the log. */
 
 import { canRun, kindOf } from "../../base/values/canvas-names.ts";
+import { shown } from "../../base/values/options.ts";
 import { taskNameOfHook } from "../keys/hook-names.ts";
 import { takesFrom } from "../keys/names.ts";
 import { currentState } from "../records/current.ts";
@@ -13,6 +14,9 @@ export interface MissingWorker {
   readonly code: "no-worker" | "unknown-kind";
   readonly text: string;
   readonly remedy: string;
+  /** If the release that last ran the task is known: `text` without it, and the sentence on it. */
+  readonly headline?: string;
+  readonly details?: readonly string[];
 }
 
 /** The workers that take tasks from a queue. */
@@ -32,10 +36,17 @@ export function workersFor(
   const remedy = `etask worker --app FILE --queue ${queue}`;
   if (serving.length === 0) {
     const text = `No live worker serves queue ${queue}`;
-    return { able, missing: { code: "no-worker", text, remedy } };
+    return { able, missing: { code: "no-worker", remedy, ...withRelease(text, state?.release) } };
   }
   const text = `No worker on queue ${queue} ${lackText(spec.name)}`;
   return { able, missing: { code: "unknown-kind", text, remedy } };
+}
+
+/** A worker with other code may not fit the task's history. */
+function withRelease(headline: string, release: string | undefined) {
+  if (release === undefined) return { text: headline };
+  const lastRun = `The task last ran on release ${shown(release)}`;
+  return { text: `${headline}. ${lastRun}`, headline, details: [lastRun] };
 }
 
 function lackText(name: string): string {

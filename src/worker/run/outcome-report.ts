@@ -72,11 +72,13 @@ function isDeployPause(outcome: RecordedOutcome, pausedMs: number): boolean {
 /**
  * How an outcome counts among the worker's recent successes and failures; `undefined` if not at
  * all. A failed try of a step and a paused task count as failures, although they use no attempt. An
- * error with `noAlert` does not count.
+ * error with `noAlert` does not count. Nor does a diverged replay: the history is another
+ * release's, and a rollback would pause this one's workflows in turn.
  */
 function successOrFailure(outcome: RecordedOutcome) {
   if (outcome.kind === "succeeded") return "succeeded";
-  if (outcome.kind === "snoozed") return outcome.pausedBy && "failed";
+  if (outcome.kind === "snoozed")
+    return outcome.pausedBy && outcome.pausedBy.code !== "REPLAY_DIVERGED" ? "failed" : undefined;
   const failing = outcome.kind === "asleep" ? outcome.failing : outcome;
   return failing && "error" in failing && !failing.error?.noAlert ? "failed" : undefined;
 }

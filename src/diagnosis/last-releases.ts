@@ -1,0 +1,70 @@
+/**
+ * Names the release in findings that advise a worker for a queue. If each release has its own
+ * queue, a worker with the present code would replay an older release's workflows.
+ */
+import { mapConcurrent } from "../base/async/map-concurrent.ts";
+import { template } from "../broker/why/changes.ts";
+import { OPERATING_STEPS, type QueueRelease } from "../broker/why/operating-steps.ts";
+import type { HeldWork } from "../broker/why/why-queue.ts";
+import type { Store } from "../store/store.ts";
+import { workersOf } from "../task/read/missing-worker.ts";
+import { readOutline } from "../task/read/outline.ts";
+import { type ReleaseChange, readReleases } from "../task/read/releases.ts";
+import { advise, type Finding } from "./finding.ts";
+
+/** Most queues whose releases one finding names. */
+const QUEUES_MAX = 10;
+
+/** A queue without a worker, and one of its tasks. */
+interface UnservedQueue {
+  readonly queue: string;
+  readonly task: string;
+}
+
+/** Replaces the advice of findings about queues without a worker, if their releases are known. */
+export async function withLastReleases(
+  store: Store,
+  work: HeldWork,
+  findings: readonly Finding[],
+): Promise<Finding[]> {
+  let changes: Promise<ReleaseChange[]> | undefined;
+  return mapConcurrent(findings, async (finding) => {
+    const unserved = unservedQueuesOf(finding, work);
+    if (!unserved[0]) return finding;
+    changes ??= readReleases(store);
+    const known = await lastReleases(store, unserved.slice(0, QUEUES_MAX), await changes);
+    if (known.length === 0) return finding;
+    // One worker for several queues would give all of them the same code.
+    const queue = unserved.length === 1 ? unserved[0].queue : "QUEUE";
+    const worker = template(`etask worker --app FILE --queue ${queue}`);
+    return { ...finding, ...advise(OPERATING_STEPS.startLastRelease(known), worker) };
+  });
+}
+
+function unservedQueuesOf({ code, queue, task }: Finding, work: HeldWork): UnservedQueue[] {
+  if (code === "cannot-resume" && queue !== undefined && task !== undefined)
+    return workersOf(work.workers, queue).length === 0 ? [{ queue, task }] : [];
+  if (code !== "no-worker") return [];
+  // One finding stands for all queues whose ready tasks have no worker.
+  return work.queues.flatMap(({ queue, held }) => {
+    const waiting = held.find(({ reason }) => reason.code === "no-worker");
+    return waiting ? [{ queue, task: waiting.first }] : [];
+  });
+}
+
+async function lastReleases(
+  store: Store,
+  unserved: readonly UnservedQueue[],
+  changes: readonly ReleaseChange[],
+): Promise<QueueRelease[]> {
+  const found = await mapConcurrent(unserved, async ({ queue, task }) => {
+    const ofTask = (await readOutline(store, task))?.state?.release;
+    // The task may not have run yet, or a later release may have taken over its queue.
+    const latest = changes.findLast(
+      (each) => each.release === ofTask || each.queues.includes(queue),
+    );
+    const release = latest?.release ?? ofTask;
+    return release === undefined ? [] : [{ queue, release }];
+  });
+  return found.flat();
+}
