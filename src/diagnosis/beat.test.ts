@@ -50,7 +50,9 @@ const usage = (usedBytes: number) => ({ usedBytes, fileBytes: 90 * MIB, quotaByt
 
 test("space: reports how full the store is, and when new tasks are refused", () => {
   const said = (share: number, closed = false) =>
-    spaceFindings(usage(share * MIB), closed).map(({ level, message }) => `${level}: ${message}`);
+    spaceFindings(usage(share * MIB), closed).map(
+      ({ level, message, headline = message }) => `${level}: ${headline}`,
+    );
   expect(said(10)).toEqual(["ok: 10.0 MiB of 100.0 MiB in use"]);
   expect(said(60)).toEqual(["warning: 60.0 MiB of 100.0 MiB in use"]);
   expect(said(75, true)).toEqual([

@@ -14,7 +14,7 @@ test("doctor: damaged records are reported, but only while it listens", async ()
     const tasks = (await app.tasks.list()).items.length;
     expect(recordFindings(records, tasks)).toMatchObject({
       level: "warning",
-      message: "damaged or not written by etask: task/b#spec (The record is not valid JSON.)",
+      headline: "damaged or not written by etask: task/b#spec (The record is not valid JSON.)",
     });
   }
   using records = listenForRecords();

@@ -58,7 +58,7 @@ const CASES: readonly (readonly [what: string, over: object, says: readonly stri
   [
     "a known hazard is a warning",
     { hazards: [{ hazard: "Leases end early.", advice: "Upgrade." }] },
-    ["warning: 3.5.33 on 10.0.0.1:2379: Leases end early."],
+    ["warning: 3.5.33 on 10.0.0.1:2379: Leases end early"],
   ],
 ];
 
@@ -68,7 +68,7 @@ for (const [what, over, says] of CASES) {
     expect(findings.map(({ level, message }) => `${level}: ${message}`)).toEqual(
       says.map((each) => expect.stringMatching(each)),
     );
-    for (const { advice } of findings) expect(advice).toMatch(/\.$/);
+    for (const { hint } of findings) expect(hint ?? ".").not.toMatch(/etcdctl|--|\. /);
   });
 }
 
@@ -85,7 +85,7 @@ test("etcd: a missing server is a warning beside the others, and a hazard is rep
     "ok: 10.0.0.2:2379 runs 3.5.33, follower, 20.0 MiB on disk, 10.0 MiB in use, quota 2048.0 MiB",
     "warning: 10.0.0.3:2379 does not respond: connection refused",
     "ok: 10.0.0.4:2379 responds, but reports its status only to users with the root role",
-    "warning: 3.5.33 on 10.0.0.1:2379, 10.0.0.2:2379: Old.",
+    "warning: 3.5.33 on 10.0.0.1:2379, 10.0.0.2:2379: Old",
   ]);
 });
 

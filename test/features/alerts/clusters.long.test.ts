@@ -58,7 +58,7 @@ test("clusters: a worker is named although retries succeed elsewhere, until it i
   isBroken = true;
   expect(await work(55)).toEqual(["on worker bad"]);
   expect((await app.tasks.failed()).items).toEqual([]);
-  expect((await clusters())[0]?.message).toMatch(/against 0 of \d+ others: .*no disk/);
+  expect((await clusters())[0]?.message).toMatch(/no disk.*against 0 of \d+ others/);
   await stop();
   expect(await work(20)).toEqual([]);
   expect(await reports()).toEqual([]);

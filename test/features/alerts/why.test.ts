@@ -285,7 +285,7 @@ test("why: handlers that hang in all slots of a worker are named with it", async
   const workers = await readWorkers(world.store);
   expect(workerFinding(workers)).toMatchObject({
     level: "warning",
-    advice: expect.stringMatching(/^Restart these workers.*interrupts its other tasks/),
+    advice: expect.stringMatching(/interrupts a worker's other tasks.*Restart these workers/),
   });
   for (const end of ends) end();
   await world.until(() => ends.length === 3);

@@ -53,7 +53,7 @@ test("doctor: an error that needs somebody is code 1, each finding says what to 
     },
     {
       ...{ level: "warning", check: "workers", message: "no worker is running" },
-      advice: "Start one: etask worker --app FILE",
+      advice: "Start a worker: etask worker --app FILE",
     },
     {
       ...{

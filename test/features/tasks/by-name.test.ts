@@ -163,7 +163,7 @@ test.each([
   expect(await findings()).toEqual([]);
   await app.services.byName.noteSqlCall("export", {});
   if (cure === "a correct call") await app.services.byName.noteSqlCall("export", { priority: 8 });
-  expect(await findings()).toMatchObject([{ advice: expect.stringContaining('{"priority":8}') }]);
+  expect(await findings()).toMatchObject([{ message: expect.stringContaining('{"priority":8}') }]);
   if (cure === "a new definition") await startWorker(world, { queue: "exports" });
   await world.drive(app.close());
   await world.clock.advance(ms);

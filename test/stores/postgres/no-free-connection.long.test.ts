@@ -5,6 +5,7 @@ import { startReceiver } from "../../features/alerts/receiver.ts";
 import { makeSandbox } from "../../features/cli/command.ts";
 import { HANG_MS } from "../../support/hang.ts";
 import { startPostgres } from "../../support/postgres-server.ts";
+import { runAdvisedSql } from "./support.ts";
 
 const SOON = { timeout: HANG_MS, interval: 250 };
 
@@ -57,8 +58,8 @@ test("a server without a free connection is reported as that, with who holds the
   expect(hook.posts.at(-1)?.text).toContain("has no free connection");
   expect(texts()).not.toContain("Check the store's servers");
   // Its advice only looks, and works for the superuser, who has connections in reserve.
-  const [query = ""] = /SELECT .*/.exec(stdout) ?? [];
-  expect((await server.sql(query))[0]).toMatchObject({ application_name: "reports" });
+  const [command] = /psql URL .*/.exec(stdout) ?? [];
+  expect((await runAdvisedSql(server, command)).split("\n")[2]).toContain("reports");
   await server.sql("alter role shop connection limit -1");
   await server.sql("select pg_terminate_backend(pid) from pg_stat_activity where usename = 'bi'");
 });

@@ -271,7 +271,7 @@ test("requests: one without progress is a finding, whose name removes it", SOON,
   await shop.echo.handle(await shop.enqueue("echo", 1)).result();
   const [finding] = await stuckIn(app, 61_000);
   expect(finding?.message).toContain(`enqueue for task ${id}`);
-  const named = /codec\. That request is named (\S+): /.exec(finding?.advice ?? "")?.[1] as string;
+  const named = /That request is named (\S+)\. .*codec/.exec(finding?.message ?? "")?.[1] as string;
   expect([await app.tasks.remove(named), await app.tasks.remove(named)]).toEqual([true, false]);
   expect(await stuckIn(app, 61_000)).toEqual([]);
 

@@ -2,6 +2,8 @@ import pg from "pg";
 import { put } from "../../../src/store/part.ts";
 import { prefixRange } from "../../../src/store/range.ts";
 import type { Revision, Store } from "../../../src/store/store.ts";
+import { wordsOf } from "../../repo/docs/commands.ts";
+import type { PostgresServer } from "../../support/postgres-server.ts";
 
 /** Puts text at a key; returns the revision. */
 export async function putText(store: Store, key: string, text = "1"): Promise<Revision> {
@@ -36,4 +38,10 @@ export async function begin(url: string, mode = ""): Promise<pg.Client & AsyncDi
   const client = await connect(url);
   await client.query(`BEGIN ${mode}`);
   return client;
+}
+
+/** Runs a finding's `psql URL …` on the server, and returns the output. */
+export function runAdvisedSql(server: PostgresServer, command = ""): Promise<string> {
+  const [[program = "", _url, ...args] = []] = wordsOf(command);
+  return server.run(program, "-d", "postgres", ...args);
 }
