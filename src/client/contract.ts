@@ -73,6 +73,8 @@ export interface TaskRow {
   readonly stopping?: true | undefined;
   /** Its replay has failed, and it waits for a fix of its code. Its state is `scheduled`. */
   readonly paused?: true | undefined;
+  /** Its error has `noAlert`. */
+  readonly routine?: true | undefined;
   readonly worker: string | undefined;
   readonly createdAt: string;
   readonly startedAt: string | undefined;
@@ -117,6 +119,8 @@ export interface TaskQuery {
   readonly tag?: string;
   /** Only top-level tasks: no steps of workflows. */
   readonly roots?: boolean | undefined;
+  /** `false` leaves out child tasks and `onFailed` hooks. An action cannot select by it. */
+  readonly children?: boolean | undefined;
   /** Only tasks with this text in their id, tags, input or error. */
   readonly text?: string | undefined;
   readonly state?: TaskState | undefined;
@@ -284,6 +288,8 @@ export interface ErrorGroup {
    * Number of failures in each twelfth of the time between the first and the last of all failures.
    */
   readonly times: readonly number[];
+  /** All its errors have `noAlert`. */
+  readonly routine?: true | undefined;
 }
 
 /** Failures grouped by similarity. */
@@ -381,7 +387,13 @@ export interface HealthAnswer {
     readonly level: "ok" | "warning" | "error";
     readonly check: string;
     readonly message: string;
+    readonly details?: readonly string[];
+    /** The whole advice. The next four fields are its parts, as in `Concern`. */
     readonly advice?: string;
+    readonly hint?: string;
+    readonly caution?: string;
+    readonly command?: string;
+    readonly commandTemplate?: string;
     /** Set if it is a consequence of a finding above it. */
     readonly causedBy?: string;
   }[];

@@ -9,7 +9,19 @@ import type { QueueLoad, QueueView } from "../broker/queues/queue-view.ts";
 import type { Fix } from "../broker/why/fix.ts";
 import type { HeldTasks, WhyReason } from "../broker/why/reason.ts";
 import type { ProblemSeverity, ProblemSubject } from "../broker/why/statement.ts";
-import type { ShownMoment } from "./contract.ts";
+import type { ShownMoment, TaskQuery } from "./contract.ts";
+
+/** Parameters of `GET api/tasks`. */
+export interface ConcernList extends Pick<TaskQuery, "tab" | "state" | "error"> {
+  readonly name?: string | undefined;
+}
+
+/** A task type without a recent success, whose tasks fail with errors that have `noAlert`. */
+export interface RoutineStreak {
+  readonly name: string;
+  /** How many of its tasks have failed that way, according to the statistics. */
+  readonly count: number;
+}
 
 /** Something that needs attention, with advice. */
 export interface Concern {
@@ -30,8 +42,14 @@ export interface Concern {
   readonly cause?: string | undefined;
   /** Further sentences. */
   readonly details?: readonly string[] | undefined;
-  /** The advice as whole sentences that need no command; absent if it only introduces one. */
+  /** The next step, as one sentence without a command. */
   readonly hint?: string | undefined;
+  /** One sentence to read before the next step or its command. */
+  readonly caution?: string | undefined;
+  /** The advised command, if it has a placeholder such as `JSON`. `command` then only reads. */
+  readonly commandTemplate?: string | undefined;
+  /** For a problem with tasks: a list that contains them, and possibly others. */
+  readonly list?: ConcernList | undefined;
   /** The id of its task, if it is about only one. */
   readonly task?: string | undefined;
   readonly since?: string | undefined;
@@ -57,6 +75,8 @@ export interface Concern {
 export interface Overview extends ShownMoment {
   /** The worst first; empty if nothing needs attention. */
   readonly concerns: readonly Concern[];
+  /** The longest first. They are no findings, and cause no alert. */
+  readonly routineStreaks?: readonly RoutineStreak[];
   readonly waiting: number;
   /** Includes workflows that wait in memory for their steps, and use no slot. */
   readonly running: number;
@@ -78,6 +98,8 @@ export interface Overview extends ShownMoment {
 /** What the navigation needs: how many failed tasks there are, and whether there are nodes. */
 export interface FailedCount extends ShownMoment {
   readonly failed: number;
+  /** Those whose error is not routine (`noAlert`). Counting stops at 100. */
+  readonly alerting?: { readonly count: number; readonly exact: boolean };
   readonly hasNodes?: boolean;
 }
 

@@ -14,6 +14,7 @@ import { OPERATING_STEPS } from "../broker/why/operating-steps.ts";
 import type { RedactTask } from "../broker/why/reason.ts";
 import { type HeldWork, viewHeldWork } from "../broker/why/why-queue.ts";
 import type { Store } from "../store/store.ts";
+import type { TimesByType } from "../task/read/usual-times.ts";
 import { checkAbandonedCalls } from "./abandoned-calls.ts";
 import { checkBeat } from "./beat.ts";
 import { withCauses } from "./causes.ts";
@@ -43,6 +44,8 @@ export interface DiagnoseOptions {
   readonly see?: RedactTask;
   /** The queues and workers, if the caller has just read them. */
   readonly work?: HeldWork;
+  /** The statistics of the task types, likewise. */
+  readonly times?: TimesByType;
   /** The time to judge by, if several diagnoses share their reads. Default: now. */
   readonly at?: number;
 }
@@ -106,9 +109,9 @@ function errorsFirst(findings: readonly Finding[]): Finding[] {
 export async function checkWork(
   store: Store,
   now: () => number,
-  { see = (task) => task, work: callersWork, at = now() }: DiagnoseOptions = {},
+  { see = (task) => task, work: callersWork, times, at = now() }: DiagnoseOptions = {},
 ): Promise<Finding[]> {
-  const context = { store, now: at, see };
+  const context = { store, now: at, see, times };
   // Run concurrently, so that the store's driver can combine their reads.
   const [work, schedules, lostWorkers, nodes, beat, signals, sqlCalls, requests] =
     await Promise.all([

@@ -57,7 +57,7 @@ export async function checkDurations(
 ): Promise<{ readonly findings: Finding[]; readonly tasks: readonly StoredTask[] }> {
   const { store, now } = context;
   const [timesByType, { due, more }] = await Promise.all([
-    readTimesByType(store, now),
+    context.times ?? readTimesByType(store, now),
     sampleScheduled(store, now, sampleSize(store, PAGE)),
   ]);
   const readsMax = sampleSize(store, READS_MAX);

@@ -21,6 +21,7 @@ import {
 } from "../broker/why/statement.ts";
 import type { Store } from "../store/store.ts";
 import type { TaskFailure } from "../task/failure.ts";
+import type { TimesByType } from "../task/read/usual-times.ts";
 import { CHECK_OF, type FindingCode } from "./codes.ts";
 import { findingSeverity } from "./severity.ts";
 import type { Trait } from "./traits.ts";
@@ -127,6 +128,8 @@ export interface CheckContext {
   readonly store: Store;
   readonly now: number;
   readonly see: RedactTask;
+  /** The statistics of the task types, if the caller has just read them. */
+  readonly times?: TimesByType | undefined;
 }
 
 /** How long a past event, such as a failure or a lost worker, is still reported. */

@@ -102,7 +102,7 @@ export function ErrorPage({ group }: { readonly group: string }) {
       <Answer of={errors}>
         {() =>
           found ? (
-            <div class="errors">
+            <div class="errors" data-routine={found.routine}>
               <p class="bad">{found.message}</p>
               <p>
                 {isGone ? "None left" : found.count.toLocaleString("en")} of <Where of={found} />
@@ -188,12 +188,13 @@ function Group({
     ? linkInRange("tasks", undefined, { tab: "scheduled", name })
     : linkInRange("error", key);
   return (
-    <li class={isGone ? "gone" : ""}>
+    <li class={isGone ? "gone" : ""} data-routine={group.routine}>
       <div>
         <p class="bad">
           <strong>{error}</strong> {message}
         </p>
         <p class="faint">
+          {group.routine && "Routine error of "}
           <Where of={group} />; <a href={tasks}>see its tasks</a>
         </p>
       </div>

@@ -1,5 +1,6 @@
 import { useAnswer } from "../answers.ts";
 import { shortId } from "../ids.ts";
+import { AdvisedCommand, NextStep } from "../parts/advice.tsx";
 import { Answer, Heading } from "../parts/basics.tsx";
 
 /** The findings of the doctor. */
@@ -11,15 +12,18 @@ export function HealthPage() {
       <Answer of={health}>
         {({ findings }) => (
           <ul class="findings">
-            {findings.map(({ level, check, message, causedBy, advice }) => (
+            {findings.map(({ level, check, message, details = [], causedBy, ...advice }) => (
               <li key={`${check} ${message}`} class={level}>
                 <span class="level state">{level}</span>
                 <strong>{check}</strong>
-                <span>
+                <div>
                   {causedBy && "↳ "}
-                  {shortId(message)}
-                  {advice && <em>{advice}</em>}
-                </span>
+                  {shortId(
+                    [message, ...details.filter((one) => !message.includes(one))].join(". "),
+                  )}
+                  <NextStep of={advice} />
+                  <AdvisedCommand of={advice} />
+                </div>
               </li>
             ))}
           </ul>

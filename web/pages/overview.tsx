@@ -14,7 +14,7 @@ export function OverviewPage() {
     <>
       <Heading>Overview</Heading>
       <Answer of={overview}>
-        {({ concerns, waiting, running, slots, slotsInUse, scheduled, failed, workers, nodes }) => (
+        {({ waiting, running, slots, slotsInUse, scheduled, failed, workers, nodes, ...rest }) => (
           <div class="glance">
             <div class="tiles">
               <Tile
@@ -37,7 +37,7 @@ export function OverviewPage() {
               <Tile name="Workers" value={workers} link={linkTo("workers")} />
               {nodes && <NodesTile of={nodes} />}
             </div>
-            <Concerns of={concerns} failed={failed} />
+            <Concerns of={{ ...rest, failed }} />
           </div>
         )}
       </Answer>

@@ -9,12 +9,16 @@ import { hasRange, linkHere, linkInRange, range, route } from "../state.ts";
 import { type TabCounts, tabCounts } from "../tab-counts.ts";
 import { secondary } from "./loaded.ts";
 
-const TABS: readonly (readonly [tab: TaskTab, name: string, empty: string])[] = [
+/** `succeeded` is `recent` with a filter by state. */
+type ShownTab = TaskTab | "succeeded";
+
+const TABS: readonly (readonly [tab: ShownTab, name: string, empty: string])[] = [
   ["recent", "Recent", "No tasks yet."],
   ["waiting", "Waiting", "No task is waiting."],
   ["scheduled", "Scheduled", "No task is scheduled for later."],
   ["running", "Running", "No task is running."],
   ["workflows", "Workflows", "No workflow is in progress."],
+  ["succeeded", "Succeeded", "No task has succeeded."],
   ["failed", "Failed", "No task has failed."],
   ["all", "By id", "No tasks yet."],
 ];
@@ -58,37 +62,35 @@ export function Tasks({
 }) {
   const { query } = route.value;
   const text = (name: string) => query.get(name) ?? undefined;
-  const tab = group ? "failed" : ((text("tab") ?? (queue ? "waiting" : "recent")) as TaskTab);
+  const shownTab = (group ? "failed" : (text("tab") ?? (queue ? "waiting" : "recent"))) as ShownTab;
+  const tab = shownTab === "succeeded" ? "recent" : shownTab;
   const tag = text("tag");
+  const chosen = chosenFilter(tab, { queue, name, group });
+  // Whoever filters or searches may be looking for a child task.
+  const canHideChildren = tab === "recent" && !hasValues(chosen);
+  const hidesChildren = canHideChildren && !query.has("children");
   const filter = {
-    ...{ tab, group },
-    ...range.value,
-    queue: queue ?? meant("queues", text("queue")),
-    name: name ?? meant("kinds", text("name")),
-    node: text("node"),
-    agent: text("agent"),
-    ...(tag !== undefined && { tag }),
-    roots: text("roots") === "true" || undefined,
-    ...(SEARCHED.includes(tab) && {
-      state: text("state") as TaskRow["state"] | undefined,
-      prefix: text("prefix"),
-      error: text("error"),
-      text: text("text"),
-    }),
+    ...{ tab, ...chosen },
+    ...(shownTab === "succeeded" && { state: shownTab }),
+    ...(hidesChildren && { children: false }),
   };
   const cursor = text("cursor");
   const list = useStillTasks({ ...filter, cursor, limit: PAGE });
-  const [, , empty] = TABS.find(([each]) => each === tab) ?? TABS[0] ?? ["", "", ""];
-  const { tab: _tab, ...filters } = filter;
-  const own = Object.values({ ...filters, queue: text("queue"), name: text("name") });
-  const isFiltered = own.some((value) => value !== undefined);
+  const [, , empty] = TABS.find(([each]) => each === shownTab) ?? TABS[0] ?? ["", "", ""];
+  const isFiltered = hasValues({ ...chosen, queue: text("queue"), name: text("name") });
   return (
     <>
       {!group && (
         <>
           {(queue ?? name) && hasRange.value && <Range />}
-          <Tabs of={tab} counts={isFiltered ? undefined : counts} />
-          <Filters tab={tab} withQueue={queue === undefined} withName={name === undefined} />
+          <Tabs of={shownTab} counts={isFiltered ? undefined : counts} />
+          <Filters
+            tab={tab}
+            withQueue={queue === undefined}
+            withName={name === undefined}
+            withState={shownTab === tab}
+          />
+          {canHideChildren && <ChildrenSwitch isHidden={hidesChildren} />}
         </>
       )}
       <Answer
@@ -128,7 +130,7 @@ export function Tasks({
             </>
           ) : (
             <>
-              {empty} {tab === "recent" && <CommandTemplate text="etask enqueue NAME" />}
+              {empty} {shownTab === "recent" && <CommandTemplate text="etask enqueue NAME" />}
             </>
           )
         }
@@ -179,12 +181,52 @@ export function Tasks({
   );
 }
 
+/** The filter that the page and its address have chosen, apart from the tab. */
+function chosenFilter(
+  tab: TaskTab,
+  { queue, name, group }: Readonly<Record<"queue" | "name" | "group", string | undefined>>,
+): TaskQuery {
+  const text = (name: string) => route.value.query.get(name) ?? undefined;
+  const tag = text("tag");
+  return {
+    group,
+    ...range.value,
+    queue: queue ?? meant("queues", text("queue")),
+    name: name ?? meant("kinds", text("name")),
+    node: text("node"),
+    agent: text("agent"),
+    ...(tag !== undefined && { tag }),
+    roots: text("roots") === "true" || undefined,
+    ...(tab === "failed" && { error: text("error") }),
+    ...(SEARCHED.includes(tab) && {
+      state: text("state") as TaskRow["state"] | undefined,
+      prefix: text("prefix"),
+      error: text("error"),
+      text: text("text"),
+    }),
+  };
+}
+
+function hasValues(filter: TaskQuery): boolean {
+  return Object.values(filter).some((value) => value !== undefined);
+}
+
+function ChildrenSwitch({ isHidden }: { readonly isHidden: boolean }) {
+  const link = linkHere({ children: isHidden ? "true" : undefined, cursor: undefined });
+  return (
+    <p class="faint">
+      Child tasks and hooks are {isHidden ? "hidden" : "shown"}.{" "}
+      <a href={link}>{isHidden ? "Show them" : "Hide them"}</a>
+    </p>
+  );
+}
+
 function Tabs({
   of: tab,
   counts,
 }: {
-  readonly of: TaskTab;
-  readonly counts: TabCounts | undefined;
+  readonly of: ShownTab;
+  readonly counts: Partial<Record<ShownTab, string | undefined>> | undefined;
 }) {
   return (
     <nav class="tabs" aria-label="Lists">
@@ -192,7 +234,7 @@ function Tabs({
         <a
           key={each}
           href={linkHere({
-            ...(!SEARCHED.includes(each) && SEARCHES),
+            ...(each === "succeeded" ? { state: undefined } : !SEARCHED.includes(each) && SEARCHES),
             ...{ tab: each, cursor: undefined, open: undefined },
           })}
           aria-current={each === tab ? "page" : undefined}

@@ -87,8 +87,10 @@ export function Bulk({
   const deeds = DEEDS.filter(({ right, tabs }) => may(right) && tabs.includes(tab));
   // Without a filter, "all" would mean every task that ever existed. A group has its own button.
   const isSome = Object.values({ ...filter, tab: undefined, roots: undefined }).some(Boolean);
-  // Nor can the server act on what was found by a text.
-  const isFound = ["group", "text"].some((key) => (filter as Record<string, unknown>)[key]);
+  // Nor can the server act on what was found by a text, or leave out hooks.
+  const isFound =
+    "children" in filter ||
+    ["group", "text"].some((key) => (filter as Record<string, unknown>)[key]);
   const canMeanAll = !isFound && tab !== "workflows" && (!SEARCHED.includes(tab) || isSome);
   return (
     <div class="bulk" role="toolbar" aria-label="Actions on tasks">

@@ -11,6 +11,9 @@ interface Question {
   readonly text: string;
   /** Shown below the text. */
   readonly details?: ComponentChildren;
+  readonly caution?: string | undefined;
+  /** The cautions that `details` shows, which need no repetition. */
+  readonly shownCautions?: readonly string[];
   readonly yes: string;
   /** Whether agreeing may do harm. */
   readonly isDangerous?: boolean | undefined;
@@ -21,6 +24,29 @@ interface Question {
 }
 
 const question = signal<Question | undefined>(undefined);
+
+/** The caution that the next question shows. */
+let nextCaution: string | undefined;
+
+/** Runs an action, whose first question also shows this caution. */
+export async function withCaution(caution: string | undefined, action: () => Promise<void>) {
+  nextCaution = caution;
+  try {
+    await action();
+  } finally {
+    nextCaution = undefined;
+  }
+}
+
+/** What to know before a step is taken. */
+export function Caution({ text }: { readonly text: string | undefined }) {
+  if (!text) return null;
+  return (
+    <p class="caution">
+      <b>Caution:</b> {text}
+    </p>
+  );
+}
 
 /** The field for the reason of a pause or a cancel. */
 export const REASON: Field = {
@@ -33,7 +59,9 @@ export const REASON: Field = {
 /** Resolves to the values of the fields; `undefined` if the user cancels. */
 export function confirmWith(asked: Omit<Question, "answer">): Promise<Values | undefined> {
   return new Promise((resolve) => {
-    question.value = { ...asked, answer: resolve };
+    const isShown = asked.shownCautions?.some((text) => nextCaution?.startsWith(text));
+    question.value = { caution: isShown ? undefined : nextCaution, ...asked, answer: resolve };
+    nextCaution = undefined;
   });
 }
 
@@ -88,6 +116,7 @@ export function Confirm() {
     <dialog ref={dialog} aria-labelledby="question" onCancel={() => end()}>
       <h2 id="question">{title}</h2>
       <p>{text}</p>
+      <Caution text={asked.caution} />
       {details}
       <FieldForm {...{ fields, yes, no, isDangerous }} save={end} cancel={() => end()} />
     </dialog>

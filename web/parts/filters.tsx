@@ -15,10 +15,12 @@ export function Filters({
   tab,
   withQueue,
   withName,
+  withState,
 }: {
   readonly tab: TaskTab;
   readonly withQueue: boolean;
   readonly withName: boolean;
+  readonly withState: boolean;
 }) {
   const searches = SEARCHED.includes(tab);
   const { query } = route.value;
@@ -26,12 +28,8 @@ export function Filters({
     ["tag", "Tag"],
     ...(query.has("node") || (knowsNodes.value && may("payloads")) ? [["node", "Node"]] : []),
     ...(query.has("agent") ? [["agent", "Agent"]] : []),
-    ...(searches
-      ? [
-          ["prefix", "Id starts with"],
-          ["error", "Error"],
-        ]
-      : []),
+    ...(searches ? [["prefix", "Id starts with"]] : []),
+    ...(searches || tab === "failed" ? [["error", "Error"]] : []),
   ] as [string, string][];
   useEffect(readNames, []);
   const [isOpen, setOpen] = useState(false);
@@ -54,7 +52,7 @@ export function Filters({
         {rare.map(([name, label]) => (
           <Field key={name} name={name} label={label} />
         ))}
-        {searches && <StateField />}
+        {searches && withState && <StateField />}
         <label>
           Top-level only
           <input

@@ -2,7 +2,7 @@
 import type { Concern, Right } from "../../src/client/index.ts";
 import { notice } from "../acting.ts";
 import { may, past } from "../state.ts";
-import { Command } from "./basics.tsx";
+import { withCaution } from "./confirm.tsx";
 
 type Remedy = NonNullable<Concern["remedy"]>;
 
@@ -27,10 +27,17 @@ export function allowedRemedy({ remedy }: Concern): Remedy | undefined {
 }
 
 /** Opens the confirmation of a remedy. */
-export function RemedyButton({ of: remedy }: { readonly of: Remedy }) {
+export function RemedyButton({
+  of: remedy,
+  caution,
+}: {
+  readonly of: Remedy;
+  readonly caution?: string | undefined;
+}) {
   const open = async () => {
     try {
-      await (await import("../pages/secondary.ts")).confirmRemedy(remedy);
+      const { confirmRemedy } = await import("../pages/secondary.ts");
+      await withCaution(caution, () => confirmRemedy(remedy));
     } catch (error) {
       notice.value = { text: (error as Error).message, bad: true };
     }
@@ -40,15 +47,5 @@ export function RemedyButton({ of: remedy }: { readonly of: Remedy }) {
       {BUTTONS[remedy.action][0]}
       {"agent" in remedy && ` ${remedy.agent}`}
     </button>
-  );
-}
-
-/** The command that a button stands for. */
-export function FoldedCommand({ text }: { readonly text: string }) {
-  return (
-    <details class="folded">
-      <summary>Command</summary>
-      <Command text={text} />
-    </details>
   );
 }

@@ -77,7 +77,7 @@ export async function confirmPlan(
   const needsCheck = warnings.length + cautions.length > 0;
   const yes = needsCheck ? `${question.yes} anyway` : question.yes;
   const asked = { ...question, details, yes, isDangerous: isDangerous || needsCheck };
-  return (await confirm(asked)) !== undefined;
+  return (await confirm({ ...asked, shownCautions: cautions })) !== undefined;
 }
 
 /** Asks before a retry, unless its plan is empty and the task has not succeeded. */

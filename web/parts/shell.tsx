@@ -1,7 +1,9 @@
 /** The frame of every page: navigation, search, and the displayed moment. */
+
 import { signal } from "@preact/signals";
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef } from "preact/hooks";
+import type { FailedCount } from "../../src/client/index.ts";
 import { notice } from "../acting.ts";
 import { useAnswer } from "../answers.ts";
 import { pressOwn } from "../keys.ts";
@@ -19,6 +21,7 @@ import {
   signIn,
   signInAgain,
 } from "../state.ts";
+import { countText } from "../tab-counts.ts";
 import { aim, aimedMs, backToNow, moveTo } from "./moment.ts";
 import { Search } from "./search.tsx";
 import { clock, dateText, durationText, pastMs } from "./time.tsx";
@@ -41,10 +44,24 @@ const PAGES: readonly (readonly [
   ["health", "Health", "h", []],
 ];
 
+/** The failed tasks that are not routine. If all are, their number is grey. */
+function FailedBadge({ of: { failed, alerting } }: { readonly of: FailedCount }) {
+  if (failed === 0) return null;
+  const isRoutine = alerting?.count === 0;
+  const text = alerting?.count ? countText(alerting.count, alerting.exact) : countText(failed);
+  return (
+    <span class="count" data-routine={isRoutine || undefined}>
+      {" "}
+      {text}
+    </span>
+  );
+}
+
 /** Wraps a page in its frame. */
 export function Shell({ children }: { readonly children: ComponentChildren }) {
   useKeys();
-  const { failed = 0, hasNodes } = useAnswer("failed", refusal.value ? undefined : {}).answer ?? {};
+  const failed = useAnswer("failed", refusal.value ? undefined : {}).answer;
+  const hasNodes = failed?.hasNodes;
   useEffect(() => {
     knowsNodes.value = hasNodes === true;
   }, [hasNodes]);
@@ -73,9 +90,7 @@ export function Shell({ children }: { readonly children: ComponentChildren }) {
             aria-current={each === page || of.includes(page) ? "page" : undefined}
           >
             {name}
-            {each === "errors" && failed > 0 && (
-              <span class="count"> {failed.toLocaleString("en")}</span>
-            )}
+            {each === "errors" && failed && <FailedBadge of={failed} />}
           </a>
         ))}
       </nav>

@@ -128,6 +128,7 @@ function Row({
     <tr
       data-id={id}
       class={isThere(row) ? (isChosen ? "chosen" : "") : "gone"}
+      data-routine={row.routine}
       aria-current={isOpen ? "true" : undefined}
     >
       {choose && (

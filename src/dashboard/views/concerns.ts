@@ -5,12 +5,12 @@
  * servers and clocks are left out.
  */
 
-import type { HeldWork } from "../../broker/why/why-queue.ts";
 import type { Concern } from "../../client/overview-answer.ts";
-import { checkWork, problemsIn } from "../../diagnosis/diagnose.ts";
+import { checkWork, type DiagnoseOptions, problemsIn } from "../../diagnosis/diagnose.ts";
 import { type Finding, INTERNAL } from "../../diagnosis/finding.ts";
 import { checkServers } from "../../diagnosis/servers.ts";
 import { checkSpace } from "../../diagnosis/space.ts";
+import { listOf } from "./concern-list.ts";
 import { withErrorOnce } from "./error-once.ts";
 import type { ViewDeps } from "./view.ts";
 
@@ -25,10 +25,16 @@ const PAGES: Readonly<Record<string, string>> = {
 };
 
 /** Everything that needs attention, the worst first. */
-export async function concernsOf(deps: ViewDeps, work: HeldWork): Promise<readonly Concern[]> {
+export async function concernsOf(
+  deps: ViewDeps,
+  read: Pick<DiagnoseOptions, "work" | "times">,
+): Promise<readonly Concern[]> {
   const { store, app, clock, query, redact: see } = deps;
   const isPast = query.has("at");
-  const findings = await checkWork(store, () => (isPast ? deps.now : clock.now()), { see, work });
+  const findings = await checkWork(store, () => (isPast ? deps.now : clock.now()), {
+    see,
+    ...read,
+  });
   return problemsIn([
     ...(isPast ? [] : await checkServers(app.checkedStore, clock)),
     // The time of a past revision is known too roughly to compare clocks with it.
@@ -70,6 +76,9 @@ function concernOf(finding: Finding): Concern {
     cause: finding.cause && withPeriod(finding.cause),
     details: finding.details?.map(withPeriod),
     hint: finding.hint,
+    caution: finding.caution,
+    commandTemplate: finding.commandTemplate,
+    list: listOf(finding),
     task: singleTask,
     advice,
     link,

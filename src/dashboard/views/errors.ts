@@ -91,5 +91,6 @@ function answerOf(
     queues: [...new Set(failures.map(({ queue }) => queue))].toSorted().slice(0, 10),
     example: last.id,
     times,
+    ...(failures.every(({ error }) => error.noAlert) && { routine: true }),
   };
 }

@@ -39,6 +39,7 @@ export function rowOf(view: TaskView, { redact }: ViewDeps): TaskRow {
     ...durationOf(view),
     input: input && shortened(input, INPUT_SHOWN_MAX),
     error: error && shortError(error),
+    ...(error && view.error?.noAlert && { routine: true }),
   };
 }
 

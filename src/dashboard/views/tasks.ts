@@ -156,14 +156,18 @@ function listTab(deps: ViewDeps, tab: TaskTab, request: PageRequest): Promise<Ta
   const { store, clock, query, redact } = deps;
   const inTab = query.has("tag") ? IN_TAB[tab] : undefined;
   const range = resolveRange(rangeIn(query), clock.now());
+  const children = requireOneOf("children", query.get("children") || "true", ["true", "false"]);
+  const skipsChildren = children === "false";
   // Failed tasks are selected by the time of their failure, like their groups.
   const isInTab: Query["fits"] = (task, view) =>
-    (inTab?.(task, view) ?? true) && (tab !== "failed" || isWithin(range, view.finishedAt));
+    !(skipsChildren && (view.parent || task.spec.hookOf)) &&
+    (inTab?.(task, view) ?? true) &&
+    (tab !== "failed" || isWithin(range, view.finishedAt));
   const selection = selectionOf(filterOf(deps), clock.now(), isInTab);
   if (tab === "failed" && query.has("group"))
     return listErrorGroup(deps, request, range, selection.fits);
   const order = inTab ? "latest" : ORDERS[tab];
-  return searchTasks({ store, clock, order, ...selection, ...request, redact });
+  return searchTasks({ store, clock, order, ...selection, ...request, redact, skipsChildren });
 }
 
 function filterOf({ query, payloads }: ViewDeps): TaskFilter {

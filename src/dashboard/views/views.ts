@@ -13,6 +13,7 @@ import { causesFirst, examineStore, examineWork } from "../../diagnosis/examine.
 import type { Finding } from "../../diagnosis/finding.ts";
 import { countIn } from "../../store/range.ts";
 import { dueRange, failedRange } from "../../task/keys/keyspace.ts";
+import { readTimesByType } from "../../task/read/usual-times.ts";
 import { slotsInUse } from "../slots.ts";
 import { concernsOf } from "./concerns.ts";
 import { ERRORS } from "./errors.ts";
@@ -20,6 +21,7 @@ import { HISTORY } from "./history.ts";
 import { KINDS, readKindNames } from "./kinds.ts";
 import { LIMIT, LIMITS } from "./limits.ts";
 import { countNodes, NODE_VIEW, NODES } from "./nodes.ts";
+import { countAlerting, routineStreaks } from "./routine.ts";
 import { SCHEDULE, SCHEDULES } from "./schedules.ts";
 import { STATS } from "./stats.ts";
 import { LOG, PAYLOAD, STEP_RESULT, STREAM_NAMES, TASK, UNDOS } from "./task.ts";
@@ -35,11 +37,13 @@ const OVERVIEW: View = {
   read: async (deps) => {
     const { store } = deps;
     const work = await viewHeldWork(store, deps.now);
+    const times = await readTimesByType(store, deps.now);
     const { workers, queues } = work;
     const sum = (of: (queue: QueueLoad) => number) =>
       queues.reduce((all, queue) => all + of(queue), 0);
     return {
-      concerns: await concernsOf(deps, work),
+      concerns: await concernsOf(deps, { work, times }),
+      routineStreaks: routineStreaks(times, deps.now),
       waiting: sum(({ waiting }) => waiting),
       running: sum(({ running }) => running),
       slots: workers.reduce((all, { concurrency }) => all + concurrency, 0),
@@ -115,6 +119,7 @@ const FAILED: View = {
   read: async (deps) =>
     ({
       failed: await countIn(deps.store, failedRange()),
+      alerting: await countAlerting(deps),
       ...((await hasNodes(deps.store)) && { hasNodes: true }),
       ...momentOf(deps),
     }) satisfies FailedCount,

@@ -23,6 +23,7 @@ import { candidatesOf, type ListCandidate } from "./candidates.ts";
 import { confirmedTimeIn, type IdTime, unconfirmedTimeIn } from "./id-time.ts";
 import { byTime, type Listing, type TimePosition } from "./listing.ts";
 import { replayCreated } from "./replay-created.ts";
+import { restAfterChildren } from "./skip-children.ts";
 
 /** The size of the first read, and of each read after a skip: enough to notice a series. */
 const PROBE_KEYS = 250;
@@ -83,8 +84,10 @@ export async function surveyKeys(listing: LatestListing): Promise<KeySurvey> {
     keys += read.keys;
     candidates.push(...candidatesOf(read));
     if (!read.rest) return { candidates, skippedSeries, revision };
-    range = read.rest;
-    limit = undefined;
+    const afterChildren = await restAfterChildren(listing, read);
+    range = afterChildren ?? read.rest;
+    if (range.start >= range.end) return { candidates, skippedSeries, revision };
+    limit = afterChildren && PROBE_KEYS;
     const time = await timeInLastId(listing, read);
     if (!time) continue;
     const keyOfNow = tasksRange(time.firstIdAt(listing.now)).start;

@@ -48,11 +48,13 @@ import {
   type Slices,
   type TimePosition,
 } from "./listing.ts";
+import { restAfterChildren } from "./skip-children.ts";
 
 const PERIOD_MS_FIRST = 1_000;
 /** A period with more keys is shortened; after one with few keys the next one is longer. */
 const PERIOD_KEYS_MAX = 1_000;
 const PERIOD_KEYS_FEW = 250;
+const PERIOD_KEYS_WITH_CHILDREN_MAX = 5_000;
 /** The first period may have this many keys per task of the page, which usually fills the page. */
 const PERIOD_KEYS_PER_TASK = 5;
 /** How much the time in an id may be later than the creation of its task. */
@@ -146,26 +148,31 @@ async function* listByTime(
 
 /** Reads the keys of the series within a period. Gives up above `keysMax`, if it `canShorten`. */
 async function readPeriod(
-  { store, now }: LatestListing,
+  listing: LatestListing,
   skippedSeries: KeySurvey["skippedSeries"],
   period: { sinceMs: number; untilMs: number; keysMax: number; canShorten: boolean },
 ) {
+  const { store, now } = listing;
   const tasks: (ListCandidate & TimePosition)[] = [];
   const limit = Math.min(period.keysMax, RANGE_LIMIT_MAX);
+  let { keysMax } = period;
   let keys = 0;
   for (const series of skippedSeries) {
     const keyAt = (ms: number) => tasksRange(series.time.firstIdAt(ms)).start;
     const inPeriod = { start: keyAt(period.sinceMs), end: keyAt(Math.min(period.untilMs, now)) };
     let range: KeyRange | undefined = overlap(series.range, inPeriod);
-    while (range) {
+    while (range && range.start < range.end) {
       const read: TasksRead = await readTaskKeys(store, range, limit);
       keys += read.keys;
-      const isTooMany = read.rest !== undefined || keys > period.keysMax;
+      const afterChildren = await restAfterChildren(listing, read);
+      // A shorter period would not have fewer children: their ids all have the same time.
+      if (afterChildren) keysMax = Math.min(keysMax + read.keys, PERIOD_KEYS_WITH_CHILDREN_MAX);
+      const isTooMany = (read.rest !== undefined && !afterChildren) || keys > keysMax;
       if (isTooMany && period.canShorten) return { tasks, keys, isTooLong: true };
       for (const task of candidatesOf(read)) {
         tasks.push({ ...task, ms: sortingTimeIn(series.time, task.id, now) });
       }
-      range = read.rest;
+      range = afterChildren ?? read.rest;
     }
   }
   return { tasks, keys, isTooLong: false };

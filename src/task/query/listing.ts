@@ -21,6 +21,8 @@ export interface Listing extends Selection {
   readonly cursor: string | undefined;
   /** Called with the number of tasks that the index has ruled out without calling the filter. */
   readonly onSkipped?: (count: number) => void;
+  /** The filter refuses child tasks, and the index may skip the ids below a large workflow. */
+  readonly skipsChildren?: boolean;
 }
 
 /** A task that may match, with whatever the index has read of it. */

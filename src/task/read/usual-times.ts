@@ -27,6 +27,8 @@ export interface TimesOfPeriod {
   succeeded: number;
   /** Attempts that may have been ended because they hung. */
   stopped: number;
+  /** Tasks that have failed with an error that has `noAlert`. */
+  failedRoutinely: number;
 }
 
 /** By task type, the oldest period first. */
@@ -56,7 +58,7 @@ async function readPeriods(store: Store, now: number): Promise<TimesByType> {
     let count = 0;
     for await (const [key, { kinds }] of statisticsIn(store, range)) {
       const at = timeOfStatKey(key);
-      for (const { name, ran, lasted, ended } of kinds) {
+      for (const { name, ran, lasted, ended, routine } of kinds) {
         if (timesCounted(ran) === 0) continue;
         const periods = types.get(name) ?? [];
         types.set(name, periods);
@@ -66,6 +68,7 @@ async function readPeriods(store: Store, now: number): Promise<TimesByType> {
         if (lasted) period.lasted.add(lasted);
         period.succeeded += succeeded;
         period.stopped += cancelled + timeout + failed + released;
+        period.failedRoutinely += routine?.failed ?? 0;
       }
       count += 1;
       if (count === RECORDS_MAX) break;
@@ -78,7 +81,8 @@ async function readPeriods(store: Store, now: number): Promise<TimesByType> {
 function periodAt(periods: TimesOfPeriod[], at: number): TimesOfPeriod {
   const last = periods.at(-1);
   if (last?.at === at) return last;
-  const next = { at, ran: new TimeCounter(), lasted: new TimeCounter(), succeeded: 0, stopped: 0 };
+  const [ran, lasted] = [new TimeCounter(), new TimeCounter()];
+  const next = { at, ran, lasted, succeeded: 0, stopped: 0, failedRoutinely: 0 };
   periods.push(next);
   return next;
 }

@@ -160,7 +160,9 @@ test("glance: a failed format leads with cause and facts, and its retry asks fir
 
 test("glance: a dead rack looks graver than a leftover, and the totals stay in view", async () => {
   const names = ["a", "b", "c", "d", "e", "f", "g", "h"];
-  const tasks = names.map((name) => defineTask({ name, run: () => Promise.reject(new Error()) }));
+  const tasks = names.map((name) =>
+    defineTask({ name, run: () => Promise.reject(new Error(`${name} is broken`)) }),
+  );
   // The page is read with the real clock, so the pause is a month old at once.
   const clock = createWrongClock(systemClock, -30 * 86_400_000);
   await using served = await serveDashboard(tasks, {}, { clock });
