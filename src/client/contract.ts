@@ -363,6 +363,8 @@ export interface KindRow extends KindWork {
   readonly workers: number;
   /** Its work in the period before; absent if none is recorded. */
   readonly before?: KindWork | undefined;
+  /** All of its `failed` tasks had an error with `noAlert`. */
+  readonly routine?: true | undefined;
 }
 
 /** The time that statistics were read for: the range, in whole minutes or hours. */

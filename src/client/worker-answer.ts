@@ -40,6 +40,8 @@ export interface WorkerPace extends Omit<KindDone, "name" | "othersMs"> {
   readonly timesOthers: number | undefined;
   /** At most 10, those that took most of its time first. */
   readonly kinds: readonly KindDone[];
+  /** All of its `failed` tasks had an error with `noAlert`. */
+  readonly routine?: true | undefined;
 }
 
 /** A live worker. */

@@ -4,7 +4,7 @@
  * took twice as long as the other workers' attempts of the same types.
  */
 import type { KindDone, WorkerPace } from "../client/worker-answer.ts";
-import type { KindStatistics } from "../task/records/statistics.ts";
+import { hasOnlyRoutineFailures, type KindStatistics } from "../task/records/statistics.ts";
 
 const KINDS_MAX = 10;
 /** With fewer attempts, chance decides how long they take. */
@@ -33,6 +33,7 @@ export function paceOf(byWorker: ByWorker, worker: string, minutes: number): Wor
   return {
     count: total.count,
     ...endsOf(own),
+    ...(hasOnlyRoutineFailures(own) && { routine: true }),
     runMs: mean(total),
     perMinute: minutes > 0 ? total.count / minutes : undefined,
     timesOthers: timesOthers(kinds),

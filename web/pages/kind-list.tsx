@@ -200,9 +200,11 @@ function KindLink({ name }: { readonly name: string }) {
 }
 
 function countColumn(field: "succeeded" | "failed" | "retried", title: string): Column {
-  const cell = ({ [field]: count, before }: KindRow) => (
+  const cell = ({ [field]: count, before, routine }: KindRow) => (
     <>
-      <span class={field === "failed" && count > 0 ? "bad" : ""}>{count.toLocaleString("en")}</span>
+      <span class={field === "failed" && count > 0 ? "bad" : ""} data-routine={routine}>
+        {count.toLocaleString("en")}
+      </span>
       {before && before[field] !== count && (
         <small> was {before[field].toLocaleString("en")}</small>
       )}

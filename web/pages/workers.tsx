@@ -88,7 +88,9 @@ function WorkerTable({ rows }: { readonly rows: readonly WorkerRow[] }) {
           </td>
           <td class="number">{rateText(pace?.perMinute)}</td>
           <td>{pace && pace.count > 0 ? <RunTime of={pace} /> : <span class="faint">–</span>}</td>
-          <td class="number">{pace?.failed ? <span class="bad">{pace.failed}</span> : 0}</td>
+          <td class="number" data-routine={pace?.routine}>
+            {pace?.failed ? <span class="bad">{pace.failed}</span> : 0}
+          </td>
           <td>
             <Ago at={worker.startedAt} />
           </td>

@@ -640,6 +640,8 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
       "headline": {"type":"string"},
       "cause": {"type":"string"},
       "details": {"type":"array","items":{"type":"string"}},
+      "hint": {"type":"string"},
+      "caution": {"type":"string"},
       "subject": {"$ref":"#/components/schemas/ProblemSubject"},
       "severity": {"type":"string","enum":["critical","high","low","medium"]},
       "limit": {"$ref":"#/components/schemas/WhyLimit"},

@@ -18,7 +18,11 @@ import { type LiveWorker, readWorkers } from "../../task/read/live-workers.ts";
 import { readMinutes } from "../../task/read/read-statistics.ts";
 import { hoursBetween } from "../../task/read/work-series.ts";
 import { WorkCounter } from "../../task/read/work-summary.ts";
-import { type KindStatistics, Statistics } from "../../task/records/statistics.ts";
+import {
+  hasOnlyRoutineFailures,
+  type KindStatistics,
+  Statistics,
+} from "../../task/records/statistics.ts";
 import { rangeIn, resolveRange } from "../time-range.ts";
 import { percentileBounds, quantiles, workOf } from "./stats.ts";
 import { momentOf, type View, type ViewDeps } from "./view.ts";
@@ -42,6 +46,7 @@ export const KINDS: View = {
         queues: [...new Set(currentOfType.map(({ queue }) => queue))].toSorted(),
         workers: workers.filter(({ kinds: typeNames }) => typeNames.includes(name)).length,
         ...summaryOf(currentOfType),
+        ...(hasOnlyRoutineFailures(currentOfType) && { routine: true }),
         before: previousOfType.length > 0 ? summaryOf(previousOfType) : undefined,
       };
     });

@@ -84,6 +84,12 @@ export function alertingCount({ ended, routine }: KindStatistics, ending: Attemp
   return (ended[ending] ?? 0) - (routine?.[ending] ?? 0);
 }
 
+/** Whether tasks have failed, and all of them with a routine error. */
+export function hasOnlyRoutineFailures(kinds: readonly KindStatistics[]): boolean {
+  const failing = kinds.filter(({ ended }) => ended.failed);
+  return failing.length > 0 && failing.every((kind) => alertingCount(kind, "failed") === 0);
+}
+
 const STATISTICS = { kinds: "kinds", release: "text?" } as const;
 
 /** `stat/…`: the statistics of a worker in a minute, or of all workers in an hour. */

@@ -1,7 +1,13 @@
 /** What the dashboard says about routine errors. */
 import { expect, test } from "vitest";
 import type { App } from "../../../src/app/app.ts";
-import type { ErrorList, FailedCount, Overview, TaskList } from "../../../src/client/index.ts";
+import type {
+  ErrorList,
+  FailedCount,
+  KindList,
+  Overview,
+  TaskList,
+} from "../../../src/client/index.ts";
 import { defineTask } from "../../../src/index.ts";
 import { createWorld, type World } from "../../support/world.ts";
 import { readView } from "./read-view.ts";
@@ -38,6 +44,7 @@ test("routine: the overview names a type that only fails, and has no finding for
   await payAll(world, declined);
   const routineStreaks = [{ name: "pay", count: 10 }];
   expect(await overview()).toMatchObject({ concerns: [], routineStreaks });
+  expect(await readView(world, app, "kinds")).toMatchObject({ rows: [{ routine: true }] });
   await payAll(world, ["paid"]);
   expect((await overview()).routineStreaks).toEqual([]);
   await payAll(world, declined);
@@ -52,6 +59,8 @@ test("routine: rows and groups are marked, and the badge counts only the others"
   await payAll(world, [...Array<string>(150).fill("declined"), "broken"]);
   const failed = () => readView<FailedCount>(world, app, "failed");
   expect(await failed()).toMatchObject({ failed: 151, alerting: { count: 1, exact: true } });
+  const [type] = (await readView<KindList>(world, app, "kinds")).rows;
+  expect([type?.failed, type?.routine]).toEqual([151, undefined]);
   const { groups } = await readView<ErrorList>(world, app, "errors?sort=size");
   expect(groups.map(({ routine }) => routine)).toEqual([true, undefined]);
   const { rows } = await readView<TaskList>(world, app, "tasks?limit=2");
