@@ -54,7 +54,7 @@ test("alike findings share a paragraph, beneath the finding that explains them",
     expect.stringMatching(/^ERROR failures-on-release: v2 fails/),
     "    Run: etask tasks retry release",
     expect.stringMatching(/^ {4}↳ ERROR undo-failed: task a could not be undone\. Cause/),
-    "        Also: task b could not be undone; task c could not be undone; and 2 more (5 tasks together)",
+    "        Also: task b could not be undone; task c could not be undone; and others (5 tasks in all)",
     "        For the first only, run: etask tasks retry a",
     "        To list them all, run: etask findings list",
     expect.stringMatching(/^ERROR undo-failed: task other .*EPIPE/),
@@ -70,6 +70,12 @@ test.each([{ caution: "It pays again." }, { hint: "Check what it did." }])(
     expect(lines.filter((line) => line.startsWith("ERROR"))).toHaveLength(2);
   },
 );
+
+test("a finding that only counts further tasks joins their paragraph, but never heads it", () => {
+  const { hint: _, ...more } = undoOf("more", { subject: { kind: "task", count: 15 } });
+  expect(linesAbout(undoOf("a"), more)[1]).toMatch(/Also: .* \(16 tasks in all\)$/);
+  expect(linesAbout(more, undoOf("a"))).toContainEqual(expect.stringMatching(/task a .* Next: /));
+});
 
 test("a new member of a posted paragraph is posted", () => {
   const posted = afterPost(afterRounds(2, [undoOf("a"), undoOf("b")]));
@@ -87,7 +93,7 @@ test("a paragraph about several types counts and lists the tasks of all", () => 
       [INTERNAL]: { incident: { filter: { name, since }, mayRetry: true } },
     });
   const lines = linesAbout(failed("mail", 3, "2030-01-02"), failed("sms", 4, "2030-01-01"));
-  expect(lines[1]).toMatch(/\(7 tasks together\)$/);
+  expect(lines[1]).toMatch(/\(7 tasks in all\)$/);
   expect(lines[3]).toMatch(/tasks list --name mail --name sms --state failed --since 2030-01-01$/);
 });
 
@@ -96,7 +102,7 @@ test("the end of a problem neither states it nor advises, even if it was never p
   for (const ledger of [open, afterPost(open)]) {
     expect(linesOf(afterRounds(6, [], ledger))).toEqual([
       'RESOLVED undo-failed: no longer the case: "task a could not be undone"',
-      '    Also: "task b could not be undone"',
+      '    Also: "task b could not be undone" (2 tasks in all)',
     ]);
   }
 });
@@ -108,7 +114,7 @@ test("ended alerts share a paragraph, although only the first names their leftov
   );
   expect(linesOf({ ...ledger, alerts })).toEqual([
     expect.stringMatching(/^RESOLVED .*"task a could not be undone"\. 2 tasks are still failed$/),
-    '    Also: "task b could not be undone"',
+    '    Also: "task b could not be undone" (2 tasks in all)',
   ]);
 });
 

@@ -7,7 +7,7 @@
  *         Caution: {caution}
  *         Run: {command}
  *         ↳ WARNING {code}: {headline}. Cause: {cause}. Next: {hint}
- *             Also: {headline}; {headline}; and 3 more (6 tasks together)
+ *             Also: {headline}; {headline}; and others (6 tasks in all)
  *             For the first only, run: {command}
  *             To list them all, run: {command}
  */
@@ -87,7 +87,9 @@ function paragraphsOf(unposted: readonly LedgerEntry[], all: readonly LedgerEntr
   const isUnposted = ([first]: Alike) => unposted.includes(first);
   const candidates = all.filter((alert) => unposted.includes(alert) || isOpen(alert));
   const kindOf = (alert: LedgerEntry) =>
-    paragraphKind(representativeOf(alert, unposted), unposted.includes(alert));
+    unposted.includes(alert)
+      ? paragraphKind(representativeOf(alert, unposted))
+      : alert.kind && JSON.stringify([alert.code, alert.kind]);
   return byIncident(candidates, ({ id }) => id, kindOf)
     .filter(({ alike, consequences }) => [alike, ...consequences].some(isUnposted))
     .slice(0, LISTED_MAX)
@@ -102,22 +104,25 @@ function paragraphsOf(unposted: readonly LedgerEntry[], all: readonly LedgerEntr
     });
 }
 
-/** An ended alert with nothing to add joins the first of its kind, which names the leftovers. */
+/**
+ * An alert with nothing of its own to say joins the first of its kind. It may only count further
+ * tasks, or have ended without leftovers.
+ */
 function representativeOf(alert: LedgerEntry, unposted: readonly LedgerEntry[]): LedgerEntry {
-  if (!quotesEndedProblem(alert) || partsOf(alert).rest !== "") return alert;
-  const isAlike = (other: LedgerEntry) =>
-    quotesEndedProblem(other) && other.code === alert.code && other.kind === alert.kind;
-  return unposted.find(isAlike) ?? alert;
+  const { rest, isLabelled, hasStep, caution } = partsOf(alert);
+  const addsNothing = alert.status === "resolved" ? rest === "" : isLabelled && !hasStep;
+  if (!addsNothing || caution !== "") return alert;
+  const fields = ["code", "kind", "status", "causedBy"] as const;
+  return unposted.find((other) => fields.every((name) => other[name] === alert[name])) ?? alert;
 }
 
 /**
  * What the alerts of one paragraph have in common. Only their headlines and commands may differ, so
  * that no alert loses its step or its caution.
  */
-function paragraphKind(alert: LedgerEntry, isUnposted: boolean): string | undefined {
+function paragraphKind(alert: LedgerEntry): string | undefined {
   const { code, kind, status, advice } = alert;
   if (kind === undefined) return undefined;
-  if (!isUnposted) return JSON.stringify([code, kind]);
   const { rest, isLabelled, caution } = partsOf(alert);
   // Without labels, the advice cannot be told apart from its command.
   return JSON.stringify([code, kind, status, rest, isLabelled ? caution : advice]);
@@ -173,12 +178,13 @@ function quotesEndedProblem({ status, incident }: LedgerEntry): boolean {
 function alsoLine(alike: Alike): string {
   const others = alike.slice(1);
   const named = others.slice(0, ALSO_MAX).map(shownHeadline);
-  const unnamed = others.length > ALSO_MAX ? [`and ${others.length - ALSO_MAX} more`] : [];
+  const unnamed = others.length > ALSO_MAX ? ["and others"] : [];
   const line = `Also: ${[...named, ...unnamed].join("; ")}`;
-  if (alike.some(({ tasks, status }) => tasks === undefined || status === "resolved")) return line;
+  const isAboutTasks = alike.every(({ tasks }) => tasks !== undefined);
+  if (!isAboutTasks) return `${line} (${counted(alike.length, "finding")} in all)`;
   const sum = alike.reduce((total, { tasks = 0 }) => total + tasks, 0);
   const isLowerBound = alike.some(({ message }) => message.startsWith("at least "));
-  return `${line} (${isLowerBound ? "at least " : ""}${counted(sum, "task")} together)`;
+  return `${line} (${isLowerBound ? "at least " : ""}${counted(sum, "task")} in all)`;
 }
 
 /** The command that lists the tasks of these alerts, or else the findings themselves. */

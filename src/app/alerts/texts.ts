@@ -94,6 +94,7 @@ export interface Parts {
   readonly rest: string;
   /** Whether `rest` has the cause or the next step, rather than what an ended problem has left. */
   readonly isLabelled: boolean;
+  readonly hasStep: boolean;
   readonly caution: string;
   readonly command: string;
 }
@@ -106,5 +107,6 @@ export function partsOf({ message, advice }: Texts): Parts {
   const headline = isLabelled ? message.slice(0, Math.min(...labels)) : firstSentence;
   const [caution = ""] = advice.startsWith(CAUTION) ? advice.split("\n") : [];
   const command = advice.slice(caution.length).trim();
-  return { headline, rest: message.slice(headline.length), isLabelled, caution, command };
+  const rest = message.slice(headline.length);
+  return { headline, rest, isLabelled, hasStep: rest.includes(NEXT), caution, command };
 }
