@@ -7,6 +7,7 @@
 import { firstFew } from "../base/text/first-few.ts";
 import { recordedCall } from "../broker/nodes/calls.ts";
 import { GRACE_MS } from "../broker/why/rules.ts";
+import { ABANDONED_CALL } from "../broker/why/why-called.ts";
 import { readBounded } from "../store/bounded-reads.ts";
 import type { Store } from "../store/store.ts";
 import { isUnderWay, listAcceptances } from "../task/nodes/acceptances.ts";
@@ -29,8 +30,6 @@ export async function checkAbandonedCalls(store: Store, now: number): Promise<Fi
   const ids = found.flat();
   if (ids.length === 0) return [];
   const text = `the methods of these tasks did not stop on their nodes: ${firstFew(ids, 5)}`;
-  const hint =
-    "End them on their nodes. Restarting an agent interrupts its other calls too, so drain it first";
-  const advice = advise([hint, ". For details:"], `etask tasks why ${ids[0]}`);
-  return [warning("call-abandoned", text, advice)];
+  const statement = { headline: text, details: [ABANDONED_CALL] };
+  return [warning("call-abandoned", statement, advise(undefined, `etask tasks why ${ids[0]}`))];
 }

@@ -8,6 +8,7 @@
  */
 
 import { CHANGES } from "../broker/why/changes.ts";
+import { TASK_STEPS } from "../broker/why/task-steps.ts";
 import type { FindingCode } from "./codes.ts";
 import { advise, type Finding, type FindingInternals, INTERNAL, withKeys } from "./finding.ts";
 import type { Trait } from "./traits.ts";
@@ -106,7 +107,7 @@ function linkedToRoot(finding: Finding, root: Finding): Finding {
   }
   // The usual advice for expired tasks, to add capacity, misses this cause. Only its retry is kept.
   if (finding.code === "expired" && fix?.action === "retryMany") {
-    const retry = advise(["Fix the cause, then retry", ":"], CHANGES.retryIncident(fix.filter));
+    const retry = advise(TASK_STEPS.retryFailed(), CHANGES.retryIncident(fix.filter));
     return { ...withoutAdvice, causedBy, ...retry };
   }
   return { ...(MISLEADING_IF_CAUSED.includes(finding.code) ? withoutAdvice : finding), causedBy };

@@ -11,7 +11,7 @@ import { groupBy } from "../base/collections/group-by.ts";
 import { ageText } from "../base/time/duration.ts";
 import { cancelAdvice } from "../broker/why/cancel-advice.ts";
 import { CHANGES, type CheckedRemedy } from "../broker/why/changes.ts";
-import { withRemedy } from "../broker/why/reason.ts";
+import { aboutGroup, withoutStep, withRemedy } from "../broker/why/reason.ts";
 import { SLOW_TASK_RULES } from "../broker/why/rules.ts";
 import type { ProblemStatement } from "../broker/why/statement.ts";
 import { type Allowance, allowanceOf } from "../broker/why/too-long.ts";
@@ -34,7 +34,9 @@ import {
 } from "./finding.ts";
 import { checkHeldCalls } from "./held-calls.ts";
 import { readExisting, readWithinBudget } from "./light-reads.ts";
+import { adviceOfReason } from "./reason-advice.ts";
 import { sampleRunning } from "./running-sample.ts";
+import { explainSignalWait } from "./signal-waits.ts";
 import { slowdowns } from "./slowdowns.ts";
 import { locationTraits, type Trait } from "./traits.ts";
 import { checkUnknownTypes } from "./unknown-types.ts";
@@ -118,26 +120,39 @@ async function lateFinding(
   const bulkCancel = cancel && isSeveral ? await cancelOfAll(store, lateTasks) : undefined;
   const oldest = `${isSeveral ? "the oldest " : ""}for ${ageText(now - since)}`;
   const tasksAre = countedWithVerb(lateTasks.length, `${spec.name} task`);
+  const wait =
+    code === "running"
+      ? undefined
+      : await explainSignalWait(
+          store,
+          lateTasks.map(({ task }) => task),
+        );
+  const obstacle = reason.cause ?? aboutGroup(lateTasks.length, reason.headline ?? reason.text);
+  const cause = wait?.cause ?? (code === "late" ? obstacle : undefined);
   const statement: ProblemStatement = {
     headline: `${more ? "at least " : ""}${tasksAre} ${rule.says}, ${oldest}`,
-    cause: basis,
+    ...(cause && { cause }),
     details: [
+      basis,
       ...(spec.unique === undefined ? [] : ["Calls with the same unique key start no new task"]),
       // "It is running" becomes "Task t1 is running". Any other text follows "Task t1: ".
-      reason.text.replace(/^(It )?/, (it) => `Task ${id}${it ? "" : ":"} `),
-      ...(cancel?.cautions ?? []),
+      withoutStep(reason).text.replace(/^(It )?/, (it) => `Task ${id}${it ? "" : ":"} `),
+      ...(cancel?.cautions.slice(0, -1) ?? []),
     ],
     subject: { kind: "type", name: spec.name, count: lateTasks.length },
   };
   const defaultRemedy = reason.remedy ? reason : (`etask tasks why ${id}` as const);
   const advisedReason = withRemedy(reason, cancel?.remedy ?? defaultRemedy);
-  const advice = advise(isSilent ? "Check its worker:" : rule.advice, bulkCancel ?? advisedReason);
+  const step = isSilent ? undefined : rule.step?.(cancel?.cautions.at(-1));
+  const ownAdvice = cancel
+    ? advise(step, bulkCancel ?? advisedReason)
+    : adviceOfReason(advisedReason, step);
   const runningTasks = code === "running" ? lateTasks : [];
   const explains = runningTasks.map((each): Trait[] => [`stalled behind ${each.task.id}`]);
   // A wait for a signal or a snooze does not end when other tasks of its type move again.
   const traits = code === "late" || code === "running" ? locationTraits(viewOf(task)) : [];
   return {
-    ...warning(rule.code, statement, advice),
+    ...warning(rule.code, statement, wait?.advice ?? ownAdvice),
     key: `${rule.code} ${spec.name}`,
     since: new Date(since),
     task: id,

@@ -4,11 +4,14 @@
  * it is a command that only lists or explains the tasks. The `examples` are what `etask tasks why`
  * says about a few of them.
  */
+
 import { shellOption } from "../base/text/shell-word.ts";
 import { CHANGES, type ReadOnlyCommand } from "../broker/why/changes.ts";
 import { type EndedSelection, selectionText } from "../broker/why/fix.ts";
+import type { NextStep } from "../broker/why/next-step.ts";
 import { NEEDS_CHECK, type WhyReason } from "../broker/why/reason.ts";
-import { type Advice, type AdviceWords, advise, type Incident } from "./finding.ts";
+import { TASK_STEPS } from "../broker/why/task-steps.ts";
+import { type Advice, advise, type Incident } from "./finding.ts";
 
 /** What is known of the group. */
 interface EndedGroup {
@@ -21,13 +24,6 @@ interface EndedGroup {
   readonly hasSteps: boolean;
 }
 
-const CHECK_FIRST =
-  "They may have done their work. Resolve those that have, and retry only those that had no effect";
-/** A resolved workflow would skip its remaining steps. */
-const CHECK_STEP_FIRST =
-  "They may have done their work in a step. If so, resolve that step with --step, not the whole " +
-  "workflow. Retry only those in which it had no effect";
-
 /**
  * Returns the advice, and the incident for later alerts. A retry or list command uses the filter,
  * even if only one task has ended so far, so that it also covers later failures.
@@ -36,34 +32,32 @@ export function endedAdvice(
   { filter, isMixed, needsCheck, hasSteps }: EndedGroup,
   examples: readonly WhyReason[],
 ): { readonly advice: Advice; readonly incident: Incident } {
-  const adviseInspection = (words: AdviceWords, example?: WhyReason) => ({
-    advice: advise(words, example ?? listCommand(filter)),
+  const adviseInspection = (step: NextStep, command?: WhyReason | ReadOnlyCommand) => ({
+    advice: advise(step, command ?? listCommand(filter)),
     incident: { filter, mayRetry: false },
   });
   if (needsCheck || examples.some((why) => why[NEEDS_CHECK])) {
-    return adviseInspection([hasSteps ? CHECK_STEP_FIRST : CHECK_FIRST, ". Check each of these:"]);
+    return adviseInspection(hasSteps ? TASK_STEPS.checkStepOutcomes() : TASK_STEPS.checkOutcomes());
   }
-  if (isMixed) return adviseInspection(["Their errors differ", ". To list them, run:"]);
+  if (isMixed) return adviseInspection(TASK_STEPS.askWhy("Their errors differ"));
   if (filter.reason === "invalid") {
-    const hint =
-      filter.error === "INVALID_INPUT"
-        ? "They need valid inputs, or workers whose schema accepts theirs"
-        : "A retry helps only after a fix";
-    return adviseInspection([hint, ". Ask why about each of these:"]);
+    if (filter.error === "INVALID_INPUT") return adviseInspection(TASK_STEPS.correctInputs());
+    return adviseInspection(TASK_STEPS.askWhy("A retry helps only after a fix"));
   }
   // The bulk retry would skip tasks whose retry has a warning.
   const exampleWithWarning = examples.find(({ fix }) => fix?.action === "retry" && fix.dryRun);
-  if (exampleWithWarning) {
-    const hint =
-      "Fix the cause. Their retry has a warning, so check its plan before you retry them";
-    return adviseInspection([hint, ". For one of them, run:"], exampleWithWarning);
-  }
+  if (exampleWithWarning) return adviseInspection(TASK_STEPS.checkPlans(), exampleWithWarning);
   // An example without a command has been removed or lost its unique key, so it is ignored.
   if (examples.some(({ command, fix }) => command && fix?.action !== "retry")) {
-    return adviseInspection(["A plain retry does not help", ". Ask why about each of these:"]);
+    return adviseInspection(TASK_STEPS.askWhy("A plain retry does not help"));
   }
-  const fix = filter.state ? "Free or add slots, or raise expiresIn. Then" : "Fix the cause, then";
-  const advice = advise([`${fix} retry them`, ":"], CHANGES.retryIncident(filter));
+  // The only caution that is left is that of `retryUndos`. The bulk retry would skip such tasks.
+  if (examples.some(({ caution }) => caution !== undefined)) {
+    const plans = `etask tasks retry ${selectionText(filter)} --dry-run` as const;
+    return adviseInspection(TASK_STEPS.retryUndos(true), plans);
+  }
+  const step = filter.state ? TASK_STEPS.retryExpired() : TASK_STEPS.retryFailed();
+  const advice = advise(step, CHANGES.retryIncident(filter));
   return { advice, incident: { filter, mayRetry: true } };
 }
 

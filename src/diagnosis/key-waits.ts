@@ -8,6 +8,7 @@ import { counted } from "../base/text/counted.ts";
 import { firstFew } from "../base/text/first-few.ts";
 import { shellWord } from "../base/text/shell-word.ts";
 import { ageText } from "../base/time/duration.ts";
+import { TASK_STEPS } from "../broker/why/task-steps.ts";
 import { locationText } from "../task/keys/worker-name.ts";
 import type { LiveWorker } from "../task/read/live-workers.ts";
 import { readOutlines } from "../task/read/outline.ts";
@@ -40,15 +41,12 @@ export async function checkKeyWaits(
   const effect =
     `Such tasks cannot end, and hold slots for queue ${queue} on ` +
     firstNames(workerWaits.map(({ worker }) => locationText(worker)));
-  const statement = { headline, details: [effect], subject: { kind: "type", count } } as const;
-  const advice = advise(
-    [
-      "Restore the key; the worker's log has the codec's error. A restart would lose their " +
-        "results. If the key is gone for good, cancel or erase the tasks",
-      ". For one of them, run:",
-    ],
-    `etask tasks why ${shellWord(id)}`,
-  );
+  const statement = {
+    headline,
+    details: [effect, "The worker's log has the codec's error"],
+    subject: { kind: "type", count },
+  } as const;
+  const advice = advise(TASK_STEPS.restoreKey(), `etask tasks why ${shellWord(id)}`);
   const explains: Trait[][] = [];
   for (const task of tasks) explains.push(locationTraits(task), [`slots of ${task.queue}`]);
   const fields = { key: "key waits", since: new Date(workerWaits[0].at), [INTERNAL]: { explains } };

@@ -1,11 +1,12 @@
 import { groupBy } from "../base/collections/group-by.ts";
 import { counted } from "../base/text/counted.ts";
-import { aboutTask } from "../broker/why/reason.ts";
+import { aboutTask, withoutStep, withRemedy } from "../broker/why/reason.ts";
 import { whyUnread } from "../broker/why/why-unread.ts";
 import { readBounded } from "../store/bounded-reads.ts";
 import { UNREAD_RANGE } from "../task/keys/signal-keys.ts";
 import { readOutline } from "../task/read/outline.ts";
-import { advise, type CheckContext, type Finding, warning } from "./finding.ts";
+import { type CheckContext, type Finding, warning } from "./finding.ts";
+import { adviceOfReason } from "./reason-advice.ts";
 
 /** Most tasks that are examined. */
 const TASKS_MAX = 50;
@@ -26,11 +27,10 @@ export async function checkUnreadSignals({ store }: CheckContext): Promise<Findi
     const tasks = `${more ? "at least " : ""}${counted(ofType.length, `${name} task`)}`;
     const statement = {
       headline: `${tasks} left signals unread`,
-      details: [aboutTask(task.id, reason.text)],
+      details: [aboutTask(task.id, withoutStep(reason).text)],
       subject: { kind: "type", name, count: ofType.length },
     } as const;
-    const words = ["Check why the handler did not wait for them", ":"] as const;
-    const advice = advise(words, `etask tasks why ${task.id}`);
+    const advice = adviceOfReason(withRemedy(reason, `etask tasks why ${task.id}`));
     const finding = warning("signals-unread", statement, advice);
     return { ...finding, key: `signals ${name}`, task: task.id, reason };
   });

@@ -57,8 +57,7 @@ export async function withReason(
 ): Promise<Group[]> {
   const task = await readTask(store, group.first);
   const unchecked = task ? await reasonsOf(store, now, task, see) : [];
-  // `usage: false` omits how to use this task's retry command, which is not the finding's command.
-  const reasons = task && (await withRetryAdvice(store, now, task, unchecked, { usage: false }));
+  const reasons = task && (await withRetryAdvice(store, now, task, unchecked));
   const fits = ({ code, stalled }: WhyReason) => stalled || RULES[code]?.check === check;
   const reason = reasons ? reasons.find(fits) : ifRemoved;
   return reason ? [{ ...group, reason }] : [];

@@ -14,7 +14,14 @@ import { firstFew } from "../base/text/first-few.ts";
 import { ageText } from "../base/time/duration.ts";
 import { digestOf } from "../base/values/digest.ts";
 import { template } from "../broker/why/changes.ts";
-import { aboutTask, because, type WhyReason, withError } from "../broker/why/reason.ts";
+import {
+  aboutGroup,
+  aboutTask,
+  because,
+  type WhyReason,
+  withError,
+  withoutStep,
+} from "../broker/why/reason.ts";
 import { GRACE_MS, ruleOf } from "../broker/why/rules.ts";
 import type { ProblemStatement, ProblemSubject } from "../broker/why/statement.ts";
 import { pausedForKey, whyPaused } from "../broker/why/why-paused.ts";
@@ -48,6 +55,7 @@ import { advise, type CheckContext, type Finding, INTERNAL, problem } from "./fi
 import { classAndCodes, withoutRepeat } from "./gist.ts";
 import { errorPrefix, failingLinks, waitingLinks } from "./group-links.ts";
 import { hasWaitedTooLong } from "./long-waits.ts";
+import { adviceOfReason } from "./reason-advice.ts";
 import {
   type Retrying,
   type RetryingPage,
@@ -114,11 +122,14 @@ async function findingOf(context: CheckContext, group: Group): Promise<Finding |
   const consequence = workflow ? `, so ${workflow} is late` : "";
   const prefix = errorPrefix(failing ?? [], context.see);
   const error = task && failing && context.see(viewOf(task)).error;
-  const text = error ? withoutRepeat(reason.text, error, prefix) : reason.text;
+  const facts = withoutStep(reason).text;
+  const text = error ? withoutRepeat(facts, error, prefix) : facts;
   const headline = `${groupText(group, shownWait, now)}${consequence}`;
   const level = rule.isError || group.isError ? "error" : "warning";
   const kind = { level, check: rule.check, code: reason.code } as const;
-  const ruleAdvice = advise(rule.advice, rule.command || reason);
+  const ruleAdvice = rule.command
+    ? advise(undefined, rule.command)
+    : adviceOfReason(reason, rule.step?.());
   const links = failing ? failingLinks(failing, workflow) : waitingLinks(reason, task, workflow);
   return {
     ...problem(kind, statementOf(group, headline, prefix, error), group.advice ?? ruleAdvice),
@@ -164,18 +175,21 @@ function statementOf(
     ? { kind: "task", name: first, count }
     : { kind: "type", ...(name && { name }), count };
   const what = aboutTask(first, reason.headline ?? reason.text);
-  const node = error?.node;
-  if (isSingleTask && reason.cause) {
-    const cause = node === undefined ? reason.cause : `On node ${node}: ${reason.cause}`;
+  const hasMajorityError = error && prefix.startsWith(classAndCodes(error));
+  if (reason.cause && (isSingleTask || hasMajorityError || !failing)) {
+    const cause =
+      error?.node === undefined ? reason.cause : `On node ${error.node}: ${reason.cause}`;
     return { headline, cause, details: [what, ...details], subject };
   }
-  const hasMajorityError = error && prefix.startsWith(classAndCodes(error));
-  if (hasMajorityError && reason.cause) {
-    const where = node === undefined ? "" : ` on node ${node}`;
-    return { headline, cause: `Task ${first}${where}: ${reason.cause}`, details, subject };
+  if (!failing) {
+    // The first detail of a stalled reason says what has stalled.
+    const [evidence, ...others] = details;
+    if (reason.stalled && evidence) {
+      return { headline, cause: aboutGroup(count, evidence), details: [what, ...others], subject };
+    }
+    return { headline, cause: aboutGroup(count, reason.headline ?? reason.text), details, subject };
   }
   const firstTaskText = reason.cause ? `${what}: ${reason.cause}` : what;
-  if (!failing) return { headline, cause: firstTaskText, details, subject };
   const cause = prefix.replace(/: $/, "");
   return { headline, ...(cause && { cause }), details: [firstTaskText, ...details], subject };
 }

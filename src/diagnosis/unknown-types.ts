@@ -12,6 +12,7 @@ import { counted } from "../base/text/counted.ts";
 import { shellOption } from "../base/text/shell-word.ts";
 import { canRun } from "../base/values/canvas-names.ts";
 import { GRACE_MS } from "../broker/why/rules.ts";
+import { TASK_STEPS } from "../broker/why/task-steps.ts";
 import { readBounded } from "../store/bounded-reads.ts";
 import { sampleSize } from "../store/sampling.ts";
 import type { LiveWorker } from "../task/read/live-workers.ts";
@@ -22,16 +23,12 @@ import type { StoredTask } from "../task/read/task-reader.ts";
 import { positionOf } from "../task/records/position.ts";
 import type { DueRecord } from "../task/records/records.ts";
 import { advise, type CheckContext, type Finding, INTERNAL, warning } from "./finding.ts";
+import { adviceOfReason } from "./reason-advice.ts";
 
 /** Most suspect tasks that are read, in a full diagnosis and in the smaller periodic one. */
 const READS_MAX = { full: 200, small: 20 };
 /** A stopping worker wakes the workflows that fell asleep within this time. */
 const WOKEN_MS = 60_000;
-
-const FIXES = {
-  "unknown-kind": "Add the type to a worker's app",
-  "no-worker": "Start a worker for that queue",
-};
 
 type Unrunnable = { task: StoredTask; missing: NonNullable<ReturnType<typeof missingWhenDue>> };
 
@@ -66,15 +63,13 @@ function findingOf(ofType: readonly Unrunnable[], more: boolean): Finding | unde
   const { queue } = positionOf(task.spec, task.state);
   const noun = ofType.every((each) => each.task.state?.asleep) ? "sleeping task" : "scheduled task";
   const isUnknown = missing.code === "unknown-kind";
-  const cause = isUnknown ? undefined : { cause: `Task ${task.id}: ${missing.text}` };
+  const cause = isUnknown ? undefined : { cause: missing.text };
   const subject = { kind: "type", name, count: ofType.length } as const;
   const headline =
     `no worker on queue ${queue} ${isUnknown ? "knows" : "can run"} the task type ${name}, so ` +
     `${more ? "at least " : ""}${counted(ofType.length, noun)} will not run when due`;
-  const advice = advise(
-    [`${FIXES[missing.code]}, or cancel them`, ". To list them, run:"],
-    `etask tasks list ${shellOption("--name", name)} --state scheduled`,
-  );
+  const list = `etask tasks list ${shellOption("--name", name)} --state scheduled` as const;
+  const advice = isUnknown ? advise(TASK_STEPS.addType(), list) : adviceOfReason(missing);
   const finding = warning("cannot-resume", { headline, ...cause, subject }, advice);
   const key = `cannot-resume ${name}`;
   return { ...finding, [INTERNAL]: { traits: [`type ${name}`] }, key, task: task.id, queue };

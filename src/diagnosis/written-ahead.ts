@@ -10,13 +10,12 @@ import { ageText } from "../base/time/duration.ts";
 import { schedulesFromAhead, tasksFromAhead } from "../beat/written-ahead.ts";
 import type { LimitView } from "../broker/limits/limit-view.ts";
 import { CHANGES } from "../broker/why/changes.ts";
+import { TASK_STEPS } from "../broker/why/task-steps.ts";
 import type { Store } from "../store/store.ts";
 import { advise, type Finding, firstFindings, warning } from "./finding.ts";
 
-/** Precedes each fix. If this machine's clock is behind instead, the fix would start work early. */
-const IF_CLOCK_IS_RIGHT = "If this machine's clock is correct,";
-const SLEEP_HINT =
-  "A workflow's sleep cannot be rescheduled, so let it wake late. Cancelling it and enqueuing it " +
+const SLEEP_STAYS =
+  "A workflow's sleep cannot be rescheduled, so it wakes late. Cancelling it and enqueuing it " +
   "again runs its undos and repeats its steps";
 
 /** No findings if nothing seems to come from a clock that was ahead. */
@@ -37,18 +36,19 @@ async function taskFindings(store: Store, now: number): Promise<Finding[]> {
     const headline =
       `task ${id} seems to have been delayed by a clock that was ahead: it will be at least ` +
       `${ageText(aheadMs)} late`;
-    const advice =
-      delayMs === undefined
-        ? advise([SLEEP_HINT, ". For its steps, run:"], `etask tasks tree ${id}`)
-        : advise(`${IF_CLOCK_IS_RIGHT} reschedule it:`, CHANGES.correctDelay(id, delayMs));
-    return warning("written-ahead", headline, advice);
+    if (delayMs === undefined) {
+      const steps = advise(undefined, `etask tasks tree ${id}`);
+      return warning("written-ahead", { headline, details: [SLEEP_STAYS] }, steps);
+    }
+    const step = TASK_STEPS.correctClock("reschedule it");
+    return warning("written-ahead", headline, advise(step, CHANGES.correctDelay(id, delayMs)));
   });
 }
 
 async function scheduleFindings(store: Store, now: number): Promise<Finding[]> {
   return (await schedulesFromAhead(store, now)).map((name) => {
     const headline = `the next run of schedule ${name} seems to have been postponed by a clock that was ahead`;
-    const advice = advise(`${IF_CLOCK_IS_RIGHT} recalculate it:`, CHANGES.correctSchedule(name));
+    const advice = advise(TASK_STEPS.correctClock("recalculate it"), CHANGES.correctSchedule(name));
     return warning("written-ahead", headline, advice);
   });
 }
@@ -62,7 +62,7 @@ function pauseFindings(limits: readonly LimitView[], now: number): Finding[] {
         "written-ahead",
         `${what} seems to have been paused by a clock that was ahead: the pause lasts ` +
           `until ${until.toISOString()}`,
-        advise(`${IF_CLOCK_IS_RIGHT} end the pause:`, CHANGES.resumeLimit({ name, key })),
+        advise(TASK_STEPS.correctClock("end the pause"), CHANGES.resumeLimit({ name, key })),
       );
     }),
   );

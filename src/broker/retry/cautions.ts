@@ -10,7 +10,8 @@
 
 import { firstFew } from "../../base/text/first-few.ts";
 import { shown } from "../../base/values/options.ts";
-import { generationOf } from "../../task/records/current.ts";
+import type { StoredTask } from "../../task/read/task-reader.ts";
+import { generationOf, isUndoing } from "../../task/records/current.ts";
 import { chunkKey } from "../../task/steps/step-record.ts";
 import { getsRepeatWarning, workToCheck } from "./at-most-once.ts";
 import type { StepsDecision } from "./decision.ts";
@@ -21,6 +22,14 @@ import type { TaskAtEnd } from "./open-tasks.ts";
 import { namesInPlan } from "./warnings.ts";
 
 const NAMES_MAX = 100;
+
+/** The caution for a retry of which {@link runsHookAgain} holds. */
+export const HOOK_RUNS_AGAIN = "The retry runs onFailed again once the undos have ended";
+
+/** Whether a retry only completes a workflow's undos, after which the workflow fails once more. */
+export function runsHookAgain({ spec, state }: Pick<StoredTask, "spec" | "state">): boolean {
+  return Boolean(spec.onFailed) && isUndoing(state) && !spec.ending?.cancel;
+}
 
 /** A task or step that a retry runs again although it may have done its work. */
 export interface Repeat {
@@ -79,6 +88,7 @@ export function repeatedChunk({ task, records }: EndedRun): Repeat[] {
 export function cautionsOf(task: TaskAtEnd, repeats: readonly Repeat[]): string[] {
   const own = repeats.find(({ name }) => name === task.id);
   const cautions = own ? [aboutTask(task, own)] : [];
+  if (runsHookAgain(task)) cautions.push(`${HOOK_RUNS_AGAIN}.`);
   const check = workToCheck(task.state.state === "failed" ? "step" : "nothing", task.id);
   for (const why of ["atMostOnce", "result"] as const) {
     const steps = repeats.filter((repeat) => repeat.why === why && repeat.name !== task.id);

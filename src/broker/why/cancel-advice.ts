@@ -14,6 +14,7 @@ export async function cancelAdvice(
   store: Store,
   task: StoredTask,
 ): Promise<{
+  /** The gravest is the last. */
   readonly cautions: readonly string[];
   readonly remedy: ReadOnlyCommand | CheckedRemedy;
 }> {
@@ -27,7 +28,7 @@ export async function cancelAdvice(
   const withUndos = tree.find((each) => each?.state?.undo);
   if (!withUndos) return { cautions, remedy: CHANGES.cancelOverdue(id) };
   const undos =
-    `Workflow ${withUndos.id} then undoes its finished steps, for every tenant that has one, so ` +
-    "check them first";
+    `After a cancel, workflow ${withUndos.id} undoes its finished steps, for every tenant that ` +
+    "has one, so check them first";
   return { cautions: [...cautions, undos], remedy: `etask tasks tree ${withUndos.id}` };
 }

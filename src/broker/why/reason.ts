@@ -11,12 +11,14 @@
  *     command   "etask tasks get a"                  for a shell; never has one
  *     fix       { action: "cancel", task: "a" }      for a button, if `command` is that operation
  */
+
 import type { Revision } from "../../store/store.ts";
 import { failureText, type TaskFailure } from "../../task/failure.ts";
 import type { TaskView } from "../../task/read/view.ts";
 import type { TaskState } from "../../task/records/state.ts";
 import type { CheckedRemedy, ReadOnlyCommand } from "./changes.ts";
 import type { Fix } from "./fix.ts";
+import type { NextStep } from "./next-step.ts";
 import { causeLine, type ProblemSeverity, type ProblemSubject } from "./statement.ts";
 
 /** The reasons for the state of a task, as stable names for programs. */
@@ -210,10 +212,39 @@ export function withDetails(
   added: readonly string[],
   usage?: string,
 ): WhyReason {
-  const bare = (sentence: string) => sentence.replace(/\.$/, "");
   const { text, headline = text, details = [] } = reason;
   const whole = [text, ...added, ...(usage ? [usage] : [])].map(bare).join(". ");
   return { ...reason, text: whole, headline, details: [...details, ...added.map(bare)] };
+}
+
+/** Appends the next step to the `text` of a reason, and sets its `hint` and `caution`. */
+export function withStep(reason: WhyReason, { hint, caution }: NextStep): WhyReason {
+  return withStepOf(reason, { hint: `${hint}.`, ...(caution && { caution: `${caution}.` }) });
+}
+
+/** Like {@link withStep}, with the step of another reason. Without one, it changes nothing. */
+export function withStepOf(original: WhyReason, { hint, caution }: StepFields): WhyReason {
+  if (hint === undefined) return original;
+  const reason = withoutStep(original);
+  const { text, headline = text } = reason;
+  const step = { hint, ...(caution && { caution }) };
+  return { ...reason, text: `${bare(text)}${stepText(step)}`, headline, ...step };
+}
+
+/** A reason with only its facts, also in its `text`. */
+export function withoutStep(original: WhyReason): WhyReason {
+  const { hint: _hint, caution: _caution, ...reason } = original;
+  return { ...reason, text: reason.text.replace(stepText(original), "") };
+}
+
+type StepFields = Pick<WhyReason, "hint" | "caution">;
+
+function stepText({ hint, caution }: StepFields): string {
+  return [hint, caution].map((sentence) => (sentence ? `. ${bare(sentence)}` : "")).join("");
+}
+
+function bare(sentence: string): string {
+  return sentence.replace(/\.$/, "");
 }
 
 /** Appends an error to the text of a reason, and sets its `cause`. Pass the redacted error. */
@@ -227,4 +258,9 @@ export function withError(reason: WhyReason, error: TaskFailure | undefined): Wh
 /** Replaces a leading "It" with "Task {id}", for a sentence that is shown without its task. */
 export function aboutTask(id: string, sentence: string): string {
   return sentence.replace(/^It /, () => `Task ${id} `);
+}
+
+/** Like {@link aboutTask}, for a sentence about one of `count` tasks that names no id. */
+export function aboutGroup(count: number, sentence: string): string {
+  return count === 1 ? sentence : sentence.replace(/^It /, "One of them ");
 }

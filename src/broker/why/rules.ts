@@ -6,8 +6,11 @@
  *
  * `diagnosis/` applies the table. The compiler demands a row for each new reason code.
  */
+
 import type { ReadOnlyCommand } from "./changes.ts";
+import type { NextStep } from "./next-step.ts";
 import type { WhyCode, WhyReason } from "./reason.ts";
+import { TASK_STEPS } from "./task-steps.ts";
 
 /** How long a problem may last before it is reported, because a deploy or a retry may end it. */
 export const GRACE_MS = 30_000;
@@ -28,9 +31,6 @@ export const BEAT_RESTART: string =
   "restart it, but only while the store takes writes: if it runs in a worker, that loses the " +
   "results it holds, and its running tasks may be interrupted";
 
-/** A hint without its period, and the text between it and the command, such as ", and run:". */
-type RuleAdvice = readonly [hint: string, joint: string];
-
 /** When and how tasks with the same reason are reported. */
 export interface Rule {
   /** The check of `etask doctor` that reports them. */
@@ -45,8 +45,8 @@ export interface Rule {
   readonly waitFor?: (queue: string, reason: WhyReason) => string;
   /** The reason applies to all tasks of a queue, including those outside the sample. */
   readonly isOfQueue?: true;
-  /** What helps, before the command of the reason. */
-  readonly advice?: RuleAdvice;
+  /** The next step, unless the reason has one. `caution` says what else a cancel would affect. */
+  readonly step?: (caution?: string) => NextStep;
   /** For a reason that has no command. */
   readonly command?: ReadOnlyCommand;
 }
@@ -65,7 +65,6 @@ interface OwnTimeRule extends Rule {
   readonly factor: number;
   /** Completes "They are …". */
   readonly says: string;
-  readonly advice: RuleAdvice;
   /** The remedy is to cancel them, instead of the command of their reason. */
   readonly cancels?: true;
 }
@@ -85,10 +84,7 @@ export const SLOW_TASK_RULES: Readonly<
     afterMs: 600_000,
     cancels: true,
     says: "running too long",
-    advice: [
-      "If that is normal, set a longer warnAfter. If they hang, set a timeout",
-      ", and run:",
-    ],
+    step: TASK_STEPS.cancelHung,
   },
   steps: {
     check: "signals",
@@ -96,7 +92,7 @@ export const SLOW_TASK_RULES: Readonly<
     factor: 10,
     afterMs: 7 * 86_400_000,
     says: "waiting too long for a signal or callback",
-    advice: ["If that is normal, set a longer warnAfter. Otherwise check the sender", ", and run:"],
+    step: TASK_STEPS.checkSender,
   },
   "put-off": {
     check: "durations",
@@ -105,7 +101,7 @@ export const SLOW_TASK_RULES: Readonly<
     afterMs: 900_000,
     cancels: true,
     says: "snoozing again and again",
-    advice: ["Check what they wait for. If it will never come, set a totalTimeout", ", and run:"],
+    step: TASK_STEPS.cancelSnoozing,
   },
   late: {
     check: "durations",
@@ -113,7 +109,7 @@ export const SLOW_TASK_RULES: Readonly<
     factor: 1,
     afterMs: Infinity,
     says: "still unfinished",
-    advice: ["Remove the obstacle, or set a longer warnAfter", ":"],
+    step: TASK_STEPS.removeObstacle,
   },
 };
 
@@ -165,7 +161,6 @@ export const RULES: Readonly<Record<WhyCode, Rule | undefined>> = {
     ...QUEUE,
     isOfQueue: true,
     waitFor: (queue) => `their turn in queue ${queue}`,
-    advice: ["Add workers, or look for one that takes nothing", ":"],
     command: "etask workers list",
   },
   "limit-paused": {
@@ -187,49 +182,33 @@ export const RULES: Readonly<Record<WhyCode, Rule | undefined>> = {
   "agent-away": AGENT,
   "agent-drained": AGENT,
   "agent-unreachable": AGENT,
-  "no-such-agent": {
-    ...AGENT,
-    advice: ["Start an agent with the task's labels and method, or correct the task", "."],
-  },
-  "agent-busy": {
-    ...AGENT,
-    afterMs: BACKLOG_MS,
-    // The agent's limit may be all that keeps a reboot from running beside a format.
-    advice: [
-      "Check whether the calls that occupy the node hang. Ending one fails its attempt",
-      ".",
-    ],
-  },
+  "no-such-agent": AGENT,
+  "agent-busy": { ...AGENT, afterMs: BACKLOG_MS },
   "retry-later": {
     check: "retries",
     afterMs: GRACE_MS,
     waitFor: () => "a retry",
-    advice: ["Fix the cause, and the retries succeed", ". For the stack, run:"],
+    step: TASK_STEPS.awaitRetries,
   },
   "replay-failed": {
     check: "retries",
     isError: true,
     afterMs: 0,
     waitFor: () => "a fix of the workflow's code",
-    advice: ["They resume when a worker with the fix starts", ". To see the error, run:"],
   },
   "key-missing": {
     ...MISSING,
     check: "retries",
     waitFor: () => "a process that has the key",
-    advice: ["Give that worker the key. They then resume within 30 seconds", ". To see one, run:"],
+    step: TASK_STEPS.giveKey,
   },
-  due: {
-    ...OVERDUE,
-    advice: [`The Beat is behind or stuck. Check its log, then ${BEAT_RESTART}`, "."],
-  },
+  due: { ...OVERDUE, command: "etask doctor" },
   "no-beat": OVERDUE,
   "beat-outdated": OVERDUE,
   "worker-gone": {
     check: "running",
     afterMs: 0,
     waitFor: () => "a worker to take them over",
-    advice: ["Any live worker takes them over", "."],
   },
   // Reported for the worker, see `diagnosis/silent-workers.ts`.
   "worker-silent": { check: "workers", afterMs: 0 },

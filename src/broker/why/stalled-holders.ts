@@ -2,6 +2,7 @@
  * Refines the reason of a task that waits for a slot or a permit, by examining the running tasks
  * that hold these. If they all seem to hang, the wait is "stalled", and the advice changes.
  */
+
 import { ageText } from "../../base/time/duration.ts";
 import { readBounded } from "../../store/bounded-reads.ts";
 import type { Store } from "../../store/store.ts";
@@ -9,9 +10,17 @@ import { readOutline } from "../../task/read/outline.ts";
 import type { RunningTask } from "../../task/read/running-view.ts";
 import { readTimesByType } from "../../task/read/usual-times.ts";
 import { cancelAdvice } from "./cancel-advice.ts";
-import { stalled, type WhyReason, type WhyRemedy, withDetails, withRemedy } from "./reason.ts";
+import {
+  stalled,
+  type WhyReason,
+  type WhyRemedy,
+  withDetails,
+  withRemedy,
+  withStep,
+} from "./reason.ts";
 import { STALL_MS } from "./rules.ts";
 import { findGone, findSilent, releaseText, silenceText } from "./silent-workers.ts";
+import { TASK_STEPS } from "./task-steps.ts";
 import { allowanceOf, lastProgressAt } from "./too-long.ts";
 
 /** Most running tasks that are read to decide whether a wait is stalled. */
@@ -68,8 +77,10 @@ async function stalledIfAllHang(
   const { id } = hung[0];
   const { cautions, remedy } = await cancelAdvice(store, hung[0]);
   const others = holders.length === 1 ? "has" : `and ${holders.length - 1} more have`;
-  const evidence = [`Task ${id} ${others} been running for ${ageText(youngestMs)}`, ...cautions];
-  const explained = stalled(withoutHigherLimit(reason, remedy), evidence.join(". "));
+  const evidence = `Task ${id} ${others} been running for ${ageText(youngestMs)}`;
+  const facts = stalled(withoutHigherLimit(reason, remedy), evidence);
+  const step = TASK_STEPS.cancelHolder(id, cautions.at(-1));
+  const explained = withStep(withDetails(facts, cautions.slice(0, -1)), step);
   return { ...explained, subject: { kind: "task", name: id } };
 }
 

@@ -5,11 +5,17 @@
 
 import { ERROR_CODES } from "../../base/errors.ts";
 import { shortened } from "../../base/text/printable.ts";
-import { failureText, type TaskFailure } from "../../task/failure.ts";
+import { failureCode, failureText, type TaskFailure } from "../../task/failure.ts";
 
 const CAUSE_LENGTH_MAX = 300;
 const ETASK_ERROR_CODES = new Set<string | undefined>(ERROR_CODES);
-const INTERRUPTED = "The work was interrupted after it had started, so its outcome is unknown";
+const INTERRUPTED = "The work was interrupted after it had started";
+/** Fixed causes for the errors whose messages name a task, and advise a command. */
+const CAUSE_OF_CODE = new Map<string | undefined, string>([
+  ["OUTCOME_UNKNOWN", INTERRUPTED],
+  ["REPLACED_TOO_LATE", "The task that it replaces may have done its work"],
+  ["UNDO_FAILED", "An undo has failed"],
+]);
 
 /** What a problem is about. */
 export interface ProblemSubject {
@@ -48,16 +54,36 @@ export interface ProblemStatement {
   readonly subject?: ProblemSubject;
 }
 
-/** An error as a cause: the innermost step's error, in one line however long its message is. */
+/**
+ * An error as a cause: that of the innermost step or undo, with its code, in one line however long
+ * its message is.
+ */
 export function causeLine(error: TaskFailure): string {
   const { code, cause } = error;
-  if (code === "STEP_FAILED" && cause?.message) return causeLine(cause);
-  if (code === "OUTCOME_UNKNOWN") return INTERRUPTED;
+  if (code === "UNDO_FAILED" && cause) return causeLine(cause);
+  if (code === "STEP_FAILED" && cause) {
+    // Redaction empties the inner message, and leaves the step's name in the outer one.
+    const step = cause.message || !error.message ? "" : `${error.message}: `;
+    return `${step}${causeLine(cause)}`;
+  }
+  const fixed = CAUSE_OF_CODE.get(code);
+  if (fixed) return fixed;
   const whole = error.message.trim();
   const line = code === "COMMAND_FAILED" ? lastOutputLine(whole) : whole.replace(/\s*\n\s*/g, " ");
-  const message = shortened(line, CAUSE_LENGTH_MAX);
   // The messages of etask's own errors say all that their classes and codes do.
-  return message && ETASK_ERROR_CODES.has(code) ? message : failureText({ ...error, message });
+  const isOwn = line !== "" && ETASK_ERROR_CODES.has(code);
+  const message = shortened(isOwn ? withoutCommands(line) : line, CAUSE_LENGTH_MAX);
+  const text = isOwn ? message : failureText({ ...error, message });
+  // The code may be further down, as that of a "fetch failed" that the handler has wrapped.
+  const innerCode = failureCode(error);
+  const isNews = innerCode && !ETASK_ERROR_CODES.has(innerCode) && !text.includes(innerCode);
+  return isNews ? `${text} (${innerCode})` : text;
+}
+
+/** Omits the later sentences of a message that advise a command. */
+function withoutCommands(message: string): string {
+  const sentences = message.split(". ");
+  return sentences.filter((each, index) => index === 0 || !each.includes(": etask ")).join(". ");
 }
 
 /** The last line of a program's output. Stack frames, and what follows them, do not count. */

@@ -36,9 +36,14 @@ import { judgeNode } from "../nodes/judge-node.ts";
 import { flagsOfNode, listNodes, type NodeState, type NodeView } from "../nodes/list.ts";
 import { readReboots } from "../nodes/reboots.ts";
 import { CHANGES } from "./changes.ts";
-import { because, stalled, type WhyReason, type WhyRemedy } from "./reason.ts";
+import { because, stalled, type WhyReason, type WhyRemedy, withDetails } from "./reason.ts";
 
 const LIST_AGENTS = "etask agents list";
+
+/** What ends a method that runs on after its attempt. */
+export const ABANDONED_CALL: string =
+  "Such a method runs until it is ended on the node, or until the agent restarts, which " +
+  "interrupts its other calls unless the node is drained first";
 
 /** `choice` names the agent, or selects it by labels. `task` may be redacted for the reader. */
 export async function whyCalled(
@@ -212,12 +217,8 @@ function whyBusy(text: string, calls: readonly NodeCall[], remedy: WhyRemedy, no
     return because("agent-busy", `${text}: it runs ${firstFew(calls.map(({ id }) => id))}`, remedy);
   }
   const age = ageText(now - hung.startedAt.getTime());
-  return stalled(
-    because("agent-busy", text, remedy),
-    `The method of task ${hung.id} has been running for ${age}, ` +
-      "although its attempt has ended. End it on the node, or restart the agent, which " +
-      "interrupts its other calls unless you drain the node first",
-  );
+  const evidence = `The method of task ${hung.id} has been running for ${age}, although its attempt has ended`;
+  return withDetails(stalled(because("agent-busy", text, remedy), evidence), [ABANDONED_CALL]);
 }
 
 /** Why a live agent has not taken the task. `room` is its host's headroom for idle tasks. */

@@ -11,7 +11,7 @@ import type { TaskView } from "../../task/read/view.ts";
 import { isUndoing } from "../../task/records/current.ts";
 import { untilStopped } from "../moves/defer.ts";
 import { type Awaited, OPEN_MAX, readAwaited } from "../retry/deferral.ts";
-import { because, type WhyReason } from "./reason.ts";
+import { because, type WhyReason, withoutStep, withStepOf } from "./reason.ts";
 import { whyZombie } from "./why-zombie.ts";
 
 /** Explains the state of a workflow's child task. */
@@ -52,12 +52,12 @@ async function whyOpenSteps(open: readonly StoredTask[], due: string, explainChi
   const ids = [...new Set([step, ...open])].map(({ id }) => id);
   const names = ids.length < OPEN_MAX ? firstFew(ids, 5) : `${step.id} and many others`;
   const why = isUndoing(step.state) ? await explainChild(step) : undefined;
-  const doing = why ? `is undoing its steps. ${why.text}` : "is being cancelled";
+  const doing = why ? `is undoing its steps. ${withoutStep(why).text}` : "is being cancelled";
   const text =
     `It starts when these tasks of its earlier run have ended${due}: ${names}. ` +
     `${step.id} ${doing}`;
   const remedy = why?.remedy ? why : (`etask tasks why ${step.id}` as const);
-  return because("earlier-steps", text, remedy, why?.limit);
+  return withStepOf(because("earlier-steps", text, remedy, why?.limit), why ?? {});
 }
 
 /** Names one awaited hook: the task's own, or else that of a child whose step was discarded. */

@@ -5,7 +5,7 @@
  */
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import type { HoldUp, HoldUpSearch } from "./hold-up.ts";
-import { type WhyReason, withDetails, withRemedy } from "./reason.ts";
+import { type WhyReason, withDetails, withoutStep, withRemedy, withStepOf } from "./reason.ts";
 import { quotesReason } from "./why-scheduled.ts";
 
 /** Adds its hold-up to each reason that has one, unless the reason's text already quotes it. */
@@ -26,11 +26,13 @@ export async function withHoldUps(
 
 /** A reason with the cause behind it, and the remedy of that cause. */
 export function heldUpBy(reason: WhyReason, { task, reason: cause, blocks }: HoldUp): WhyReason {
-  const why = `${cause.text.charAt(0).toLowerCase()}${cause.text.slice(1)}`;
+  const { text } = withoutStep(cause);
+  const why = `${text.charAt(0).toLowerCase()}${text.slice(1)}`;
   const explained = withDetails(reason, [`It is held up by task ${task.id}: ${why}`]);
   // A workflow that also waits for a signal keeps its remedy, because the signal is a way out.
   if (reason.subject?.kind === "signal") return explained;
-  const advised = withRemedy(explained, cause.remedy ? cause : `etask tasks why ${task.id}`);
+  const remedy = cause.remedy ? cause : (`etask tasks why ${task.id}` as const);
+  const advised = withStepOf(withRemedy(explained, remedy), cause);
   // Only a wait for a limit is marked as stalled. A stuck workflow is reported through its steps.
   return blocks && reason.code === "limit" ? { ...advised, stalled: true } : advised;
 }

@@ -4,6 +4,7 @@
  * which each task has a cost) with too little left. If the tasks that hold the permits of a full
  * limit make no progress, the reason is marked as "stalled".
  */
+
 import { byWhom } from "../../base/text/by-whom.ts";
 import { firstFew } from "../../base/text/first-few.ts";
 import { ageText, durationText } from "../../base/time/duration.ts";
@@ -24,9 +25,9 @@ import { readPermitCache } from "../limits/permits-of.ts";
 import { CHANGES } from "./changes.ts";
 import { DeadlockSearch } from "./deadlock-search.ts";
 import { holdersOf, type LimitHolder } from "./limit-holders.ts";
-import { because, stalled, type WhyLimit, type WhyReason, withRemedy } from "./reason.ts";
-import { RESTART_CAUTION } from "./rules.ts";
+import { because, stalled, type WhyLimit, type WhyReason, withRemedy, withStep } from "./reason.ts";
 import { withoutHigherLimit, withStateOfHolders } from "./stalled-holders.ts";
+import { TASK_STEPS } from "./task-steps.ts";
 
 /** A waiting task with its limits, and the running tasks among which holders are looked up. */
 interface LimitedTask {
@@ -39,11 +40,7 @@ interface LimitedTask {
   readonly readsLeases?: boolean | undefined;
 }
 
-const DEADLOCK =
-  "Deadlock: the tasks holding this limit are waiting for this task. Give steps a different " +
-  "limit than their parent tasks. Until then, raise the limit; further parents can deadlock it " +
-  "again. Cancelling a holder also helps, but " +
-  "stops its other steps and runs its undos";
+const DEADLOCK = "Deadlock: the tasks holding this limit are waiting for this task";
 
 /** One reason for each limit that blocks the task. */
 export async function whyLimited(
@@ -99,10 +96,10 @@ async function whyFull(
   }
   const full = describe(holders);
   if (await deadlocks.isDeadlockedFor(limit, task.id))
-    return stalled(withRaise(full, limit), DEADLOCK);
+    return withStep(stalled(withRaise(full, limit), DEADLOCK), TASK_STEPS.endDeadlock());
   if (holders[0]?.hangsIn) {
-    const advice = `If the handler does not return, restart that worker to free the permit (${RESTART_CAUTION})`;
-    return stalled(withoutHigherLimit(full, "etask workers list"), advice);
+    const reason = withoutHigherLimit(full, "etask workers list");
+    return withStep({ ...reason, stalled: true }, TASK_STEPS.restartHungWorker());
   }
   const node = await guardedNode(store, limit, holders);
   const reason = node === undefined ? full : withoutHigherLimit(full, `etask agents get ${node}`);
@@ -222,8 +219,9 @@ function whyBudget(budget: Budget, { name, key, cost }: BudgetLimit, task: Limit
   const whose = about.key === undefined ? "" : ` for ${about.key}`;
   const allows = `${name} allows ${rate.count} per ${durationText(rate.perMs)}${whose}`;
   if (isOver) {
-    const text = `It costs ${cost}, but budget ${allows}. Raise the budget, or cancel the task`;
-    return because("over-budget", text, CHANGES.raiseBudget(about, starts), about);
+    const text = `It costs ${cost}, but budget ${allows}`;
+    const reason = because("over-budget", text, CHANGES.raiseBudget(about, starts), about);
+    return withStep(reason, TASK_STEPS.raiseBudget());
   }
   // `next` is the task whose turn it is. If that is another task, its cost must fit first.
   const next = budget.next?.id === task.id ? undefined : budget.next;

@@ -4,20 +4,19 @@
  * threw, or "diverged" by requesting other steps than the history has. The task is tried again
  * periodically, but a plain retry does not help.
  */
+
 import { ageText } from "../../base/time/duration.ts";
 import { shown } from "../../base/values/options.ts";
 import type { Store } from "../../store/store.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../../task/read/view.ts";
 import { isUndoing } from "../../task/records/current.ts";
-import {
-  departureText,
-  divergenceAdvice,
-  leavesOutWork,
-  rollbackText,
-} from "../../task/steps/divergence-text.ts";
+import { departureText, leavesOutWork, mayBeRenamed } from "../../task/steps/divergence-text.ts";
 import { readHistoryNotes } from "../../task/steps/step-record.ts";
-import { because, type WhyReason, withDetails, withError } from "./reason.ts";
+import type { ReadOnlyCommand } from "./changes.ts";
+import type { NextStep } from "./next-step.ts";
+import { because, type WhyReason, withDetails, withError, withStep } from "./reason.ts";
+import { TASK_STEPS } from "./task-steps.ts";
 
 /** Whether a paused task waits for the encryption key of its data. */
 export function pausedForKey({ error }: TaskView): boolean {
@@ -43,14 +42,19 @@ export async function whyPaused(
     return because("key-missing", text, show);
   }
   if (view.error?.code === "REPLAY_DIVERGED") {
-    const { cause, exits } = await explainDivergence(store, task);
-    const text = `It is paused, because ${codeOf(task)} ${cause}`;
-    return withDetails(because("replay-failed", text, show), [exits]);
+    const { departure, step, remedy = show } = await explainDivergence(store, task);
+    const cause = `${codeOf(task)} ${departure}`;
+    const reason = because("replay-failed", `It is paused, because ${cause}`, remedy);
+    const headline = "It is paused until the workflow's code is fixed";
+    return withStep(
+      { ...reason, headline, cause: cause.charAt(0).toUpperCase() + cause.slice(1) },
+      step,
+    );
   }
   const text =
     "It is paused, because a replay threw at a point that the workflow had already passed";
-  const advice = ["Roll back or fix the deploy", `The next replay is ${next}`];
-  return withDetails(withError(because("replay-failed", text, show), error), advice);
+  const reason = withError(because("replay-failed", text, show), error);
+  return withStep(withDetails(reason, [`The next replay is ${next}`]), TASK_STEPS.fixReplay());
 }
 
 /** The code that ran the last replay. */
@@ -59,41 +63,47 @@ function codeOf({ state }: StoredTask): string {
   return release === undefined ? `the code of worker ${worker}` : `release ${shown(release)}`;
 }
 
+interface Divergence {
+  /** Completes "The code …". */
+  readonly departure: string;
+  readonly step: NextStep;
+  readonly remedy?: ReadOnlyCommand;
+}
+
 /**
- * Returns how the code differs from the history (`cause`), and the ways to resume the workflow
- * (`exits`). Both are made from the record that was stored with the pause. Unlike the error's
- * message, that record is not encrypted, and every reader may see it.
+ * Returns how the code differs from the history, and how to resume the workflow. Both are made from
+ * the record that was stored with the pause. Unlike the error's message, that record is not
+ * encrypted, and every reader may see it.
  */
-async function explainDivergence(store: Store, { id, state }: StoredTask) {
+async function explainDivergence(store: Store, { id, state }: StoredTask): Promise<Divergence> {
   const { diverged } = await readHistoryNotes(store, id);
   // The record counts only if the last attempt has written it.
   const divergence = diverged?.takenAt === state?.takenAt ? diverged : undefined;
   // Without strict replay, only a workflow that is being undone has such a pause.
   const isStrict = !isUndoing(state);
-  const rollback = rollbackText(isStrict);
   // There is no current record if the code was just accepted with `acceptCode`. compat(data): nor
   // is there one if 0.7.0 has paused the workflow.
   if (!divergence) {
-    return {
-      cause: "does not fit its history",
-      exits: `Deploy a fix, with formerly if a step was renamed, or else with ctx.since; ${rollback}`,
-    };
+    return { departure: "does not fit its history", step: TASK_STEPS.fitHistory(isStrict) };
   }
   if (divergence.is === "path") {
     const isWork = await leavesOutWork(store, id, divergence);
     return {
-      cause: departureText(divergence, isUndoing(state)),
-      exits: divergenceAdvice(id, divergence, { isWork, isStrict }),
+      departure: departureText(divergence, isUndoing(state)),
+      step: mayBeRenamed(divergence, isWork)
+        ? TASK_STEPS.renameStep(divergence.recorded, isStrict)
+        : TASK_STEPS.guardChange(isStrict),
+      remedy: `etask tasks retry ${id} --accept-code --dry-run`,
     };
   }
   if (divergence.is === "since") {
     return {
-      cause: `does not call ctx.since(${shown(divergence.name)}), whose path the workflow has taken`,
-      exits: "Start a worker whose code has that path",
+      departure: `does not call ctx.since(${shown(divergence.name)}), whose path the workflow has taken`,
+      step: TASK_STEPS.restorePath(),
     };
   }
   return {
-    cause: `has another type or task for the step ${shown(divergence.name)} than the history`,
-    exits: `Deploy code that keeps the old step for older workflows with ctx.since; ${rollback}`,
+    departure: `has another type or task for the step ${shown(divergence.name)} than the history`,
+    step: TASK_STEPS.keepOldStep(isStrict),
   };
 }

@@ -17,21 +17,26 @@ import type { StoredTask } from "../../task/read/task-reader.ts";
 import { hasSteps, isUndoing } from "../../task/records/current.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { requireKeyFree } from "../moves/claim-holder.ts";
+import { runsHookAgain } from "../retry/cautions.ts";
 import { mayHaveDoneWork } from "../retry/done-work.ts";
 import { readEndedRun } from "../retry/ended-run.ts";
 import { planRetry } from "../retry/plan.ts";
 import { CHANGES, retryPlan } from "./changes.ts";
-import { NEEDS_CHECK, type WhyReason, type WhyRemedy, withDetails, withRemedy } from "./reason.ts";
+import type { NextStep } from "./next-step.ts";
+import {
+  NEEDS_CHECK,
+  type WhyReason,
+  type WhyRemedy,
+  withDetails,
+  withRemedy,
+  withStep,
+} from "./reason.ts";
+import { TASK_STEPS } from "./task-steps.ts";
 
-const MAY_BE_DONE =
-  "It may have done its work, so check what it did. Retry only if it had no effect; otherwise " +
-  "resolve it";
-
-/** The sentences to add to a reason, and the remedy that replaces the plain retry. */
+/** The facts to add to a reason, the next step, and the remedy that replaces the plain retry. */
 interface RetryAdvice {
   readonly sentences: readonly string[];
-  /** How to use the command. */
-  readonly usage?: string;
+  readonly step?: NextStep;
   readonly remedy: WhyRemedy;
   /** A retry would repeat work that may be done. */
   readonly needsCheck?: boolean;
@@ -43,14 +48,14 @@ export function withRetryAdvice(
   now: number,
   task: StoredTask,
   reasons: readonly WhyReason[],
-  { usage: showsUsage }: { readonly usage: boolean } = { usage: true },
 ): Promise<WhyReason[]> {
   const checked = reasons.map(async (reason) => {
     const { fix } = reason;
     if (fix?.action !== "retry" || fix.task !== task.id) return reason;
     const advice = await adviceFor(store, now, task, reason);
     if (!advice) return reason;
-    const explained = withDetails(reason, advice.sentences, showsUsage ? advice.usage : undefined);
+    const facts = withDetails(reason, advice.sentences);
+    const explained = advice.step ? withStep(facts, advice.step) : facts;
     const flag = advice.needsCheck && { [NEEDS_CHECK]: true as const };
     return withRemedy({ ...explained, ...flag }, advice.remedy);
   });
@@ -72,7 +77,7 @@ async function adviceFor(
   // id or options such as `unique`. A retry would run without them.
   const difference = refusedCallWarning(task);
   if (difference) {
-    const sentences = [difference, "Correct the call and repeat it, then remove this task"];
+    const sentences = [difference, "Only a corrected call, not a retry, can make up for it"];
     return { sentences, remedy: `etask tasks get ${task.id}` };
   }
   if (spec.parent) {
@@ -89,7 +94,7 @@ async function adviceFor(
   const advice = adviceByEnd(task) ?? (await adviceByPlan(store, now, task));
   if (spec.unique === undefined && !spec.replace) return advice;
   const caution =
-    "Its unique key was released when it ended, so check that no later task has done its work";
+    "Its unique key was released when it ended, so a later task may have done its work";
   if (!advice) return { sentences: [caution], remedy: reason };
   return { ...advice, sentences: [caution, ...advice.sentences] };
 }
@@ -99,14 +104,13 @@ function adviceByEnd(task: StoredTask): RetryAdvice | undefined {
   const { id, spec, state } = task;
   const hasInvalidInput = state?.error?.code === "INVALID_INPUT" && !hasSteps(state);
   if (hasInvalidInput && !mayHaveDoneWork(task)) {
-    const sentences = ["A retry needs a valid input, or workers whose schema accepts this one"];
-    return { sentences, remedy: CHANGES.retryWithInput(id) };
+    return { sentences: [], step: TASK_STEPS.correctInput(), remedy: CHANGES.retryWithInput(id) };
   }
   // `ending` is set when a workflow begins to undo its steps.
   const wasCancelledAndUndone = state?.state === "cancelled" && spec.ending;
   if (!wasCancelledAndUndone) return undefined;
-  const sentences = ["The cancel is complete. Retry it only if its work is wanted after all"];
-  return { sentences, remedy: retryPlan(id) };
+  const sentences = ["The cancel is complete, and a retry would do its work after all"];
+  return { sentences, step: TASK_STEPS.checkPlan(), remedy: retryPlan(id) };
 }
 
 /** The advice that follows from the plan of a retry. */
@@ -126,15 +130,17 @@ async function adviceByPlan(
   if (expiresAt <= now) {
     const late =
       `A step had to start by ${new Date(expiresAt).toISOString()}, so a retry fails again unless ` +
-      "the handler passes a later expiresAt. Start a new workflow for the remaining work";
+      "the handler passes a later expiresAt";
     return { sentences: [late], remedy: `etask tasks tree ${id}` };
   }
   const needsCheck = cautions.length > 0 || mayHaveDoneWork(task) !== undefined;
   if (needsCheck && !hasSteps(state) && state?.state === "failed") {
-    return { sentences: [MAY_BE_DONE], remedy: CHANGES.resolveTask(id), needsCheck };
+    const sentences = ["It may have done its work"];
+    const step = TASK_STEPS.checkOutcome("it");
+    return { sentences, step, remedy: CHANGES.resolveTask(id), needsCheck };
   }
   // Both remedies may repeat work that has succeeded, so they only show the plan.
-  const usage = "Check the plan, then run the command without --dry-run";
+  const step = TASK_STEPS.checkPlan();
   const planFromStep = needsFrom !== undefined && (await planFrom(store, task, needsFrom));
   if (planFromStep) {
     const choice =
@@ -143,10 +149,10 @@ async function adviceByPlan(
       "That repeats the step and all later ones, with their effects";
     const sentences = [...new Set([choice, ...warnings, ...planFromStep.warnings])];
     const remedy = retryPlan(id, { from: needsFrom, dangerous: true });
-    return { sentences, usage, remedy, needsCheck };
+    return { sentences, step, remedy, needsCheck };
   }
   if (warnings.length === 0) return undefined;
-  return { sentences: warnings, usage, remedy: retryPlan(id, { dangerous: true }), needsCheck };
+  return { sentences: warnings, step, remedy: retryPlan(id, { dangerous: true }), needsCheck };
 }
 
 /** Plans a retry from a step; `undefined` if that would be refused, as for the loser of a race. */
@@ -166,10 +172,15 @@ async function planFrom(store: Store, task: StoredTask, from: string) {
 async function undoAdvice(store: Store, task: StoredTask): Promise<RetryAdvice | undefined> {
   const { tasks } = await readEndedRun(store, task);
   const child = [...tasks.values()].find(({ failed, state }) => failed && isUndoing(state));
-  if (!child) {
-    const sentences = ["A retry only completes the undos. To run the steps again, retry once more"];
-    return task.spec.parent ? undefined : { sentences, remedy: CHANGES.retryUndos(task.id) };
+  if (child) {
+    const step = TASK_STEPS.repairChild(child.id);
+    return { sentences: [], step, remedy: `etask tasks why ${child.id}` };
   }
-  const sentences = [`Repair its step ${child.id} first, and then retry this task`];
-  return { sentences, remedy: `etask tasks why ${child.id}` };
+  const step = TASK_STEPS.retryUndos(runsHookAgain(task));
+  const sentences = ["A retry completes the undos, and only a second one runs the steps again"];
+  return {
+    sentences: task.spec.parent ? [] : sentences,
+    step,
+    remedy: CHANGES.retryUndos(task.id),
+  };
 }

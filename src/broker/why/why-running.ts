@@ -6,6 +6,7 @@
  * If the worker is "silent" (late in renewing its lease) or gone, the answer says what will become
  * of the task. A worker that has lost its lease may come back and "reclaim" its tasks.
  */
+
 import { byWhom } from "../../base/text/by-whom.ts";
 import { ageText } from "../../base/time/duration.ts";
 import type { Store } from "../../store/store.ts";
@@ -21,8 +22,9 @@ import { readJournal } from "../../task/steps/step-record.ts";
 import { isUnlisted } from "../moves/relist.ts";
 import { isReclaimed } from "../moves/rescue-grace.ts";
 import { template } from "./changes.ts";
-import { because, type RedactTask, type WhyReason, withDetails } from "./reason.ts";
+import { because, type RedactTask, type WhyReason, withDetails, withStep } from "./reason.ts";
 import { expiryText, findSilent, type SilentWorker, silenceText } from "./silent-workers.ts";
+import { TASK_STEPS } from "./task-steps.ts";
 import { whyAtNode } from "./why-at-node.ts";
 import { BLOCKED, whySteps } from "./why-scheduled.ts";
 
@@ -86,10 +88,8 @@ export async function whyRunning(
     reasons.push(because("told-to-stop", text));
   }
   if (worker?.keyWaits?.tasks.includes(id)) {
-    const text =
-      "It cannot end, because its worker's codec keeps failing for its data. Restore the key, or " +
-      "cancel the task if the key is gone for good";
-    reasons.push(because("key-missing", text));
+    const text = "It cannot end, because its worker's codec keeps failing for its data";
+    reasons.push(withStep(because("key-missing", text), TASK_STEPS.restoreKey()));
   }
   const summary = summaryOf(task);
   if (hasWorker && refusal) {

@@ -5,6 +5,7 @@
  * call that `beforeCall` has postponed, and a plain due time. The Beat is what makes a due task
  * ready, so the answer also says if no Beat is running.
  */
+
 import { ageText } from "../../base/time/duration.ts";
 import type { Store } from "../../store/store.ts";
 import { summaryOf, type TaskSummary } from "../../task/read/summary.ts";
@@ -21,8 +22,17 @@ import { isFinal } from "../../task/records/state.ts";
 import { isCallbackSignal } from "../../task/steps/callback-token.ts";
 import { isPaused } from "../../task/steps/paused.ts";
 import { CHANGES } from "./changes.ts";
-import { because, type WhyReason, withDetails, withError, withRemedy } from "./reason.ts";
+import {
+  because,
+  type WhyReason,
+  withError,
+  withoutStep,
+  withRemedy,
+  withStep,
+  withStepOf,
+} from "./reason.ts";
 import { GRACE_MS } from "./rules.ts";
+import { TASK_STEPS } from "./task-steps.ts";
 import { leftText } from "./time-left.ts";
 import { whyCalled } from "./why-called.ts";
 import { type ExplainChild, whyDeferred } from "./why-deferred.ts";
@@ -35,7 +45,7 @@ export const BLOCKED = "A transactional step cannot use its database, and waits 
 
 /** The text before the error of a worker that could not start a task. */
 export function unstartedText({ worker }: Pick<TaskView, "worker">): string {
-  return `Worker ${worker} could not start it, which uses no attempt. Fix or restart that worker`;
+  return `Worker ${worker} could not start it, which uses no attempt`;
 }
 
 /** Why a task is scheduled, and whether there is a Beat that will make it ready. */
@@ -74,17 +84,18 @@ export async function whyScheduled(
 
 /** If a step waits for its next try, adds its error, and offers to end its backoff. */
 function withFailedStep(
-  reason: WhyReason,
+  ofSteps: WhyReason,
   { failing, until = 0 }: AsleepRecord,
   { id, error }: Pick<TaskView, "id" | "error">,
   now: number,
 ): WhyReason {
-  if (!failing) return reason;
+  if (!failing) return ofSteps;
+  const { headline: _headline, ...reason } = withoutStep(ofSteps);
   const waitsForDatabase = failing.blocked;
   const text = `${reason.text}. ${waitsForDatabase ? BLOCKED : "Its last try failed"}`;
   const failed = error ? withError({ ...reason, text }, error) : reason;
   if (waitsForDatabase || until <= now) return failed;
-  const explained = withDetails(failed, ["Once the cause is fixed, a retry tries it now"]);
+  const explained = withStep(failed, TASK_STEPS.retryStepNow());
   return withRemedy(explained, CHANGES.retryStepsNow(id));
 }
 
@@ -126,8 +137,9 @@ export async function whySteps(
     const reason = because("steps", `${waits}; it resumes on ${events.join(", or ")}`, remedy);
     return signal === undefined ? reason : { ...reason, subject: { kind: "signal", name: signal } };
   }
-  const text = `${waits}${asClause(ofChild.text)}`;
-  return because("steps", text, ofChild.remedy ? ofChild : remedy, ofChild.limit);
+  const text = `${waits}${asClause(withoutStep(ofChild).text)}`;
+  const reason = because("steps", text, ofChild.remedy ? ofChild : remedy, ofChild.limit);
+  return withStepOf(reason, ofChild);
 }
 
 /** Nested workflows read as one sentence: "is waiting for step a, which is waiting for step b". */
@@ -141,7 +153,8 @@ function asClause(text: string): string {
  * first letter is ignored, because it may have been lowercased.
  */
 export function quotesReason({ code, text }: WhyReason, cause: WhyReason): boolean {
-  return code === "steps" && text.includes(cause.text.replace(IN_PROGRESS, "").slice(1));
+  const facts = withoutStep(cause).text;
+  return code === "steps" && text.includes(facts.replace(IN_PROGRESS, "").slice(1));
 }
 
 /** Explains a due time in the future: a retry's backoff, a snooze, a debounce or a delay. */

@@ -3,13 +3,15 @@
  * cancelled workflow ends only after its undos have run, so an ordinary cancel cannot end it while,
  * for example, no worker has its code.
  */
+
 import type { Store } from "../../store/store.ts";
 import { leftoverTasks } from "../../task/read/leftover-tasks.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { hasSteps, isUndoing } from "../../task/records/current.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { cancelsSteps } from "../../task/steps/undo.ts";
-import { because, type WhyCode, type WhyReason } from "./reason.ts";
+import { because, type WhyCode, type WhyReason, withDetails, withStep } from "./reason.ts";
+import { TASK_STEPS } from "./task-steps.ts";
 
 /** Most descendants of the workflow that are read. */
 const READ_MAX = 1_000;
@@ -64,8 +66,7 @@ function isBlocked({ state }: StoredTask, reasons: readonly WhyReason[]): boolea
 
 /** Skipping undos leaves work in place, so the command only shows the steps. */
 function noUndoHint(id: string, subject: string): WhyReason {
-  const text =
-    `${subject} cannot finish at present. If you cannot fix that, check the steps. A cancel of ` +
-    `${id} with --no-undo ends it without undoing them`;
-  return because("undo", text, `etask tasks tree ${id}`);
+  const reason = because("undo", `${subject} cannot finish at present`, `etask tasks tree ${id}`);
+  const usage = `A cancel of ${id} with --no-undo ends it without undoing them`;
+  return withDetails(withStep(reason, TASK_STEPS.skipUndos(id)), [], usage);
 }

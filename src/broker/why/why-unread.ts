@@ -4,7 +4,8 @@ import type { Store } from "../../store/store.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { readUnread } from "../../task/steps/unread-signals.ts";
-import { because, type WhyReason } from "./reason.ts";
+import { because, type WhyReason, withDetails, withStep } from "./reason.ts";
+import { TASK_STEPS } from "./task-steps.ts";
 
 /**
  * For `why`: names the signals that a task had not read when it ended, and says what becomes of
@@ -17,9 +18,9 @@ export async function whyUnread(store: Store, task: StoredTask): Promise<WhyReas
   if (unread.length === 0) return [];
   const names = firstFew([...new Set(unread.map(({ name }) => name))], 5);
   const next = state.state === "failed" ? "a retry" : "the next signalOrStart";
-  const fate = unread.some(({ starts }) => starts)
-    ? `Unread signals are kept for ${next}, until the task is removed`
-    : "Send with signalOrStart if a task may end before it reads a signal";
-  const text = `It ended with ${counted(unread.length, "unread signal")}: ${names}. ${fate}`;
-  return [because("signals-unread", text, `etask tasks tree ${id}`)];
+  const text = `It ended with ${counted(unread.length, "unread signal")}: ${names}`;
+  const reason = because("signals-unread", text, `etask tasks tree ${id}`);
+  if (!unread.some(({ starts }) => starts))
+    return [withStep(reason, TASK_STEPS.useSignalOrStart())];
+  return [withDetails(reason, [`Unread signals are kept for ${next}, until the task is removed`])];
 }

@@ -4,6 +4,7 @@
  * no free slot, strict order, or workers that hold the task back. If nothing applies, the task is
  * only waiting for its turn, and the answer counts the tasks ahead of it.
  */
+
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { byWhom } from "../../base/text/by-whom.ts";
 import { counted } from "../../base/text/counted.ts";
@@ -31,9 +32,10 @@ import { sampleSubqueues } from "../limits/subqueue-limits.ts";
 import { readQueueSettings } from "../queues/queue-settings.ts";
 import { CHANGES, type CheckedRemedy, type ReadOnlyCommand, template } from "./changes.ts";
 import { holdersOf } from "./limit-holders.ts";
-import { because, stalled, type WhyReason } from "./reason.ts";
-import { RESTART_CAUTION, STALL_MS } from "./rules.ts";
+import { because, stalled, type WhyReason, withoutStep, withStep, withStepOf } from "./reason.ts";
+import { STALL_MS } from "./rules.ts";
 import { withStateOfHolders } from "./stalled-holders.ts";
+import { TASK_STEPS } from "./task-steps.ts";
 import { whyLimited } from "./why-limited.ts";
 import { whyZombie, zombieWithPermit } from "./why-zombie.ts";
 
@@ -157,9 +159,11 @@ async function busyReason(
   }
   const slots = workers.reduce((sum, { concurrency }) => sum + concurrency, 0);
   const whose = counted(workers.length, "worker");
-  const text = `All slots are busy: ${counted(slots, "slot")} on ${whose}${hangingText(workers)}${aheadText(ahead)}`;
+  const hanging = hangingText(workers);
+  const text = `All slots are busy: ${counted(slots, "slot")} on ${whose}${hanging}${aheadText(ahead)}`;
   const remedy = template(`etask worker --app FILE --queue ${queue}`, "etask workers list");
-  const reason = because("places-taken", text, remedy);
+  const busy = because("places-taken", text, remedy);
+  const reason = hanging ? withStep(busy, TASK_STEPS.restartHungWorker()) : busy;
   return withStateOfHolders(store, reason, onWorkers, now, readsLeases);
 }
 
@@ -198,7 +202,7 @@ function hangingText(workers: readonly LiveWorker[]): string {
   const count = stuck.reduce((sum, { hanging = 0 }) => sum + hanging, 0);
   const where = stuck.map((worker) => `on ${locationText(worker)}`);
   const whose = `${count} held by handlers still running after their attempts ended`;
-  return `, ${whose}: restart the worker ${firstFew(where, 3)} (${RESTART_CAUTION})`;
+  return `, ${whose}, in the worker ${firstFew(where, 3)}`;
 }
 
 function strictReason(queue: string, first: string): WhyReason {
@@ -277,5 +281,5 @@ async function whyUniqueKeyInUse(
   // Only a deadlock still offers a higher limit (`more`). The remedy of any other stall is reused.
   const isDeadlock = stall.limit?.more !== undefined;
   if (isDeadlock) return [stalled(reason, "That task waits for this one in turn")];
-  return [stalled(because("limit", text, stall), stall.text)];
+  return [withStepOf(stalled(because("limit", text, stall), withoutStep(stall).text), stall)];
 }

@@ -3,6 +3,7 @@
  * running after its attempt has ended, because it ignores its abort signal. The new task must not
  * run beside the work that it replaces, so it waits until that handler returns.
  */
+
 import type { Store } from "../../store/store.ts";
 import { permitRange } from "../../task/keys/limit-keys.ts";
 import { readWorkers } from "../../task/read/live-workers.ts";
@@ -12,8 +13,8 @@ import { decodePermit } from "../../task/records/limit-record.ts";
 import { isFinal } from "../../task/records/state.ts";
 import type { Zombie } from "../moves/zombie-markers.ts";
 import { workerText } from "./limit-holders.ts";
-import { because, stalled, type WhyReason } from "./reason.ts";
-import { RESTART_CAUTION } from "./rules.ts";
+import { because, type WhyReason, withDetails, withStep } from "./reason.ts";
+import { TASK_STEPS } from "./task-steps.ts";
 
 /** `id` is the zombie's task, and `root` is the replaced task: the same one, or an ancestor. */
 export async function whyZombie(store: Store, { id, root, worker }: Zombie): Promise<WhyReason> {
@@ -26,10 +27,11 @@ export async function whyZombie(store: Store, { id, root, worker }: Zombie): Pro
   const target = (await hasEnded(store, root)) ? root : id;
   const reason = because("earlier-steps", text, "etask workers list");
   if (!(await hasEnded(store, target))) return reason;
-  const advice =
-    `If the handler does not return, restart that worker (${RESTART_CAUTION}). After a cancel of ` +
-    `${target} with --no-undo, this task starts beside that handler, which may then write last`;
-  return stalled(reason, advice);
+  const advised = withStep({ ...reason, stalled: true }, TASK_STEPS.restartHungWorker());
+  const usage =
+    `After a cancel of ${target} with --no-undo, this task starts beside that handler, which may ` +
+    "then write last";
+  return withDetails(advised, [], usage);
 }
 
 /** The zombie of an ended task that keeps the only permit of a limit. */

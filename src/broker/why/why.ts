@@ -29,7 +29,15 @@ import { readFailedWorkflow, wasUndone } from "../retry/failed-step.ts";
 import { assessed } from "./assess.ts";
 import { CHANGES, type CheckedRemedy, retryPlan, template } from "./changes.ts";
 import { HoldUpSearch } from "./hold-up.ts";
-import { because, type RedactTask, type TaskWhy, type WhyReason, withDetails } from "./reason.ts";
+import {
+  because,
+  type RedactTask,
+  type TaskWhy,
+  type WhyReason,
+  withDetails,
+  withStep,
+} from "./reason.ts";
+import { TASK_STEPS } from "./task-steps.ts";
 import { whyAtNode } from "./why-at-node.ts";
 import { whyEnded } from "./why-ended.ts";
 import { whyGone } from "./why-gone.ts";
@@ -47,6 +55,8 @@ import { whyWaiting } from "./why-waiting.ts";
 const DEPTH_MAX = 5;
 /** Most rounds of reads; after that, the answer may be out of date. */
 const READS_MAX = 5;
+
+const OUTCOME_UNKNOWN = "The interrupted work may have had its effect";
 
 /**
  * Like {@link whyOf}, for an id that a user has given. Also says if a "request" for the task waits:
@@ -206,26 +216,26 @@ async function whyOutcomeUnknown(store: Store, task: StoredTask): Promise<readon
   const step = workflow.causes.find(({ tasks }) => isOutcomeUnknown(tasks[0]?.state?.error));
   const child = step?.tasks[0];
   if (!child || wasUndone(workflow, step.name)) {
-    const text = "Its interrupted step can no longer be resolved, so check the plan of a retry";
+    const text = "Its interrupted step can no longer be resolved";
     const root = task.spec.parent?.root ?? task.spec.parent?.id ?? id;
-    return [because("outcome-unknown", text, retryPlan(root, { dangerous: true }))];
+    const reason = because("outcome-unknown", text, retryPlan(root, { dangerous: true }));
+    return [withStep(reason, TASK_STEPS.checkPlan())];
   }
   if (child.state?.error?.code !== "OUTCOME_UNKNOWN") return whyOutcomeUnknown(store, child);
   const reason = advice(child.id, CHANGES.resolveStep(id, step.name, child.id));
   if (!task.spec.ending) return [reason];
-  const check = "Steps were undone, so check the plan, then run the command without --dry-run";
-  return [{ ...withDetails(reason, [], check), remedy: `${reason.remedy} --dry-run` }];
+  const undone = "Steps were undone, so the command only shows the plan";
+  return [{ ...withDetails(reason, [undone]), remedy: `${reason.remedy} --dry-run` }];
 }
 
 function workflowAdvice(id: string): WhyReason {
-  const text =
-    `Check what the interrupted step of task ${id} did. A retry repeats that step and continues. ` +
-    "If you resolve the task instead, its remaining steps never run";
   const resolve = `etask tasks resolve ${id} --result JSON --dry-run` as const;
-  return because("outcome-unknown", text, template(resolve, `etask tasks tree ${id}`));
+  const remedy = template(resolve, `etask tasks tree ${id}`);
+  const reason = because("outcome-unknown", OUTCOME_UNKNOWN, remedy);
+  return withStep(reason, TASK_STEPS.checkInterruptedStep(id));
 }
 
 function advice(id: string, resolve: CheckedRemedy): WhyReason {
-  const text = `Check what task ${id} did. Retry only if it had no effect; otherwise resolve it`;
-  return because("outcome-unknown", text, resolve);
+  const reason = because("outcome-unknown", OUTCOME_UNKNOWN, resolve);
+  return withStep(reason, TASK_STEPS.checkOutcome(`task ${id}`));
 }

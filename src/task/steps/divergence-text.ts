@@ -50,29 +50,30 @@ export function departureText(
 /** What a rollback costs. Old code does not know the steps that the new code has recorded. */
 export function rollbackText(isStrict: boolean): string {
   const harm = isStrict ? "pause" : "pause, or repeat steps of,";
-  return `a rollback would ${harm} the workflows that have taken the new path`;
+  return `A rollback would ${harm} the workflows that have taken the new path`;
+}
+
+/** The fix for any divergence. */
+export const GUARD_TEXT = "Deploy code that guards the change with ctx.since";
+
+/** The fix for a step that may have been renamed. The name to paste is never shortened. */
+export function renameText(step: string): string {
+  return (
+    `If ${shown(step)} was renamed, deploy it with formerly: [${JSON.stringify(step)}], or else ` +
+    "guard the change with ctx.since"
+  );
 }
 
 /**
- * Advice on how to fix a divergence, the safest way first, as one sentence without its period.
- * `isWork` says that the recorded step is not a sleep or a wait. Only then can `formerly` help.
+ * Whether `formerly` can fix a divergence. `isWork` says that the recorded step is not a sleep or a
+ * wait. The new name is not known: among steps that run side by side, `requested` may be another's.
  */
-export function divergenceAdvice(
-  id: string,
+export function mayBeRenamed(
   { requested, recorded, skipped }: PathDivergence,
-  { isWork, isStrict }: Record<"isWork" | "isStrict", boolean>,
-): string {
-  // Among steps that run side by side, `requested` may be the new name of another one.
-  const name = shown(recorded);
+  isWork: boolean,
+): boolean {
   // A repeated name cannot have `formerly`.
   const keys = skipped.map(ownKey);
   const isRepeated = isNumbered(recorded) || keys.includes(keyOfUse(recorded, keys[0] ?? "", 2));
-  const fix =
-    isWork && requested !== undefined && !isRepeated && !isNumbered(requested)
-      ? `If ${name} was renamed, deploy it with formerly: [${name}], or else guard`
-      : "Deploy code that guards";
-  return (
-    `${fix} the change with ctx.since; ${rollbackText(isStrict)}, and ` +
-    `"etask tasks retry ${id} --accept-code --dry-run" shows the risks of going on as it is`
-  );
+  return isWork && requested !== undefined && !isRepeated && !isNumbered(requested);
 }

@@ -21,7 +21,9 @@ import { ReplayDivergedError } from "../../../task/define/replay.ts";
 import { CALLBACK_SEED } from "../../../task/steps/callback-token.ts";
 import {
   departureText,
-  divergenceAdvice,
+  GUARD_TEXT,
+  mayBeRenamed,
+  renameText,
   rollbackText,
 } from "../../../task/steps/divergence-text.ts";
 import { attachedKey } from "../../../task/steps/forgotten-steps.ts";
@@ -45,7 +47,7 @@ import { STEP_KIND_TEXTS, type StepType } from "./misuse.ts";
 import { isRerunStep } from "./retry-changes.ts";
 import type { Engine, Step } from "./step.ts";
 
-const KEEP_TYPE = `Keep the old step for older workflows with ctx.since; ${rollbackText(true)}.`;
+const KEEP_TYPE = `Keep the old step for older workflows with ctx.since. ${rollbackText(true)}.`;
 const SAME_CODE =
   "If the code is unchanged, a condition depends on Date.now(), a flag or ctx.attempt: use " +
   "ctx.now() or the result of a step.";
@@ -226,10 +228,11 @@ function describeSkip(workflow: ReplayedWorkflow, skip: Skip): Divergence {
   const { work, stepName } = skip;
   const sinceName = missingSince(workflow, skip);
   const details = detailsOf(workflow, skip);
-  const remedies = divergenceAdvice(attempt.id, details, { isWork: isWork(work.record), isStrict });
+  const isRename = mayBeRenamed(details, isWork(work.record));
+  const fix = isRename ? renameText(details.recorded) : GUARD_TEXT;
   const advice =
     sinceName === undefined
-      ? `${remedies}. ${SAME_CODE}`
+      ? `${fix}. ${rollbackText(isStrict)}. ${SAME_CODE}`
       : `The workflow has taken the path of ctx.since(${shown(sinceName)}), which this code does ` +
         "not call. Start a worker whose code has that path.";
   const problem = departureText(details, workflow.undos.phase !== undefined);
