@@ -83,7 +83,10 @@ test("causes: tasks that expired for another cause are not said to need more slo
     { ...error("disk-full", "cause", ""), [INTERNAL]: { explains: [["code expired"]] } },
     { level: "warning", check: "", code: "expired", message: "", ...advise("Add slots:", fix) },
   ]);
-  expect(expired).toMatchObject({ advice: `Fix the cause, then retry: ${retry}`, command: retry });
+  expect(expired).toMatchObject({
+    advice: `Fix the cause, then retry them: ${retry}`,
+    command: retry,
+  });
 });
 
 test("gist: an error is repeated only if the start of the sentence left something out", () => {

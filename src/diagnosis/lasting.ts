@@ -8,9 +8,9 @@ import { counted } from "../base/text/counted.ts";
 import { ageText } from "../base/time/duration.ts";
 import { runsHookAgain } from "../broker/retry/cautions.ts";
 import { CHANGES } from "../broker/why/changes.ts";
-import { causeLine, type ProblemStatement } from "../broker/why/statement.ts";
+import { causeLine, errorText, type ProblemStatement } from "../broker/why/statement.ts";
 import { TASK_STEPS } from "../broker/why/task-steps.ts";
-import { failureText, insideSteps, isOutcomeUnknown, type TaskFailure } from "../task/failure.ts";
+import { insideSteps, isOutcomeUnknown, type TaskFailure } from "../task/failure.ts";
 import { findingsIn, type StoredFinding } from "../task/indexes/lasting-findings.ts";
 import { findingRange } from "../task/keys/diagnosis-keys.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
@@ -108,7 +108,8 @@ function findingOf({ now, see }: CheckContext, found: StoredFinding): Finding {
   const statement: ProblemStatement = {
     headline: `task ${id} (${name}) ${what}`,
     ...(failure && { cause: causeLine(failure) }),
-    details: [end],
+    // The error of a failed undo names its steps.
+    details: failure?.code === "UNDO_FAILED" ? [end, errorText(failure)] : [end],
     subject: { kind: "task", name: id },
   };
   const help = task
@@ -131,9 +132,4 @@ function findingOf({ now, see }: CheckContext, found: StoredFinding): Finding {
 function insideUndo(failure: TaskFailure | undefined): TaskFailure | undefined {
   if (failure?.code !== "UNDO_FAILED" || !failure.cause) return failure;
   return insideUndo(insideSteps(failure.cause));
-}
-
-/** The whole error, except that the message of a failed undo would repeat the finding's advice. */
-function errorText(failure: TaskFailure): string {
-  return failureText(insideUndo(failure) ?? failure);
 }

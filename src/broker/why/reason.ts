@@ -13,13 +13,13 @@
  */
 
 import type { Revision } from "../../store/store.ts";
-import { failureText, type TaskFailure } from "../../task/failure.ts";
+import type { TaskFailure } from "../../task/failure.ts";
 import type { TaskView } from "../../task/read/view.ts";
 import type { TaskState } from "../../task/records/state.ts";
 import type { CheckedRemedy, ReadOnlyCommand } from "./changes.ts";
 import type { Fix } from "./fix.ts";
 import type { NextStep } from "./next-step.ts";
-import { causeLine, type ProblemSeverity, type ProblemSubject } from "./statement.ts";
+import { causeLine, errorText, type ProblemSeverity, type ProblemSubject } from "./statement.ts";
 
 /** The reasons for the state of a task, as stable names for programs. */
 export type WhyCode =
@@ -252,7 +252,7 @@ export function withError(reason: WhyReason, error: TaskFailure | undefined): Wh
   if (!error) return reason;
   const { text } = reason;
   const cause = causeLine(error);
-  return { ...reason, text: `${text}: ${failureText(error)}`, headline: text, cause };
+  return { ...reason, text: `${text}: ${errorText(error)}`, headline: text, cause };
 }
 
 /** Replaces a leading "It" with "Task {id}", for a sentence that is shown without its task. */

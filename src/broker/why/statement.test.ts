@@ -22,7 +22,7 @@ test.each<[TaskFailure, string]>([
   [{ ...program(""), message: "" }, "CommandFailedError (COMMAND_FAILED)"],
   [
     step({ name: "OutcomeUnknownError", code: "OUTCOME_UNKNOWN", message: "Run: etask tasks why" }),
-    "The work was interrupted after it had started, so its outcome is unknown",
+    "The work was interrupted after it had started",
   ],
 ])("why: a cause is the one line of an error that says what happened, case %#", (error, line) => {
   expect(causeLine(error)).toBe(line);

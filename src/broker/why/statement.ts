@@ -80,6 +80,12 @@ export function causeLine(error: TaskFailure): string {
   return isNews ? `${text} (${innerCode})` : text;
 }
 
+/** A whole error. That of a failed undo loses its advice, which reasons and findings give too. */
+export function errorText(error: TaskFailure): string {
+  if (error.code !== "UNDO_FAILED") return failureText(error);
+  return failureText({ ...error, message: withoutCommands(error.message) });
+}
+
 /** Omits the later sentences of a message that advise a command. */
 function withoutCommands(message: string): string {
   const sentences = message.split(". ");

@@ -25,6 +25,8 @@ export class Stage implements AsyncDisposable {
   readonly posts: string[] = [];
   /** The commands that were run. */
   readonly followed: string[] = [];
+  /** The reasons and findings that were read. */
+  readonly seen: Pick<Finding, "hint" | "caution">[] = [];
   /** Whether the cause of the incident lasts. */
   isBroken = true;
   app!: App;
@@ -65,13 +67,15 @@ export class Stage implements AsyncDisposable {
     const { reasons } = await this.world.drive(this.app.tasks.why(id));
     const reason = reasons.find((each) => code === undefined || each.code === code);
     expect(reason, JSON.stringify(reasons)).toBeDefined();
+    this.seen.push(reason ?? {});
     return reason as (typeof reasons)[0];
   }
 
-  async finding(code: string): Promise<Finding> {
+  async finding(code: string, fits = (_: Finding) => true): Promise<Finding> {
     const findings = await this.world.drive(diagnose(this.world.store, this.world.clock));
-    const finding = findings.find((each) => each.code === code);
+    const finding = findings.find((each) => each.code === code && fits(each));
     expect(finding, JSON.stringify(findings)).toBeDefined();
+    this.seen.push(finding ?? {});
     return finding as Finding;
   }
 

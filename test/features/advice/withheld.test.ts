@@ -132,7 +132,7 @@ test("advice: the step that did its work is resolved, so its workflow goes on", 
   await order.delay(undefined, { id: "o" });
   await stage.skip("1m");
   stage.isBroken = false;
-  expect(stage.posts[0]).toContain("resolve that step with --step, not the whole workflow");
+  expect(stage.posts[0]).toContain("Resolve the step where it had its effect");
   const [command = ""] = /etask tasks resolve .* JSON/.exec((await stage.why("o")).text) ?? [];
   await stage.run(command.replace("STEP", "pay").replace("JSON", "null"));
   expect([await stage.stateOf("o"), stage.effects]).toEqual(["succeeded", ["paid", "shipped"]]);

@@ -278,8 +278,8 @@ test("why: handlers that hang in all slots of a worker are named with it", async
   await world.until(async () => (await why())?.code === "places-taken");
   expect((await why())?.text).toBe(
     "All slots are busy: 1 slot on 1 worker, 1 held by handlers still running after their attempts " +
-      `ended: restart the worker ${where} (a restart interrupts its other tasks if they outlast ` +
-      "its drain time)",
+      `ended, in the worker ${where}. If the handler does not return, restart that worker. ` +
+      "A restart interrupts its other tasks if they outlast its drain time",
   );
   expect(await world.drive(app.workers.list())).toMatchObject({ items: [{ hanging: 1 }] });
   const workers = await readWorkers(world.store);

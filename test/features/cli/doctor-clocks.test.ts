@@ -96,8 +96,9 @@ test("doctor: it names a workflow that fell asleep on a clock that was ahead", a
     // A worker that stops wakes what it has put to sleep in the last minute.
     laterMs = 2 * MINUTE;
   });
-  const advice = expect.stringMatching(/let it wake late.*: etask tasks tree sleeper$/);
-  expect(await clockWarnings(sandbox)).toMatchObject([{ advice }]);
+  const message = expect.stringContaining("so it wakes late");
+  const advice = "etask tasks tree sleeper";
+  expect(await clockWarnings(sandbox)).toMatchObject([{ message, advice }]);
 });
 
 test("doctor: it finds tasks from a clock that was ahead behind many others, and names 20", async () => {

@@ -116,7 +116,7 @@ test("a holder that ignores its cancel stays a finding, which names the restart"
   await after(world, 50);
   await world.drive(hung.cancel());
   const found = (await after(world, 60)).find(({ code }) => code === "limit");
-  expect(found?.message).toContain("restart that worker to free the permit");
+  expect(found?.hint).toContain("restart that worker");
   expect(await after(world, 120)).toEqual([]);
 });
 

@@ -97,7 +97,7 @@ test("findings: an atMostOnce program that was killed gets no plain retry", asyn
 
   expect(await scene.alerts()).toMatchObject([
     {
-      message: expect.stringMatching(/killed by SIGKILL.*resolve it$/),
+      message: expect.stringMatching(/killed by SIGKILL.*may have done its work$/),
       advice: expect.stringMatching(/^They may have done their work/),
       command: expect.stringMatching(/^etask tasks failed --name work /),
     },
@@ -105,7 +105,7 @@ test("findings: an atMostOnce program that was killed gets no plain retry", asyn
 });
 
 test("findings: no advice lets more calls run on a busy node", () => {
-  expect(RULES["agent-busy"]?.advice?.[0]).not.toMatch(/raise|callsMax/i);
+  expect(RULES["agent-busy"]).not.toHaveProperty("step");
 });
 
 test("findings: a limit that keeps the calls of a node apart is not to be raised", async () => {

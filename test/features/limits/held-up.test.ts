@@ -252,7 +252,7 @@ test("one command cancels all handlers that hang with the permits of a limit", a
 });
 
 test("advice without a command ends with its hint", () => {
-  expect(advise(RULES["retry-later"]?.advice, because("retry-later", "It waits"))).toMatchObject({
+  expect(advise(RULES["retry-later"]?.step?.(), because("retry-later", "It waits"))).toMatchObject({
     advice: "Fix the cause, and the retries succeed.",
   });
 });

@@ -72,8 +72,8 @@ test("why: a handler that hangs after its task has failed is named with its work
   expect(await whyOf(world, app, next.id)).toEqual([
     `limit: Limit deaf allows 1 task to run at once, and one is running: ${first.id}, whose attempt has ended ` +
       `but whose handler is still running in ${where}. If the handler does not return, ` +
-      "restart that worker to free the permit (a restart interrupts its other tasks if they " +
-      "outlast its drain time) → etask workers list",
+      "restart that worker. A restart interrupts its other tasks if they " +
+      "outlast its drain time → etask workers list",
   ]);
 });
 

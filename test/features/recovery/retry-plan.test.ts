@@ -316,7 +316,7 @@ test("retry plan: why names the task that has the unique key, and warns once tha
   const second = await job.delay("a", { id: "second", unique: "a", in: "1s" });
   expect((await why("first")).text).toContain("Task second has its unique key");
   await world.drive(second.settle());
-  expect((await why("first")).text).toContain("check that no later task has done its work");
+  expect((await why("first")).text).toContain("a later task may have done its work");
 });
 
 test.each(["ship", "approve"])(

@@ -197,7 +197,7 @@ test("undo: one that fails is loud, the others run, and a retry resumes it", asy
   const error = { code: "UNDO_FAILED", message: expect.stringContaining("could not undo card") };
   expect(await t.end()).toMatchObject({ state: "failed", error });
   expect(await t.why()).toContain("Undone: room. Could not be undone: card");
-  expect(await t.why()).toContain("A retry only completes the undos");
+  expect(await t.why()).toContain("A retry completes the undos");
   expect((await t.app.tasks.failed()).items).toHaveLength(1);
   isBroken = false;
   await t.task.retry();

@@ -58,7 +58,7 @@ test.each<[string, Code, RegExp]>([
   await order.wake();
   const why = await order.why();
   expect(why).toMatchObject({ code: "replay-failed", text: expect.stringMatching(text) });
-  expect(why?.text).toContain("with ctx.since; a rollback would pause the workflows that");
+  expect(why?.text).toContain("with ctx.since. A rollback would pause the workflows that");
   order.deploy(ORDER);
   expect(await order.end()).toEqual(SUCCEEDED);
   expect(order.done).toEqual(["charge", "ship", "mail"]);

@@ -5,7 +5,7 @@ import { commonMessage } from "../../../src/base/text/common-message.ts";
 import { nameRanges } from "../../../src/base/text/numbered-names.ts";
 import { createApp, defineTask, FinalError, type TaskContext } from "../../../src/index.ts";
 import { UndoFailedError } from "../../../src/task/define/steps.ts";
-import { divergenceAdvice } from "../../../src/task/steps/divergence-text.ts";
+import { mayBeRenamed } from "../../../src/task/steps/divergence-text.ts";
 import { runHandler, testApp } from "../../../src/testing/index.ts";
 import { createWorld } from "../../support/world.ts";
 import { makeSandbox } from "../cli/command.ts";
@@ -117,8 +117,7 @@ test("numbered steps: a replay names the use that the code leaves out", async ()
   const { groups } = await world.drive(changed.tasks.replay());
   expect(groups).toMatchObject([{ problem: "diverges", recorded: "send#3" }]);
   const divergence = { key: "mail", requested: "mail", recorded: "send#3", skipped: [] };
-  const advice = divergenceAdvice("f", divergence as never, { isWork: true, isStrict: true });
-  expect(advice).not.toContain("formerly");
+  expect(mayBeRenamed(divergence as never, true)).toBe(false);
 });
 
 const send = defineTask({ name: "send", run: (n: number) => n * 10 });

@@ -8,10 +8,11 @@ import { KEY_A } from "../encryption/keys.ts";
 import { deployed, inOrder, packed } from "./deployed.ts";
 
 const CAUSE = 'release "v2" requests the step "pay" where the history has the step "charge"';
-const exits = (id: string) =>
+const HINT =
   'If "charge" was renamed, deploy it with formerly: ["charge"], or else guard the change with ' +
-  "ctx.since; a rollback would pause the workflows that have taken the new path, and " +
-  `"etask tasks retry ${id} --accept-code --dry-run" shows the risks of going on as it is`;
+  "ctx.since";
+const CAUTION = "A rollback would pause the workflows that have taken the new path";
+const EXITS = `${HINT}. ${CAUTION}`;
 
 /** Thirteen orders of v1 that v2 has paused, and seventeen of v2 that wait. */
 async function incident(options: Pick<AppOptions, "codec"> = {}) {
@@ -101,19 +102,19 @@ test.each([
   await using shop = await incident(options);
   const { reasons } = await shop.world.drive(shop.watcher.tasks.why("v1-0"));
   expect(reasons[0]).toMatchObject({
-    text: `It is paused, because ${CAUSE}. ${exits("v1-0")}`,
-    command: "etask tasks get v1-0",
+    text: `It is paused, because ${CAUSE}. ${EXITS}`,
+    command: "etask tasks retry v1-0 --accept-code --dry-run",
   });
   expect(reasons[0].fix).toBeUndefined();
   const logged = pauses.seen.find(({ id }) => id === "v1-0");
   expect(logged?.failure.message).toContain(
-    `"pay" where the history has the step "charge". ${exits("v1-0")}`,
+    `"pay" where the history has the step "charge". ${EXITS}`,
   );
   await shop.world.until(() => shop.posts.length > 0);
   const text = shop.posts[0]?.text ?? "";
-  const [, id = ""] = /Task (v1-\d+) is paused/.exec(text) ?? [];
-  expect(text).toContain(`Task ${id} is paused, because ${CAUSE}. ${exits(id)}`);
-  expect(text.endsWith(`run: etask tasks get ${id}`)).toBe(true);
+  const [, id = ""] = /retry (v1-\d+) /.exec(text) ?? [];
+  const command = `etask tasks retry ${id} --accept-code --dry-run`;
+  for (const part of [CAUSE.slice(1), HINT, CAUTION, command]) expect(text).toContain(part);
 });
 
 test("renamed step: the plan of an acceptance cautions, and scripts skip nothing", async () => {
@@ -139,7 +140,7 @@ test.each([
   await order.wake();
   const plan = await order.world.drive(order.handle.retry({ acceptCode: true, dryRun: true }));
   expect((await order.why())?.text).toContain(
-    ". Deploy code that guards the change with ctx.since;",
+    ". Deploy code that guards the change with ctx.since.",
   );
   expect(plan.cautions).toBeUndefined();
 });

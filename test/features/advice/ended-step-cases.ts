@@ -1,0 +1,280 @@
+/** Advice in words about tasks that have ended. Some extend the case of their command. */
+import { expect } from "vitest";
+import { z } from "zod";
+import { CHANGES } from "../../../src/broker/why/changes.ts";
+import type { TaskContext } from "../../../src/task/define/context.ts";
+import { defineSignal } from "../../../src/task/define/signal.ts";
+import { defineTask } from "../../../src/task/define/task.ts";
+import { coded } from "./cases.ts";
+import { SHOP, startDeploys } from "./deploys.ts";
+import { ENDED } from "./ended-cases.ts";
+import type { Stage } from "./stage.ts";
+import type { TaskStepCases } from "./task-step-cases.ts";
+
+/** Runs the case of a command whose name starts with `incident`. */
+async function followCommand(stage: Stage, name: keyof typeof ENDED, incident = "") {
+  const found = Object.entries(ENDED[name]).find(([each]) => each.startsWith(incident));
+  await found?.[1](stage, CHANGES[name] as never);
+}
+
+/** Fails after its charge, and cannot refund while the cause lasts. */
+function unrefundedOf(stage: Stage) {
+  return defineTask({
+    name: "order",
+    async run(_: undefined, ctx: TaskContext) {
+      const undo = () => stage.effect("refund", coded("EREFUND"));
+      await ctx.step("charge", () => stage.effect("charge"), { undo });
+      throw new Error("Out of stock.");
+    },
+  });
+}
+
+/** Fails with a gateway's error; for the input `true`, after it has paid. */
+function payoutOf(stage: Stage) {
+  return defineTask({
+    name: "pay",
+    atMostOnce: true,
+    run(paysFirst: boolean, ctx: TaskContext) {
+      if (paysFirst || !stage.isBroken) stage.effect(ctx.id);
+      if (stage.isBroken) throw coded("EGATEWAY")();
+    },
+  });
+}
+
+/** Fails in a way that only a retry with a warning can mend. */
+async function failAfterHandling(stage: Stage) {
+  const order = defineTask({
+    name: "order",
+    async run(_: undefined, ctx: TaskContext) {
+      await ctx.step("charge", () => stage.effect("charge"));
+      try {
+        await ctx.step("record", () => stage.effect("record", coded("42703")));
+      } catch (error) {
+        await ctx.step("tell support", () => {});
+        throw error;
+      }
+    },
+  });
+  await stage.start([order]);
+  await order.delay(undefined, { id: "a" });
+  await stage.skip("1m");
+}
+
+/** The plan changes nothing, and the retry then keeps the charge. */
+async function checkPlanAndRetry(stage: Stage, command = "") {
+  stage.isBroken = false;
+  await stage.run(command);
+  expect(await stage.stateOf("a")).toBe("failed");
+  await stage.run(command.replace(" --dry-run", ""));
+  expect(await stage.stateOf("a")).toBe("succeeded");
+  expect(stage.effects).toEqual(["charge", "record", "record"]);
+}
+
+export const ENDED_STEPS: TaskStepCases<
+  | "useSignalOrStart"
+  | "correctInput"
+  | "checkPlan"
+  | "checkOutcome"
+  | "checkInterruptedStep"
+  | "checkReplaced"
+  | "retryUndos"
+  | "repairChild"
+  | "retryHook"
+  | "replaceHook"
+  | "finishByHand"
+  | "retryFailed"
+  | "retryExpired"
+  | "checkPlans"
+  | "correctInputs"
+  | "askWhy"
+  | "checkOutcomes"
+  | "checkStepOutcomes"
+> = {
+  correctInput: (stage, step) => followCommand(stage, "retryWithInput").then(step),
+  retryHook: (stage, step) => followCommand(stage, "retryHook").then(step),
+  replaceHook: (stage, step) => followCommand(stage, "cancelMissingHook").then(step),
+  retryFailed: (stage, step) => followCommand(stage, "retryIncident", "an outage").then(step),
+  retryExpired: (stage, step) => followCommand(stage, "retryIncident", "tasks that").then(step),
+  async checkOutcome(stage, step) {
+    await followCommand(stage, "resolveStep");
+    return step("task a/pay");
+  },
+  async finishByHand(stage, step) {
+    await followCommand(stage, "dismissFinding");
+    return step("Undo its steps yourself");
+  },
+
+  async checkPlan(stage, step) {
+    await failAfterHandling(stage);
+    await checkPlanAndRetry(stage, (await stage.why("a")).command);
+    return step();
+  },
+  async checkPlans(stage, step) {
+    await failAfterHandling(stage);
+    await checkPlanAndRetry(stage, (await stage.finding("failed")).command);
+    return step();
+  },
+  async retryUndos(stage, step) {
+    const order = unrefundedOf(stage).derive({
+      name: "told",
+      onFailed: () => stage.effect("told"),
+    });
+    const app = await stage.start([order]);
+    for (const id of ["a", "b"]) await order.delay(undefined, { id });
+    await stage.skip("10m");
+    const before = stage.effects.length;
+    stage.isBroken = false;
+    const { task = "", command = "", caution } = await stage.finding("undo-failed");
+    expect(await app.tasks.retry(task, { dryRun: true })).toMatchObject({ cautions: [caution] });
+    await stage.run(command);
+    expect(stage.effects.slice(before)).toEqual(["refund", "told"]);
+    // The usual bulk retry skips tasks with cautions, so the plans take its place.
+    await app.tasks.remove(task);
+    const group = await stage.finding("failed");
+    expect(group).toMatchObject({ caution, command: expect.stringMatching(/ --dry-run$/) });
+    await stage.run(group.command?.replace(" --dry-run", "") ?? "");
+    expect(stage.effects.slice(before)).toEqual(["refund", "told", "refund", "told"]);
+    return step(true);
+  },
+  async repairChild(stage, step) {
+    const order = unrefundedOf(stage);
+    const cart = defineTask({
+      name: "cart",
+      run: (_: undefined, ctx: TaskContext) => ctx.run(order, undefined, { undo: () => {} }),
+    });
+    const app = await stage.start([cart, order]);
+    await cart.delay(undefined, { id: "a" });
+    await stage.skip("10m");
+    const before = stage.effects.length;
+    stage.isBroken = false;
+    await stage.why("a");
+    await stage.run((await stage.why("a/order")).command ?? "");
+    await stage.run("etask tasks retry a");
+    expect([stage.effects.slice(before), (await app.findings.list()).items]).toEqual([
+      ["refund"],
+      [],
+    ]);
+    return step("a/order");
+  },
+  async checkInterruptedStep(stage, step) {
+    const deploy = await startDeploys(stage);
+    const order = defineTask({
+      name: "order",
+      queue: SHOP,
+      atMostOnce: true,
+      async run(_: undefined, ctx: TaskContext) {
+        await ctx.step("reserve", () => stage.effect("reserve"));
+        await ctx.step("pay", () => stage.world.clock.sleep(30_000, ctx.signal));
+        await ctx.step("ship", () => stage.effect("ship"));
+      },
+    });
+    await deploy([order]);
+    await order.delay(undefined, { id: "a" });
+    await stage.skip("5s");
+    await deploy([order]);
+    await stage.skip("5s");
+    await stage.why("a", "outcome-unknown");
+    await stage.run("etask tasks retry a");
+    expect(stage.effects).toEqual(["reserve", "ship"]);
+    return step("a");
+  },
+  async checkReplaced(stage, step) {
+    const publish = defineTask({
+      name: "publish",
+      atMostOnce: true,
+      unique: { key: "post", replace: true },
+      async run(text: string) {
+        await stage.world.clock.sleep(3_000);
+        stage.effect(text);
+      },
+    });
+    await stage.start([publish]);
+    await publish.delay("draft");
+    await stage.skip("1s");
+    const { id } = await stage.world.drive(publish.delay("edit"));
+    await stage.skip("1m");
+    await stage.run((await stage.finding("replaced-too-late")).command ?? "");
+    expect(stage.effects).toEqual(["draft"]);
+    await stage.run(`etask tasks retry ${id}`);
+    expect(stage.effects).toEqual(["draft", "edit"]);
+    return step();
+  },
+  async useSignalOrStart(stage, step) {
+    const item = defineSignal<string>("item");
+    const cart = defineTask({
+      name: "cart",
+      async run(_: undefined, ctx: TaskContext) {
+        stage.effect(await ctx.waitFor(item));
+        await ctx.sleep("packing", "10s");
+      },
+    });
+    const app = await stage.start([cart]);
+    await cart.delay(undefined, { id: "a" });
+    for (const value of ["read", "lost"]) await app.tasks.signal("a", "item", value);
+    await stage.skip("1m");
+    await stage.why("a", "signals-unread");
+    for (const value of ["first", "second"]) {
+      await stage.world.drive(cart.signalOrStart(undefined, item, value, { id: "b" }));
+    }
+    await stage.skip("1m");
+    expect(stage.effects).toEqual(["read", "first", "second"]);
+    return step();
+  },
+  async correctInputs(stage, step) {
+    const run = (cents: number) => stage.effect(`paid ${cents}`);
+    await stage.start([defineTask({ name: "pay", input: z.number(), run })]);
+    await (await stage.world.app([])).tasks.enqueue("pay", "five", { id: "a" });
+    await stage.skip("5s");
+    await stage.run((await stage.finding("failed")).command ?? "");
+    await stage.follow(await stage.why("a"), CHANGES.retryWithInput("a"), "5");
+    expect(stage.effects).toEqual(["paid 5"]);
+    return step();
+  },
+  async askWhy(stage, step) {
+    const mail = defineTask({
+      name: "mail",
+      run: (code: string) => stage.effect(code, coded(code)),
+    });
+    await stage.start([mail]);
+    const codes = ["EA", "EB", "EC", "ED", "EE", "EF"];
+    for (const id of codes) await mail.delay(id, { id });
+    await stage.skip("5s");
+    await stage.finding("failed", ({ fix }) => fix === undefined);
+    stage.isBroken = false;
+    await stage.run((await stage.why("EF")).command ?? "");
+    expect([await stage.stateOf("EF"), stage.effects.slice(6)]).toEqual(["succeeded", ["EF"]]);
+    return step("Their errors differ");
+  },
+  async checkOutcomes(stage, step) {
+    const pay = payoutOf(stage);
+    await stage.start([pay]);
+    await pay.delay(true, { id: "paid" });
+    await pay.delay(false, { id: "unpaid" });
+    await stage.skip("5s");
+    await stage.finding("failed");
+    stage.isBroken = false;
+    await stage.run("etask tasks resolve paid --result null && etask tasks retry unpaid");
+    expect([await stage.stateOf("paid"), stage.effects]).toEqual(["succeeded", ["paid", "unpaid"]]);
+    return step();
+  },
+  async checkStepOutcomes(stage, step) {
+    const pay = payoutOf(stage);
+    const order = defineTask({
+      name: "order",
+      async run(paysFirst: boolean, ctx: TaskContext) {
+        await ctx.run(pay, paysFirst);
+        await ctx.step("ship", () => stage.effect(`${ctx.id}/ship`));
+      },
+    });
+    await stage.start([order, pay]);
+    await order.delay(true, { id: "a" });
+    await order.delay(false, { id: "b" });
+    await stage.skip("5s");
+    await stage.finding("failed");
+    stage.isBroken = false;
+    await stage.run("etask tasks resolve a --step pay --result null");
+    await stage.run("etask tasks retry b");
+    expect(stage.effects).toEqual(["a/pay", "a/ship", "b/pay", "b/ship"]);
+    return step();
+  },
+};

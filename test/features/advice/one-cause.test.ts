@@ -1,0 +1,55 @@
+/** Failed undos and hooks with one error are one incident. */
+import { expect, test } from "vitest";
+import type { TaskContext } from "../../../src/task/define/context.ts";
+import { defineTask } from "../../../src/task/define/task.ts";
+import { diagnose } from "../../support/diagnose.ts";
+import { coded } from "./cases.ts";
+import { SHOP } from "./deploys.ts";
+import { Stage } from "./stage.ts";
+
+function orderOf(callBank: () => void) {
+  return defineTask({
+    name: "order",
+    queue: SHOP,
+    onFailed: callBank,
+    async run(_: undefined, ctx: TaskContext) {
+      await ctx.step("charge", () => {}, { undo: callBank });
+      await ctx.step("confirm", callBank);
+    },
+  });
+}
+
+test("failed undos have one cause, and follow from the release that fails", async () => {
+  await using stage = new Stage();
+  const { world } = stage;
+  await stage.start([]);
+  const leaks = () => {
+    throw new TypeError("fetch failed", { cause: coded("EMFILE")() });
+  };
+  const releases = [
+    { release: "1.0", queue: "kept", callBank: () => {} },
+    { release: "1.1", queue: SHOP, callBank: leaks },
+  ];
+  for (const { release, queue, callBank } of releases) {
+    const app = await world.app([orderOf(callBank)], { beat: false });
+    await world.drive(app.createWorker({ release, queues: [queue] }).start());
+  }
+  for (let round = 0; round < 12; round += 1) {
+    for (const { queue } of releases) {
+      for (const _ of [1, 2, 3]) await stage.app.tasks.enqueue("order", undefined, { queue });
+    }
+    await stage.skip("30s");
+  }
+
+  const findings = await world.drive(diagnose(world.store, world.clock));
+  const release = findings.find(({ code }) => code === "failures-on-release");
+  const undos = findings.filter(({ code }) => code === "undo-failed");
+  const shared = { cause: "TypeError: fetch failed (EMFILE)", causedBy: release?.key ?? "none" };
+  expect(undos).toMatchObject(Array(6).fill(shared));
+  const { items } = await stage.app.findings.list();
+  const count = items.filter(({ code }) => code === "undo-failed").length;
+  expect(undos[5]?.subject?.count).toBe(count - 5);
+  expect(undos[0]?.command).toBe(`etask tasks retry ${undos[0]?.task}`);
+  expect(undos[0]?.message).not.toContain("Fix the cause");
+  expect(findings.find(({ code }) => code === "hook-failed")).toMatchObject(shared);
+});

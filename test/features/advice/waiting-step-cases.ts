@@ -1,0 +1,139 @@
+/** Advice in words about tasks that wait or hang. Some extend the case of their command. */
+import { expect } from "vitest";
+import { CHANGES } from "../../../src/broker/why/changes.ts";
+import type { TaskContext } from "../../../src/task/define/context.ts";
+import { defineSignal } from "../../../src/task/define/signal.ts";
+import { defineTask } from "../../../src/task/define/task.ts";
+import { coded } from "./cases.ts";
+import { SHOP, startDeploys } from "./deploys.ts";
+import { OPERATING } from "./operating-cases.ts";
+import type { Stage } from "./stage.ts";
+import type { TaskStepCases } from "./task-step-cases.ts";
+import { WAITING } from "./waiting-cases.ts";
+
+/** Runs the case of a command whose name starts with `incident`. */
+async function followCommand(stage: Stage, name: keyof typeof WAITING, incident = "") {
+  const found = Object.entries(WAITING[name]).find(([each]) => each.startsWith(incident));
+  await found?.[1](stage, CHANGES[name] as never);
+}
+
+export const WAITING_STEPS: TaskStepCases<
+  | "awaitRetries"
+  | "retryStepNow"
+  | "raiseBudget"
+  | "endDeadlock"
+  | "restartHungWorker"
+  | "skipUndos"
+  | "correctClock"
+  | "cancelHolder"
+  | "cancelHung"
+  | "cancelSnoozing"
+  | "checkSender"
+  | "correctSignalName"
+  | "removeObstacle"
+> = {
+  retryStepNow: (stage, step) => followCommand(stage, "retryStepsNow").then(step),
+  raiseBudget: (stage, step) => followCommand(stage, "raiseBudget").then(step),
+  endDeadlock: (stage, step) => followCommand(stage, "raiseDeadlockedLimit").then(step),
+  checkSender: (stage, step) => followCommand(stage, "sendSignal").then(step),
+  async cancelHolder(stage, step) {
+    await followCommand(stage, "cancelOverdue", "a handler that hangs with the only permit");
+    return step("hang");
+  },
+  async cancelHung(stage, step) {
+    await followCommand(stage, "cancelOverdue", "a handler that hangs beside");
+    return step();
+  },
+  async cancelSnoozing(stage, step) {
+    await followCommand(stage, "cancelOverdue", "a task that snoozes");
+    return step();
+  },
+  async correctClock(stage, step) {
+    await Object.values(OPERATING.correctDelay)[0]?.(stage, CHANGES.correctDelay);
+    return step("reschedule it");
+  },
+
+  async awaitRetries(stage, step) {
+    const retry = { attempts: 10, delay: "20s" } as const;
+    const mail = defineTask({
+      name: "mail",
+      retry,
+      run: () => stage.effect("try", coded("EDOWN")),
+    });
+    await stage.start([mail]);
+    await mail.delay(undefined, { id: "a" });
+    await stage.skip("90s");
+    await stage.finding("retry-later");
+    stage.isBroken = false;
+    await stage.skip("10m");
+    expect(await stage.stateOf("a")).toBe("succeeded");
+    return step();
+  },
+  async restartHungWorker(stage, step) {
+    const deploy = await startDeploys(stage);
+    const job = defineTask({
+      name: "job",
+      queue: SHOP,
+      timeout: "5s",
+      limit: { running: 1 },
+      run: (how: string) => (how === "hang" ? new Promise<void>(() => {}) : stage.effect(how)),
+    });
+    await deploy([job]);
+    await job.delay("hang");
+    await job.delay("next", { id: "next" });
+    await stage.skip("2m");
+    await stage.finding("limit");
+    await deploy([job]);
+    await stage.skip("1m");
+    expect(stage.effects).toEqual(["next"]);
+    return step();
+  },
+  async skipUndos(stage, step) {
+    const deploy = await startDeploys(stage);
+    const order = defineTask({
+      name: "order",
+      queue: SHOP,
+      async run(_: undefined, ctx: TaskContext) {
+        await ctx.step("charge", () => {}, { undo: () => stage.effect("refund") });
+        await ctx.sleep("packing", "1d");
+      },
+    });
+    await deploy([order]);
+    await order.delay(undefined, { id: "a" });
+    await stage.skip("5s");
+    await deploy([defineTask({ name: "other", queue: SHOP, run: () => {} })]);
+    await stage.why("a", "undo");
+    await stage.run("etask tasks cancel a --no-undo");
+    expect([await stage.stateOf("a"), stage.effects]).toEqual(["cancelled", []]);
+    return step("a");
+  },
+  async correctSignalName(stage, step) {
+    const paid = defineSignal<string>("paid");
+    const order = defineTask({
+      name: "order",
+      async run(_: undefined, ctx: TaskContext) {
+        stage.effect(await ctx.waitFor(paid, { warnAfter: "1m" }));
+      },
+    });
+    const app = await stage.start([order]);
+    for (const id of ["a", "b", "unpaid"]) await order.delay(undefined, { id });
+    for (const id of ["a", "b"]) await app.tasks.signal(id, "payment", id);
+    await stage.skip("3m");
+    const finding = await stage.finding("signal-overdue");
+    expect(finding.cause).toMatch(/"paid" has not arrived.* unread signals named "payment"$/);
+    expect(finding.commandTemplate).toMatch(/^etask tasks signal [ab] paid --value JSON$/);
+    for (const id of ["a", "b"]) await stage.run(`etask tasks signal ${id} paid --value '"${id}"'`);
+    expect([stage.effects, await stage.stateOf("unpaid")]).toEqual([["a", "b"], "scheduled"]);
+    return step("paid");
+  },
+  async removeObstacle(stage, step) {
+    const job = defineTask({ name: "job", warnAfter: "5s", run: () => stage.effect("ran") });
+    const app = await stage.start([job]);
+    await app.queues.pause("default");
+    await job.delay(undefined);
+    await stage.skip("10s");
+    await stage.follow(await stage.finding("task-late"), CHANGES.resumeQueue("default"));
+    expect(stage.effects).toEqual(["ran"]);
+    return step();
+  },
+};
