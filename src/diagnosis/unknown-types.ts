@@ -11,6 +11,7 @@ import { groupBy } from "../base/collections/group-by.ts";
 import { counted } from "../base/text/counted.ts";
 import { shellOption } from "../base/text/shell-word.ts";
 import { canRun } from "../base/values/canvas-names.ts";
+import { OPERATING_STEPS } from "../broker/why/operating-steps.ts";
 import { GRACE_MS } from "../broker/why/rules.ts";
 import { TASK_STEPS } from "../broker/why/task-steps.ts";
 import { readBounded } from "../store/bounded-reads.ts";
@@ -23,7 +24,6 @@ import type { StoredTask } from "../task/read/task-reader.ts";
 import { positionOf } from "../task/records/position.ts";
 import type { DueRecord } from "../task/records/records.ts";
 import { advise, type CheckContext, type Finding, INTERNAL, warning } from "./finding.ts";
-import { adviceOfReason } from "./reason-advice.ts";
 
 /** Most suspect tasks that are read, in a full diagnosis and in the smaller periodic one. */
 const READS_MAX = { full: 200, small: 20 };
@@ -69,7 +69,9 @@ function findingOf(ofType: readonly Unrunnable[], more: boolean): Finding | unde
     `no worker on queue ${queue} ${isUnknown ? "knows" : "can run"} the task type ${name}, so ` +
     `${more ? "at least " : ""}${counted(ofType.length, noun)} will not run when due`;
   const list = `etask tasks list ${shellOption("--name", name)} --state scheduled` as const;
-  const advice = isUnknown ? advise(TASK_STEPS.addType(), list) : adviceOfReason(missing);
+  const advice = isUnknown
+    ? advise(TASK_STEPS.addType(), list)
+    : advise(OPERATING_STEPS.startWorker(), missing);
   const finding = warning("cannot-resume", { headline, ...cause, subject }, advice);
   const key = `cannot-resume ${name}`;
   return { ...finding, [INTERNAL]: { traits: [`type ${name}`] }, key, task: task.id, queue };

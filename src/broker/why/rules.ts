@@ -23,14 +23,6 @@ export const LIMITED_MS = 3_600_000;
 /** If the same tasks have occupied all slots for this long, they may count as stalled. */
 export const STALL_MS = 45_000;
 
-/** A caution for any advice to restart a worker. */
-export const RESTART_CAUTION =
-  "a restart interrupts its other tasks if they outlast its drain time";
-/** The advice to restart a Beat, with a caution, because a Beat mostly runs in a worker. */
-export const BEAT_RESTART: string =
-  "restart it, but only while the store takes writes: if it runs in a worker, that loses the " +
-  "results it holds, and its running tasks may be interrupted";
-
 /** When and how tasks with the same reason are reported. */
 export interface Rule {
   /** The check of `etask doctor` that reports them. */
