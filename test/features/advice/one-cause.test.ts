@@ -4,7 +4,7 @@ import type { TaskContext } from "../../../src/task/define/context.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { diagnose } from "../../support/diagnose.ts";
 import { coded } from "./cases.ts";
-import { SHOP } from "./deploys.ts";
+import { SHOP, UNRELATED } from "./deploys.ts";
 import { Stage } from "./stage.ts";
 
 function orderOf(callBank: () => void) {
@@ -22,7 +22,7 @@ function orderOf(callBank: () => void) {
 test("failed undos have one cause, and follow from the release that fails", async () => {
   await using stage = new Stage();
   const { world } = stage;
-  await stage.start([]);
+  await stage.start([UNRELATED]);
   const leaks = () => {
     throw new TypeError("fetch failed", { cause: coded("EMFILE")() });
   };

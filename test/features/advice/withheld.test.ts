@@ -30,7 +30,7 @@ test.each([
   await stage.start([payout]);
   for (const atMostOnce of guarded) await payout.delay(undefined, { atMostOnce });
   expect(await effectsOfFollowing(stage)).toEqual([]);
-  expect(stage.posts[0]).toMatch(/may have done their work\. Resolve/);
+  expect(stage.posts[0]).toMatch(/Resolve those .*may have done their work/s);
   expect(stage.posts.join()).not.toContain("etask tasks retry");
 });
 
