@@ -1,6 +1,7 @@
 import { spawnSync } from "node:child_process";
 import { expect, test } from "vitest";
 import { createApp } from "../../../src/app/app.ts";
+import { defineTask } from "../../../src/task/define/task.ts";
 import { missingHookWrite } from "../../../src/task/indexes/lasting-findings.ts";
 import { readTask, type StoredTask } from "../../../src/task/read/task-reader.ts";
 import { defineFailingRefund } from "../../support/failed-refund.ts";
@@ -52,4 +53,22 @@ test("findings: a worker is reported while its event loop is blocked", SLOW, asy
   expect(said).toContain(blocked);
   const doctor = async () => (await sandbox.etask("doctor")).stdout;
   await expect.poll(doctor, { interval: 500 }).not.toContain(blocked);
+});
+
+test("doctor: a caution has a line of its own, before the step and its command", SLOW, async () => {
+  await using sandbox = await makeSandbox();
+  const order = defineTask({
+    name: "order",
+    retry: { attempts: 1 },
+    onFailed: () => {},
+    async run(_: undefined, ctx) {
+      await ctx.step("charge", () => 1, { undo: () => Promise.reject(new Error("blocked")) });
+      throw new Error("out of stock");
+    },
+  });
+  await using app = await createApp({ store: sandbox.store, tasks: [order], logger: false });
+  await app.createWorker().start();
+  await (await order.delay(undefined, { id: "o" })).settle();
+  const { stdout } = await sandbox.etask("doctor");
+  expect(stdout).toMatch(/^ +Caution: .*onFailed.*\n +Fix the cause[^.]*: etask tasks retry o$/m);
 });
