@@ -123,7 +123,7 @@ function findingOf({ now, see }: CheckContext, found: StoredFinding): Finding {
     since: new Date(at),
     queue,
     dismiss: id,
-    [INTERNAL]: { failure: task?.state?.error, traits },
+    [INTERNAL]: { failure: task?.state?.error, traits, types: [name] },
     ...(task && { task: id }),
   };
 }

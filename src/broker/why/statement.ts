@@ -5,7 +5,7 @@
 
 import { ERROR_CODES } from "../../base/errors.ts";
 import { shortened } from "../../base/text/printable.ts";
-import { failureCode, failureText, type TaskFailure } from "../../task/failure.ts";
+import { failureCode, failureText, insideSteps, type TaskFailure } from "../../task/failure.ts";
 
 const CAUSE_LENGTH_MAX = 300;
 const ETASK_ERROR_CODES = new Set<string | undefined>(ERROR_CODES);
@@ -62,9 +62,9 @@ export function causeLine(error: TaskFailure): string {
   const { code, cause } = error;
   if (code === "UNDO_FAILED" && cause) return causeLine(cause);
   if (code === "STEP_FAILED" && cause) {
-    // Redaction empties the inner message, and leaves the step's name in the outer one.
-    const step = cause.message || !error.message ? "" : `${error.message}: `;
-    return `${step}${causeLine(cause)}`;
+    // Redaction leaves the path of steps in the outer message, before any codes.
+    const [path] = /^step [^,]+/.exec(error.message) ?? [];
+    return path ? `${path}: ${causeLine(insideSteps(cause))}` : causeLine(cause);
   }
   const fixed = CAUSE_OF_CODE.get(code);
   if (fixed) return fixed;

@@ -236,7 +236,7 @@ test.each(TYPES)("an AggregateError is told by its errors: %s", async (name) => 
   await using world = createWorld();
   const { app, posts, fail, findings } = await setup(world);
   await fail(name, "any", 1);
-  expect(posts.join()).toContain("AggregateError (ETIMEDOUT)");
+  expect(posts.join()).toContain("AggregateError: ETIMEDOUT");
   expect(posts.join()).not.toContain("secret");
   const [letter] = (await app.tasks.failed()).items;
   const [why] = (await app.tasks.why(letter?.id ?? "")).reasons;

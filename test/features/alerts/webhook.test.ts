@@ -220,7 +220,7 @@ test("a post names the inner step and the system's error, but no other words", a
   await rollout.delay(undefined);
   await s.pass(40);
   const text = s.hook.posts.map((post) => post.text).join();
-  expect(text).toContain("step rack/renew/check, ENOSPC");
+  expect(text).toContain("step rack/renew/check: Error: ENOSPC");
   expect(text).not.toContain("SECRET");
 });
 
