@@ -16,6 +16,7 @@ import { boundedStatement, partsOf, type Texts } from "./texts.ts";
 
 const NOTHING_LEFT = "No such task is left waiting, paused or failed";
 const OTHER_OPEN = "Another alert about such tasks is still open";
+const APART = "Apart from these: ";
 
 /** The texts of a last post, and the leftover tasks that have yet to be added to them. */
 interface LastPost extends Texts {
@@ -68,11 +69,12 @@ function withTexts(
   lastPosts: ReadonlyMap<string, LastPost>,
 ): LedgerEntry[] {
   const named = new Set<string>();
+  const factOf = ({ text }: Leftover) => text.replace(APART, "");
   return alerts.map((alert) => {
     const post = lastPosts.get(alert.id);
     if (!post) return alert;
-    const leftovers = post.leftovers.filter(({ text }) => !named.has(text));
-    for (const { text } of leftovers) named.add(text);
+    const leftovers = post.leftovers.filter((group) => !named.has(factOf(group)));
+    for (const group of leftovers) named.add(factOf(group));
     return { ...alert, ...withLeftovers(post, leftovers) };
   });
 }
@@ -92,7 +94,7 @@ async function incidentPost(
   const hasOwnTasks = texts.advice !== "";
   const otherGroups = groups.flatMap((group) => {
     if (group.kind !== state) return group;
-    return hasOwnTasks ? [] : { ...group, text: `Apart from these: ${group.text}` };
+    return hasOwnTasks ? [] : { ...group, text: APART + group.text };
   });
   return { ...texts, leftovers: otherGroups };
 }

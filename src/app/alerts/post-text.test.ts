@@ -57,6 +57,7 @@ test("alike findings share a paragraph, beneath the finding that explains them",
     "        Also: task b could not be undone; task c could not be undone; and others (5 tasks in all)",
     "        For the first only, run: etask tasks retry a",
     "        To list them all, run: etask findings list",
+    "        For the commands of the others, run: etask doctor",
     expect.stringMatching(/^ERROR undo-failed: task other .*EPIPE/),
     "    Run: etask tasks retry other",
   ]);

@@ -29,6 +29,7 @@ const NESTED_MAX = 5;
 const ALSO_MAX = 2;
 /** Chat services cut or refuse a long text, so paragraphs beyond this size are only counted. */
 const POST_BYTES_MAX = 16_000;
+const DOCTOR = "etask doctor";
 /** The codes whose tasks `etask findings list` shows. */
 const LASTING_CODES = [
   "undo-failed",
@@ -69,7 +70,7 @@ export function alertOf(
   }
   if (unlisted.size > 0) {
     const kinds = new Set([...unlisted].map(({ status, code }) => `${status} ${code}`));
-    lines.push(`And ${unlisted.size} more (${[...kinds].join(", ")})`, "    Run: etask doctor");
+    lines.push(`And ${unlisted.size} more (${[...kinds].join(", ")})`, `    Run: ${DOCTOR}`);
   }
   const text = [title, ...lines]
     .map((line) => printable(line))
@@ -146,6 +147,7 @@ function linesOf(
     caution,
     command && (isFirstOnly ? forFirstOnly(command) : command),
     list && !command.endsWith(list) && `To list them all, run: ${list}`,
+    isFirstOnly && list !== DOCTOR && `For the commands of the others, run: ${DOCTOR}`,
   ];
   const [prefix, indent] = isConsequence ? ["    ↳ ", "        "] : ["", "    "];
   return [
@@ -193,10 +195,10 @@ function listCommand(alike: Alike): string {
   if (LASTING_CODES.includes(code)) return "etask findings list";
   const typesOfEach = alike.map((alert) => alert.incident?.filter.name ?? alert.affected?.types);
   const types = new Set(typesOfEach.flatMap((each) => each ?? []));
-  if (typesOfEach.includes(undefined) || types.size > TYPES_MAX) return "etask doctor";
+  if (typesOfEach.includes(undefined) || types.size > TYPES_MAX) return DOCTOR;
   const list = ["etask tasks list", ...[...types].map((name) => shellOption("--name", name))];
   if (SCHEDULED_CODES.includes(code)) return [...list, "--state scheduled"].join(" ");
-  if (!incident) return "etask doctor";
+  if (!incident) return DOCTOR;
   const [since] = alike.flatMap((alert) => alert.incident?.filter.since ?? []).sort();
   return [...list, `--state ${incident.filter.state ?? "failed"} --since ${since}`].join(" ");
 }
