@@ -13,6 +13,7 @@ import { TASK_STEPS } from "../broker/why/task-steps.ts";
 import { insideSteps, isOutcomeUnknown, type TaskFailure } from "../task/failure.ts";
 import { findingsIn, type StoredFinding } from "../task/indexes/lasting-findings.ts";
 import { findingRange } from "../task/keys/diagnosis-keys.ts";
+import { taskNameOfHook } from "../task/keys/hook-names.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 import { viewOf } from "../task/read/view.ts";
 import { advise, type CheckContext, error, type Finding, INTERNAL } from "./finding.ts";
@@ -115,7 +116,11 @@ function findingOf({ now, see }: CheckContext, found: StoredFinding): Finding {
   const help = task
     ? advise(step(task), remedy(id))
     : advise(TASK_STEPS.finishByHand(ifRemoved), CHANGES.dismissFinding(id));
-  const traits = view ? failureTraits([{ ...view, error: insideUndo(view.error) }]) : [];
+  // A hook is part of its task's code, so it counts as that type.
+  const type = taskNameOfHook(name) ?? name;
+  const traits = view
+    ? failureTraits([{ ...view, name: type, error: insideUndo(view.error) }])
+    : [];
   return {
     ...error(code, statement, help),
     message: `${statement.headline}. ${end}${failure ? `: ${errorText(failure)}` : ""}`,

@@ -1,3 +1,4 @@
+import { expect } from "vitest";
 import type { Clock } from "../../src/base/time/clock.ts";
 import { whileAvailable } from "../../src/diagnosis/availability.ts";
 import {
@@ -10,6 +11,7 @@ import type { Finding } from "../../src/diagnosis/finding.ts";
 import { checkServers } from "../../src/diagnosis/servers.ts";
 import { checkSpace } from "../../src/diagnosis/space.ts";
 import type { Store } from "../../src/store/store.ts";
+import { faultsOfParts } from "./finding-parts.ts";
 
 /** What a round of the periodic diagnosis finds, without its budget and its brief samples. */
 export async function diagnose(
@@ -22,5 +24,7 @@ export async function diagnose(
     const servers = await checkServers(store, clock);
     return problemsIn([...servers, ...work, ...(await checkSpace(store, clock.now()))]);
   };
-  return orOutage(store, clock, whileAvailable(store, clock, checks()));
+  const findings = await orOutage(store, clock, whileAvailable(store, clock, checks()));
+  expect(findings.flatMap(faultsOfParts)).toEqual([]);
+  return findings;
 }

@@ -9,21 +9,26 @@ import { type NextStep, nextStep } from "./next-step.ts";
 const CHECK_EACH = ". Check each of these:";
 const RETRY_OR_RESOLVE = "Retry only if it had no effect; otherwise resolve it";
 
+/** A guard sends every workflow without its mark down the old path, as a rollback does. */
+function newPathCaution(isStrict: boolean): string {
+  return `${rollbackText(isStrict)}, and so would a guard with ctx.since until those have ended`;
+}
+
 /** The next steps for the reasons of `why`, and for the findings about tasks. */
 export const TASK_STEPS = {
   // A workflow is paused.
   renameStep: (step: string, isStrict: boolean): NextStep =>
-    nextStep(renameText(step), { caution: rollbackText(isStrict) }),
+    nextStep(renameText(step), { caution: newPathCaution(isStrict) }),
   guardChange: (isStrict: boolean): NextStep =>
-    nextStep(GUARD_TEXT, { caution: rollbackText(isStrict) }),
+    nextStep(GUARD_TEXT, { caution: newPathCaution(isStrict) }),
   /** For a divergence of which nothing more is recorded. */
   fitHistory: (isStrict: boolean): NextStep =>
     nextStep("Deploy a fix, with formerly if a step was renamed, or else with ctx.since", {
-      caution: rollbackText(isStrict),
+      caution: newPathCaution(isStrict),
     }),
   keepOldStep: (isStrict: boolean): NextStep =>
     nextStep("Deploy code that keeps the old step for older workflows with ctx.since", {
-      caution: rollbackText(isStrict),
+      caution: newPathCaution(isStrict),
     }),
   restorePath: (): NextStep => nextStep("Start a worker whose code has that path"),
   fixReplay: (): NextStep =>

@@ -204,7 +204,8 @@ export const ENDED_STEPS: TaskStepCases<
     const cart = defineTask({
       name: "cart",
       async run(_: undefined, ctx: TaskContext) {
-        stage.effect(await ctx.waitFor(item));
+        const value = await ctx.waitFor(item);
+        await ctx.step("add", () => stage.effect(value));
         await ctx.sleep("packing", "10s");
       },
     });

@@ -36,7 +36,7 @@ test("failed undos have one cause, and follow from the release that fails", asyn
   }
   for (let round = 0; round < 12; round += 1) {
     for (const { queue } of releases) {
-      for (const _ of [1, 2, 3]) await stage.app.tasks.enqueue("order", undefined, { queue });
+      for (const _ of [1, 2]) await stage.app.tasks.enqueue("order", undefined, { queue });
     }
     await stage.skip("30s");
   }

@@ -20,9 +20,10 @@ function openAhead({ world }: Stage) {
   return world.app([], { clock: createWrongClock(world.clock, 3 * 86_400_000), beat: false });
 }
 
-async function writtenAhead({ world }: Stage) {
+async function writtenAhead({ world, seen }: Stage) {
   const [finding, ...others] = await checkWrittenAhead(world.store, [], world.clock.now());
   expect(others).toEqual([]);
+  seen.push(finding ?? {});
   return finding ?? {};
 }
 

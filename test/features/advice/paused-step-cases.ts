@@ -20,7 +20,7 @@ const OLD_NAME = "charge-".repeat(14);
 const charges: Payment = (ctx, charge) => ctx.step(OLD_NAME, charge);
 const renamed: Payment = (ctx, charge) => ctx.step("pay", charge);
 const withFormerly: Payment = (ctx, charge) => ctx.step("pay", charge, { formerly: [OLD_NAME] });
-const sleeps: Payment = (ctx) => ctx.sleep(OLD_NAME, "1s");
+const sleeps: Payment = (ctx) => ctx.sleep(OLD_NAME, "15s");
 const guarded =
   (old: Payment, changed: Payment): Payment =>
   async (ctx, charge) =>
@@ -37,11 +37,17 @@ function orderOf(stage: Stage, pay: Payment) {
   });
 }
 
-/** A deploy pauses order `a`, and starts order `b`. The fix must finish both, and charge each once. */
+interface FixOptions {
+  readonly whilePaused?: () => Promise<unknown>;
+  /** Follows the caution about a guard. */
+  readonly waitsForNewOrder?: boolean;
+}
+
+/** A deploy pauses order `a`, and starts `b`. The fix must finish both, and charge neither twice. */
 async function fixDeploy(
   stage: Stage,
   [first, broken, fixed]: readonly [Payment, Payment, Payment],
-  whilePaused?: () => Promise<unknown>,
+  { whilePaused, waitsForNewOrder }: FixOptions = {},
 ) {
   const deploy = await startDeploys(stage);
   const enqueue = (id: string) => stage.app.tasks.enqueue("order", undefined, { id, queue: SHOP });
@@ -53,7 +59,7 @@ async function fixDeploy(
   const finding = await stage.finding("replay-failed");
   await whilePaused?.();
   await enqueue("b");
-  await stage.skip("5s");
+  await stage.skip(waitsForNewOrder ? "1m" : "5s");
   await deploy([orderOf(stage, fixed)]);
   await stage.skip("2m");
   expect([await stage.stateOf("a"), await stage.stateOf("b")]).toEqual(["succeeded", "succeeded"]);
@@ -81,21 +87,22 @@ export const PAUSED_STEPS: TaskStepCases<
     return step(OLD_NAME, true);
   },
   async guardChange(stage, step) {
-    await fixDeploy(stage, [sleeps, renamed, guarded(sleeps, renamed)]);
+    await fixDeploy(stage, [sleeps, renamed, guarded(sleeps, renamed)], { waitsForNewOrder: true });
     return step(true);
   },
   async fitHistory(stage, step) {
-    await fixDeploy(stage, [charges, renamed, withFormerly], async () => {
+    const whilePaused = async () => {
       // 0.7.0 recorded nothing about a divergence.
       await stage.world.store.commit([
         { guards: [], writes: [del(stepKey("a", HISTORY_NOTES_KEY))] },
       ]);
       await stage.why("a");
-    });
+    };
+    await fixDeploy(stage, [charges, renamed, withFormerly], { whilePaused });
     return step(true);
   },
   async keepOldStep(stage, step) {
-    await fixDeploy(stage, [charges, sleeps, guarded(charges, sleeps)]);
+    await fixDeploy(stage, [charges, sleeps, guarded(charges, sleeps)], { waitsForNewOrder: true });
     return step(true);
   },
   async restorePath(stage, step) {

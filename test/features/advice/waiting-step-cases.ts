@@ -1,5 +1,7 @@
 /** Advice in words about tasks that wait or hang. Some extend the case of their command. */
+
 import { expect } from "vitest";
+import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { CHANGES } from "../../../src/broker/why/changes.ts";
 import type { TaskContext } from "../../../src/task/define/context.ts";
 import { defineSignal } from "../../../src/task/define/signal.ts";
@@ -71,12 +73,14 @@ export const WAITING_STEPS: TaskStepCases<
   },
   async restartHungWorker(stage, step) {
     const deploy = await startDeploys(stage);
+    // The handler ignores its signal, and ends only with its process.
+    const exit = createDeferred<void>();
     const job = defineTask({
       name: "job",
       queue: SHOP,
       timeout: "5s",
       limit: { running: 1 },
-      run: (how: string) => (how === "hang" ? new Promise<void>(() => {}) : stage.effect(how)),
+      run: (how: string) => (how === "hang" ? exit.promise : stage.effect(how)),
     });
     await deploy([job]);
     await job.delay("hang");
@@ -84,6 +88,7 @@ export const WAITING_STEPS: TaskStepCases<
     await stage.skip("2m");
     await stage.finding("limit");
     await deploy([job]);
+    exit.resolve();
     await stage.skip("1m");
     expect(stage.effects).toEqual(["next"]);
     return step();

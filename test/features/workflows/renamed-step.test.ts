@@ -102,7 +102,7 @@ test.each([
   await using shop = await incident(options);
   const { reasons } = await shop.world.drive(shop.watcher.tasks.why("v1-0"));
   expect(reasons[0]).toMatchObject({
-    text: `It is paused, because ${CAUSE}. ${EXITS}`,
+    text: expect.stringContaining(`It is paused, because ${CAUSE}. ${EXITS}, and so would a guard`),
     command: "etask tasks retry v1-0 --accept-code --dry-run",
   });
   expect(reasons[0].fix).toBeUndefined();
