@@ -24,7 +24,7 @@ import {
 } from "../broker/why/reason.ts";
 import { GRACE_MS, ruleOf } from "../broker/why/rules.ts";
 import type { ProblemStatement, ProblemSubject } from "../broker/why/statement.ts";
-import { pausedForKey, whyPaused } from "../broker/why/why-paused.ts";
+import { pausedForKey, whyPaused, withCauseOfPause } from "../broker/why/why-paused.ts";
 import { type HeldWork, mergeHeld } from "../broker/why/why-queue.ts";
 import { BLOCKED, unstartedText } from "../broker/why/why-scheduled.ts";
 import { listAll } from "../coordination/follower.ts";
@@ -322,7 +322,7 @@ function pausedGroups({ store, now, see }: CheckContext, page: RetryingPage): Pr
   return mapConcurrent([...alike.values()], async (ofType) => {
     const { task, view, since } = ofType.reduce((a, b) => (b.since < a.since ? b : a));
     const { name } = view;
-    const reason = await whyPaused(store, now, task, see(view));
+    const reason = withCauseOfPause(await whyPaused(store, now, task, see(view)));
     const count = sizeOfGroup(page, name, ofType.length);
     const group = { count, atLeast: more, names: [name], subject: name };
     return { ...group, first: view.id, since: new Date(since), reason };

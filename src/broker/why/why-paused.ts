@@ -18,6 +18,15 @@ import type { NextStep } from "./next-step.ts";
 import { because, type WhyReason, withDetails, withError, withStep } from "./reason.ts";
 import { TASK_STEPS } from "./task-steps.ts";
 
+const PAUSED = "It is paused, because ";
+
+/** Gives the reason of a divergence a `cause` that all workflows with that divergence share. */
+export function withCauseOfPause(reason: WhyReason): WhyReason {
+  if (reason.code !== "replay-failed" || reason.cause || !reason.headline) return reason;
+  const cause = reason.headline.replace(PAUSED, "");
+  return { ...reason, cause: `${cause.charAt(0).toUpperCase()}${cause.slice(1)}` };
+}
+
 /** Whether a paused task waits for the encryption key of its data. */
 export function pausedForKey({ error }: TaskView): boolean {
   return error?.code === "DECODE_FAILED";
@@ -43,11 +52,8 @@ export async function whyPaused(
   }
   if (view.error?.code === "REPLAY_DIVERGED") {
     const { departure, step, remedy = show } = await explainDivergence(store, task);
-    const cause = `${codeOf(task)} ${departure}`;
-    const reason = because("replay-failed", `It is paused, because ${cause}`, remedy);
-    const headline = "It is paused until the workflow's code is fixed";
     return withStep(
-      { ...reason, headline, cause: cause.charAt(0).toUpperCase() + cause.slice(1) },
+      because("replay-failed", `${PAUSED}${codeOf(task)} ${departure}`, remedy),
       step,
     );
   }

@@ -34,9 +34,10 @@ test("failed undos have one cause, and follow from the release that fails", asyn
     const app = await world.app([orderOf(callBank)], { beat: false });
     await world.drive(app.createWorker({ release, queues: [queue] }).start());
   }
-  for (let round = 0; round < 12; round += 1) {
+  for (let round = 0; round < 20; round += 1) {
     for (const { queue } of releases) {
-      for (const _ of [1, 2]) await stage.app.tasks.enqueue("order", undefined, { queue });
+      for (const _ of round < 2 ? [1, 2, 3, 4] : [1])
+        await stage.app.tasks.enqueue("order", undefined, { queue });
     }
     await stage.skip("30s");
   }

@@ -20,7 +20,7 @@ const OLD_NAME = "charge-".repeat(14);
 const charges: Payment = (ctx, charge) => ctx.step(OLD_NAME, charge);
 const renamed: Payment = (ctx, charge) => ctx.step("pay", charge);
 const withFormerly: Payment = (ctx, charge) => ctx.step("pay", charge, { formerly: [OLD_NAME] });
-const sleeps: Payment = (ctx) => ctx.sleep(OLD_NAME, "15s");
+const sleeps: Payment = (ctx) => ctx.sleep(OLD_NAME, "1s");
 const guarded =
   (old: Payment, changed: Payment): Payment =>
   async (ctx, charge) =>
@@ -87,7 +87,13 @@ export const PAUSED_STEPS: TaskStepCases<
     return step(OLD_NAME, true);
   },
   async guardChange(stage, step) {
-    await fixDeploy(stage, [sleeps, renamed, guarded(sleeps, renamed)], { waitsForNewOrder: true });
+    // A repeated name cannot have `formerly`.
+    const repeats: Payment = async (ctx, charge) => {
+      await charges(ctx, charge);
+      await charges(ctx, () => {});
+    };
+    const versions = [repeats, renamed, guarded(repeats, renamed)] as const;
+    await fixDeploy(stage, versions, { waitsForNewOrder: true });
     return step(true);
   },
   async fitHistory(stage, step) {

@@ -204,7 +204,8 @@ test("advice: a cancel that would undo other tenants' steps says so, and is not 
   await expect(app.tasks.remove("m")).rejects.toThrow(/once they have ended.*undo the finished/);
   expect(await diagnose(app.store, world.clock)).toMatchObject([
     {
-      message: expect.stringMatching(/fails workflow m.*undoes its finished steps/),
+      message: expect.stringContaining("fails workflow m"),
+      caution: expect.stringContaining("undoes its finished steps"),
       command: "etask tasks tree m",
     },
   ]);
