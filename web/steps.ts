@@ -1,9 +1,11 @@
 /** The steps of a task as displayed: name, state, start and end. */
-import { signal } from "@preact/signals";
+import { signal, untracked } from "@preact/signals";
 import { mapTaskName } from "../src/base/text/numbered-names.ts";
 import type { TaskState, TreeBranch, TreeStep, TreeTry } from "../src/client/index.ts";
+import { present } from "./parts/time.tsx";
 import { lookOf, shownStateOf } from "./shown-state.ts";
 import { route } from "./state.ts";
+import { type Mark, markOf } from "./step-marks.ts";
 
 /** A step, or one of several tasks that form a step. */
 export interface Part {
@@ -18,6 +20,7 @@ export interface Part {
   /** Determines its shape and colour; the word is always shown, too. */
   readonly state: TaskState;
   readonly word: string;
+  readonly mark?: Mark | undefined;
   readonly from: number;
   /** Identifies it within the whole tree. */
   readonly ref: string;
@@ -45,6 +48,7 @@ export function partOf({ task, steps, unread }: TreeBranch, name = task.id, isIt
   const { id, state, tries = [], createdAt, startedAt, finishedAt, error } = task;
   const look = lookOf(shownStateOf(task));
   const word = task.waitsForNode && !isItem ? "waiting" : look.word;
+  const undos = new Map(steps.map((step) => [step.undoes, step]));
   return {
     ...{ id, name, kind: "task", many: undefined, unread, tries, ref: id },
     nodes: task.nodes ?? task.waitsForNode,
@@ -56,7 +60,10 @@ export function partOf({ task, steps, unread }: TreeBranch, name = task.id, isIt
     started: startedAt ? Date.parse(startedAt) : undefined,
     to: finishedAt ? Date.parse(finishedAt) : undefined,
     error: state === "succeeded" ? undefined : error,
-    parts: steps.map((step) => stepOf(step, task)),
+    parts: steps.map((step) => ({
+      ...stepOf(step, task),
+      mark: markOf(step, undos.get(step.name)),
+    })),
   };
 }
 
@@ -68,33 +75,47 @@ function stepOf(step: TreeStep, parent: TreeBranch["task"]): Part {
 }
 
 function ownPartOf(step: TreeStep, parent: TreeBranch["task"]): Part {
-  const { name, kind, at, endedAt, error, counts, tasks, tries = [] } = step;
+  const { name, kind, at, error, counts, tasks, tries = [] } = step;
   const [only] = tasks;
   if (kind === "task" && only) return partOf(only, name);
-  // A step that the handler does not await ends with the handler.
-  const end = endedAt ?? parent.finishedAt;
+  const to = endOf(step, parent);
   // The ids of its tasks have a form of the name that is fit for them.
   const prefix = only ? only.task.id.replace(/\d+$/, "") : `${parent.id}/${name}.`;
   return {
     ...{ name, kind, error, id: undefined, queued: undefined, unread: [], tries },
     ref: `${parent.id}#${name}#${at}`,
     started: Date.parse(at),
-    ...howIs(step, parent),
+    ...howIs(step, parent, to),
     from: Date.parse(at),
-    to: end ? Date.parse(end) : undefined,
+    to,
     many: kind === "tasks" ? { counts: step.shownCounts ?? counts, prefix } : undefined,
     parts: tasks.map((each) => partOf(each, mapTaskName(name, each.task.id), true)),
   };
 }
 
+function endOf(
+  { kind, at, endedAt, until }: TreeStep,
+  parent: TreeBranch["task"],
+): number | undefined {
+  // A step that the handler does not await ends with the handler.
+  const recorded = endedAt ?? parent.finishedAt;
+  const end = recorded ? Date.parse(recorded) : undefined;
+  if (kind !== "time" || until === undefined) return end;
+  // A sleep is over at its time, although a paused workflow records that much later.
+  const due = Math.max(Date.parse(at), Date.parse(until));
+  return due <= (end ?? untracked(present)) ? due : end;
+}
+
 function howIs(
   { kind, state, lost, counts = {} }: TreeStep,
   parent: TreeBranch["task"],
+  end: number | undefined,
 ): Pick<Part, "state" | "word"> {
   if (state === "done") return { state: "succeeded", word: "done" };
   if (state === "failed") return { state: "failed", word: "failed" };
   if (lost) return { state: "cancelled", word: "lost its race" };
   if (parent.finishedAt) return { state: "cancelled", word: "dropped" };
+  if (kind === "time") return { state: "scheduled", word: end ? "elapsed" : "sleeping" };
   if (kind !== "tasks") return { state: "scheduled", word: "waiting" };
   if (parent.stopping) return lookOf("stopping");
   return counts.running || !counts.pending
@@ -107,7 +128,7 @@ export const KIND_NAMES: Readonly<Record<Part["kind"], string>> = {
   function: "function",
   task: "",
   tasks: "",
-  time: "pause",
+  time: "sleep",
   signal: "signal",
 };
 
@@ -117,7 +138,7 @@ export const KIND_NAMES: Readonly<Record<Part["kind"], string>> = {
  */
 export function stagesOf(parts: readonly Part[]): readonly (readonly (readonly Part[])[])[] {
   const stages: Part[][][] = [];
-  const endOf = (part: Part | undefined) => part?.to ?? Number.POSITIVE_INFINITY;
+  const lastsUntil = (part: Part | undefined) => part?.to ?? Number.POSITIVE_INFINITY;
   let until = Number.NEGATIVE_INFINITY;
   for (const part of parts) {
     let stage = stages.at(-1);
@@ -128,12 +149,12 @@ export function stagesOf(parts: readonly Part[]): readonly (readonly (readonly P
     // Continues the lane whose last part has ended most recently.
     let lane: Part[] | undefined;
     for (const each of stage) {
-      const end = endOf(each.at(-1));
-      if (end <= part.from && (!lane || end > endOf(lane.at(-1)))) lane = each;
+      const end = lastsUntil(each.at(-1));
+      if (end <= part.from && (!lane || end > lastsUntil(lane.at(-1)))) lane = each;
     }
     if (lane) lane.push(part);
     else stage.push([part]);
-    until = Math.max(until, endOf(part));
+    until = Math.max(until, lastsUntil(part));
   }
   return stages;
 }

@@ -32,6 +32,7 @@ import { isFinal, type TaskState } from "../task/records/state.ts";
 import { isCallbackSeed } from "../task/steps/callback-token.ts";
 import { isDiscarded } from "../task/steps/discarded-signals.ts";
 import { extractForgotten, stepOfTask } from "../task/steps/forgotten-steps.ts";
+import { isPaused } from "../task/steps/paused.ts";
 import {
   chunkKey,
   type HistoryNotes,
@@ -97,6 +98,8 @@ export interface StepView {
   readonly resolved?: ResolvedView;
   /** It is the undo of the step with this name. */
   readonly undoes?: string;
+  /** The workflow is paused here. `requested` is the step that its code requests instead. */
+  readonly diverged?: { readonly requested?: string };
   /** It has lost a race, and was stopped unless it had ended. */
   readonly lost?: true;
   /**
@@ -120,6 +123,7 @@ interface Node {
   racesAndUndos: ReadonlyMap<string, StoredStep>;
   /** The recorded steps that the handler no longer asks for, because its code has changed. */
   obsoleteSteps: HistoryNotes["steps"];
+  diverged?: HistoryNotes["diverged"];
   unread: readonly string[];
 }
 
@@ -179,8 +183,8 @@ async function loadSteps(store: Store, node: Node, revision: Revision): Promise<
   const children = node.children.filter(
     ({ stored }) => !discarded.has(stepOfTask(stored.id.slice(id.length + 1), journal.steps)),
   );
-  const obsoleteSteps = journal.notes.steps;
-  Object.assign(node, { children, steps, racesAndUndos, obsoleteSteps, unread });
+  const { steps: obsoleteSteps, diverged } = journal.notes;
+  Object.assign(node, { children, steps, racesAndUndos, obsoleteSteps, diverged, unread });
 }
 
 /** The result of the step that has ended at `endedAt`, or the value of its signal. */
@@ -259,6 +263,7 @@ function treeOf(node: Node): TaskTree {
   const views = names.map((name) => ({
     ...stepViewOf(name, steps.get(name), byName.get(name) ?? []),
     instead: node.obsoleteSteps[name]?.instead,
+    ...divergenceAt(steps.get(name)?.record.name ?? name, node),
     ...(lost.has(name) && { lost: true as const }),
   }));
   const undos = undosAsSteps(stored, racesAndUndos, steps).map(({ undoes, step }) => {
@@ -272,6 +277,16 @@ function treeOf(node: Node): TaskTree {
     ...(races.some(({ continues }) => continues) && { loserContinues: true }),
     steps: [...views, ...undos].sort((a, b) => a.at.getTime() - b.at.getTime()),
   };
+}
+
+/** The field `diverged`, if the workflow is paused at the step with this name. */
+function divergenceAt(name: string, { stored, diverged }: Node): Pick<StepView, "diverged"> {
+  const { state } = stored;
+  // The note counts only if the last attempt has written it.
+  if (!diverged || !isPaused(state) || diverged.takenAt !== state?.takenAt) return {};
+  if (diverged.is !== "path") return diverged.name === name ? { diverged: {} } : {};
+  const { recorded, requested } = diverged;
+  return recorded === name ? { diverged: requested === undefined ? {} : { requested } } : {};
 }
 
 function startTimesOf({ stored: { spec }, steps }: Node, task: TaskView) {

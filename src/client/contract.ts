@@ -43,8 +43,16 @@ export interface DashboardSession extends ShownMoment {
   readonly tasks: readonly string[];
 }
 
+/** How far a task is, as the dashboard shows it. */
+export interface ShownProgress {
+  /** The percentage that its handler has reported, or that of its canvas or its open maps. */
+  readonly shownPercent?: number | undefined;
+  /** The step that a workflow waits for, is paused at, or has failed at. */
+  readonly step?: string | undefined;
+}
+
 /** A task in a list. */
-export interface TaskRow {
+export interface TaskRow extends ShownProgress {
   readonly id: string;
   readonly name: string;
   readonly queue: string;
@@ -173,7 +181,7 @@ export interface TaskList extends ShownMoment {
 }
 
 /** A task with all details, as from `app.tasks.get`. */
-export interface TaskAnswer extends ShownMoment {
+export interface TaskAnswer extends ShownMoment, ShownProgress {
   readonly task: Arrived<TaskView>;
   /**
    * Number of bytes that were cut from its input and result because they are large; without
@@ -199,6 +207,8 @@ export interface HistoryRow {
   readonly changed: Readonly<Record<string, string | number | null | undefined>>;
   /** Set if the new `state` is that of a workflow that waits. */
   readonly shownState?: "in progress";
+  /** Set if the new `progress` is only estimated from the steps of a workflow. */
+  readonly isEstimate?: true;
 }
 
 /** The changes of a task in the last minutes, oldest first. */

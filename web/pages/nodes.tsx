@@ -239,7 +239,7 @@ function Doing({ of }: { readonly of: NodeRow }) {
     return (
       <>
         <a href={linkTo("task", task.id)}>{task.name}</a> <Since at={task.since} />
-        {task.percent !== undefined && <Bar percent={task.percent} label={`Progress on ${name}`} />}{" "}
+        {!!task.percent && <Bar percent={task.percent} label={`Progress on ${name}`} />}{" "}
         {running > 1 && (
           <a href={linkTo("tasks", undefined, { tab: "running", node: name })}>
             {running - 1} more

@@ -5,6 +5,7 @@ import { ask } from "../answers.ts";
 import { shortId } from "../ids.ts";
 import { NodesOf } from "../parts/counts.tsx";
 import { download } from "../parts/download.ts";
+import { StepState } from "../parts/graph.tsx";
 import { Json } from "../parts/json.tsx";
 import { clockText, durationText, present } from "../parts/time.tsx";
 import { phasesOf } from "../phases.ts";
@@ -49,6 +50,11 @@ export function StepDetails({
           Close
         </button>
       </div>
+      {part.mark && (
+        <p>
+          <StepState of={part} /> {part.mark.note}
+        </p>
+      )}
       <ol class="attempts">
         {phasesOf(part, present).map(({ label, from, to, error }) => (
           <li key={`${label} ${from}`}>

@@ -1,7 +1,7 @@
 /**
  * Everything that a user can do with one task: the action that fits its state, "Cancel", and a menu
  * with the rest. A task may end while somebody reaches for "Cancel", so that button and the menu
- * keep their places in every state.
+ * keep their places, and no other button takes that of "Cancel".
  */
 import type { TaskAnswer } from "../../src/client/index.ts";
 import { act } from "../acting.ts";
@@ -44,7 +44,7 @@ export function TaskActions({ of: answer }: { readonly of: TaskAnswer }) {
           {first.label}
         </button>
       )}
-      {may("cancel") && (
+      {may("cancel") && (first || !task.finishedAt) && (
         <button
           type="button"
           disabled={task.finishedAt !== undefined}
@@ -79,7 +79,8 @@ function retryActions(answer: TaskAnswer): Action[] {
   // A later task with the same unique key may have done the work.
   const needsCheck = needsCare || task.unique !== undefined;
   const isAdvised = task.state === "failed" && !needsCheck && fixes.some(({ dryRun }) => !dryRun);
-  return [{ label: "Retry", run, fits: true, isAdvised, isDangerous: repeatsWork || mayBeDone }];
+  const label = task.error?.name === "UndoFailedError" && isAdvised ? "Retry undos" : "Retry";
+  return [{ label, run, fits: true, isAdvised, isDangerous: repeatsWork || mayBeDone }];
 }
 
 /** Starting early repairs nothing, so it is never advised. */
@@ -87,13 +88,13 @@ function runActions({ task, why }: TaskAnswer): Action[] {
   if (task.state !== "scheduled" || task.asleep || !may("edit")) return [];
   const run = () => act({ action: "run", tasks: [shownVersion(task)] }, "queued");
   const isPaused = why.reasons.some(({ code }) => ["replay-failed", "key-missing"].includes(code));
-  return [isPaused ? { label: "Try again now", run } : { label: "Run now", run, fits: true }];
+  return [{ label: isPaused ? "Try again now" : "Run now", run, fits: true }];
 }
 
 function formActions(answer: TaskAnswer): Action[] {
   const awaitsSignal = answer.why.reasons[0].subject?.kind === "signal";
-  // A dry run is advised if a resolve may skip steps, or follow their undos.
-  const awaitsResult = resolveAdvice(answer)?.endsWith("--dry-run") === false;
+  // The form shows the plan before it resolves, so it also fits where a dry run is advised.
+  const awaitsResult = resolveAdvice(answer) !== undefined;
   return formsOf(answer).map(({ name, title }) => ({
     label: `${title}…`,
     run: () => openForm(name),

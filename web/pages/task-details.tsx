@@ -9,6 +9,7 @@ import { Ago, Clock } from "../parts/time.tsx";
 import { linkTo } from "../state.ts";
 
 type Task = TaskAnswer["task"];
+type HistoryRow = HistoryAnswer["rows"][number];
 
 /** The changes of the last minutes, loaded on demand. */
 export function History({ of: { id, revision } }: { readonly of: Task }) {
@@ -35,12 +36,12 @@ export function History({ of: { id, revision } }: { readonly of: Task }) {
       {found.value && (
         <ol class="history">
           {!found.value.complete && <li class="faint">Earlier changes are no longer available.</li>}
-          {found.value.rows.map(({ revision: at, at: time, changed, shownState }) => (
+          {found.value.rows.flatMap(shownRow).map(({ revision: at, at: time, changed }) => (
             <li key={at}>
               <a href={linkTo("task", id, { at: String(at) })} title={`as of revision ${at}`}>
                 {time ? <Clock at={time} /> : `revision ${at}`}
               </a>{" "}
-              {Object.entries(shownState ? { ...changed, state: shownState } : changed)
+              {Object.entries(changed)
                 .filter(([, value]) => value !== null)
                 .map(([name, value]) => `${name} ${value}`)
                 .join(", ") || "no longer due"}
@@ -50,6 +51,17 @@ export function History({ of: { id, revision } }: { readonly of: Task }) {
       )}
     </details>
   );
+}
+
+/** A change in the page's words, without a percentage that nobody has reported. */
+function shownRow(row: HistoryRow): HistoryRow[] {
+  const { progress, ...others } = row.changed;
+  const isReported = progress !== undefined && !row.isEstimate && others.state !== "succeeded";
+  const changed = {
+    ...(isReported ? row.changed : others),
+    ...(row.shownState && { state: row.shownState }),
+  };
+  return Object.keys(changed).length > 0 ? [{ ...row, changed }] : [];
 }
 
 /** The times and settings of a task. */

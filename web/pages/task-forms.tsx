@@ -2,6 +2,7 @@
 import { signal } from "@preact/signals";
 import { useEffect, useRef } from "preact/hooks";
 import type { TaskAnswer, TreeAnswer } from "../../src/client/index.ts";
+import { Caution } from "../parts/help.tsx";
 import { may, past, route, setQuery } from "../state.ts";
 import { Edit } from "./edit.tsx";
 import { Resolve } from "./resolve.tsx";
@@ -90,6 +91,11 @@ export function TaskForm({
           Close
         </button>
       </div>
+      {answer.why.reasons
+        .filter(({ remedy }) => remedy?.startsWith(`etask tasks ${form.name} `))
+        .map((reason) => (
+          <Caution key={reason.code} of={reason} />
+        ))}
       {form.name === "signal" && <SendSignal to={task} steps={steps} done={close} />}
       {form.name === "retry-from" && <RetryFrom of={task} steps={steps} done={close} />}
       {form.name === "edit" && <Edit of={task} inputRedacted={inputRedacted} done={close} />}

@@ -1,10 +1,9 @@
 /** The top of a task's page: the cause in one sentence, then labelled facts, then what to do. */
 import type { TaskAnswer } from "../../src/client/index.ts";
 import { splitFirstSentence } from "../first-sentence.ts";
-import { shortId } from "../ids.ts";
 import { Bar, Command, CommandTemplate } from "../parts/basics.tsx";
 import { Facts } from "../parts/facts.tsx";
-import { buttonOf, Help, ReasonText } from "../parts/help.tsx";
+import { buttonOf, Caution, Help, ReasonText } from "../parts/help.tsx";
 import { linkTo, past } from "../state.ts";
 
 type Task = TaskAnswer["task"];
@@ -16,9 +15,13 @@ const ON_THE_PAGE = /^etask tasks (?:get|tree|log|retry|signal) (\S+)/;
 /** Explains the state of a task. */
 export function Summary({
   of: task,
+  step,
+  percent,
   why: { reasons },
 }: {
   readonly of: Task;
+  readonly step: string | undefined;
+  readonly percent: number | undefined;
   readonly why: TaskAnswer["why"];
 }) {
   const [first] = reasons;
@@ -42,21 +45,32 @@ export function Summary({
             </p>
           ),
       )}
-      <Facts of={factsOf(task)} />
+      <Facts of={factsOf(task, step, percent)} />
       {reasons.map((reason) => (
         <div key={reason.text} class="advice">
-          {reason !== first && (
-            <p>
-              <ReasonText of={reason} />
+          {sentencesOf(reason, reason === first).map((text) => (
+            <p key={text}>
+              <ReasonText of={reason} text={text.replace(/\.?$/, ".")} />
             </p>
+          ))}
+          {folded.includes(reason) ? (
+            <Caution of={reason} />
+          ) : (
+            <Help of={reason} queue={task.queue} />
           )}
-          {reason === first && first.details?.map((text) => <p key={text}>{shortId(text)}.</p>)}
-          {!folded.includes(reason) && <Help of={reason} queue={task.queue} />}
         </div>
       ))}
       {past.value === undefined && <Commands of={folded} />}
     </section>
   );
+}
+
+/** What a reason says, ending with its next step. The lead has the beginning of the first one. */
+function sentencesOf(reason: Reason, isFirst: boolean): string[] {
+  const { text, headline = text, cause, details = [], hint, caution } = reason;
+  const statement = isFirst ? [] : [cause ? `${headline}: ${cause}` : headline];
+  const all = new Set([...statement, ...details, ...(hint ? [hint] : [])]);
+  return [...all].filter((sentence) => sentence !== caution);
 }
 
 /** Whether the command of a reason shows or does only what the task's page does. */
@@ -65,7 +79,7 @@ function isOnThisPage(reason: Reason, { id }: Task): boolean {
   return subject === id && !buttonOf(reason);
 }
 
-function factsOf(task: Task) {
+function factsOf(task: Task, step: string | undefined, percent: number | undefined) {
   const { finishedAt, lateResult } = task;
   // An open task may still have the error of an earlier attempt, on another node.
   const error = finishedAt || task.stopping ? task.error : undefined;
@@ -73,10 +87,10 @@ function factsOf(task: Task) {
   return {
     node: node && <a href={linkTo("node", node)}>{node}</a>,
     agent: task.agent === node ? undefined : task.agent,
-    "failed step": failedSteps(error).join(" › "),
+    [finishedAt ? "failed step" : "current step"]: step,
     "exit code": error?.exitCode,
     signal: error?.signal,
-    [finishedAt ? "last progress" : "progress"]: showsProgress(task) && <Progress of={task} />,
+    [finishedAt ? "last progress" : "progress"]: progressOf(task, percent),
     begins: task.atMostOnce && "at most once",
     "late result":
       lateResult &&
@@ -85,23 +99,14 @@ function factsOf(task: Task) {
   };
 }
 
-/** The steps that have passed on an error, the outermost first. */
-function failedSteps(error: Task["error"]): string[] {
-  if (!error) return [];
-  const own = error.code === "STEP_FAILED" && error.step !== undefined ? [error.step] : [];
-  return [...own, ...failedSteps(error.cause)];
-}
-
-function showsProgress({ state, stopping, progress }: Task): boolean {
-  return !stopping && state !== "succeeded" && (state === "running" || progress !== undefined);
-}
-
-function Progress({ of: { progress, finishedAt } }: { readonly of: Task }) {
-  const percent = progress?.percent ?? 0;
+function progressOf({ state, stopping, progress, finishedAt }: Task, percent: number | undefined) {
+  const detail = stopping || state === "succeeded" ? undefined : progress?.detail;
+  if (percent === undefined && detail === undefined) return undefined;
   return (
     <>
-      {finishedAt ? `${Math.floor(percent)} %` : <Bar percent={percent} label="Progress" />}{" "}
-      {progress?.detail !== undefined && <code>{JSON.stringify(progress.detail)}</code>}
+      {percent !== undefined &&
+        (finishedAt ? `${Math.floor(percent)} %` : <Bar percent={percent} label="Progress" />)}{" "}
+      {detail !== undefined && <code>{JSON.stringify(detail)}</code>}
     </>
   );
 }

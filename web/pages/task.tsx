@@ -2,6 +2,7 @@ import { isNumbered } from "../../src/base/text/numbered-names.ts";
 import type { TaskAnswer } from "../../src/client/index.ts";
 import { ask, useAnswer } from "../answers.ts";
 import { shortId } from "../ids.ts";
+import { withoutFlags } from "../page-wording.ts";
 import { Answer, Copy, Heading, State } from "../parts/basics.tsx";
 import { download } from "../parts/download.ts";
 import { Json } from "../parts/json.tsx";
@@ -14,7 +15,6 @@ import { Summary } from "./task-summary.tsx";
 
 type Task = TaskAnswer["task"];
 type TaskError = NonNullable<Task["error"]>;
-type Why = TaskAnswer["why"];
 
 /** One task: the cause of its state, its facts, its history, its input and result. */
 export function TaskPage({
@@ -76,9 +76,9 @@ export function TaskPage({
         <Tags of={task?.tags} />
       </p>
       <Answer of={answer}>
-        {({ task: found, cut, why, actionLog }) => (
+        {({ task: found, cut, why, actionLog, step, shownPercent }) => (
           <>
-            <Summary of={found} why={own?.why ?? why} />
+            <Summary of={found} step={step} percent={shownPercent} why={own?.why ?? why} />
             {later && shown && <later.TaskForm key={id} of={shown} steps={own?.steps} />}
             {later && (hasSteps || found.parent) && (
               <later.Workflow of={found} hasSteps={hasSteps} answer={tree} />
@@ -94,7 +94,7 @@ export function TaskPage({
             <div class="columns">
               <Payload title="Input" part="input" task={found} cut={cut.input} />
               <Payload title="Result" part="result" task={found} cut={cut.result} />
-              {found.error && <Failure of={found.error} why={own?.why ?? why} />}
+              {found.error && <Failure of={found.error} />}
             </div>
             <Records of={found} started={own?.task.startedAt} />
           </>
@@ -181,26 +181,15 @@ function Attempts({ of: task }: { readonly of: Task }) {
   );
 }
 
-/** Whether the explanation at the top of the page has said what an error's message says. */
-function isExplained({ message }: TaskError, { reasons: [first] }: Why): boolean {
-  if (first.code === "key-missing" || (first.code === "replay-failed" && !first.cause)) return true;
-  // It has only one line of the output of a program, and only the start of a long message.
-  const isWhole = !message.trim().includes("\n") && !first.cause?.endsWith("…");
-  return first.cause !== undefined && isWhole;
-}
-
-function Failure({ of: error, why }: { readonly of: TaskError; readonly why: Why }) {
-  const { name, message, code, stack, cause } = error;
-  const text = `${name}${code ? ` (${code})` : ""}${message && `: ${message}`}`;
-  const isFolded = message !== "" && isExplained(error, why);
+function Failure({ of: { name, message, code, stack, cause } }: { readonly of: TaskError }) {
+  const text = `${name}${code ? ` (${code})` : ""}${message && `: ${withoutFlags(message)}`}`;
   return (
     <section aria-labelledby="error">
       <h2 id="error">Error</h2>
-      {!isFolded && <p class="bad message">{text}</p>}
-      {(isFolded || stack || cause) && (
+      <p class="bad message">{text}</p>
+      {(stack || cause) && (
         <details>
-          <summary>{stack || cause ? "Stack trace" : "Message"}</summary>
-          {isFolded && !stack?.startsWith(text) && <p class="message">{text}</p>}
+          <summary>Stack trace</summary>
           <pre>{stack}</pre>
           {cause && (
             <pre>

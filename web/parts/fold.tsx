@@ -40,8 +40,8 @@ export function withFolds(parts: readonly Part[]): readonly Part[] {
 
 /** Whether a step may be hidden: it went well or is a wait that lost, and is not being viewed. */
 function isRoutine(part: Part): boolean {
-  const { kind, state, word, error, tries, many } = part;
-  if (isHere(part)) return false;
+  const { kind, state, word, error, tries, many, mark } = part;
+  if (isHere(part) || mark) return false;
   if (error || tries.length > 0 || many?.counts?.failed || word.startsWith("resolved"))
     return false;
   const isWait = kind === "time" || kind === "signal";

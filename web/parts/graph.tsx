@@ -51,7 +51,7 @@ function Stages({ of: parts }: { readonly of: readonly Part[] }) {
 }
 
 function Step({ of: part }: { readonly of: Part }) {
-  const { name, kind, id, state, word, error, many, parts, unread } = part;
+  const { name, kind, id, state, mark, error, many, parts, unread } = part;
   if (part.fold) {
     return (
       <li>
@@ -65,7 +65,7 @@ function Step({ of: part }: { readonly of: Part }) {
   return (
     <li>
       <div
-        class={`step ${state}`}
+        class={`step ${mark?.look ?? state}`}
         {...choosing(part)}
         aria-current={isHere(part) ? "true" : undefined}
       >
@@ -75,9 +75,9 @@ function Step({ of: part }: { readonly of: Part }) {
           {KIND_NAMES[kind] && <span class="faint">{KIND_NAMES[kind]}</span>}
         </p>
         <p>
-          <span class={`state ${state}`}>{word}</span> <Took of={part} />{" "}
-          <span class="faint">{triesOf(part)}</span>
+          <StepState of={part} /> <Took of={part} /> <span class="faint">{triesOf(part)}</span>
         </p>
+        {mark?.note && <p class="step-note">{mark.note}</p>}
         {unread.length > 0 && <p class="faint">unread signals: {unread.join(", ")}</p>}
         {many && <Counts of={many} examples={parts} />}
         {error && (
@@ -89,6 +89,11 @@ function Step({ of: part }: { readonly of: Part }) {
       {!many && parts.length > 0 && <Stages of={withFolds(parts)} />}
     </li>
   );
+}
+
+/** The state of a step, or what has become of it since. */
+export function StepState({ of: { state, word, mark } }: { readonly of: Part }) {
+  return <span class={`state ${mark?.look ?? state}`}>{mark?.word ?? word}</span>;
 }
 
 /** The duration of a step, or its time so far. */

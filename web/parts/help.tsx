@@ -2,6 +2,7 @@
 import type { TaskAnswer } from "../../src/client/index.ts";
 import { act } from "../acting.ts";
 import { shortId } from "../ids.ts";
+import { withoutFlags } from "../page-wording.ts";
 import { linkTo, may, past } from "../state.ts";
 import { Command, CommandTemplate } from "./basics.tsx";
 import { confirmWith } from "./confirm.tsx";
@@ -13,12 +14,13 @@ type Reason = TaskAnswer["why"]["reasons"][number];
 /** The text of a reason, or a part of it, with a link to the limit that it names. */
 export function ReasonText({
   of,
-  text = of.text,
+  text: original = of.text,
 }: {
   readonly of: Reason;
   readonly text?: string | undefined;
 }) {
   const { limit } = of;
+  const text = withoutFlags(original);
   const at = limit ? text.indexOf(limit.name) : -1;
   if (!limit || at === -1) return <>{shortId(text)}</>;
   return (
@@ -41,20 +43,37 @@ export function buttonOf({ code, limit, remedy }: Reason): "raise" | "resume" | 
   return isPaused && may("pause") ? "resume" : undefined;
 }
 
-/** A button that does what the remedy says; where there is none, the command to copy. */
-export function Help({
-  of,
-  queue,
-  staysInPlace = false,
-}: {
+/** What to read before the next step of a reason. */
+export function Caution({ of: { caution } }: { readonly of: Reason }) {
+  if (!caution) return null;
+  return (
+    <span class="reason-caution">
+      <strong>Caution:</strong> {shortId(caution).replace(/\.?$/, ".")}
+    </span>
+  );
+}
+
+interface HelpProps {
   readonly of: Reason;
   readonly queue: string;
   /** Whether no other button can take its place, so that it need not ask before it acts. */
   readonly staysInPlace?: boolean;
-}) {
+}
+
+/** A button that does what the remedy says, or else the command to copy, with its caution. */
+export function Help(props: HelpProps) {
+  if (past.value !== undefined) return null;
+  return (
+    <>
+      <Caution of={props.of} />
+      <Remedy {...props} />
+    </>
+  );
+}
+
+function Remedy({ of, queue, staysInPlace = false }: HelpProps) {
   const { remedy, command, limit } = of;
   const button = buttonOf(of);
-  if (past.value !== undefined) return null;
   if (button === "raise") {
     return (
       <button type="button" class="strong" onClick={() => raise(of)}>

@@ -5,6 +5,7 @@ import type { TaskRow } from "../../src/client/index.ts";
 import type { RetryPlan } from "../../src/task/define/control.ts";
 import { act, notice } from "../acting.ts";
 import { shortId } from "../ids.ts";
+import { withoutFlags } from "../page-wording.ts";
 import { client, linkTo, may } from "../state.ts";
 import { cancelQuestion, confirm } from "./confirm.tsx";
 import { repeatText } from "./repeat.ts";
@@ -32,7 +33,7 @@ export function Checks({ warnings, cautions }: Record<"warnings" | "cautions", r
   const paragraphs = (label: string, texts: readonly string[]) =>
     texts.map((text) => (
       <p key={text} class="bad">
-        <strong>{label}:</strong> {text}
+        <strong>{label}:</strong> {withoutFlags(text)}
       </p>
     ));
   return <>{[...paragraphs("Warning", warnings), ...paragraphs("Caution", cautions)]}</>;

@@ -124,6 +124,7 @@ function Row({
 }) {
   const { id, name, attempt } = row;
   const isOpen = openTask() === id;
+  const repeatsStep = tab === "workflows" && !row.paused;
   return (
     <tr
       data-id={id}
@@ -144,8 +145,13 @@ function Row({
       )}
       <td class="is">
         <State of={isThere(row) ? shownStateOf(row) : "removed"} />
-        {row.finishedAt === undefined && !row.stopping && row.progress !== undefined && (
-          <Bar percent={row.progress} label={`Progress of ${id}`} />
+        {row.finishedAt === undefined && row.shownPercent !== undefined && (
+          <Bar percent={row.shownPercent} label={`Progress of ${id}`} />
+        )}
+        {isThere(row) && row.step && row.shownPercent === undefined && !repeatsStep && (
+          <span class="at-step" title={row.step}>
+            at {row.step}
+          </span>
         )}
       </td>
       <td class="name" title={name}>

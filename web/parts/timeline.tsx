@@ -8,7 +8,7 @@ import { linkToTask } from "../state.ts";
 import { choosing, isHere, KIND_NAMES, keyOf, type Part, triesOf } from "../steps.ts";
 import { AllOfMany, NodesOf } from "./counts.tsx";
 import { FoldButton, withFolds } from "./fold.tsx";
-import { Took } from "./graph.tsx";
+import { StepState, Took } from "./graph.tsx";
 import { clockText, durationText, present } from "./time.tsx";
 
 const [SECOND, MINUTE, HOUR, DAY] = [1_000, 60_000, 3_600_000, 86_400_000];
@@ -106,7 +106,7 @@ function Line({
   readonly depth: number;
   readonly axis: Axis;
 }) {
-  const { name, kind, id, state, word, from, error, many, fold } = part;
+  const { name, kind, id, mark, from, error, many, fold } = part;
   return (
     <tr
       {...(!fold && choosing(part))}
@@ -120,13 +120,13 @@ function Line({
           {many ? <AllOfMany of={many} /> : !fold && (triesOf(part) || KIND_NAMES[kind])}
         </span>
       </th>
-      <td class="is" title={error}>
-        {fold ? <FoldButton of={part} /> : <span class={`state ${state}`}>{word}</span>}
+      <td class="is" title={mark?.note ?? error}>
+        {fold ? <FoldButton of={part} /> : <StepState of={part} />}
       </td>
       <td class="number">{!fold && <Took of={part} />}</td>
       <td class="axis">
         <span class="hidden">started after {durationText(Math.max(0, from - axis.from))}</span>
-        <div class="track" aria-hidden="true">
+        <div class={mark ? `track marked ${mark.look}` : "track"} aria-hidden="true">
           {phasesOf(part, present).map((phase) => (
             <Span key={`${phase.label} ${phase.from}`} of={phase} axis={axis} />
           ))}

@@ -63,7 +63,9 @@ export function Workflow({
             )}
             {view === "timeline" ? <Timeline of={partOf(tree)} /> : <Graph of={partOf(tree)} />}
             {view === "timeline" && (
-              <p class="faint">Hatched bars are pauses, and thin lines are time in the queue.</p>
+              <p class="faint">
+                Hatched bars are sleeps and pauses, and thin lines are time in the queue.
+              </p>
             )}
             <StepDetails task={task} tree={tree} />
             {tree.partial && (

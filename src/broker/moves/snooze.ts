@@ -13,7 +13,7 @@ import { agentKey } from "../../task/keys/keyspace.ts";
 import { forgottenNodeKey, unreachableKey } from "../../task/keys/node-keys.ts";
 import { agentIn } from "../../task/read/live-agents.ts";
 import { isFirstTry, PAUSE_MARKERS } from "../../task/records/current.ts";
-import { afterSnooze } from "../../task/records/next-counts.ts";
+import { afterSleep, afterSnooze } from "../../task/records/next-counts.ts";
 import { firstStartOf, type SharedChanges, toScheduled } from "../../task/records/next-state.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
 import type { FinishContext, FinishPart, SnoozeOutcome } from "./attempt-outcome.ts";
@@ -61,12 +61,14 @@ function resetIfNeverAccepted(state: StateRecord): SharedChanges {
   return { kept: undefined, ...(earlierAttempts > 0 && { unbegun: earlierAttempts }) };
 }
 
-/** Counts the wait as a call that no agent has accepted, as a snooze, or not at all. */
+/** Counts the wait as a call that no agent has accepted, as a snooze, as a sleep, or not at all. */
 function countersAfter(state: StateRecord, outcome: SnoozeOutcome): SharedChanges {
   // The task may then still expire, and an agent's record of a call still decides its next attempt.
   if (couldNotStart(outcome)) return {};
   if (outcome.unbegun) return { refused: (state.refused ?? 0) + 1 };
-  return { ...afterSnooze(state), ...firstStartOf(state) };
+  // The handler has not asked for a pause, so users do not see it as a snooze.
+  const counters = outcome.pause ? afterSleep(state) : afterSnooze(state);
+  return { ...counters, ...firstStartOf(state) };
 }
 
 /**

@@ -8,6 +8,7 @@ import type { HistoryAnswer, HistoryRow } from "../../client/contract.ts";
 import type { TaskView } from "../../index.ts";
 import { NotFound } from "../refusal.ts";
 import { findAsked } from "./task.ts";
+import { hasEstimate } from "./task-progress.ts";
 import { momentOf, type View, type ViewDeps } from "./view.ts";
 
 const ROWS_MAX = 200;
@@ -31,7 +32,14 @@ export const HISTORY: View = {
       // Only the last of several progress reports in a row is shown.
       if (isProgress(changed) && isProgress(rows.at(-1)?.changed)) rows.pop();
       const isInProgress = "state" in changed && (task?.asleep || task?.awake);
-      rows.push({ revision, at, changed, ...(isInProgress && { shownState: "in progress" }) });
+      const isEstimate = "progress" in changed && task !== undefined && hasEstimate(task);
+      rows.push({
+        revision,
+        at,
+        changed,
+        ...(isInProgress && { shownState: "in progress" }),
+        ...(isEstimate && { isEstimate }),
+      });
     }
     const complete = rows.length <= ROWS_MAX && history.complete;
     return { rows: rows.slice(-ROWS_MAX), complete, ...momentOf(deps) } satisfies HistoryAnswer;

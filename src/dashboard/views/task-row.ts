@@ -2,6 +2,7 @@ import { shortened } from "../../base/text/printable.ts";
 import type { TaskRow } from "../../client/contract.ts";
 import type { TaskFailure, TaskView } from "../../index.ts";
 import { awaitedNodeText } from "../../task/nodes/node-names.ts";
+import { shownProgressOf } from "./task-progress.ts";
 import type { ViewDeps } from "./view.ts";
 
 const INPUT_SHOWN_MAX = 200;
@@ -27,6 +28,7 @@ export function rowOf(view: TaskView, { redact }: ViewDeps): TaskRow {
     tags: task.tags?.length ? task.tags : undefined,
     idle: task.when === "idle",
     progress: task.progress?.percent,
+    ...shownProgressOf(view, task),
     ...(task.asleep && { asleep: task.asleep, waitsFor: task.waitsFor }),
     ...(task.awake && { awake: task.awake, waitsFor: task.waitsFor }),
     ...(task.stopping && { stopping: task.stopping }),

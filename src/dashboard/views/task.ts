@@ -19,6 +19,7 @@ import { viewOf } from "../../task/read/view.ts";
 import { hasSteps } from "../../task/records/current.ts";
 import { outputCheck } from "../redaction.ts";
 import { NotFound } from "../refusal.ts";
+import { readPausedStep, shownProgressOf } from "./task-progress.ts";
 import { momentOf, type View, type ViewDeps } from "./view.ts";
 
 /** Larger payloads would slow down browsers; `api/payload` returns them completely. */
@@ -32,7 +33,8 @@ export const TASK: View = {
     const { id, value: stored } = await findAsked(deps, readTask);
     const why = await findWhy(deps, id, deps.redact, "never");
     if (!stored || isBeingRemoved(stored)) throw new NotFound(why.reasons[0].text);
-    const answer = taskAnswer(stored, why, deps);
+    const pausedStep = await readPausedStep(deps.store, viewOf(stored));
+    const answer = { ...taskAnswer(stored, why, deps), ...pausedStep };
     const log = await readActions(deps.store, stored, deps.redact);
     return log.actions.length > 0 ? { ...answer, actionLog: log } : answer;
   },
@@ -60,6 +62,7 @@ function taskAnswer(stored: StoredTask, why: object, deps: ViewDeps): TaskAnswer
     task: { ...task, input: input.value, result: result.value } as never,
     cut: { input: input.cut, result: result.cut },
     inputRedacted,
+    ...shownProgressOf(viewOf(stored), task),
     why: why as never,
     hasSteps: hasSteps(stored.state),
     ...momentOf(deps),

@@ -31,6 +31,7 @@ import { viewOf } from "../../task/read/view.ts";
 import { groupFailures } from "../failure-groups.ts";
 import { Forbidden } from "../refusal.ts";
 import { isWithin, type RangeMs, rangeIn, resolveRange } from "../time-range.ts";
+import { readPausedStep } from "./task-progress.ts";
 import { rowOf } from "./task-row.ts";
 import { momentOf, type View, type ViewDeps } from "./view.ts";
 
@@ -69,8 +70,8 @@ export const TASKS: View = {
     const hasStoppedEarly = cursor !== undefined && items.length < limit;
     const awaited = tab === "workflows" ? await stepsAwaited(deps, tasks) : undefined;
     return {
-      rows: tasks.map((task) => {
-        const row = rowOf(task, deps);
+      rows: await mapConcurrent(tasks, async (task) => {
+        const row = { ...rowOf(task, deps), ...(await readPausedStep(deps.store, task)) };
         return { ...row, waitsFor: awaited?.get(task.id) ?? row.waitsFor };
       }),
       cursor,

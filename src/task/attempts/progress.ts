@@ -14,6 +14,11 @@ export function clampPercent(percent: number): number {
   return Math.round(Math.min(100, Math.max(0, percent)) * 10_000) / 10_000;
 }
 
+/** The progress that is computed from a task's steps. */
+export type StepsProgress = Pick<ProgressRecord, "percent"> & {
+  readonly maps: ProgressRecord["maps"];
+};
+
 /** Highest progress computed from a task's steps; only the task's own end makes it 100. */
 export const STEPS_PERCENT_MAX = 99;
 

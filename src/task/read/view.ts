@@ -32,6 +32,7 @@ import type { ResolvedRecord, SpecRecord, TaskSettings } from "../records/record
 import { isFinal, type TaskState } from "../records/state.ts";
 import type { StateRecord } from "../records/state-record.ts";
 import { withLateExit } from "../stopped-program.ts";
+import { markedAsEstimate } from "./estimated-progress.ts";
 import { type SummedRecords, summaryOf } from "./summary.ts";
 import { agentRunning, nodeFieldsOf } from "./task-agent.ts";
 
@@ -78,7 +79,7 @@ export interface TaskView<Progress = unknown> extends SettingsView {
   readonly round?: number;
   /** It has failed or was cancelled, and ends once its steps are undone. */
   readonly undoing?: true;
-  /** How often its handler snoozed it. Sleeping between steps does not count. */
+  /** How often its handler snoozed it. Sleeps and pauses do not count. */
   readonly snoozed: number;
   /** The steps that it waits for, asleep or awake; or the reason of its snooze, if it has one. */
   readonly waitsFor: string | undefined;
@@ -345,7 +346,8 @@ function progressView(
   if (state === "succeeded") return { percent: 100, detail, at: new Date(at) };
   if (!progress || progress.silent) return undefined;
   const percent = progress.bySteps ? Math.round(progress.percent) : progress.percent;
-  return { percent, detail, at: new Date(progress.at) };
+  const view = { percent, detail, at: new Date(progress.at) };
+  return progress.bySteps ? markedAsEstimate(view, progress.maps) : view;
 }
 
 /** A time that may be absent, as a date. */

@@ -29,7 +29,7 @@ export const COUNT_FIELDS = {
   spent: "number?",
   /** How often the handler snoozed the task, or the workflow went to sleep. */
   snoozed: "number?",
-  /** Of `snoozed`: sleeps and new starts, as by `again()`, which users do not see as snoozes. */
+  /** Of `snoozed`: sleeps, pauses and new starts by `again()`. Users see none as a snooze. */
   slept: "number?",
   /** When the first attempt started. Set once the task waits again, since `takenAt` will change. */
   firstAt: "number?",

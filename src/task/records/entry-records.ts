@@ -116,6 +116,12 @@ const PROGRESS = {
   at: "number",
 } as const;
 
+/** The number of tasks in the open maps of a workflow, and of those that count as progress. */
+export interface MapsProgress {
+  readonly total: number;
+  readonly ended: number;
+}
+
 /**
  * `task/{id}#progress`: the last reported progress. The record also carries notes that every reader
  * of the task must get, because writing it leaves the state, and so all guards on that, unchanged.
@@ -124,6 +130,8 @@ export interface ProgressRecord extends RecordOf<typeof PROGRESS> {
   readonly detail?: unknown;
   /** Computed from the task's steps, because its handler has reported nothing. */
   readonly bySteps?: 1;
+  /** With `bySteps`: how far the open maps are. Not checked by the decoder. */
+  readonly maps?: MapsProgress;
   /** The agent that has the task. */
   readonly agent?: string;
   /** No progress was reported, so `percent` means nothing. The record exists only for a note. */

@@ -12,7 +12,7 @@ export function afterSnooze({ snoozed = 0 }: Counts): Pick<Counts, "snoozed"> {
   return { snoozed: snoozed + 1 };
 }
 
-/** The workflow has fallen asleep. */
+/** The workflow has fallen asleep, or was paused. */
 export function afterSleep({ snoozed = 0, slept = 0 }: Counts): Pick<Counts, "snoozed" | "slept"> {
   return { snoozed: snoozed + 1, slept: slept + 1 };
 }

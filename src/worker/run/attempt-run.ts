@@ -26,6 +26,7 @@ import {
 } from "../../task/attempts/attempt.ts";
 import { AttemptAbort } from "../../task/attempts/attempt-abort.ts";
 import { handlers } from "../../task/attempts/attempt-here.ts";
+import type { StepsProgress } from "../../task/attempts/progress.ts";
 import { stepInBatch } from "../../task/define/batch.ts";
 import { beginCall, endCall, findTasksWith } from "../../task/define/lost-directives.ts";
 import type { AttemptReport } from "../../task/define/middleware.ts";
@@ -322,8 +323,8 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   }
 
   /** Sets the progress, now or with the outcome. Returns false if the handler reports its own. */
-  setProgressFromSteps(percent: number, writesNow: boolean): boolean {
-    return this.output.progress.setBySteps(percent, writesNow);
+  setProgressFromSteps(progress: StepsProgress, writesNow: boolean): boolean {
+    return this.output.progress.setBySteps(progress, writesNow);
   }
 
   /** Shows users what the handler waits for while it stays in memory; `undefined` clears that. */

@@ -19,6 +19,7 @@
  * refuses one, the attempt has lost its task, and `onStale` is called.
  */
 
+import { isDeepStrictEqual } from "node:util";
 import type { Runtime } from "../../base/async/loop.ts";
 import type { CancelTimer } from "../../base/time/clock.ts";
 import type { Write } from "../../store/part.ts";
@@ -30,6 +31,7 @@ import {
   percentIn,
   progressPart,
   progressWrite,
+  type StepsProgress,
 } from "../../task/attempts/progress.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { readOr } from "../../task/read/task-reader.ts";
@@ -86,9 +88,10 @@ export class ProgressReporter {
     this.#countsFromZero &&= percent === undefined;
     const earlierNewReport =
       this.#storedReportCount < this.#reportCount ? this.#unstored : undefined;
+    const maps = this.#latest?.maps;
     this.#setLatest({
       percent: clampPercent(percent ?? this.#latest?.percent ?? 0),
-      ...(!this.#hasOwnPercent && { bySteps: 1 }),
+      ...(!this.#hasOwnPercent && { bySteps: 1, ...(maps && { maps }) }),
       ...(detail !== undefined && { detail }),
     });
     if (isRepeat) {
@@ -104,11 +107,13 @@ export class ProgressReporter {
    * Sets the progress from the task's steps, now or with the outcome. Returns false and does
    * nothing if the handler has reported its own.
    */
-  setBySteps(percent: number, writesNow: boolean): boolean {
+  setBySteps({ percent, maps }: StepsProgress, writesNow: boolean): boolean {
     if (this.#hasOwnPercent || this.#closed) return false;
-    if (this.#latest?.bySteps && this.#latest.percent === clampPercent(percent)) return true;
+    const isSame =
+      this.#latest?.percent === clampPercent(percent) && isDeepStrictEqual(this.#latest.maps, maps);
+    if (this.#latest?.bySteps && isSame) return true;
     const { detail } = this.#latest ?? {};
-    const report = { percent: clampPercent(percent), bySteps: 1 } as const;
+    const report = { percent: clampPercent(percent), bySteps: 1, ...(maps && { maps }) } as const;
     this.#setLatest(detail === undefined ? report : { ...report, detail });
     if (writesNow) this.#writeSoon();
     return true;

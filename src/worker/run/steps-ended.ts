@@ -83,8 +83,10 @@ export class StepsEnded {
     const before = entry && readOr(entry, decodeProgress);
     // Leave the progress alone unless it was computed from steps. The handler may have set its own.
     if (!entry || !before?.bySteps) return;
+    const { maps } = before;
     const progress = {
       ...before,
+      ...(maps && { maps: { ...maps, ended: Math.min(maps.ended + ended, maps.total) } }),
       percent: clampPercent(Math.min(before.percent + share * ended, STEPS_PERCENT_MAX)),
       at: this.#runtime.clock.now(),
     };

@@ -7,17 +7,21 @@
  * when more steps appear, the percentage stays until the share has caught up. It never goes back,
  * and never reaches 100.
  *
- * While the handler is in memory, a higher percentage is written at most once in {@link PERIOD_MS}.
+ * That is only an estimate, so the counts of the open maps are stored too, for the dashboard.
+ *
+ * While the handler is in memory, a change is written at most once in {@link PERIOD_MS}.
  * When the task goes to sleep, the percentage is saved with its state, along with what each child
  * is worth. From then on, the workers that finish the children update it (`run/steps-ended.ts`).
  */
 
+import { isDeepStrictEqual } from "node:util";
 import { CANVAS } from "../../base/values/canvas-names.ts";
 import { type CanvasInput, countPlanTasks } from "../../canvas/plan.ts";
 import { STEPS_PERCENT_MAX } from "../../task/attempts/progress.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeProgress } from "../../task/records/decode.ts";
+import type { MapsProgress } from "../../task/records/entry-records.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import type { Step } from "./engine/step.ts";
 import type { StepsRun, StepsWorker } from "./steps-run.ts";
@@ -35,6 +39,8 @@ export class StepProgress {
   #isDisabled: boolean;
   #percent = 0;
   #reportedPercent = 0;
+  #maps: MapsProgress | undefined;
+  #reportedMaps: MapsProgress | undefined;
 
   constructor(deps: StepsWorker, run: StepsRun) {
     this.#deps = deps;
@@ -46,7 +52,7 @@ export class StepProgress {
   }
 
   /**
-   * Called whenever the handler waits in memory. Reports a higher percentage if the period is over.
+   * Called whenever the handler waits in memory. Reports a change if the period is over.
    * Returns the milliseconds after which to call this again if nothing else happens.
    */
   async reportIfDue(steps: Iterable<Step>): Promise<number> {
@@ -56,7 +62,8 @@ export class StepProgress {
     if (leftMs > 0) return leftMs;
     this.#measuredAt = now;
     await this.#measure(steps);
-    if (this.#percent > this.#reportedPercent) this.#report("now");
+    const haveMapsChanged = !isDeepStrictEqual(this.#maps, this.#reportedMaps);
+    if (this.#percent > this.#reportedPercent || haveMapsChanged) this.#report("now");
     return Number.POSITIVE_INFINITY;
   }
 
@@ -72,14 +79,19 @@ export class StepProgress {
   #report(when: "now" | "with the outcome"): void {
     if (this.#isDisabled) return;
     this.#reportedPercent = this.#percent;
-    const isAccepted = this.#run.setProgressFromSteps(this.#percent, when === "now");
+    this.#reportedMaps = this.#maps;
+    const progress = { percent: this.#percent, maps: this.#maps };
+    const isAccepted = this.#run.setProgressFromSteps(progress, when === "now");
     this.#isDisabled = !isAccepted;
   }
 
   /** Updates the percentage. Returns the number of steps left; `Infinity` while unknown. */
   async #measure(steps: Iterable<Step>): Promise<number> {
     if (this.#mustReadStored) await this.#readStored();
-    const { total, ended } = countSteps(steps, this.#run.spec);
+    const all = [...steps];
+    const { total, ended } = countSteps(all, this.#run.spec);
+    // The percentage of a canvas is no estimate.
+    this.#maps = this.#run.spec?.name === CANVAS ? undefined : countOpenMaps(all);
     const percent = total > 0 ? Math.min((100 * ended) / total, STEPS_PERCENT_MAX) : 0;
     this.#percent = Math.max(this.#percent, percent);
     return total - ended;
@@ -94,7 +106,19 @@ export class StepProgress {
     this.#isDisabled = stored.bySteps === undefined;
     this.#percent = stored.percent;
     this.#reportedPercent = stored.percent;
+    this.#reportedMaps = stored.maps;
   }
+}
+
+/** Returns `undefined` if no map is open, or the size of one is still unknown. */
+function countOpenMaps(steps: readonly Step[]): MapsProgress | undefined {
+  const sum = { total: 0, ended: 0 };
+  for (const { work, hasEnded } of steps) {
+    const tally = hasEnded ? undefined : work.tally?.();
+    sum.total += tally?.known ?? 0;
+    sum.ended += tally?.ended ?? 0;
+  }
+  return sum.total > 0 && Number.isFinite(sum.total) ? sum : undefined;
 }
 
 /** Counts all steps and the ended ones. For a canvas, adds the steps that it will still request. */

@@ -10,6 +10,7 @@ import type { Parents } from "../../broker/moves/parents.ts";
 import type { Write } from "../../store/part.ts";
 import type { EncodedStore } from "../../store/views.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
+import type { StepsProgress } from "../../task/attempts/progress.ts";
 import type { Coder } from "../../task/codec/coder.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import type { AbortReason } from "../../task/failure.ts";
@@ -63,7 +64,7 @@ export interface StepsRun {
   /** Whether a refused write as `attempt` means a lost task, not a state rewritten meanwhile. */
   hasLostTask(attempt: Attempt): Promise<boolean>;
   /** Sets progress, now or with the outcome. Returns false if the handler reports its own. */
-  setProgressFromSteps(percent: number, writesNow: boolean): boolean;
+  setProgressFromSteps(progress: StepsProgress, writesNow: boolean): boolean;
   /** Shows users what the handler waits for in memory; `undefined` when it continues. */
   showWait(wait: AwakeWait | undefined): void;
   /** Ends the attempt with this outcome, and abandons the handler. */

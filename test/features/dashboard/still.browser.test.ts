@@ -34,7 +34,8 @@ const stories = {
     expect(await button("Retry").count()).toBe(0);
     calls[0]?.end.resolve("paid");
     await state("succeeded");
-    expect(await positionsOf(button("Cancel"), button("More"))).toEqual(positions);
+    await button("Cancel").waitFor({ state: "detached" });
+    expect(await positionsOf(button("More"))).toEqual(positions.slice(1));
     await choose(page, "Run again");
     await page.getByText(/It has already succeeded\. The handler's side effects/).waitFor();
     await page.getByRole("dialog").getByRole("button", { name: "Cancel" }).click();

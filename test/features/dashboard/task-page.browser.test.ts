@@ -53,7 +53,7 @@ const STATES = [
   ["unique", /^Error: The bank is closed$/, ["Retry"], ["Remove"]],
   ["once", /^Error: The bank is closed$/, ["Resolve…"], ["Retry", "Remove"]],
   ["unknown", /its outcome is unknown$/, ["Resolve…"], ["Retry", "Remove"]],
-  ["undo-failed", /could not undo charge \(.*\)$/, ["Retry*"], ["Remove"]],
+  ["undo-failed", /could not undo charge \(.*\)$/, ["Retry undos*"], ["Remove"]],
   ["backoff", /^Attempt 2 starts in [^.]*$/, ["Run now", "Cancel"], ["Remove"]],
   ["later", /^It is due in [^.]*$/, ["Run now", "Cancel"], ["Remove"]],
   ["waiting", /^No live worker serves queue other$/, ["Cancel"], ["Remove"]],
@@ -101,7 +101,8 @@ test("task page: each state has one sentence, and highlights only safe help", as
     await expect.poll(() => page.locator(".lead").innerText(), { message: id }).toMatch(lead);
     await expect.poll(() => buttonsOf(page), { message: id }).toEqual(buttons);
     expect(await dangersOf(page), id).toEqual(dangers);
-    expect(await page.locator(".message:visible").count(), id).toBe(0);
+    const hasError = (await app.tasks.get(id))?.error !== undefined;
+    expect(await page.locator(".message:visible").count(), id).toBe(hasError ? 1 : 0);
   }
   expect(watched.faults).toEqual([]);
 });
@@ -113,11 +114,11 @@ test("task page: a paused workflow says its cause once, and highlights no button
   const phone = { width: 360, colorScheme: "dark" } as const;
   await using watched = await openPage(browser, `${served.url}#/task/o1`, phone);
   const { page } = watched;
-  await expect.poll(() => buttonsOf(page)).toEqual(["Cancel"]);
+  await expect.poll(() => buttonsOf(page)).toEqual(["Try again now", "Cancel"]);
   expect(await page.locator(".lead").innerText()).toMatch(
     /^It is paused, [^.]* "charge card" where the history has the step "charge"$/,
   );
-  expect((await page.locator("main").innerText()).match(/where the history/g)).toHaveLength(1);
+  expect((await page.locator(".why").innerText()).match(/where the history/g)).toHaveLength(1);
   expect(await dangersOf(page)).toEqual(["Accept code", "End without undos"]);
   await expect.poll(() => page.locator(".subject .state").innerText()).toBe("paused");
   await page.getByRole("button", { name: "More" }).click();

@@ -85,8 +85,8 @@ async function followsIt(browser: Browser): Promise<void> {
   await row.getByText("succeeded").waitFor();
   await page.getByText("a step of").getByRole("link", { name: "o1/ship", exact: true }).click();
   await page.getByText("a step of").getByRole("link", { name: "o1", exact: true }).click();
-  await page.getByRole("row", { name: "until feedback" }).getByText("waiting").waitFor();
-  await page.getByRole("progressbar", { name: "Progress" }).waitFor();
+  await page.getByRole("row", { name: "until feedback" }).getByText("sleeping").waitFor();
+  expect(await page.getByRole("progressbar").count()).toBe(0);
   expect(faults).toEqual([]);
 }
 
