@@ -144,7 +144,7 @@ function Row({
         </td>
       )}
       <td class="is">
-        <State of={isThere(row) ? shownStateOf(row) : "removed"} />
+        <State of={isThere(row) ? shownStateOf(row) : "removed"} />{" "}
         {row.finishedAt === undefined && row.shownPercent !== undefined && (
           <Bar percent={row.shownPercent} label={`Progress of ${id}`} />
         )}

@@ -703,6 +703,7 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
       "tries": {"type":"array","items":{"$ref":"#/components/schemas/TryView"}},
       "resolved": {"$ref":"#/components/schemas/ResolvedView"},
       "undoes": {"type":"string"},
+      "diverged": {"type":"object","properties":{"requested":{"type":"string"}}},
       "lost": {"type":"boolean"},
       "instead": {"type":"string"},
       "counts": {

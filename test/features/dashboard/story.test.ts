@@ -1,9 +1,10 @@
 /** What the dashboard's API says about how far a workflow is, in virtual time. */
 import { expect, test } from "vitest";
 import type { App } from "../../../src/app/app.ts";
+import { chain } from "../../../src/canvas/index.ts";
 import type { TaskAnswer, TaskList } from "../../../src/client/index.ts";
 import { createDashboard } from "../../../src/dashboard/index.ts";
-import { chain, defineTask } from "../../../src/index.ts";
+import { defineTask } from "../../../src/index.ts";
 import { withoutFlags } from "../../../web/page-wording.ts";
 import { createWorld, type World } from "../../support/world.ts";
 
@@ -38,7 +39,7 @@ test("progress: a workflow shows its step, and the API keeps its estimate", asyn
   expect(await rowOf(world, app, "o1")).toEqual({ progress: expect.any(Number), step: "ship" });
 });
 
-test.for([0, "1h"] as const)("progress: a map counts only its tasks (awake: %s)", async (awake) => {
+test("progress: a map counts only its own tasks", async () => {
   await using world = createWorld();
   const wait = defineTask({ name: "wait", run: (ms: number) => world.clock.sleep(ms) });
   const batch = defineTask({
@@ -51,7 +52,7 @@ test.for([0, "1h"] as const)("progress: a map counts only its tasks (awake: %s)"
     },
   });
   const app = await world.app([batch, wait]);
-  await app.createWorker({ concurrency: 8, awake }).start();
+  await app.createWorker({ concurrency: 8 }).start();
   await batch.delay(0, { id: "b" });
   await world.clock.advance(20_000);
   expect((await rowOf(world, app, "b")).shownPercent).toBe(0);
