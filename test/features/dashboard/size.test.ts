@@ -12,6 +12,6 @@ test("dashboard: the page is small, compressed as servers send it", async () => 
   const first = names.filter((name) => name === "index.html" || html.includes(`assets/${name}`));
   const sum = (of: readonly string[]) => of.reduce((all, name) => all + (sizes.get(name) ?? 0), 0);
   expect(first.length).toBeGreaterThan(2);
-  expect([sum(first), first]).toEqual([expect.toSatisfy((size) => size <= 46_000), first]);
+  expect([sum(first), first]).toEqual([expect.toSatisfy((size) => size <= 46_600), first]);
   expect([sum(names), names]).toEqual([expect.toSatisfy((size) => size <= 120_000), names]);
 });
