@@ -23,7 +23,6 @@ import { checkClusters } from "./clusters.ts";
 import { checkDefinitions } from "./definitions.ts";
 import { advise, error, type Finding, firstFindings, ok } from "./finding.ts";
 import { checkKeyWaits } from "./key-waits.ts";
-import { withLastReleases } from "./last-releases.ts";
 import { checkLasting } from "./lasting.ts";
 import { checkLostWrites } from "./lost-writes.ts";
 import { withNodeOutages } from "./node-outages.ts";
@@ -36,6 +35,7 @@ import { checkServers, withoutEffectsOfNoWrites } from "./servers.ts";
 import { checkUnreadSignals } from "./signals.ts";
 import { checkSqlCalls } from "./sql-calls.ts";
 import { checkTasks } from "./tasks.ts";
+import { withWorkerAdvice } from "./worker-advice.ts";
 import { checkBlockedWorkers, checkLostWorkers, forgottenPause, workerFinding } from "./workers.ts";
 
 /** Options of {@link checkWork}. */
@@ -76,12 +76,10 @@ export async function outageFindings(
 }
 
 function storeErrorFinding(thrown: Error): Finding {
-  const [headline, cause, ...details] = sentencesOf(thrown.message);
-  // Only the errors of `whileAvailable` go on with a cause. Others go on with their advice.
-  const statement =
-    headline.endsWith(" is unavailable") && cause
-      ? { headline, cause, details }
-      : { headline, details: cause ? [cause, ...details] : [] };
+  const [headline, ...rest] = sentencesOf(thrown.message);
+  // `whileAvailable` wraps the driver's error, and quotes it after its own first sentence.
+  const cause = isEtaskError(thrown.cause) ? rest.shift() : undefined;
+  const statement = { headline, ...(cause && { cause }), details: rest };
   return error("store-unavailable", statement, advise(stepAfter(thrown), "etask doctor"));
 }
 
@@ -125,7 +123,7 @@ export async function checkWork(
       checkStuckRequests(context),
     ]);
   const { workers, running, queues } = work;
-  const ofTasks = await withLastReleases(store, work, await checkTasks(context, work));
+  const ofTasks = await withWorkerAdvice(store, work, await checkTasks(context, work));
   const { outages, others } = withNodeOutages(ofTasks, nodes, context.now);
   const hasNodes = nodes.length > 0;
   const downNodes = hasNodes ? [...outages, ...(await checkDownNodes(store))] : [];

@@ -68,7 +68,8 @@ for (const [what, over, says] of CASES) {
     expect(findings.map(({ level, message }) => `${level}: ${message}`)).toEqual(
       says.map((each) => expect.stringMatching(each)),
     );
-    for (const { hint } of findings) expect(hint ?? ".").not.toMatch(/etcdctl|--|\. /);
+    for (const { hint = "", caution = "" } of findings)
+      expect(hint + caution).not.toMatch(/etcdctl|--|\. /);
   });
 }
 

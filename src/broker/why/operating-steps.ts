@@ -23,6 +23,7 @@ export const OPERATING_STEPS = {
 
   // Workers and releases.
   startWorker: (): NextStep => nextStep("Start a worker"),
+  deployTaskType: (): NextStep => nextStep("Start a worker whose app has this task type"),
   startLastRelease: (known: readonly QueueRelease[]): NextStep => {
     const each = known.map(({ queue, release }) => `release ${shown(release)} for queue ${queue}`);
     return nextStep("Start a worker for each queue that has none", {

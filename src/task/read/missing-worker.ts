@@ -14,7 +14,7 @@ export interface MissingWorker {
   readonly code: "no-worker" | "unknown-kind";
   readonly text: string;
   readonly remedy: string;
-  /** If the release that last ran the task is known: `text` without it, and the sentence on it. */
+  /** The first statement of `text` and the rest, if it has several. */
   readonly headline?: string;
   readonly details?: readonly string[];
 }
@@ -38,8 +38,10 @@ export function workersFor(
     const text = `No live worker serves queue ${queue}`;
     return { able, missing: { code: "no-worker", remedy, ...withRelease(text, state?.release) } };
   }
-  const text = `No worker on queue ${queue} ${lackText(spec.name)}`;
-  return { able, missing: { code: "unknown-kind", text, remedy } };
+  const [lack, fix] = lackOf(spec.name);
+  const headline = `No worker on queue ${queue} ${lack}`;
+  const words = { text: `${headline}: ${fix}`, headline, details: [`To fix that, ${fix}`] };
+  return { able, missing: { code: "unknown-kind", remedy, ...words } };
 }
 
 /** A worker with other code may not fit the task's history. */
@@ -49,12 +51,13 @@ function withRelease(headline: string, release: string | undefined) {
   return { text: `${headline}. ${lastRun}`, headline, details: [lastRun] };
 }
 
-function lackText(name: string): string {
+/** What the workers lack, and how they get it. */
+function lackOf(name: string): [lack: string, fix: string] {
   const hooked = taskNameOfHook(name);
   if (hooked !== undefined)
-    return `has a task ${hooked} with onFailed: deploy the hook, or cancel this task`;
+    return [`has a task ${hooked} with onFailed`, "deploy the hook, or cancel this task"];
   const fix = "list it in createApp({ tasks }), or export it from the worker's app module";
-  return `knows the task ${kindOf(name) ?? name}: ${fix}`;
+  return [`knows the task ${kindOf(name) ?? name}`, fix];
 }
 
 /**

@@ -7,6 +7,7 @@ import { examineWork } from "../../../src/diagnosis/examine.ts";
 import type { Finding } from "../../../src/diagnosis/finding.ts";
 import type { RegisteredTask } from "../../../src/task/define/task.ts";
 import type { WorkerOptions } from "../../../src/worker/worker-options.ts";
+import { faultsOfParts } from "../../support/finding-parts.ts";
 import type { Stage } from "./stage.ts";
 
 type Steps = typeof OPERATING_STEPS;
@@ -38,6 +39,7 @@ export async function findingsOf({ world }: Stage, code: string): Promise<Findin
 /** Expects that a finding has the step, with its caution. */
 export function expectStep(finding: Finding | undefined, { hint, caution }: NextStep): Finding {
   expect([finding?.hint, finding?.caution]).toEqual([`${hint}.`, caution && `${caution}.`]);
+  expect(faultsOfParts(finding as Finding)).toEqual([]);
   return finding as Finding;
 }
 

@@ -59,6 +59,7 @@ async function beatFinding({ world }: Stage) {
 
 export const WORKER_STEPS: OperatingCases<
   | "startWorker"
+  | "deployTaskType"
   | "restartWorkers"
   | "killWorker"
   | "checkSilentWorker"
@@ -74,6 +75,19 @@ export const WORKER_STEPS: OperatingCases<
       const app = await stage.world.app([]);
       await stage.world.drive(app.tasks.enqueue("report"));
       await advised(stage, "workers-missing", step());
+      await advised(stage, "no-worker", step());
+      await deploy(stage, [reportOf(stage)]);
+      await stage.skip("1s");
+      expect(stage.effects).toEqual(["report"]);
+    },
+  },
+
+  deployTaskType: {
+    async "the only worker lacks the type"(stage, step) {
+      const app = await deploy(stage, [defineTask({ name: "other", run: () => {} })]);
+      await stage.world.drive(app.tasks.enqueue("report"));
+      await stage.skip("1m");
+      await advised(stage, "unknown-kind", step());
       await deploy(stage, [reportOf(stage)]);
       await stage.skip("1s");
       expect(stage.effects).toEqual(["report"]);

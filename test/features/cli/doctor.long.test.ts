@@ -48,7 +48,8 @@ test("doctor: an error that needs somebody is code 1, each finding says what to 
   const findings = jsonLines(stdout);
   expect(findings.filter(({ level }) => level !== "ok")).toMatchObject([
     {
-      ...{ level: "error", check: "queues", advice: "etask worker --app FILE --queue mail" },
+      ...{ level: "error", check: "queues" },
+      advice: "Start a worker: etask worker --app FILE --queue mail",
       message: expect.stringMatching(/^1 x task is waiting for a worker that serves queue mail, /),
     },
     {
@@ -65,8 +66,8 @@ test("doctor: an error that needs somebody is code 1, each finding says what to 
     },
     { level: "error", check: "stranded", message: expect.stringMatching(/^1 task .*: broken$/) },
     {
-      ...{ level: "warning", check: "records", advice: expect.any(String) },
-      message: "damaged or not written by etask: task/broken#spec (The record is not valid JSON.)",
+      ...{ level: "warning", check: "records" },
+      headline: "damaged or not written by etask: task/broken#spec (The record is not valid JSON.)",
     },
   ]);
   // What it wrote to see whether it can is gone.

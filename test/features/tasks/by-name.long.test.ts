@@ -64,7 +64,7 @@ test.each([
   const findingsIn = async (ms: number) => {
     const clock = Object.assign(Object.create(systemClock), { now: () => Date.now() + ms });
     const found = await diagnose(shop.app.store, clock);
-    return found.filter(({ code }) => code === "sql-options-missing").map(({ advice }) => advice);
+    return found.filter(({ code }) => code === "sql-options-missing").map(({ message }) => message);
   };
   await enqueue({ id: "a", priority: 8 });
   await expect

@@ -76,8 +76,8 @@ test("roles: a Beat that may not compact says so once, and the doctor what to do
   expect(findings.find(({ check }) => check === "space")).toMatchObject({ level: "ok" });
   expect(findings.find(({ check }) => check === "history")).toMatchObject({
     level: "warning",
-    message: expect.stringContaining("nothing has compacted it"),
-    advice: expect.stringMatching(/--auto-compaction-retention=5m.*root role/),
+    message: expect.stringMatching(/nothing has compacted it.*--auto-compaction-retention=5m/),
+    advice: expect.stringMatching(/auto-compaction.*root role/),
   });
 
   // The first way out: a user of its own for the Beat.

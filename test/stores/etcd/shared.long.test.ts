@@ -145,6 +145,6 @@ test.each([
     (await checkServers(store, systemClock)).filter(({ code }) => code === "etcd-alarm");
   await expect.poll(alarms).toHaveLength(1);
   const findings = [...(await alarms()), ...(await checkSpace(store, 0))];
-  const aboutTasks = findings.map(({ advice = "" }) => /remove|retention/i.test(advice));
+  const aboutTasks = findings.map(({ message }) => /still be removed|Retention/.test(message));
   expect(aboutTasks).toEqual([isAboutTasks, isAboutTasks]);
 });

@@ -1,6 +1,6 @@
 /**
- * Names the release in findings that advise a worker for a queue. If each release has its own
- * queue, a worker with the present code would replay an older release's workflows.
+ * The next step for tasks that no worker can run. It names the release if that is known: where each
+ * release has its own queue, a worker with the present code would replay older workflows.
  */
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { template } from "../broker/why/changes.ts";
@@ -21,8 +21,8 @@ interface UnservedQueue {
   readonly task: string;
 }
 
-/** Replaces the advice of findings about queues without a worker, if their releases are known. */
-export async function withLastReleases(
+/** Gives the findings about tasks without a worker their next step. */
+export async function withWorkerAdvice(
   store: Store,
   work: HeldWork,
   findings: readonly Finding[],
@@ -30,15 +30,22 @@ export async function withLastReleases(
   let changes: Promise<ReleaseChange[]> | undefined;
   return mapConcurrent(findings, async (finding) => {
     const unserved = unservedQueuesOf(finding, work);
-    if (!unserved[0]) return finding;
+    if (!unserved[0]) return withUsualStep(finding);
     changes ??= readReleases(store);
     const known = await lastReleases(store, unserved.slice(0, QUEUES_MAX), await changes);
-    if (known.length === 0) return finding;
+    if (known.length === 0) return withUsualStep(finding);
     // One worker for several queues would give all of them the same code.
     const queue = unserved.length === 1 ? unserved[0].queue : "QUEUE";
     const worker = template(`etask worker --app FILE --queue ${queue}`);
     return { ...finding, ...advise(OPERATING_STEPS.startLastRelease(known), worker) };
   });
+}
+
+function withUsualStep(finding: Finding): Finding {
+  const { code, reason } = finding;
+  if (!reason || (code !== "no-worker" && code !== "unknown-kind")) return finding;
+  const step = code === "no-worker" ? OPERATING_STEPS.startWorker : OPERATING_STEPS.deployTaskType;
+  return { ...finding, ...advise(step(), reason) };
 }
 
 function unservedQueuesOf({ code, queue, task }: Finding, work: HeldWork): UnservedQueue[] {
