@@ -68,7 +68,7 @@ test("diagnose: a queue without a worker, and a type that none knows, are errors
       level: "error",
       check: "queues",
       task: "d",
-      advice: "etask worker --app FILE --queue nobody",
+      advice: "Start a worker: etask worker --app FILE --queue nobody",
     },
   ]);
 });

@@ -8,8 +8,8 @@ import { type Advice, advise } from "./finding.ts";
 
 /**
  * Builds the advice for a faulty node, for a health warning. Normally that is `step` followed by
- * the command that drains the node. A node that is already drained gets other advice, and one that is
- * no longer known gets none.
+ * the command that drains the node. A node that is already drained gets other advice, and one
+ * that is no longer known gets none.
  */
 export function adviseDrain(
   step: NextStep,

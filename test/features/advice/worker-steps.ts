@@ -114,7 +114,7 @@ export const WORKER_STEPS: OperatingCases<
     async "a blocked event loop"(stage, step) {
       const { app, worker, kill } = await busyWorker(stage);
       const blocked = encodeRecord({ at: stage.world.clock.now() });
-      await app.store.commit([{ guards: [], writes: [put(blockedKey(worker.id), blocked)] }]);
+      await app.store.commit([{ guards: [], writes: [put(blockedKey(worker.id ?? ""), blocked)] }]);
       await advised(stage, "worker-blocked", step());
       await kill();
       await stage.skip("3m");

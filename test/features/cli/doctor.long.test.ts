@@ -30,7 +30,9 @@ test("doctor: a new store is sound, and the code is 0", async () => {
 test("doctor: advises the newest layout until the store has it", async () => {
   await using sandbox = await makeSandbox();
   await sandbox.within(({ store }) => useSecondLayout(store));
-  expect((await sandbox.etask("doctor")).stdout).toMatch(/idempotency keys.* etask store upgrade/);
+  expect((await sandbox.etask("doctor")).stdout).toMatch(
+    /idempotency keys.*\s+etask store upgrade/,
+  );
   await sandbox.etask("store", "upgrade");
   expect((await sandbox.etask("doctor")).stdout).not.toContain("store upgrade");
 });

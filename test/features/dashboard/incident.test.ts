@@ -87,7 +87,7 @@ test("overview: without any worker all queues share one line", async () => {
     {
       level: "error",
       text: expect.stringMatching(/^3 x tasks are waiting for a worker, the oldest for 12m\./),
-      advice: "etask worker --app FILE --queue a b c",
+      advice: "Start a worker: etask worker --app FILE --queue a b c",
     },
     { check: "workers" },
     { check: "beat" },

@@ -88,11 +88,13 @@ test("release queues: workflows finish on their release, whose worker posts no a
 test("release queues: the wrong release on a kept queue pauses its workflows", async () => {
   await using world = createWorld();
   const deploy = deployer(world, []);
-  const old = await deploy("41", SHORT);
+  const withStep = (name: string) => (code: string) =>
+    SHORT(code).replace("await ctx.sleep", `await ctx.step("${name}", () => {}); $&`);
+  const old = await deploy("41", withStep("charge"));
   await world.drive(old.tasks.enqueue("order", undefined, { id: "first" }));
   await world.clock.advance("3m");
   await world.drive(old.close());
-  const next = await deploy("42", (code) => SHORT(code).replace('"packing"', '"wrapping"'));
+  const next = await deploy("42", withStep("pay"));
   await world.drive(next.createWorker({ queues: ["release-41"], release: "42" }).start());
   await world.clock.advance("18m");
   expect((await next.tasks.get("first"))?.error).toMatchObject({ code: "REPLAY_DIVERGED" });
