@@ -32,7 +32,7 @@ export interface Concern {
   readonly check?: string;
   /** The first sentence says what is wrong and since when; further ones say why. */
   readonly text: string;
-  /** A shorter `text` that names its error only once; absent if it would equal `text`. */
+  /** `headline` and `cause` as one text; absent if it would equal `text`. */
   readonly brief?: string | undefined;
   readonly severity?: ProblemSeverity | undefined;
   readonly subject?: ProblemSubject | undefined;

@@ -44,8 +44,6 @@ export interface FindingInternals {
   readonly stopsWrites?: true;
   /** Replaces its headline and message if its cause is a finding that `stopsWrites`. */
   readonly headlineIfNoWrites?: string;
-  /** The start of the message that names an error, and the error that the message quotes later. */
-  readonly quotedError?: { readonly prefix: string; readonly error: TaskFailure };
   /** The error behind it as it is stored, whatever the reader may see. */
   readonly failure?: TaskFailure | undefined;
   readonly incident?: Incident | undefined;

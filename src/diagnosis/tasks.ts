@@ -138,7 +138,6 @@ async function findingOf(context: CheckContext, group: Group): Promise<Finding |
     [INTERNAL]: {
       ...links,
       ...(group.traits && { traits: [...(links.traits ?? []), ...group.traits] }),
-      ...(error && { quotedError: { prefix, error } }),
       incident: group.incident,
       types: group.names.length > 0 ? group.names : task && [task.spec.name],
       formerKey: group.formerSubject && keyOf(reason, waitFor, group.formerSubject),

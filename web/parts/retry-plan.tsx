@@ -92,7 +92,7 @@ export async function mayRetry(
   if (text !== "")
     return confirmPlan(plan, { title: `Run ${name} again?`, text, yes: "Run again" }, true);
   if (plan.cautions) {
-    const text = "Its work may be done already, and a retry would do it twice.";
+    const text = "A retry may repeat work that is done already.";
     const instead = state === "failed" && may("edit") && <ResolveLink id={id} />;
     return confirmPlan(plan, { title: `Retry ${name}?`, text, yes: "Retry", instead });
   }

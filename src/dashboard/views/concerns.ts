@@ -7,11 +7,10 @@
 
 import type { Concern } from "../../client/overview-answer.ts";
 import { checkWork, type DiagnoseOptions, problemsIn } from "../../diagnosis/diagnose.ts";
-import { type Finding, INTERNAL } from "../../diagnosis/finding.ts";
+import type { Finding } from "../../diagnosis/finding.ts";
 import { checkServers } from "../../diagnosis/servers.ts";
 import { checkSpace } from "../../diagnosis/space.ts";
 import { listOf } from "./concern-list.ts";
-import { withErrorOnce } from "./error-once.ts";
 import type { ViewDeps } from "./view.ts";
 
 /** The pages with the details of each check. */
@@ -56,7 +55,9 @@ function withPeriod(text: string): string {
 function concernOf(finding: Finding): Concern {
   const { key = "", level, check, message, advice, since, reason, queue, task, dismiss } = finding;
   const text = sentenceOf(message, finding);
-  const brief = sentenceOf(withErrorOnce(message, finding[INTERNAL]?.quotedError), finding);
+  const headline = sentenceOf(finding.headline ?? message, finding);
+  const cause = finding.cause && withPeriod(finding.cause);
+  const brief = cause ? `${headline} ${cause}` : headline;
   // The dashboard has no button for a retry from a given step, so omit that fix.
   const remedy = finding.fix && "from" in finding.fix ? undefined : finding.fix;
   const singleTask =
@@ -72,8 +73,8 @@ function concernOf(finding: Finding): Concern {
     text,
     severity: finding.severity,
     subject: finding.subject,
-    headline: sentenceOf(finding.headline ?? message, finding),
-    cause: finding.cause && withPeriod(finding.cause),
+    headline,
+    cause,
     details: finding.details?.map(withPeriod),
     hint: finding.hint,
     caution: finding.caution,

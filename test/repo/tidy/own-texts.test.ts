@@ -19,7 +19,6 @@ const WORDING: Readonly<Record<string, RegExp>> = {
   "src/diagnosis/gist.ts": /./,
   "src/diagnosis/system-errors.ts": /./,
   // These avoid saying a thing twice.
-  "src/dashboard/views/error-once.ts": /./,
   "src/diagnosis/finding.ts": /advice\.includes\(command\)/,
   "src/broker/why/why-scheduled.ts": /IN_PROGRESS/,
   "src/dashboard/views/concerns.ts": /endsWith\("\."\)/,
