@@ -7,7 +7,7 @@ const REWORDINGS: readonly (readonly [RegExp, string])[] = [
   [/\b[Aa] cancel of (\S+) with --no-undo/g, '"End without undos" on $1'],
   [/"etask tasks retry \S+ --accept-code --dry-run"/g, '"Accept code"'],
   [/: etask tasks resolve \S+(?: --step STEP)? --result JSON/g, "."],
-  [/, then run the command without --dry-run/g, " first"],
+  [/, so the command only shows the plan/g, ", so check the plan before you resolve it"],
 ];
 
 /** Replaces the flags in etask's own sentences, and leaves all other text as it is. */

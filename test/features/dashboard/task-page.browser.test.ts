@@ -52,8 +52,8 @@ const STATES = [
   ["failed", /^Error: The bank is closed$/, ["Retry*"], ["Remove"]],
   ["unique", /^Error: The bank is closed$/, ["Retry"], ["Remove"]],
   ["once", /^Error: The bank is closed$/, ["Resolve…"], ["Retry", "Remove"]],
-  ["unknown", /its outcome is unknown$/, ["Resolve…"], ["Retry", "Remove"]],
-  ["undo-failed", /could not undo charge \(.*\)$/, ["Retry undos*"], ["Remove"]],
+  ["unknown", /^The work was interrupted after it had started$/, ["Resolve…"], ["Retry", "Remove"]],
+  ["undo-failed", /^Error: The bank is closed$/, ["Retry undos*"], ["Remove"]],
   ["backoff", /^Attempt 2 starts in [^.]*$/, ["Run now", "Cancel"], ["Remove"]],
   ["later", /^It is due in [^.]*$/, ["Run now", "Cancel"], ["Remove"]],
   ["waiting", /^No live worker serves queue other$/, ["Cancel"], ["Remove"]],
@@ -115,9 +115,10 @@ test("task page: a paused workflow says its cause once, and highlights no button
   await using watched = await openPage(browser, `${served.url}#/task/o1`, phone);
   const { page } = watched;
   await expect.poll(() => buttonsOf(page)).toEqual(["Try again now", "Cancel"]);
-  expect(await page.locator(".lead").innerText()).toMatch(
-    /^It is paused, [^.]* "charge card" where the history has the step "charge"$/,
+  expect(await page.locator(".why").innerText()).toMatch(
+    /^It is paused [^.]* "charge card" where the history has the step "charge"\n/,
   );
+  expect(await page.locator(".reason-caution").innerText()).toMatch(/^Caution: A rollback/);
   expect((await page.locator(".why").innerText()).match(/where the history/g)).toHaveLength(1);
   expect(await dangersOf(page)).toEqual(["Accept code", "End without undos"]);
   await expect.poll(() => page.locator(".subject .state").innerText()).toBe("paused");
