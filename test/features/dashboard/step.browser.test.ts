@@ -139,7 +139,7 @@ test("steps: a loop is folded around its failed and waiting steps, and unfolds",
     "send#2 to send#6, poll#2 to poll#5",
     "poll#6function",
     "send#7 to send#12, poll#7 to poll#12",
-    "poll#13pause",
+    "poll#13sleep",
   ]);
   await page.evaluate(axe.source);
   expect(await page.evaluate(JUDGE)).toEqual({ violations: [], tooWide: 0 });

@@ -116,7 +116,7 @@ test("task page: a paused workflow says its cause once, and highlights no button
   const { page } = watched;
   await expect.poll(() => buttonsOf(page)).toEqual(["Try again now", "Cancel"]);
   expect(await page.locator(".why").innerText()).toMatch(
-    /^It is paused [^.]* "charge card" where the history has the step "charge"\n/,
+    /^It is paused, [^.]* "charge card" where the history has the step "charge"\n/,
   );
   expect(await page.locator(".reason-caution").innerText()).toMatch(/^Caution: A rollback/);
   expect((await page.locator(".why").innerText()).match(/where the history/g)).toHaveLength(1);
