@@ -78,7 +78,7 @@ export async function checkLasting(context: CheckContext): Promise<Finding[]> {
   });
 }
 
-/** Counts the findings that are not listed. It has the cause and the traits that all of them share. */
+/** Counts the findings that are not listed, with the cause and traits that all of them share. */
 function summaryOf(code: LastingCode, others: readonly Finding[], more: boolean): Finding {
   const tasks = `${more ? "at least " : ""}${counted(others.length, "more task")}`;
   const [cause, ...otherCauses] = new Set(others.map((each) => each.cause));
