@@ -8,6 +8,7 @@
 
 import { ERROR_CODES } from "../base/errors.ts";
 import { shortened } from "../base/text/printable.ts";
+import { type RedactedFailure, STEP_PATH } from "../broker/why/statement.ts";
 import { failureText, type TaskFailure } from "../task/failure.ts";
 import { type FailureFacts, factsIn } from "../task/failure-facts.ts";
 import { isSafeClass, isSafeCode } from "../task/failure-kind.ts";
@@ -125,7 +126,7 @@ function failedStepPath(failure: TaskFailure): string[] {
   return step !== undefined && addsStep ? [step, ...inner] : inner;
 }
 
-function withoutUserData(failure: TaskFailure): TaskFailure {
+function withoutUserData(failure: TaskFailure): RedactedFailure {
   const { name, cause } = failure;
   const code = plainCode(failure);
   const step = failedStepIn(failure);
@@ -134,6 +135,7 @@ function withoutUserData(failure: TaskFailure): TaskFailure {
     name: isSafeClass(name) ? name : "Error",
     message: [...(step ? [`step ${steps.join("/")}`] : []), ...safeDetailsOf(failure)].join(", "),
     ...(code && { code }),
+    ...(step && { [STEP_PATH]: steps.join("/") }),
     ...factsIn({ ...programEndOf(failure), node: failure.node, step, status: failure.status }),
     ...(cause && { cause: withoutUserData(cause) }),
   };

@@ -17,6 +17,12 @@ const CAUSE_OF_CODE = new Map<string | undefined, string>([
   ["UNDO_FAILED", "An undo has failed"],
 ]);
 
+/** The property in which redaction for alerts keeps the path of the failed steps. */
+export const STEP_PATH: unique symbol = Symbol("step path");
+
+/** An error that may have been redacted for alerts. */
+export type RedactedFailure = TaskFailure & { readonly [STEP_PATH]?: string };
+
 /** What a problem is about. */
 export interface ProblemSubject {
   /** `type` is a task type, and `label` stands for the nodes that have it. */
@@ -58,13 +64,12 @@ export interface ProblemStatement {
  * An error as a cause: that of the innermost step or undo, with its code, in one line however long
  * its message is.
  */
-export function causeLine(error: TaskFailure): string {
+export function causeLine(error: RedactedFailure): string {
   const { code, cause } = error;
   if (code === "UNDO_FAILED" && cause) return causeLine(cause);
   if (code === "STEP_FAILED" && cause) {
-    // Redaction leaves the path of steps in the outer message, before any codes.
-    const [path] = /^step [^,]+/.exec(error.message) ?? [];
-    return path ? `${path}: ${causeLine(insideSteps(cause))}` : causeLine(cause);
+    const path = error[STEP_PATH];
+    return path ? `step ${path}: ${causeLine(insideSteps(cause))}` : causeLine(cause);
   }
   const fixed = CAUSE_OF_CODE.get(code);
   if (fixed) return fixed;
