@@ -4,7 +4,7 @@ import type { ShownProgress } from "../../client/contract.ts";
 import type { TaskFailure, TaskView } from "../../index.ts";
 import type { Store } from "../../store/store.ts";
 import { STEPS_PERCENT_MAX } from "../../task/attempts/progress.ts";
-import { estimateIn } from "../../task/read/estimated-progress.ts";
+import { estimateIn } from "../../task/read/view.ts";
 import { readHistoryNotes } from "../../task/steps/step-record.ts";
 
 /** `redacted` is what the user may see of `view`. */

@@ -26,13 +26,13 @@ import type {
   FailReason,
   LateExit,
   LateResult,
+  MapsProgress,
   ProgressRecord,
 } from "../records/entry-records.ts";
 import type { ResolvedRecord, SpecRecord, TaskSettings } from "../records/records.ts";
 import { isFinal, type TaskState } from "../records/state.ts";
 import type { StateRecord } from "../records/state-record.ts";
 import { withLateExit } from "../stopped-program.ts";
-import { markedAsEstimate } from "./estimated-progress.ts";
 import { type SummedRecords, summaryOf } from "./summary.ts";
 import { agentRunning, nodeFieldsOf } from "./task-agent.ts";
 
@@ -347,7 +347,18 @@ function progressView(
   if (!progress || progress.silent) return undefined;
   const percent = progress.bySteps ? Math.round(progress.percent) : progress.percent;
   const view = { percent, detail, at: new Date(progress.at) };
-  return progress.bySteps ? markedAsEstimate(view, progress.maps) : view;
+  if (!progress.bySteps) return view;
+  return Object.defineProperty(view, ESTIMATE, { value: { maps: progress.maps } });
+}
+
+/** The key of a mark that users' programs and JSON do not see. Copies of a view lack it. */
+const ESTIMATE = Symbol("estimate");
+
+/** Defined if the percentage was computed from steps, and not reported by the handler. */
+export function estimateIn(
+  view: ProgressView | undefined,
+): { readonly maps: MapsProgress | undefined } | undefined {
+  return view && Reflect.get(view, ESTIMATE);
 }
 
 /** A time that may be absent, as a date. */
