@@ -113,7 +113,13 @@ function OwnCommand({ of: concern }: { readonly of: Concern }) {
 }
 
 /** Each finding with its own actions. A next step that they share is said once. */
-function Members({ of: alike, isStepShown }: { readonly of: Alike; readonly isStepShown?: true }) {
+function Members({
+  of: alike,
+  isStepShown,
+}: {
+  readonly of: Alike;
+  readonly isStepShown: boolean;
+}) {
   const [first] = alike;
   return (
     <details class="folded members">
@@ -139,11 +145,15 @@ function Members({ of: alike, isStepShown }: { readonly of: Alike; readonly isSt
 function Consequence({ of: alike }: { readonly of: Alike }) {
   const [first] = alike;
   const hasOwnActions = alike.length === 1 && hasEnded(first);
+  // Paused workflows need a fix of their own, whatever else is wrong with their release.
+  const isPaused = first.code === "replay-failed";
   return (
     <div class="member">
       <div>
         <Headline of={alike} />
         {hasOwnActions && <Caution text={first.caution} />}
+        {isPaused && first.cause && <p>{shortId(first.cause)}</p>}
+        {isPaused && <NextStep of={first} />}
       </div>
       <span class="remedy">
         <TasksLink of={alike} />
@@ -151,7 +161,7 @@ function Consequence({ of: alike }: { readonly of: Alike }) {
         {hasOwnActions && <Buttons of={first} />}
       </span>
       {hasOwnActions && <AdvisedCommand of={first} isFolded />}
-      {alike.length > 1 && <Members of={alike} />}
+      {alike.length > 1 && <Members of={alike} isStepShown={isPaused} />}
     </div>
   );
 }
