@@ -96,12 +96,17 @@ function caseFinding(name: string, wrong: string | undefined): Finding {
 }
 
 function summary(all: number, passed: number, failed: number): Finding {
-  if (failed > 0) return error("selftest", `${failed} of ${passed + failed} cases failed`, ADVICE);
+  const saying = (hint: string) => ({ advice: hint, hint });
+  if (failed > 0) {
+    return error("selftest", `${failed} of ${passed + failed} cases failed`, saying(ADVICE));
+  }
   if (passed === all) return ok("selftest", `all ${all} cases passed; test data removed`);
   return warning(
     "selftest",
     `stopped after ${passed} of ${all} cases, which passed; test data removed`,
-    "Let the selftest finish to get a result. A store that is too slow to finish it is too slow for etask.",
+    saying(
+      "Let the selftest finish to get a result. A store that is too slow to finish it is too slow for etask.",
+    ),
   );
 }
 

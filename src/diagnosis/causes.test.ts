@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import { CHANGES } from "../broker/why/changes.ts";
+import { TASK_STEPS } from "../broker/why/task-steps.ts";
 import type { TaskFailure } from "../task/failure.ts";
 import type { TaskView } from "../task/read/view.ts";
 import { NO_WRITES, withCauses } from "./causes.ts";
@@ -19,12 +20,18 @@ function failed(name: string, code: string, { message = "", agent = "" } = {}) {
 }
 
 test("causes: a store without writes removes only the advice of its consequences", () => {
-  const silent = warning("beat-silent", "old by this clock", advise("Restart it:", "etask beat"));
+  const silent = warning("beat-silent", "old by this clock", advise(undefined, "etask beat"));
   const found = withCauses([
     { ...silent, [INTERNAL]: { headlineIfNoWrites: "cannot write" } },
-    error("undo-failed", "not undone", "Retry it."),
-    { ...error("etcd-alarm", "a is full", "Free space."), [INTERNAL]: NO_WRITES },
-    { ...error("etcd-alarm", "b is full", "Free space."), [INTERNAL]: NO_WRITES },
+    error("undo-failed", "not undone", { advice: "Retry it.", hint: "Retry it." }),
+    {
+      ...error("etcd-alarm", "a is full", { advice: "Free space.", hint: "Free space." }),
+      [INTERNAL]: NO_WRITES,
+    },
+    {
+      ...error("etcd-alarm", "b is full", { advice: "Free space.", hint: "Free space." }),
+      [INTERNAL]: NO_WRITES,
+    },
   ]);
   expect(found.map((each) => [each.message, each.causedBy, each.command ?? each.advice])).toEqual([
     ["cannot write", "etcd-alarm", undefined],
@@ -37,11 +44,11 @@ test("causes: a store without writes removes only the advice of its consequences
 
 test("causes: a node explains only what has happened on it", () => {
   const failing = (node: string) => ({
-    ...warning("failures-on-node", node, ""),
+    ...warning("failures-on-node", node, {}),
     [INTERNAL]: { traits: [`node ${node}`, "unreached"] satisfies Trait[] },
   });
   const down = {
-    ...error("node-not-back", "down", ""),
+    ...error("node-not-back", "down", {}),
     [INTERNAL]: { explains: nodesAway(["a"]) },
   };
   const found = withCauses([failing("a"), failing("b"), down]);
@@ -62,7 +69,7 @@ test.each([
 });
 
 test("causes: the store's full disk does not explain that of a node", () => {
-  const disk = error("disk-full", "disk", "");
+  const disk = error("disk-full", "disk", {});
   const causeOf = (agent: string) => withCauses([disk, failed("a", "ENOSPC", { agent })])[1];
   expect([causeOf("")?.causedBy, causeOf("n1")?.causedBy]).toEqual(["disk-full", undefined]);
 });
@@ -80,8 +87,14 @@ test("causes: tasks that expired for another cause are not said to need more slo
   const fix = CHANGES.retryIncident({ name: "a", state: "expired", since: "1h" });
   const retry = fix.command;
   const [, expired] = withCauses([
-    { ...error("disk-full", "cause", ""), [INTERNAL]: { explains: [["code expired"]] } },
-    { level: "warning", check: "", code: "expired", message: "", ...advise("Add slots:", fix) },
+    { ...error("disk-full", "cause", {}), [INTERNAL]: { explains: [["code expired"]] } },
+    {
+      level: "warning",
+      check: "",
+      code: "expired",
+      message: "",
+      ...advise(TASK_STEPS.retryExpired(), fix),
+    },
   ]);
   expect(expired).toMatchObject({
     advice: `Fix the cause, then retry them: ${retry}`,

@@ -16,7 +16,7 @@ import {
 } from "../broker/declarations/rule.ts";
 import { isSetByHand } from "../broker/limits/declare-limits.ts";
 import { readLimit } from "../broker/limits/limit-settings.ts";
-import type { NextStep } from "../broker/why/next-step.ts";
+import type { AdvisedStep } from "../broker/why/advised-step.ts";
 import { OPERATING_STEPS } from "../broker/why/operating-steps.ts";
 import { readDeclared } from "../schedule/declare-schedules.ts";
 import type { Store } from "../store/store.ts";
@@ -148,7 +148,7 @@ function findingOf(what: string, { process }: Declarer, obstacle: Difference): F
   return { ...finding, key: `definition of ${what}` };
 }
 
-function stepFor(obstacle: Difference): NextStep | undefined {
+function stepFor(obstacle: Difference): AdvisedStep | undefined {
   switch (obstacle.is) {
     case "lower-version":
       return OPERATING_STEPS.startStoredVersion(obstacle.storedVersion);

@@ -9,7 +9,7 @@ import { counted } from "../base/text/counted.ts";
 import { sentencesOf } from "../base/text/sentences.ts";
 import type { Clock } from "../base/time/clock.ts";
 import { listNodes } from "../broker/nodes/list.ts";
-import type { NextStep } from "../broker/why/next-step.ts";
+import type { AdvisedStep } from "../broker/why/advised-step.ts";
 import { OPERATING_STEPS } from "../broker/why/operating-steps.ts";
 import type { RedactTask } from "../broker/why/reason.ts";
 import { type HeldWork, viewHeldWork } from "../broker/why/why-queue.ts";
@@ -84,7 +84,7 @@ function storeErrorFinding(thrown: Error): Finding {
 }
 
 /** A store that has refused a call has answered it, so its servers and the network work. */
-function stepAfter(thrown: Error): NextStep | undefined {
+function stepAfter(thrown: Error): AdvisedStep | undefined {
   const code = isEtaskError(thrown) ? thrown.code : undefined;
   if (code === "STORE_DENIED") return OPERATING_STEPS.restoreAccess();
   return code === "STORE_UNAVAILABLE" ? OPERATING_STEPS.checkStore() : undefined;

@@ -1,8 +1,8 @@
 import type { NodeFaults } from "../broker/nodes/faults.ts";
 import { judgeNode } from "../broker/nodes/judge-node.ts";
 import { flagsOfNode, type NodeView } from "../broker/nodes/list.ts";
+import type { AdvisedStep } from "../broker/why/advised-step.ts";
 import { CHANGES } from "../broker/why/changes.ts";
-import type { NextStep } from "../broker/why/next-step.ts";
 import { OPERATING_STEPS } from "../broker/why/operating-steps.ts";
 import { type Advice, advise } from "./finding.ts";
 
@@ -12,7 +12,7 @@ import { type Advice, advise } from "./finding.ts";
  * that is no longer known gets none.
  */
 export function adviseDrain(
-  step: NextStep,
+  step: AdvisedStep,
   name: string,
   nodes: readonly NodeView[],
   fault: ReturnType<NodeFaults>,

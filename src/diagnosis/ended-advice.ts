@@ -6,9 +6,9 @@
  */
 
 import { shellOption } from "../base/text/shell-word.ts";
+import type { AdvisedStep } from "../broker/why/advised-step.ts";
 import { CHANGES, type ReadOnlyCommand } from "../broker/why/changes.ts";
 import { type EndedSelection, selectionText } from "../broker/why/fix.ts";
-import type { NextStep } from "../broker/why/next-step.ts";
 import { NEEDS_CHECK, type WhyReason } from "../broker/why/reason.ts";
 import { TASK_STEPS } from "../broker/why/task-steps.ts";
 import { type Advice, advise, type Incident } from "./finding.ts";
@@ -32,7 +32,7 @@ export function endedAdvice(
   { filter, isMixed, needsCheck, hasSteps }: EndedGroup,
   examples: readonly WhyReason[],
 ): { readonly advice: Advice; readonly incident: Incident } {
-  const adviseInspection = (step: NextStep, command?: WhyReason | ReadOnlyCommand) => ({
+  const adviseInspection = (step: AdvisedStep, command?: WhyReason | ReadOnlyCommand) => ({
     advice: advise(step, command ?? listCommand(filter)),
     incident: { filter, mayRetry: false },
   });

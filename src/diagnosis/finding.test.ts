@@ -6,7 +6,9 @@ import { checkNodes } from "./nodes.ts";
 
 test("findings: one about the store has it as its subject, and only such a one", () => {
   const codes = ["store-unavailable", "disk-full", "postgres-locked", "beat-missing"] as const;
-  const kinds = codes.map((code) => error(code, "it fails", "Fix it.").subject?.kind);
+  const kinds = codes.map(
+    (code) => error(code, "it fails", { advice: "Fix it.", hint: "Fix it." }).subject?.kind,
+  );
   expect(kinds).toEqual(["store", "store", "store", undefined]);
 });
 

@@ -9,9 +9,9 @@
 import { interleave } from "../base/collections/fair-share.ts";
 import { groupBy } from "../base/collections/group-by.ts";
 import { counted } from "../base/text/counted.ts";
+import type { AdvisedStep } from "../broker/why/advised-step.ts";
 import type { CheckedRemedy, ReadOnlyCommand } from "../broker/why/changes.ts";
 import type { EndedSelection, Fix } from "../broker/why/fix.ts";
-import type { NextStep } from "../broker/why/next-step.ts";
 import { OPERATING_STEPS } from "../broker/why/operating-steps.ts";
 import type { RedactTask, WhyReason } from "../broker/why/reason.ts";
 import {
@@ -138,7 +138,7 @@ const LISTED_MAX = 20;
 const STORE_CHECKS = ["store", "restore", "space", "history", "disk", "postgres", "etcd"];
 
 /** What to do: words alone, or the result of {@link advise}. */
-export type Advice = string | NextStep | AdviceFields;
+export type Advice = AdvisedStep | AdviceFields;
 
 /** The fields of a finding that hold its advice. */
 export type AdviceFields = Pick<
@@ -147,24 +147,17 @@ export type AdviceFields = Pick<
 >;
 
 /**
- * The words before a command. A string merely introduces the command. A pair has a hint, which is
- * also shown alone as a sentence, and the text that joins it to the command:
- * `["Start a worker", ", or run:"]`.
- */
-export type AdviceWords = NextStep | string | readonly [hint: string, connector: string];
-
-/**
- * Builds advice from words and a command. A plain string must be a read-only command; one that
+ * Builds advice from a step and a command. A plain string must be a read-only command; one that
  * changes something comes in an object, as its `remedy`. Quote free text in it with `shellWord`.
  */
 export function advise(
-  words: AdviceWords | undefined,
+  step: AdvisedStep | undefined,
   action: ReadOnlyCommand | CheckedRemedy | WhyReason,
 ): AdviceFields {
-  if (typeof action === "string") return { ...adviceTexts(words, action), command: action };
+  if (typeof action === "string") return { ...adviceTexts(step, action), command: action };
   const { remedy, command, fix } = action;
   return {
-    ...adviceTexts(words, remedy),
+    ...adviceTexts(step, remedy),
     ...(command && { command }),
     ...(remedy && remedy !== command && { commandTemplate: remedy }),
     ...(fix && { fix }),
@@ -172,18 +165,14 @@ export function advise(
 }
 
 /** The words of advice, as they are shown with this command. */
-export function adviceTexts(words: AdviceWords = "", command = ""): AdviceFields {
-  if (typeof words === "string") return command ? { advice: `${words} ${command}`.trim() } : {};
-  if ("hint" in words) {
-    const hint = `${words.hint}.`;
-    const advice = command ? `${words.hint}${words.connector} ${command}` : hint;
-    if (words.caution === undefined) return { advice, hint };
-    // The command stays at the end, where it is easy to copy.
-    const caution = `${words.caution}.`;
-    return { advice: `${caution} ${advice}`, hint, caution };
-  }
-  const hint = `${words[0]}.`;
-  return { advice: command ? `${words.join("")} ${command}`.trim() : hint, hint };
+export function adviceTexts(step: AdvisedStep | undefined, command = ""): AdviceFields {
+  if (!step) return command ? { advice: command } : {};
+  const hint = `${step.hint}.`;
+  const advice = command ? `${step.hint}${step.connector} ${command}` : hint;
+  if (step.caution === undefined) return { advice, hint };
+  // The command stays at the end, where it is easy to copy.
+  const caution = `${step.caution}.`;
+  return { advice: `${caution} ${advice}`, hint, caution };
 }
 
 /** As in "1 task is" and "2 tasks are". */
@@ -221,8 +210,7 @@ export function problem(
   };
   const severity = findingSeverity(kind.level, kind.code, statement.subject);
   const message = statementText(statement);
-  const plain = typeof advice === "string" ? { advice, hint: advice } : advice;
-  const fields = "connector" in plain ? adviceTexts(plain) : plain;
+  const fields = "connector" in advice ? adviceTexts(advice) : advice;
   return { ...kind, severity, message, ...statement, ...fields };
 }
 

@@ -4,7 +4,8 @@ import { afterPost, afterRound, ledgerIn, NO_ALERTS, unpostedIn } from "./ledger
 import { alertOf } from "./post-text.ts";
 import { postBody } from "./webhook.ts";
 
-const slow = (message = "slow") => warning("store-slow", message, "Fix it.");
+const slow = (message = "slow") =>
+  warning("store-slow", message, { advice: "Fix it.", hint: "Fix it." });
 
 /** The posts of an hour, each as its round and statuses. */
 function postsOf(findingsIn: (round: number) => Finding[], upFrom = 0): string[] {
@@ -39,7 +40,7 @@ test("alerts: what began and ended while the webhook was down is still posted", 
 });
 
 test("alerts: ever new findings are paced, but delay no other kind", () => {
-  const full = error("store-full", "full", "");
+  const full = error("store-full", "full", {});
   const posts = postsOf((n) => [slow(`${n >> 1}`), ...(n >= 100 ? [full] : [])]);
   expect(posts.length).toBeLessThanOrEqual(18);
   expect(posts).toContainEqual(expect.stringMatching(/^101 .*error/));
@@ -55,7 +56,7 @@ test.each([
   const [cause] = withKeys([slow(headline)]) as [Finding];
   for (let round = 0; round < 10; round += 1) ledger = afterRound(ledger, [cause]);
   expect(unpostedIn(ledger)).toEqual([]);
-  const effect = { ...error("store-full", "full", ""), causedBy: `${cause.key}` };
+  const effect = { ...error("store-full", "full", {}), causedBy: `${cause.key}` };
   ledger = afterRound(ledger, [cause, effect]);
   expect(ledger.alerts).toMatchObject([{ id, status: "warning" }, { causedBy: id }]);
 });
@@ -78,7 +79,7 @@ test.each([
 ])("alerts: a cause from round %i is above its consequence from round %i", (from, after, all) => {
   const posts: { text: string; findings: unknown[] }[] = [];
   for (let round = 0, ledger = NO_ALERTS; round < 9; round += 1) {
-    const causes = round >= from ? [error("store-full", "full", "")] : [];
+    const causes = round >= from ? [error("store-full", "full", {})] : [];
     const effect = { ...slow(), ...(round >= from && { causedBy: "full" }) };
     const found = round >= after ? [effect, ...causes] : causes;
     ledger = afterRound(ledgerIn(JSON.parse(JSON.stringify(ledger))), found);
@@ -117,7 +118,7 @@ test("alerts: an incident whose tasks were once unsafe to retry stays so", () =>
 });
 
 test("alerts: one that was stored without its tasks learns them, and a damaged one is dropped", () => {
-  const late = warning("task-late", { headline: "late", subject: { kind: "type", name: "a" } }, "");
+  const late = warning("task-late", { headline: "late", subject: { kind: "type", name: "a" } }, {});
   const open = afterPost(afterRound(afterRound(NO_ALERTS, [late], 1_000), [late], 2_000));
   expect(open.alerts[0]?.affected).toEqual({ types: ["a"], since: new Date(1_000).toISOString() });
   const stored = (affected: unknown) =>

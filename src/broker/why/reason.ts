@@ -16,9 +16,9 @@ import type { Revision } from "../../store/store.ts";
 import type { TaskFailure } from "../../task/failure.ts";
 import type { TaskView } from "../../task/read/view.ts";
 import type { TaskState } from "../../task/records/state.ts";
+import type { AdvisedStep } from "./advised-step.ts";
 import type { CheckedRemedy, ReadOnlyCommand } from "./changes.ts";
 import type { Fix } from "./fix.ts";
-import type { NextStep } from "./next-step.ts";
 import { causeLine, errorText, type ProblemSeverity, type ProblemSubject } from "./statement.ts";
 
 /** The reasons for the state of a task, as stable names for programs. */
@@ -218,7 +218,7 @@ export function withDetails(
 }
 
 /** Appends the next step to the `text` of a reason, and sets its `hint` and `caution`. */
-export function withStep(reason: WhyReason, { hint, caution }: NextStep): WhyReason {
+export function withStep(reason: WhyReason, { hint, caution }: AdvisedStep): WhyReason {
   return withStepOf(reason, { hint: `${hint}.`, ...(caution && { caution: `${caution}.` }) });
 }
 

@@ -7,8 +7,8 @@
  * `diagnosis/` applies the table. The compiler demands a row for each new reason code.
  */
 
+import type { AdvisedStep } from "./advised-step.ts";
 import type { ReadOnlyCommand } from "./changes.ts";
-import type { NextStep } from "./next-step.ts";
 import type { WhyCode, WhyReason } from "./reason.ts";
 import { TASK_STEPS } from "./task-steps.ts";
 
@@ -38,7 +38,7 @@ export interface Rule {
   /** The reason applies to all tasks of a queue, including those outside the sample. */
   readonly isOfQueue?: true;
   /** The next step, unless the reason has one. `caution` says what else a cancel would affect. */
-  readonly step?: (caution?: string) => NextStep;
+  readonly step?: (caution?: string) => AdvisedStep;
   /** For a reason that has no command. */
   readonly command?: ReadOnlyCommand;
 }

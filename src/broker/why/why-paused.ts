@@ -13,8 +13,8 @@ import { type TaskView, viewOf } from "../../task/read/view.ts";
 import { isUndoing } from "../../task/records/current.ts";
 import { departureText, leavesOutWork, mayBeRenamed } from "../../task/steps/divergence-text.ts";
 import { readHistoryNotes } from "../../task/steps/step-record.ts";
+import type { AdvisedStep } from "./advised-step.ts";
 import type { ReadOnlyCommand } from "./changes.ts";
-import type { NextStep } from "./next-step.ts";
 import { because, type WhyReason, withDetails, withError, withStep } from "./reason.ts";
 import { TASK_STEPS } from "./task-steps.ts";
 
@@ -72,7 +72,7 @@ function codeOf({ state }: StoredTask): string {
 interface Divergence {
   /** Completes "The code …". */
   readonly departure: string;
-  readonly step: NextStep;
+  readonly step: AdvisedStep;
   readonly remedy?: ReadOnlyCommand;
 }
 

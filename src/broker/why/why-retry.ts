@@ -21,8 +21,8 @@ import { runsHookAgain } from "../retry/cautions.ts";
 import { mayHaveDoneWork } from "../retry/done-work.ts";
 import { readEndedRun } from "../retry/ended-run.ts";
 import { planRetry } from "../retry/plan.ts";
+import type { AdvisedStep } from "./advised-step.ts";
 import { CHANGES, retryPlan } from "./changes.ts";
-import type { NextStep } from "./next-step.ts";
 import {
   NEEDS_CHECK,
   type WhyReason,
@@ -36,7 +36,7 @@ import { TASK_STEPS } from "./task-steps.ts";
 /** The facts to add to a reason, the next step, and the remedy that replaces the plain retry. */
 interface RetryAdvice {
   readonly sentences: readonly string[];
-  readonly step?: NextStep;
+  readonly step?: AdvisedStep;
   readonly remedy: WhyRemedy;
   /** A retry would repeat work that may be done. */
   readonly needsCheck?: boolean;

@@ -82,8 +82,8 @@ async function doctor(
   const url = storeUrlOf(cli, options);
   if (!output.json) output.line(`store ${redactStoreUrl(url)}`);
   if (!selftestFlag && isMissing(url)) {
-    const missing = warning("store-missing", "the store does not exist yet", MISSING_STORE_ADVICE);
-    return printFinding(cli, missing);
+    const advice = { advice: MISSING_STORE_ADVICE, hint: MISSING_STORE_ADVICE };
+    return printFinding(cli, warning("store-missing", "the store does not exist yet", advice));
   }
   let opened = false;
   let findingsWhileOpening: Finding[] = [];
@@ -116,7 +116,8 @@ async function doctor(
     const isAdvised = [...findingsWhileOpening, ...findingsAfterFailure].some(
       ({ advice }) => advice === remedy.hint,
     );
-    printFinding(cli, error("store-unavailable", messageOf(thrown), isAdvised ? "" : remedy.hint));
+    const hint = isAdvised ? "" : remedy.hint;
+    printFinding(cli, error("store-unavailable", messageOf(thrown), { advice: hint, hint }));
     cli.exitCode = remedy.exit;
   }
 }

@@ -205,7 +205,7 @@ export const ENDED_STEPS: TaskStepCases<
       name: "cart",
       async run(_: undefined, ctx: TaskContext) {
         const value = await ctx.waitFor(item);
-        await ctx.step("add", () => stage.effect(value));
+        await ctx.step("add", () => stage.effect(`${value}`));
         await ctx.sleep("packing", "10s");
       },
     });

@@ -1,7 +1,7 @@
 /** What the cases of `OPERATING_STEPS` share. */
 import { expect } from "vitest";
 import type { App, AppOptions } from "../../../src/app/app.ts";
-import type { NextStep } from "../../../src/broker/why/next-step.ts";
+import type { AdvisedStep } from "../../../src/broker/why/advised-step.ts";
 import type { OPERATING_STEPS } from "../../../src/broker/why/operating-steps.ts";
 import { examineWork } from "../../../src/diagnosis/examine.ts";
 import type { Finding } from "../../../src/diagnosis/finding.ts";
@@ -37,14 +37,14 @@ export async function findingsOf({ world }: Stage, code: string): Promise<Findin
 }
 
 /** Expects that a finding has the step, with its caution. */
-export function expectStep(finding: Finding | undefined, { hint, caution }: NextStep): Finding {
+export function expectStep(finding: Finding | undefined, { hint, caution }: AdvisedStep): Finding {
   expect([finding?.hint, finding?.caution]).toEqual([`${hint}.`, caution && `${caution}.`]);
   expect(faultsOfParts(finding as Finding)).toEqual([]);
   return finding as Finding;
 }
 
 /** The finding with this code, which must have the step. */
-export async function advised(stage: Stage, code: string, step: NextStep): Promise<Finding> {
+export async function advised(stage: Stage, code: string, step: AdvisedStep): Promise<Finding> {
   return expectStep((await findingsOf(stage, code))[0], step);
 }
 

@@ -43,7 +43,7 @@ interface FixOptions {
   readonly waitsForNewOrder?: boolean;
 }
 
-/** A deploy pauses order `a`, and starts `b`. The fix must finish both, and charge neither twice. */
+/** A deploy pauses order `a`, and starts `b`. The fix must finish both, with one charge each. */
 async function fixDeploy(
   stage: Stage,
   [first, broken, fixed]: readonly [Payment, Payment, Payment],

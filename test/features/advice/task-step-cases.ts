@@ -1,10 +1,10 @@
-import type { NextStep } from "../../../src/broker/why/next-step.ts";
+import type { AdvisedStep } from "../../../src/broker/why/advised-step.ts";
 import type { TASK_STEPS } from "../../../src/broker/why/task-steps.ts";
 import type { Stage } from "./stage.ts";
 
 type Steps = typeof TASK_STEPS;
 
-/** For each of these steps, an incident in which it is followed. Returns the step that was shown. */
+/** For each step, an incident in which it is followed. Returns the step that was shown. */
 export type TaskStepCases<Name extends keyof Steps = keyof Steps> = {
-  readonly [Each in Name]: (stage: Stage, step: Steps[Each]) => Promise<NextStep>;
+  readonly [Each in Name]: (stage: Stage, step: Steps[Each]) => Promise<AdvisedStep>;
 };

@@ -117,7 +117,7 @@ export const WAITING_STEPS: TaskStepCases<
     const order = defineTask({
       name: "order",
       async run(_: undefined, ctx: TaskContext) {
-        stage.effect(await ctx.waitFor(paid, { warnAfter: "1m" }));
+        stage.effect(`${await ctx.waitFor(paid, { warnAfter: "1m" })}`);
       },
     });
     const app = await stage.start([order]);

@@ -152,7 +152,7 @@ describe("a worker that runs until its queues are empty", () => {
       },
     });
     const app = await world.app([order], { alerts: { send: noting(changes) } });
-    await world.drive(order.delay());
+    await world.drive(order.delay(undefined));
     await world.drive(app.createWorker({ idle: false }).runUntilEmpty());
     expect(changes).toContain("error undo-failed");
   });

@@ -62,14 +62,14 @@ test.each(Object.values(PAUSE_MARKERS))("facts: a snooze for %j is no pause", as
 
 test("facts: a finding keeps its key in other words, and shares it with no other", () => {
   const keysOf = (...headlines: string[]) =>
-    withKeys(headlines.map((each) => warning("clock-skew", each, ""))).map(({ key }) => key);
+    withKeys(headlines.map((each) => warning("clock-skew", each, {}))).map(({ key }) => key);
   expect(keysOf("3 s ahead", "3 s ahead")).toEqual(["clock-skew", "clock-skew #2"]);
   expect(keysOf("快了 4 秒")).toEqual(["clock-skew"]);
 });
 
 test("facts: a dead rack is graver than one node, and that than a leftover schedule", () => {
   const down = (count: number) =>
-    warning("nodes-down", { headline: "down", subject: { kind: "label", count } }, "");
-  const all = [down(4), down(1), warning("schedule-dropped", "left", "")];
+    warning("nodes-down", { headline: "down", subject: { kind: "label", count } }, {});
+  const all = [down(4), down(1), warning("schedule-dropped", "left", {})];
   expect(all.map(({ severity }) => severity)).toEqual(["critical", "high", "low"]);
 });

@@ -62,10 +62,10 @@ test("cards: the remedy of failed tasks selects them as the command does", async
 
 test("cards: there is no remedy that the command does not advise", () => {
   const drain = { action: "drainAgent", agent: "n1" } as const;
-  const advice = advise("Run:", CHANGES.drainAgent("n1"));
+  const advice = advise(undefined, CHANGES.drainAgent("n1"));
   expect(advice).toMatchObject({ command: "etask agents drain n1", fix: drain });
   for (const command of ["etask tasks get a", "etask agents get n1"] as const) {
-    expect(advise("Run:", command)).toEqual({ advice: `Run: ${command}`, command });
+    expect(advise(undefined, command)).toEqual({ advice: command, command });
   }
 });
 

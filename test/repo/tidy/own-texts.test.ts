@@ -19,7 +19,7 @@ const WORDING: Readonly<Record<string, RegExp>> = {
   "src/diagnosis/gist.ts": /./,
   "src/diagnosis/system-errors.ts": /./,
   // These avoid saying a thing twice.
-  "src/diagnosis/finding.ts": /advice\.includes\(command\)/,
+  "src/broker/why/statement.ts": /includes\(innerCode\)|const sentences =/,
   "src/broker/why/why-scheduled.ts": /IN_PROGRESS/,
   "src/dashboard/views/concerns.ts": /endsWith\("\."\)/,
 };

@@ -1,7 +1,7 @@
 /** Carries out the advice about etcd's members; see `test/features/advice/`. */
 import { expect, test } from "vitest";
 import { freePort } from "../../../scripts/etcd.mjs";
-import type { NextStep } from "../../../src/broker/why/next-step.ts";
+import type { AdvisedStep } from "../../../src/broker/why/advised-step.ts";
 import { OPERATING_STEPS } from "../../../src/broker/why/operating-steps.ts";
 import { checkEtcd } from "../../../src/diagnosis/etcd.ts";
 import { openStore } from "../../../src/store/open-store.ts";
@@ -13,7 +13,7 @@ import { HANG_MS } from "../../support/hang.ts";
 const SOON = { timeout: HANG_MS, interval: 100 };
 const MIB = 1024 ** 2;
 
-async function findingsWith({ url }: EtcdServer, { hint }: NextStep) {
+async function findingsWith({ url }: EtcdServer, { hint }: AdvisedStep) {
   const location = parseStoreUrl(url);
   const found = location.driver === "etcd" ? await checkEtcd(location) : [];
   expect(found).not.toEqual([]);
@@ -21,7 +21,7 @@ async function findingsWith({ url }: EtcdServer, { hint }: NextStep) {
 }
 
 /** Waits for a step, does `act`, runs the step's command if it has one, and waits for its end. */
-async function follow(server: EtcdServer, step: NextStep, act?: () => Promise<void>) {
+async function follow(server: EtcdServer, step: AdvisedStep, act?: () => Promise<void>) {
   await expect.poll(() => findingsWith(server, step), SOON).not.toEqual([]);
   const [finding] = await findingsWith(server, step);
   await act?.();
@@ -58,7 +58,7 @@ test("advice: a file that nears its quota, and then reaches it", async () => {
   await server.ctl("put", "kept", "value");
   const write = () =>
     store.commit([{ guards: [], writes: [put("filler", Buffer.alloc(MIB / 4))] }]);
-  const fillUntil = async (step: NextStep) => {
+  const fillUntil = async (step: AdvisedStep) => {
     while ((await findingsWith(server, step)).length === 0) await write().catch(() => {});
   };
   const raiseQuota = (mebibytes: number) => () => {

@@ -4,11 +4,11 @@
  * case in `test/features/advice/` that carries it out, or the tests do not compile.
  */
 
-/** A brand. Only the two tables may call {@link nextStep}. */
+/** A brand. Only the two tables may call {@link advisedStep}. */
 const CHECKED: unique symbol = Symbol("checked");
 
 /** What to do next about a problem. No part has a command, or ends with a period. */
-export interface NextStep {
+export interface AdvisedStep {
   readonly [CHECKED]: true;
   /** One sentence, which also makes sense without the command. */
   readonly hint: string;
@@ -19,9 +19,9 @@ export interface NextStep {
 }
 
 /** Creates an entry of a table. */
-export function nextStep(
+export function advisedStep(
   hint: string,
   { connector = ":", caution }: { readonly connector?: string; readonly caution?: string } = {},
-): NextStep {
+): AdvisedStep {
   return { [CHECKED]: true, hint, connector, ...(caution && { caution }) };
 }
