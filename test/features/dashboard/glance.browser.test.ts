@@ -142,7 +142,7 @@ test("glance: a failed format leads with cause and facts, and its retry asks fir
   await card.getByRole("link", { name: "Open task" }).click();
 
   const summary = page.getByRole("region", { name: "Explanation" });
-  expect(await summary.locator("strong").innerText()).toMatch(/^[^\n]*磁盘已挂载$/);
+  expect(await summary.locator(".lead").innerText()).toMatch(/^[^\n]*磁盘已挂载$/);
   const facts = await summary.locator(".facts > div").allTextContents();
   expect(facts).toEqual(expect.arrayContaining(["noden1", "last progress64 % "]));
   expect(await summary.innerText()).not.toMatch(/etask |--/);
