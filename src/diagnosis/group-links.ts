@@ -86,7 +86,7 @@ export function waitingLinks(
   workflow: string | undefined,
 ): FindingInternals {
   if (!task || code === "worker-gone") return {};
-  const { name, queue, state, worker } = viewOf(task);
+  const { name, queue, state, worker, error } = viewOf(task);
   if (code === "expired") return { traits: [`type ${name}`, `queue ${queue}`, "state expired"] };
   const { calls } = task.state ?? {};
   const nodes = typeof calls === "string" ? [calls] : [];
@@ -97,7 +97,9 @@ export function waitingLinks(
   if (stalled && subject?.kind === "task") traits.push(`stalled behind ${subject.name}`);
   if (code === "key-missing") traits.push(`key for ${queue}`);
   if (code === "places-taken") traits.push(`slots of ${queue}`);
-  if (code === "replay-failed") traits.push("failing", `type ${name}`, `worker ${worker}`);
+  // A divergence has its own cause and remedy, whatever else fails on that worker.
+  const hasThrown = code === "replay-failed" && error?.code !== "REPLAY_DIVERGED";
+  if (hasThrown) traits.push("failing", `type ${name}`, `worker ${worker}`);
 
   const scope: Trait = RULES[code]?.isOfQueue ? `queue ${queue}` : `type ${name}`;
   const explains = [state, "expired"].map((each): Trait[] => [scope, `state ${each}`]);

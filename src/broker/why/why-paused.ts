@@ -46,9 +46,9 @@ export async function whyPaused(
   const next = leftMs > 0 ? `in ${ageText(leftMs)}` : "due";
   const show = `etask tasks get ${id}` as const;
   if (pausedForKey(view)) {
-    const cause = error?.message ? ` ${error.message.replace(/\.?$/, ".")}` : "";
-    const text = `It was last tried by worker ${worker}, and waits for a key.${cause} The next try is ${next}`;
-    return because("key-missing", text, show);
+    const text = `It was last tried by worker ${worker}, and waits for a key`;
+    const details = [...(error?.message ? [error.message] : []), `The next try is ${next}`];
+    return withDetails(because("key-missing", text, show), details);
   }
   if (view.error?.code === "REPLAY_DIVERGED") {
     const { departure, step, remedy = show } = await explainDivergence(store, task);

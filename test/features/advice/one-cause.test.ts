@@ -54,3 +54,40 @@ test("failed undos have one cause, and follow from the release that fails", asyn
   expect(undos[0]?.message).not.toContain("Fix the cause");
   expect(findings.find(({ code }) => code === "hook-failed")).toMatchObject(shared);
 });
+
+test("a renamed step does not follow from another error of its release", async () => {
+  await using stage = new Stage();
+  const { world } = stage;
+  await stage.start([UNRELATED]);
+  const start = async (release: string, queue: string, step: string) => {
+    const order = defineTask({
+      name: "order",
+      async run(_: undefined, ctx: TaskContext) {
+        await ctx.step(step, () => {});
+        await ctx.sleep("packing", "1m");
+      },
+    });
+    const mail = defineTask({
+      name: "mail",
+      run: () => (release === "1.1" ? Promise.reject(coded("EMFILE")()) : undefined),
+    });
+    const app = await world.app([order, mail], { beat: false, strict: true });
+    await world.drive(app.createWorker({ release, queues: [queue] }).start());
+    return app;
+  };
+  await start("1.0", "kept", "charge");
+  const replaced = await start("1.0", SHOP, "charge");
+  await stage.app.tasks.enqueue("order", undefined, { queue: SHOP });
+  await stage.skip("10s");
+  await world.drive(replaced.close());
+  await start("1.1", SHOP, "pay");
+  for (let round = 0; round < 20; round += 1) {
+    for (const queue of ["kept", SHOP]) await stage.app.tasks.enqueue("mail", undefined, { queue });
+    await stage.skip("30s");
+  }
+
+  const findings = await world.drive(diagnose(world.store, world.clock));
+  const causes = new Map(findings.map(({ code, causedBy }) => [code, causedBy]));
+  expect([...causes]).toContainEqual(["failures-on-release", undefined]);
+  expect([...causes]).toContainEqual(["replay-failed", undefined]);
+});
