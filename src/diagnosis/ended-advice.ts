@@ -22,6 +22,8 @@ interface EndedGroup {
   readonly needsCheck: boolean;
   /** Some of them have failed in a step. */
   readonly hasSteps: boolean;
+  /** For some of them, a retry only completes the undos. */
+  readonly hasFailedUndos: boolean;
 }
 
 /**
@@ -29,7 +31,7 @@ interface EndedGroup {
  * even if only one task has ended so far, so that it also covers later failures.
  */
 export function endedAdvice(
-  { filter, isMixed, needsCheck, hasSteps }: EndedGroup,
+  { filter, isMixed, needsCheck, hasSteps, hasFailedUndos }: EndedGroup,
   examples: readonly WhyReason[],
 ): { readonly advice: Advice; readonly incident: Incident } {
   const adviseInspection = (step: AdvisedStep, command?: WhyReason | ReadOnlyCommand) => ({
@@ -51,14 +53,13 @@ export function endedAdvice(
   if (examples.some(({ command, fix }) => command && fix?.action !== "retry")) {
     return adviseInspection(TASK_STEPS.askWhy("A plain retry does not help"));
   }
-  // The only caution that is left is that of `retryUndos`. The bulk retry would skip such tasks.
-  if (examples.some(({ caution }) => caution !== undefined)) {
-    const plans = `etask tasks retry ${selectionText(filter)} --dry-run` as const;
-    return adviseInspection(TASK_STEPS.retryUndos(true), plans);
-  }
-  const step = filter.state ? TASK_STEPS.retryExpired() : TASK_STEPS.retryFailed();
+  // The only caution that is left is that of `retryUndos`.
+  const runsHook = examples.some(({ caution }) => caution !== undefined);
+  const usual = filter.state ? TASK_STEPS.retryExpired() : TASK_STEPS.retryFailed();
+  const step = hasFailedUndos || runsHook ? TASK_STEPS.retryUndos(runsHook) : usual;
   const advice = advise(step, CHANGES.retryIncident(filter));
-  return { advice, incident: { filter, mayRetry: true } };
+  // The last post has no caution, so it then only lists the tasks.
+  return { advice, incident: { filter, mayRetry: !runsHook } };
 }
 
 /** The command that retries the tasks of an incident, or else lists them. */

@@ -95,7 +95,8 @@ async function describeGroup(
   );
   const examples = [...explained, ...others.flat()].map(({ reason }) => reason);
   const hasSteps = items.some(({ failure }) => failure?.step !== undefined);
-  const advice = endedAdvice({ filter, isMixed, needsCheck, hasSteps }, examples);
+  const hasFailedUndos = items.some(({ failure }) => failure?.code === "UNDO_FAILED");
+  const advice = endedAdvice({ filter, isMixed, needsCheck, hasSteps, hasFailedUndos }, examples);
   return explained.map((each) => ({ ...each, ...advice }));
 }
 

@@ -14,6 +14,8 @@ import { type AdviceFields, advise } from "./finding.ts";
 
 /** Most workflows whose unread signals are read. */
 const TASKS_MAX = 3;
+/** Most signals that are read of each. */
+const SIGNALS_MAX = 20;
 
 /**
  * The cause of the wait of these workflows, which are ordered by age, and advice if they have
@@ -29,7 +31,7 @@ export async function explainSignalWait(
   const cause = `The signal ${shown(signal)} has not arrived`;
   const waiting = tasks.filter((task) => awaitedBy(task).includes(signal));
   for (const task of waiting.slice(0, TASKS_MAX)) {
-    const unread = (await readUnread(store, task.id)).map(({ name }) => name);
+    const unread = (await readUnread(store, task.id, SIGNALS_MAX)).map(({ name }) => name);
     const names = [...new Set(unread)].filter((name) => !awaitedBy(task).includes(name)).sort();
     if (names.length === 0) continue;
     return {

@@ -14,6 +14,7 @@ import {
   afterRound,
   byAlertId,
   isOpen,
+  isUnposted,
   type LedgerEntry,
   withoutEnded,
 } from "./ledger.ts";
@@ -46,10 +47,27 @@ export function withConfirmed(
   const found = byAlertId(ledger, findings);
   const isReported = (alert: LedgerEntry) => isOpen(alert) && found.has(alert.id);
   const reported = ledger.alerts.filter(isReported).map((alert) => ({ ...alert, gone: 0 }));
-  const others = ledger.alerts.filter(({ id }) => !found.has(id));
+  // An incident without a finding has ended. From now on, vacancies count as rounds without it.
+  const others = ledger.alerts
+    .filter(({ id }) => !found.has(id))
+    .map((alert) => (alert.incident && alert.gone === 0 ? { ...alert, gone: 1 } : alert));
   for (const { id } of reported) found.delete(id);
   const unreported = [...found.values()];
   const own = { ...ledger, alerts: ledger.alerts.filter(({ id }) => found.has(id)) };
   const { alerts } = afterRound(afterRound(own, unreported, now), unreported, now);
   return { ...ledger, alerts: [...alerts, ...reported, ...others].slice(0, ALERTS_MAX) };
+}
+
+/**
+ * Whether a process that exits must store this ledger. Beside a live poster, it only posts its own
+ * findings. Otherwise it also posts what others have left, and records which incidents go on.
+ */
+export function mustStore(
+  ledger: AlertLedger,
+  findings: readonly Finding[],
+  hasLivePoster: boolean,
+): boolean {
+  const found = byAlertId(ledger, findings);
+  if (hasLivePoster) return ledger.alerts.some((alert) => isUnposted(alert) && found.has(alert.id));
+  return ledger.alerts.some((alert) => isUnposted(alert) || (alert.incident && isOpen(alert)));
 }

@@ -35,7 +35,7 @@ import { alertsKey } from "../../task/keys/diagnosis-keys.ts";
 import { readOutline } from "../../task/read/outline.ts";
 import { viewOf } from "../../task/read/view.ts";
 import type { AlertTarget } from "./alert-options.ts";
-import { findFailures, withConfirmed } from "./failures-at-exit.ts";
+import { findFailures, mustStore, withConfirmed } from "./failures-at-exit.ts";
 import { withLastPosts } from "./last-post.ts";
 import {
   type AlertLedger,
@@ -44,7 +44,6 @@ import {
   afterRepeatedRound,
   afterRound,
   byAlertId,
-  isUnposted,
   NO_ALERTS,
   openTasksIn,
   unpostedIn,
@@ -63,6 +62,8 @@ const DEPUTY_ROUNDS = 12;
 const FAILED_POSTS_MAX = 2;
 /** It then stays out of this many rounds, so that a third process can become the deputy. */
 const ROUNDS_AFTER_HANDOVER = 8;
+/** A live deputy has taken the role within this many rounds. */
+const ROUNDS_TO_TAKE_OVER = 3;
 /** How often a process that is about to exit looks whether another's post has ended. */
 const POLL_MS = 250;
 
@@ -119,8 +120,7 @@ export class AlertRounds {
    */
   async run(isWanted: boolean): Promise<void> {
     const hasOutageAlert = this.#outageLedger.alerts.some(({ status }) => status !== "resolved");
-    const isCandidate = (isWanted || hasOutageAlert) && this.#roundsToStayOut === 0;
-    this.#roundsToStayOut = Math.max(0, this.#roundsToStayOut - 1);
+    const isCandidate = isWanted || hasOutageAlert;
     // A role is given up by no longer renewing its record.
     if (!isCandidate) for (const role of [this.#poster, this.#deputy]) role.isHeld = false;
     await this.#postOutage(isCandidate ? await this.#competeAndPost() : []);
@@ -137,11 +137,9 @@ export class AlertRounds {
     while (!over.aborted) {
       const isOthers = (await poster.adoptRecord()) === "other";
       const isOtherPosting = isOthers && unpostedIn(poster.ledger).length > 0;
-      // No later round of this process would try again, so the backoff does not apply.
-      const ledger = { ...withConfirmed(poster.ledger, findings, clock.now()), wait: 0 };
-      // Without a live poster, the ledger must also record that known failures go on.
-      const mustWrite = ledger.alerts.some(isUnposted) || (findings.length > 0 && !isOthers);
-      if (!mustWrite) break;
+      // No later round of this process would post, so backoff and rate limit do not apply.
+      const ledger = { ...withConfirmed(poster.ledger, findings, clock.now()), wait: 0, spent: 0 };
+      if (!mustStore(ledger, findings, isOthers)) break;
       if (!isOtherPosting && !over.aborted && (await poster.hold(ledger))) {
         const quotes = await this.#quotesOf(ledger, findings);
         await poster.resign(await this.#send(this.#deps.title, ledger, quotes));
@@ -193,6 +191,7 @@ export class AlertRounds {
   /** Whether this process is the poster, or may become it. Any other must first be the deputy. */
   async #competeForPoster(): Promise<boolean> {
     const deputy = this.#deputy;
+    if (await this.#staysOut()) return false;
     if (this.#poster.isHeld) {
       // The poster leaves the deputy's role to another process.
       const handsOver = this.#failedPosts >= FAILED_POSTS_MAX && !(await deputy.isAvailable());
@@ -208,6 +207,16 @@ export class AlertRounds {
       if (!isDeputy) return false;
     }
     return this.#poster.isAvailable();
+  }
+
+  /** Whether this process has just handed its role over. If nobody takes it, it takes it back. */
+  async #staysOut(): Promise<boolean> {
+    if (this.#roundsToStayOut === 0) return false;
+    this.#roundsToStayOut -= 1;
+    const isOverdue = ROUNDS_AFTER_HANDOVER - this.#roundsToStayOut >= ROUNDS_TO_TAKE_OVER;
+    if (!isOverdue || (await this.#poster.adoptRecord()) !== "self") return true;
+    this.#roundsToStayOut = 0;
+    return false;
   }
 
   /** The poster's work: diagnoses the store, stores the new ledger, and posts the changes. */

@@ -26,6 +26,11 @@ const NAMES_MAX = 100;
 /** The caution for a retry of which {@link runsHookAgain} holds. */
 export const HOOK_RUNS_AGAIN = "The retry runs onFailed again once the undos have ended";
 
+/** Whether `skipCautions` applies. It ignores the hook's caution, as hooks must be repeatable. */
+export function hasCautionToSkip(cautions: readonly string[]): boolean {
+  return cautions.some((caution) => caution !== `${HOOK_RUNS_AGAIN}.`);
+}
+
 /** Whether a retry only completes a workflow's undos, after which the workflow fails once more. */
 export function runsHookAgain({ spec, state }: Pick<StoredTask, "spec" | "state">): boolean {
   return Boolean(spec.onFailed) && isUndoing(state) && !spec.ending?.cancel;

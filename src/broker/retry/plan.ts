@@ -33,6 +33,7 @@ import { type Amendment, amendedTask } from "./amendment.ts";
 import { atMostOnceWarnings, riskyTasksOfSteps } from "./at-most-once.ts";
 import {
   cautionsOf,
+  hasCautionToSkip,
   type Repeat,
   repeatedChunk,
   repeatedFunctions,
@@ -135,7 +136,7 @@ export function reasonsToSkip(
   { warnings, cautions = [] }: Pick<RetryPlan, "warnings" | "cautions">,
   options: { readonly skipWarnings?: boolean; readonly skipCautions?: boolean },
 ): Pick<RetryPlan, "warnings" | "cautions"> | undefined {
-  if (options.skipCautions && cautions.length > 0) return { warnings, cautions };
+  if (options.skipCautions && hasCautionToSkip(cautions)) return { warnings, cautions };
   return options.skipWarnings && warnings.length > 0 ? { warnings } : undefined;
 }
 

@@ -29,11 +29,11 @@ export const OPERATING_STEPS = {
     return advisedStep("Start a worker for each queue that has none", {
       caution:
         "Other code may repeat steps, so a queue that is kept for one release needs the one " +
-        `that last ran its tasks: ${each.join(", ")}`,
+        `that last ran its tasks, or a fix with the same steps: ${each.join(", ")}`,
     });
   },
   deployFix: (): AdvisedStep =>
-    advisedStep("Deploy a release without this error", {
+    advisedStep("Deploy a release without this error on the queues that this one serves", {
       connector: ". For the workers, run:",
       caution:
         "Roll back only if this release has changed no workflow's steps, or the workflows that " +

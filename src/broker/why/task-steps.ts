@@ -2,17 +2,27 @@
  * All advice in words about tasks and workflows; see `advised-step.ts`. Each entry has a case in
  * `test/features/advice/task-steps.test.ts` that carries it out.
  */
-import { GUARD_TEXT, renameText, rollbackText } from "../../task/steps/divergence-text.ts";
+import {
+  AFTER_NEW_WORKFLOWS,
+  GUARD_TEXT,
+  renameText,
+  rollbackText,
+} from "../../task/steps/divergence-text.ts";
 import { HOOK_RUNS_AGAIN } from "../retry/cautions.ts";
 import { type AdvisedStep, advisedStep } from "./advised-step.ts";
 
 const CHECK_EACH = ". Check each of these:";
-const ACCEPT_PLAN = ". To see what the new code would repeat or skip without that, run:";
+const ACCEPT_PLAN = ". Or else, to see what accepting the new code would repeat or skip, run:";
 const RETRY_OR_RESOLVE = "Retry only if it had no effect; otherwise resolve it";
 
 /** A guard sends every workflow without its mark down the old path, as a rollback does. */
 function newPathCaution(isStrict: boolean): string {
   return `${rollbackText(isStrict)}, and so would a guard with ctx.since until those have ended`;
+}
+
+/** For a step that says to wait for those workflows. */
+function waitCaution(isStrict: boolean): string {
+  return `${rollbackText(isStrict)}, and so would an earlier guard, so start no more of them`;
 }
 
 /** The next steps for the reasons of `why`, and for the findings about tasks. */
@@ -21,15 +31,15 @@ export const TASK_STEPS = {
   renameStep: (step: string, isStrict: boolean): AdvisedStep =>
     advisedStep(renameText(step), { connector: ACCEPT_PLAN, caution: newPathCaution(isStrict) }),
   guardChange: (isStrict: boolean): AdvisedStep =>
-    advisedStep(GUARD_TEXT, { connector: ACCEPT_PLAN, caution: newPathCaution(isStrict) }),
+    advisedStep(GUARD_TEXT, { connector: ACCEPT_PLAN, caution: waitCaution(isStrict) }),
   /** For a divergence of which nothing more is recorded. */
   fitHistory: (isStrict: boolean): AdvisedStep =>
     advisedStep("Deploy a fix, with formerly if a step was renamed, or else with ctx.since", {
       caution: newPathCaution(isStrict),
     }),
   keepOldStep: (isStrict: boolean): AdvisedStep =>
-    advisedStep("Deploy code that keeps the old step for older workflows with ctx.since", {
-      caution: newPathCaution(isStrict),
+    advisedStep(`${AFTER_NEW_WORKFLOWS}, deploy code that keeps the old step with ctx.since`, {
+      caution: waitCaution(isStrict),
     }),
   restorePath: (): AdvisedStep => advisedStep("Start a worker whose code has that path"),
   fixReplay: (): AdvisedStep =>

@@ -31,18 +31,25 @@ export interface UnreadSignal {
 /**
  * A task's unread signals. It leaves out the values sent to callbacks, signals for an earlier task
  * with the same id, and signals that a retry with another input has discarded. The latter are those
- * up to the revision `signalsAfter`, unless their sender waits for an answer.
+ * up to the revision `signalsAfter`, unless their sender waits for an answer. With
+ * `sampleSize`, it reads only that many keys.
  */
-export async function readUnread(store: Store, id: string): Promise<UnreadSignal[]> {
+export async function readUnread(
+  store: Store,
+  id: string,
+  sampleSize?: number,
+): Promise<UnreadSignal[]> {
   const source = new PageReader(store);
   const unread: (UnreadSignal & { readonly asks: boolean })[] = [];
-  for await (const { entries } of pagesOf(source, signalsRange(id), { limit: PAGE_ENTRIES })) {
+  const limit = sampleSize ?? PAGE_ENTRIES;
+  for await (const { entries } of pagesOf(source, signalsRange(id), { limit })) {
     for (const entry of entries) {
       if (isCallbackSignal(signalInKey(entry.key))) continue;
       const { starts, ask } = readOr(entry, decodeUnreadSignal) ?? {};
       const flags = { starts: starts === 1, asks: ask !== undefined };
       unread.push({ name: signalInKey(entry.key), revision: entry.createRevision, ...flags });
     }
+    if (sampleSize !== undefined) break;
   }
   if (unread.length === 0) return unread;
   const spec = await store.get(taskKey(id, "spec"));

@@ -128,11 +128,11 @@ export const ENDED_STEPS: TaskStepCases<
     expect(await app.tasks.retry(task, { dryRun: true })).toMatchObject({ cautions: [caution] });
     await stage.run(command);
     expect(stage.effects.slice(before)).toEqual(["refund", "told"]);
-    // The usual bulk retry skips tasks with cautions, so the plans take its place.
+    // The bulk retry has the same caution, and does not skip the task for it.
     await app.tasks.remove(task);
     const group = await stage.finding("failed");
-    expect(group).toMatchObject({ caution, command: expect.stringMatching(/ --dry-run$/) });
-    await stage.run(group.command?.replace(" --dry-run", "") ?? "");
+    expect(group).toMatchObject({ caution, command: expect.stringMatching(/--skip-cautions$/) });
+    await stage.run(group.command ?? "");
     expect(stage.effects.slice(before)).toEqual(["refund", "told", "refund", "told"]);
     return step(true);
   },

@@ -91,3 +91,20 @@ test("a renamed step does not follow from another error of its release", async (
   expect([...causes]).toContainEqual(["failures-on-release", undefined]);
   expect([...causes]).toContainEqual(["replay-failed", undefined]);
 });
+
+test("workflows whose undos have failed are told what a retry does, also without a hook", async () => {
+  await using stage = new Stage();
+  const fail = () => Promise.reject(coded("EMFILE")());
+  const order = defineTask({
+    name: "order",
+    async run(_: undefined, ctx: TaskContext) {
+      await ctx.step("charge", () => {}, { undo: fail });
+      await ctx.step("confirm", fail);
+    },
+  });
+  await stage.start([order]);
+  await order.delayMany([undefined, undefined]);
+  await stage.skip("10m");
+  const { hint, caution } = await stage.finding("failed");
+  expect([hint, caution]).toEqual([expect.stringContaining("the remaining undos"), undefined]);
+});

@@ -69,6 +69,18 @@ describe("a poster whose posts fail", () => {
     expect(changes).toEqual(["warning failed"]);
   });
 
+  test("takes its role back if the deputy has just exited", async () => {
+    await using world = createWorld();
+    const { app, tries } = await startSick(world);
+    const deputy = await startWorker(world, () => {});
+    await world.drive(app.tasks.enqueue("payout", "EMFILE"));
+    await world.until(() => tries.length === 2);
+    await world.clock.advance("9s");
+    await world.drive(deputy.close());
+    await world.clock.advance("50s");
+    expect(tries).toHaveLength(3);
+  });
+
   test("keeps trying if its deputy is gone", async () => {
     await using world = createWorld();
     const { app, tries } = await startSick(world);
@@ -136,6 +148,29 @@ describe("a worker that runs until its queues are empty", () => {
       await world.clock.advance("1d");
     }
     expect(await runJob(world, [undefined])).toEqual([]);
+  });
+
+  test("posts an error that returns after 25 minutes of healthy runs", async () => {
+    await using world = createWorld();
+    const posted: string[] = [];
+    for (const code of ["E1", ...Array(4).fill(undefined), "E1"]) {
+      posted.push(...(await runJob(world, [code])));
+      await world.clock.advance("5m");
+    }
+    expect(posted).toEqual(["warning failed", "warning failed"]);
+  });
+
+  test("posts each of many different errors in the run that has it", async () => {
+    await using world = createWorld();
+    for (let run = 0; run < 7; run += 1) {
+      const payout = definePayout().derive({ name: `payout-${run}` });
+      const changes: string[] = [];
+      const app = await world.app([payout], { alerts: { send: noting(changes) } });
+      await world.drive(payout.delay("E1"));
+      await world.drive(app.createWorker({ idle: false }).runUntilEmpty());
+      await world.drive(app.close());
+      expect(changes).toEqual(["warning failed"]);
+    }
   });
 
   test("posts a failed undo", async () => {

@@ -6,6 +6,7 @@ import type { Command } from "commander";
 import { expect, test } from "vitest";
 import { shellOption } from "../../../src/base/text/shell-word.ts";
 import { systemClock } from "../../../src/base/time/clock.ts";
+import { checkWork, problemsIn } from "../../../src/diagnosis/diagnose.ts";
 import { createApp, defineSignal, defineTask } from "../../../src/index.ts";
 import { diagnose } from "../../support/diagnose.ts";
 import { createWorld } from "../../support/world.ts";
@@ -89,7 +90,9 @@ test.each(AWKWARD)("commands: the key or tag %j stays one argument", async (key)
   await world.clock.advance("40s");
   const [reason] = (await app.tasks.why("s")).reasons;
   expect(await parse(reason.command)).toEqual({ key });
-  expect(await diagnose(app.store, world.clock)).toMatchObject([{ command: reason.command }]);
+  // `diagnose` would take such a key in a sentence for a flag.
+  const findings = problemsIn(await checkWork(app.store, () => world.clock.now()));
+  expect(findings).toMatchObject([{ command: reason.command }]);
   expect(await parse(`etask tasks list ${shellOption("--tag", key)}`)).toMatchObject({ tag: key });
 });
 

@@ -9,8 +9,8 @@ import { deployed, inOrder, packed } from "./deployed.ts";
 
 const CAUSE = 'release "v2" requests the step "pay" where the history has the step "charge"';
 const HINT =
-  'If "charge" was renamed, deploy it with formerly: ["charge"], or else guard the change with ' +
-  "ctx.since";
+  'Only if the code has no step "charge" any more because it was renamed, deploy it with ' +
+  'formerly: ["charge"]';
 const CAUTION = "A rollback would pause the workflows that have taken the new path";
 const EXITS = `${HINT}. ${CAUTION}`;
 
@@ -140,7 +140,7 @@ test.each([
   await order.wake();
   const plan = await order.world.drive(order.handle.retry({ acceptCode: true, dryRun: true }));
   expect((await order.why())?.text).toContain(
-    ". Deploy code that guards the change with ctx.since.",
+    "have ended, deploy code that guards the change with ctx.since.",
   );
   expect(plan.cautions).toBeUndefined();
 });
