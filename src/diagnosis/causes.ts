@@ -107,7 +107,8 @@ function linkedToRoot(finding: Finding, root: Finding): Finding {
   }
   // The usual advice for expired tasks, to add capacity, misses this cause. Only its retry is kept.
   if (finding.code === "expired" && fix?.action === "retryMany") {
-    const retry = advise(TASK_STEPS.retryFailed(), CHANGES.retryIncident(fix.filter));
+    const step = TASK_STEPS.retryFailed(finding.caution !== undefined);
+    const retry = advise(step, CHANGES.retryIncident(fix.filter));
     return { ...withoutAdvice, causedBy, ...retry };
   }
   return { ...(MISLEADING_IF_CAUSED.includes(finding.code) ? withoutAdvice : finding), causedBy };

@@ -24,6 +24,8 @@ interface EndedGroup {
   readonly hasSteps: boolean;
   /** For some of them, a retry only completes the undos. */
   readonly hasFailedUndos: boolean;
+  /** The newest has started an `onFailed` hook. */
+  readonly hasHooks: boolean;
 }
 
 /**
@@ -31,7 +33,7 @@ interface EndedGroup {
  * even if only one task has ended so far, so that it also covers later failures.
  */
 export function endedAdvice(
-  { filter, isMixed, needsCheck, hasSteps, hasFailedUndos }: EndedGroup,
+  { filter, isMixed, needsCheck, hasSteps, hasFailedUndos, hasHooks }: EndedGroup,
   examples: readonly WhyReason[],
 ): { readonly advice: Advice; readonly incident: Incident } {
   const adviseInspection = (step: AdvisedStep, command?: WhyReason | ReadOnlyCommand) => ({
@@ -55,11 +57,11 @@ export function endedAdvice(
   }
   // The only caution that is left is that of `retryUndos`.
   const runsHook = examples.some(({ caution }) => caution !== undefined);
-  const usual = filter.state ? TASK_STEPS.retryExpired() : TASK_STEPS.retryFailed();
+  const usual = filter.state ? TASK_STEPS.retryExpired(hasHooks) : TASK_STEPS.retryFailed(hasHooks);
   const step = hasFailedUndos || runsHook ? TASK_STEPS.retryUndos(runsHook) : usual;
   const advice = advise(step, CHANGES.retryIncident(filter));
   // The last post has no caution, so it then only lists the tasks.
-  return { advice, incident: { filter, mayRetry: !runsHook } };
+  return { advice, incident: { filter, mayRetry: step.caution === undefined } };
 }
 
 /** The command that retries the tasks of an incident, or else lists them. */

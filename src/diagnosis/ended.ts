@@ -96,7 +96,9 @@ async function describeGroup(
   const examples = [...explained, ...others.flat()].map(({ reason }) => reason);
   const hasSteps = items.some(({ failure }) => failure?.step !== undefined);
   const hasFailedUndos = items.some(({ failure }) => failure?.code === "UNDO_FAILED");
-  const advice = endedAdvice({ filter, isMixed, needsCheck, hasSteps, hasFailedUndos }, examples);
+  const hasHooks = Boolean((await readOutline(context.store, newest.id))?.state?.hooks);
+  const facts = { filter, isMixed, needsCheck, hasSteps, hasFailedUndos, hasHooks };
+  const advice = endedAdvice(facts, examples);
   return explained.map((each) => ({ ...each, ...advice }));
 }
 

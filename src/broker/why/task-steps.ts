@@ -3,8 +3,8 @@
  * `test/features/advice/task-steps.test.ts` that carries it out.
  */
 import {
-  AFTER_NEW_WORKFLOWS,
   GUARD_TEXT,
+  NEW_WORKFLOWS_END,
   renameText,
   rollbackText,
 } from "../../task/steps/divergence-text.ts";
@@ -12,7 +12,8 @@ import { HOOK_RUNS_AGAIN } from "../retry/cautions.ts";
 import { type AdvisedStep, advisedStep } from "./advised-step.ts";
 
 const CHECK_EACH = ". Check each of these:";
-const ACCEPT_PLAN = ". Or else, to see what accepting the new code would repeat or skip, run:";
+const ACCEPT_PLAN = ". To see what accepting the new code would repeat or skip, run:";
+const HOOKS_HAVE_RUN = "Their onFailed hooks may have run, which a retry does not undo";
 const RETRY_OR_RESOLVE = "Retry only if it had no effect; otherwise resolve it";
 
 /** A guard sends every workflow without its mark down the old path, as a rollback does. */
@@ -22,14 +23,17 @@ function newPathCaution(isStrict: boolean): string {
 
 /** For a step that says to wait for those workflows. */
 function waitCaution(isStrict: boolean): string {
-  return `${rollbackText(isStrict)}, and so would an earlier guard, so start no more of them`;
+  return (
+    `${rollbackText(isStrict)}, and so would a guard before they have ended; a paused ` +
+    "workflow whose wait times out meanwhile may continue with this code"
+  );
 }
 
 /** The next steps for the reasons of `why`, and for the findings about tasks. */
 export const TASK_STEPS = {
   // A workflow is paused.
   renameStep: (step: string, isStrict: boolean): AdvisedStep =>
-    advisedStep(renameText(step), { connector: ACCEPT_PLAN, caution: newPathCaution(isStrict) }),
+    advisedStep(renameText(step), { connector: ACCEPT_PLAN, caution: waitCaution(isStrict) }),
   guardChange: (isStrict: boolean): AdvisedStep =>
     advisedStep(GUARD_TEXT, { connector: ACCEPT_PLAN, caution: waitCaution(isStrict) }),
   /** For a divergence of which nothing more is recorded. */
@@ -38,7 +42,7 @@ export const TASK_STEPS = {
       caution: newPathCaution(isStrict),
     }),
   keepOldStep: (isStrict: boolean): AdvisedStep =>
-    advisedStep(`${AFTER_NEW_WORKFLOWS}, deploy code that keeps the old step with ctx.since`, {
+    advisedStep(`Once ${NEW_WORKFLOWS_END}, deploy code that keeps the old step with ctx.since`, {
       caution: waitCaution(isStrict),
     }),
   restorePath: (): AdvisedStep => advisedStep("Start a worker whose code has that path"),
@@ -64,12 +68,9 @@ export const TASK_STEPS = {
   retryStepNow: (): AdvisedStep => advisedStep("Once the cause is fixed, a retry tries it now"),
   raiseBudget: (): AdvisedStep => advisedStep("Raise the budget, or cancel the task"),
   endDeadlock: (): AdvisedStep =>
-    advisedStep(
-      "Raise the limit until you can give steps a different limit than their parent tasks",
-      {
-        caution: "Further parents can deadlock a raised limit again",
-      },
-    ),
+    advisedStep("Give steps a limit that no parent task holds, and then raise the limit", {
+      caution: "Before that, a raised limit admits further parents, which can deadlock or fail",
+    }),
   restartHungWorker: (): AdvisedStep =>
     advisedStep("If the handler does not return, restart that worker", {
       caution: "A restart interrupts its other tasks if they outlast its drain time",
@@ -135,9 +136,12 @@ export const TASK_STEPS = {
   finishByHand: (work: string): AdvisedStep => advisedStep(`${work}, then dismiss the finding`),
 
   // Several tasks have ended the same way.
-  retryFailed: (): AdvisedStep => advisedStep("Fix the cause, then retry them"),
-  retryExpired: (): AdvisedStep =>
-    advisedStep("Free or add slots, or raise expiresIn, then retry them"),
+  retryFailed: (hasHooks = false): AdvisedStep =>
+    advisedStep("Fix the cause, then retry them", { ...(hasHooks && { caution: HOOKS_HAVE_RUN }) }),
+  retryExpired: (hasHooks = false): AdvisedStep =>
+    advisedStep("Free or add slots, or raise expiresIn, then retry them", {
+      ...(hasHooks && { caution: HOOKS_HAVE_RUN }),
+    }),
   checkPlans: (): AdvisedStep =>
     advisedStep("Fix the cause, and check the plan of their retry, which has a warning", {
       connector: ". For one of them, run:",

@@ -54,16 +54,17 @@ export function rollbackText(isStrict: boolean): string {
 }
 
 /** A new guard would send the workflows that have taken the new path without one down the old. */
-export const AFTER_NEW_WORKFLOWS = "Once the workflows that this code has begun have ended";
+export const NEW_WORKFLOWS_END = "the workflows that this code has begun have ended";
 
 /** The fix for any divergence. */
-export const GUARD_TEXT: string = `${AFTER_NEW_WORKFLOWS}, deploy code that guards the change with ctx.since`;
+export const GUARD_TEXT: string = `Once ${NEW_WORKFLOWS_END}, deploy code that guards the change with ctx.since`;
 
 /** The fix for a step that may have been renamed. The name to paste is never shortened. */
 export function renameText(step: string): string {
   return (
-    `Only if the code has no step ${shown(step)} any more because it was renamed, deploy it ` +
-    `with formerly: [${JSON.stringify(step)}]`
+    `If the code has no step ${shown(step)} any more because it was renamed, deploy it with ` +
+    `formerly: [${JSON.stringify(step)}]; or else, once ${NEW_WORKFLOWS_END}, guard the change ` +
+    "with ctx.since"
   );
 }
 

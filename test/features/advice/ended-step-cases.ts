@@ -93,8 +93,10 @@ export const ENDED_STEPS: TaskStepCases<
   correctInput: (stage, step) => followCommand(stage, "retryWithInput").then(step),
   retryHook: (stage, step) => followCommand(stage, "retryHook").then(step),
   replaceHook: (stage, step) => followCommand(stage, "cancelMissingHook").then(step),
-  retryFailed: (stage, step) => followCommand(stage, "retryIncident", "an outage").then(step),
-  retryExpired: (stage, step) => followCommand(stage, "retryIncident", "tasks that").then(step),
+  retryFailed: (stage, step) =>
+    followCommand(stage, "retryIncident", "an outage").then(() => step()),
+  retryExpired: (stage, step) =>
+    followCommand(stage, "retryIncident", "tasks that").then(() => step()),
   async checkOutcome(stage, step) {
     await followCommand(stage, "resolveStep");
     return step("task a/pay");

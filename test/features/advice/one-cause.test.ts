@@ -108,3 +108,16 @@ test("workflows whose undos have failed are told what a retry does, also without
   const { hint, caution } = await stage.finding("failed");
   expect([hint, caution]).toEqual([expect.stringContaining("the remaining undos"), undefined]);
 });
+
+test.each(["failed", "expired"])(
+  "a retry of %s tasks cautions that their hooks have run",
+  async (code) => {
+    await using stage = new Stage();
+    const run = () => Promise.reject(coded("EMFILE")());
+    const mail = defineTask({ name: "mail", run, onFailed: () => stage.effect("apology") });
+    await stage.start([mail]);
+    await mail.delay(undefined, code === "expired" ? { queue: "unserved", expiresIn: "1s" } : {});
+    await stage.skip("1m");
+    expect((await stage.finding(code)).caution).toContain("onFailed hooks may have run");
+  },
+);

@@ -36,7 +36,39 @@ export const WAITING_STEPS: TaskStepCases<
 > = {
   retryStepNow: (stage, step) => followCommand(stage, "retryStepsNow").then(step),
   raiseBudget: (stage, step) => followCommand(stage, "raiseBudget").then(step),
-  endDeadlock: (stage, step) => followCommand(stage, "raiseDeadlockedLimit").then(step),
+  async endDeadlock(stage, step) {
+    const sideOf = (name: string, limitOfStep: string) => {
+      const book = defineTask({
+        name: `${name}-step`,
+        queue: SHOP,
+        limit: { across: limitOfStep, unfinished: 1 },
+        run: (id: string) => stage.effect(id),
+      });
+      const whole = defineTask({
+        name,
+        queue: SHOP,
+        limit: { across: name, unfinished: 1 },
+        async run(_: undefined, ctx: TaskContext) {
+          await ctx.sleep("until both have begun", "1s");
+          await ctx.run(book, ctx.id);
+        },
+      });
+      return [whole, book];
+    };
+    const deploy = await startDeploys(stage);
+    const tasks = [...sideOf("left", "right"), ...sideOf("right", "left")];
+    await deploy(tasks);
+    const ids = ["left-1", "left-2", "left-3", "right-1", "right-2", "right-3"];
+    for (const id of ids) {
+      await tasks.find(({ name }) => name === id.slice(0, -2))?.delay(undefined as never, { id });
+    }
+    await stage.skip("2m");
+    const { command = "" } = await stage.finding("limit");
+    await deploy([...sideOf("left", "steps"), ...sideOf("right", "steps")]);
+    await stage.run(command);
+    expect(stage.effects.toSorted()).toEqual(ids);
+    return step();
+  },
   checkSender: (stage, step) => followCommand(stage, "sendSignal").then(step),
   async cancelHolder(stage, step) {
     await followCommand(stage, "cancelOverdue", "a handler that hangs with the only permit");

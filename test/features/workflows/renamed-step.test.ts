@@ -9,8 +9,9 @@ import { deployed, inOrder, packed } from "./deployed.ts";
 
 const CAUSE = 'release "v2" requests the step "pay" where the history has the step "charge"';
 const HINT =
-  'Only if the code has no step "charge" any more because it was renamed, deploy it with ' +
-  'formerly: ["charge"]';
+  'If the code has no step "charge" any more because it was renamed, deploy it with formerly: ' +
+  '["charge"]; or else, once the workflows that this code has begun have ended, guard the change ' +
+  "with ctx.since";
 const CAUTION = "A rollback would pause the workflows that have taken the new path";
 const EXITS = `${HINT}. ${CAUTION}`;
 
