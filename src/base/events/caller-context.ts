@@ -10,7 +10,13 @@ export class CallerContext {
 
   /** Whether an `AsyncLocalStorage` is known to have a value in it. */
   get hasValues(): boolean {
-    return contextKeysOf(this.#scope).some((key) => Reflect.get(this.#scope, key) !== undefined);
+    const values = contextKeysOf(this.#scope).flatMap((key) => {
+      const kept: unknown = Reflect.get(this.#scope, key);
+      // From Node 24 on, one map has all values. A finished `run` leaves `undefined` in it.
+      const isFrame = key.description === "context_frame" && kept !== undefined;
+      return isFrame ? [...(kept as Map<unknown, unknown>).values()] : [kept];
+    });
+    return values.some((value) => value !== undefined);
   }
 
   run<Out>(action: () => Out): Out {
