@@ -184,14 +184,14 @@ export function exitedPart(worker: string, alive: Guard): Part {
 
 /**
  * Records which task's unhandled error is ending the worker's process, so that only this task is
- * blamed. If it is the main program's, or belongs to another worker, the record names no task.
+ * blamed. If it belongs to another worker in the same process, the record names no task.
  */
 export function unhandledErrorPart(
   worker: string,
-  cause: Pick<Attempt, "id" | "position" | "state"> | undefined,
+  { id, position, state }: Pick<Attempt, "id" | "position" | "state">,
   alive: Guard,
 ): Part {
-  const queues = cause?.state.worker === worker ? { [cause.position.queue]: [cause.id] } : {};
+  const queues = state.worker === worker ? { [position.queue]: [id] } : {};
   return { guards: [alive], writes: [put(unhandledErrorKey(worker), encodeRecord({ queues }))] };
 }
 

@@ -41,7 +41,7 @@ export interface WorkerEnd {
   readonly hasExited?: boolean;
   /**
    * Set if the process has recorded the task whose unhandled error or exit ended it. There is no
-   * `taskId` if the cause was the main program, or a task of another worker.
+   * `taskId` if that task was not one of this worker.
    */
   readonly crash?: { readonly taskId: string | undefined };
   /** Some of these tasks may have ended already. */

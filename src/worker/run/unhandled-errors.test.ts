@@ -22,48 +22,20 @@ test("before Node 24, the async context ends with the last task that needs it", 
   later.end();
 });
 
-/** Ends a process with an error from outside of a running handler, and returns what is blamed. */
-async function crashBeside(state: object, isShared: boolean) {
+test("an error without a handler's context names the running tasks", async () => {
   vi.resetModules();
-  let exit = (_code: number): unknown => undefined;
-  vi.doMock("../../base/process/exit-hooks.ts", () => ({
-    beforeProcessEnds: (hook: typeof exit) => {
-      exit = hook;
-      return () => {};
-    },
-  }));
   const { HandlerScope, watchUnhandledErrors } = await import("./unhandled-errors.ts");
   const { listen } = await import("../../base/events/events.ts");
-  vi.doUnmock("../../base/process/exit-hooks.ts");
   const logged: string[] = [];
-  const recorded: unknown[] = [];
   const lineOf = LOG_LINES["etask:task:stray"] as (event: object) => readonly [string, string];
   const stopListening = listen("etask:task:stray", (event) => logged.push(lineOf(event)[1]));
-  const stopWatching = watchUnhandledErrors((source) => {
-    recorded.push(source);
-    return [];
-  });
-  const scope = new HandlerScope({ id: "a", ready: { name: "mail" }, state } as Attempt, isShared);
+  const stopWatching = watchUnhandledErrors(() => []);
+  const attempt = { id: "a", ready: { name: "mail" }, state: { attempt: 1 } } as Attempt;
+  const scope = new HandlerScope(attempt, false);
   scope.runAsCallingTask(() => {});
-  process.listeners("uncaughtExceptionMonitor").at(-1)?.(new Error("main"), "uncaughtException");
-  exit(1);
+  process.listeners("uncaughtExceptionMonitor").at(-1)?.(new Error("own"), "uncaughtException");
   scope.end();
   stopWatching();
   stopListening();
-  return { logged, recorded };
-}
-
-test("an error of the main program names no task, and is recorded without one", async () => {
-  expect(await crashBeside({ attempt: 1 }, false)).toEqual({ logged: [], recorded: [undefined] });
-});
-
-test("a task that keeps losing its worker is not spared for ever", async () => {
-  expect((await crashBeside({ attempt: 11, spent: 10 }, false)).recorded).toEqual([]);
-});
-
-test("if a handler has no context of its own, the log says that the source is unknown", async () => {
-  expect(await crashBeside({ attempt: 1 }, true)).toEqual({
-    logged: [expect.stringContaining("unknown source: the main program, or task a (mail)")],
-    recorded: [],
-  });
+  expect(logged).toEqual([expect.stringContaining("the main program, or task a (mail)")]);
 });

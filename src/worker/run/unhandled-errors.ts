@@ -4,7 +4,6 @@
  * store, so that the crash does not count against the other running tasks. A task that calls
  * `process.exit` is recorded in the same way. All workers of a process die together, so each writes
  * the record, through the thread that renews its lease: the main thread runs no more callbacks.
- * An error from outside of all handlers is recorded without a task, so it counts against none.
  *
  * Nothing here keeps a process alive. The program decides what an unhandled error does: by its own
  * listeners, by `--unhandled-rejections`, or by Node's default, which ends the process. Our
@@ -20,7 +19,7 @@ import { listenFirst } from "../../base/process/listen-first.ts";
 import { systemClock } from "../../base/time/clock.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import { handlers } from "../../task/attempts/attempt-here.ts";
-import { lossesOf, writtenOffAttempts } from "../../task/records/current.ts";
+import { lossesOf } from "../../task/records/current.ts";
 import { ownerOfError } from "../steps/engine/loose-failures.ts";
 
 /** An exit within this time is blamed on an unhandled error. The program may clean up first. */
@@ -28,10 +27,9 @@ const ENDS_WITHIN_MS = 10_000;
 
 /**
  * Records in the store, for one worker of this process, that `source` has ended the process.
- * `undefined` stands for the main program. Returns the waits for that write, which the exit hook
- * performs.
+ * Returns the waits for that write, which the exit hook performs.
  */
-type CrashRecorder = (source: Attempt | undefined) => readonly ExitWait[];
+type CrashRecorder = (source: Attempt) => readonly ExitWait[];
 
 /**
  * Marks the listener of each copy of etask in this process, so that the copies can tell each other
@@ -44,19 +42,13 @@ const IS_STORAGE_CHEAP = Number.parseInt(process.versions.node, 10) >= 24;
 
 const ENDED_MAX = 10;
 
-/**
- * A handler's listener on a shared connection runs outside of its context, so its error looks like
- * the main program's. To end such a crash loop, a task is spared only for this many lost attempts.
- */
-const SPARED_MAX = 10;
-
-const running = new LinkedList<HandlerScope>();
+const running = new LinkedList<Attempt>();
 /** The last attempts that have ended. They too may be the source of an error. */
-const recentlyEnded: HandlerScope[] = [];
+const recentlyEnded: Attempt[] = [];
 let attemptsNeedingStorage = 0;
 const crashRecorders = new Set<CrashRecorder>();
-/** When the last error came that may end the process, and from which attempt, if from any. */
-let lastBlamed: { readonly source: Attempt | undefined; readonly at: number } | undefined;
+/** The attempt whose error may end the process, and when that came. */
+let lastBlamed: { readonly source: Attempt; readonly at: number } | undefined;
 /** Whether an error is being raised again that was reported already. */
 let isRaisingAgain = false;
 let removeRejectionListener = () => {};
@@ -74,29 +66,23 @@ let removeExitHook = () => {};
  * running tasks. They have then lost a worker, so the storage is in use the next time.
  */
 export class HandlerScope {
-  readonly attempt: Attempt;
+  readonly #attempt: Attempt;
   #needsStorage = false;
   /** False if the handler serves several tasks, or has ended. */
   #mayIdentify: boolean;
   readonly #remove: () => void;
 
   constructor(attempt: Attempt, isShared: boolean) {
-    this.attempt = attempt;
+    this.#attempt = attempt;
     this.#mayIdentify = !isShared;
-    this.#remove = running.add(this);
+    this.#remove = running.add(attempt);
     if (IS_STORAGE_CHEAP || lossesOf(attempt.state) > 0) this.#needStorage();
-  }
-
-  /** Whether an error of this handler would have its async context, and so name its attempt. */
-  get isTraced(): boolean {
-    // Before Node 24, the storage may have been disabled since the handler ended.
-    return this.#needsStorage && (IS_STORAGE_CHEAP || this.#mayIdentify);
   }
 
   /** Calls the handler, in the async context of its attempt if the storage is enabled. */
   run<Out>(handler: () => Out): Out {
     if (attemptsNeedingStorage === 0) return handler();
-    return handlers.run(this.#mayIdentify ? this.attempt : undefined, handler);
+    return handlers.run(this.#mayIdentify ? this.#attempt : undefined, handler);
   }
 
   /** Calls the handler so that `callingTask` works inside it, even before Node 24. */
@@ -113,7 +99,7 @@ export class HandlerScope {
       if (attemptsNeedingStorage === 0 && !IS_STORAGE_CHEAP) handlers.disable();
     }
     this.#remove();
-    recentlyEnded.push(this);
+    recentlyEnded.push(this.#attempt);
     if (recentlyEnded.length > ENDED_MAX) recentlyEnded.shift();
   }
 
@@ -199,33 +185,27 @@ function onException(error: unknown): void {
 /** Reports the error, and remembers its task as the cause in case the process exits soon. */
 function blame(error: unknown, source = handlers.getStore()): void {
   report(error, source);
-  lastBlamed = { source, at: systemClock.monotonic() };
+  lastBlamed = source && { source, at: systemClock.monotonic() };
 }
 
-/** Publishes the error with its task or, if unknown, with all possible ones, newest first. */
+/**
+ * Publishes the error with its task or, if unknown, with all possible ones, newest first. An error
+ * without a handler's context need not be the main program's: a handler's listener on a shared
+ * connection has none either.
+ */
 function report(error: unknown, source: Attempt | undefined): void {
-  const untraced = [...recentlyEnded, ...running.items].filter((scope) => !scope.isTraced);
-  const attempts = source ? [source] : untraced.map(({ attempt }) => attempt).reverse();
+  const attempts = source ? [source] : [...recentlyEnded, ...running.items].reverse();
   const tasks = attempts.map(({ id, ready }) => ({ id, name: ready.name }));
   if (tasks.length === 0) return;
   publish("etask:task:stray", { tasks, error, ...(!source && { isSourceUnknown: true }) });
 }
 
-/** Whether an error without a handler's context counts against none of the running tasks. */
-function sparesRunningTasks(): boolean {
-  const scopes = [...running.items];
-  const isSpared = ({ isTraced, attempt: { state } }: HandlerScope) =>
-    isTraced && writtenOffAttempts(state) < SPARED_MAX;
-  return scopes.length > 0 && scopes.every(isSpared);
-}
-
-/** The exit hook. Has each worker record the cause of the exit, if that is known. */
+/** The exit hook. Has each worker record the task that caused the exit, if that is known. */
 function onExit(code: number | undefined): readonly ExitWait[] {
   if (code === undefined) return [];
   const isBlameRecent =
     code !== 0 && lastBlamed && systemClock.monotonic() <= lastBlamed.at + ENDS_WITHIN_MS;
   // `process.exit` calls its listeners in the context of its caller.
   const source = (isBlameRecent && lastBlamed?.source) || handlers.getStore();
-  const isCauseKnown = source || (isBlameRecent && sparesRunningTasks());
-  return isCauseKnown ? [...crashRecorders].flatMap((recordCrash) => recordCrash(source)) : [];
+  return source ? [...crashRecorders].flatMap((recordCrash) => recordCrash(source)) : [];
 }

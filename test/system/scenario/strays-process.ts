@@ -1,4 +1,5 @@
 /** A worker whose handlers leave errors behind that nobody handles: how, says an argument. */
+import { EventEmitter } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { createApp, defineTask } from "../../../src/index.ts";
 import { LONG_LEASE_MS } from "../../support/leases.ts";
@@ -60,9 +61,17 @@ const stray = defineTask({
     await sleep(60_000);
   },
 });
+const connection = new EventEmitter();
+const listener = defineTask({
+  name: "listener",
+  run: () =>
+    new Promise((done) => connection.once("message", (message) => done(message.body.price))),
+});
 
+if (how === "connection") setInterval(() => connection.emit("message", {}), 100);
 if (how === "own") process.on("unhandledRejection", () => console.log("heard by the program"));
-const app = await createApp({ store, tasks: [slow, broken, branches, row, rows, beside, stray] });
+const tasks = [slow, broken, branches, row, rows, beside, stray, listener];
+const app = await createApp({ store, tasks });
 const worker = app.createWorker({ leaseTtl: LONG_LEASE_MS, concurrency: 10 });
 await worker.start();
 console.log(`ready ${worker.id}`);

@@ -103,3 +103,16 @@ test("strays: nobody listens any more when all workers have stopped", async () =
   expect(count()).toEqual(before);
   await app.close();
 });
+
+test("strays: a handler's listener on a shared connection is named, and its crashes count", async () => {
+  await using world = await open();
+  const { id } = await world.app.enqueue("listener", undefined);
+  for (let deaths = 0; deaths < 2; deaths += 1) {
+    await using worker = await world.start("connection");
+    expect(await worker.ended).toBe(1);
+    expect(worker.text).toContain(`unknown source: the main program, or task ${id} (listener)`);
+    await dropSessions(world.app);
+  }
+  const entry = await world.app.store.get(`task/${id}#state`);
+  expect(entry && decodeState(entry.value)).toMatchObject({ attempt: 2, lost: 1 });
+});
