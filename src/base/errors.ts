@@ -105,6 +105,12 @@ export abstract class EtaskError extends Error {
   override get name(): string {
     return this.constructor.name;
   }
+
+  /** As on any other error, an assignment creates an own field. */
+  override set name(value: string) {
+    const field = { value, writable: true, enumerable: true, configurable: true };
+    Object.defineProperty(this, "name", field);
+  }
 }
 
 /** Whether etask threw the error, also if another copy of the package did. */

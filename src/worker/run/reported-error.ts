@@ -2,6 +2,9 @@
  * Rebuilds the error that middleware gets from an attempt's stored failure. That failure lacks some
  * of what a `catch` sees of a failed step, so the rest comes from the workflow's history. The
  * thrown error itself would not do: if there are undos, a later attempt reports the failure.
+ *
+ * If a `catch` has changed the step's error, the history may have what it has removed, such as a
+ * card number. Middleware then gets the cause as it was stored.
  */
 
 import { copyJson } from "../../base/values/json.ts";
@@ -15,9 +18,10 @@ export function reportedError(run: AttemptRun, failure: TaskFailure): Error {
   const { code, step, cause, message, stack, fields, noAlert } = failure;
   if (code === "STEP_FAILED" && step !== undefined && cause) {
     const { name = step, error = cause, id } = recordedStep(run, step) ?? {};
-    const failed: Error = new StepFailedError(name, error, id);
+    const failed: Error = new StepFailedError(name, failure.isCauseChanged ? cause : error, id);
     // A `catch` may have added to the error before it threw it again.
     Object.assign(failed, copyJson(fields), noAlert && { noAlert });
+    if (failed.name !== failure.name) failed.name = failure.name;
     return Object.assign(failed, { message, stack: stack ?? message });
   }
   const error = rebuildError(failure);

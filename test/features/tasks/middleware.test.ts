@@ -1,7 +1,10 @@
 import { AsyncLocalStorage } from "node:async_hooks";
+import { inspect } from "node:util";
 import { expect, test } from "vitest";
+import { createDeferred } from "../../../src/base/async/deferred.ts";
 import {
   type AttemptReport,
+  type BaseTask,
   createApp,
   FinalError,
   type Middleware,
@@ -388,3 +391,72 @@ test("middleware: a failed step's error keeps what a catch has added to it", asy
   expect(reported).toBeInstanceOf(StepFailedError);
   expect(reported).toMatchObject({ step: "charge", noAlert: true, orderId: 5 });
 });
+
+type Cause = Error & { request?: { card?: string; url: string }; cause: Error };
+
+const SCRUBS: Record<string, (error: { cause: Cause }) => unknown> = {
+  "replaces the cause": (error) => Object.assign(error, { cause: new Error("Declined.") }),
+  "deletes a field": ({ cause }) => delete cause.request,
+  "deletes a nested field": ({ cause }) => delete cause.request?.card,
+  "replaces the inner cause": ({ cause }) => Object.assign(cause, { cause: undefined }),
+  "edits the inner stack": ({ cause }) => Object.assign(cause.cause, { stack: "none" }),
+};
+
+test.each(Object.keys(SCRUBS).flatMap((scrub) => [false, true].map((undo) => ({ scrub, undo }))))(
+  "middleware: it gets no secret if a catch $scrub (undo: $undo)",
+  async ({ scrub, undo }) => {
+    await using world = createWorld();
+    const isInner = scrub.includes("inner");
+    const decline = () => {
+      const cause = Object.assign(new Error("Refused."), isInner && { stack: "card-4242" });
+      const request = { url: "/pay", ...(!isInner && { card: "card-4242" }) };
+      throw Object.assign(new FinalError("Declined.", { cause }), { request });
+    };
+    const order = defineTask({
+      name: "order",
+      async run(_: undefined, ctx) {
+        await ctx.step("reserve", () => {}, undo ? { undo() {} } : {});
+        await ctx.step("charge", decline).catch((error) => {
+          expect(inspect(error, { depth: 9, showHidden: true })).toContain("card-4242");
+          SCRUBS[scrub]?.(error);
+          throw error;
+        });
+      },
+    });
+    const reported = await reportedFailure(world, order);
+    expect(reported).toBeInstanceOf(StepFailedError);
+    expect(reported).toMatchObject({ step: "charge", cause: { message: "Declined." } });
+    expect(inspect(reported, { depth: 9, showHidden: true })).not.toContain("card-4242");
+  },
+);
+
+test("middleware: it may rename a failed step's error, as may a catch", async () => {
+  await using world = createWorld();
+  const order = defineTask({
+    name: "order",
+    run: (_: undefined, ctx) =>
+      ctx
+        .step("charge", () => Promise.reject(new FinalError("Declined.")))
+        .catch((error) => Promise.reject(Object.assign(error, { name: "OrderError" }))),
+  });
+  const reported = await reportedFailure(world, order);
+  expect(reported.name).toBe("OrderError");
+  const plain = new StepFailedError("charge", { name: "Error", message: "Declined." });
+  plain.name = "order/charge";
+  expect(String(plain)).toMatch(/^order\/charge: The step/);
+});
+
+/** Runs a task that fails, and returns the error that middleware gets. */
+async function reportedFailure(world: World, task: BaseTask<undefined>): Promise<Error> {
+  const reported = createDeferred<Error>();
+  const reporter: Middleware = {
+    async run(_attempt, next) {
+      const { outcome, error } = await next();
+      if (outcome === "failed" && error) reported.resolve(error);
+    },
+  };
+  const app = await world.app([task], { middleware: [reporter] });
+  await app.createWorker().start();
+  await task.delay(undefined);
+  return await world.drive(reported.promise);
+}
