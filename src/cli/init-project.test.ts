@@ -60,6 +60,11 @@ test.each([
   ["tasks.ts", "node_modules/a/index.js"],
   ["tasks.ts", ".yarn/releases/yarn.cjs"],
   ["src/tasks.ts", "src/.gitkeep"],
+  ["tasks.ts", ".venv/lib/static/app.js"],
+  ["tasks.ts", ".github/workflows/ci.yml"],
+  ["tasks.ts", ".pnp.cjs"],
+  ["tasks.mjs", ".github/scripts/release.js"],
+  ["tasks.mjs", ".eslintrc.js"],
   ["tasks.mjs", "index.js"],
   ["tasks.mjs", "lib/routes/photos.cjs"],
   ["tasks.mjs", "pages/index.vue"],
@@ -69,6 +74,24 @@ test.each([
   await initProject(folder.folder);
   const type = app.endsWith(".ts") ? "module" : "commonjs";
   expect(JSON.parse(await folder.read("package.json"))).toMatchObject({ type, etask: { app } });
+});
+
+test.each([
+  [undefined, "node .tools/release.js", ".tools/release.js", ""],
+  [undefined, 'make && node "./.tools/release"', ".tools/release.js", ""],
+  [undefined, "mocha --require=./.tools/setup.js", ".tools/setup.js", ""],
+  [undefined, "node bin/release", "bin/release", ""],
+  [undefined, "bin/release --now", "bin/release", "#!/usr/bin/env node\n"],
+  ["module", "./gradlew build", "gradlew", "#!/bin/sh\n"],
+  ["module", ".venv/bin/python app.py", "app.py", ""],
+  ["module", "ruff check --exclude .venv .", ".venv/lib/app.js", ""],
+  ["module", "node node_modules/a/cli.js", "node_modules/a/cli.js", ""],
+  ["module", 'echo "Error: no test specified" && exit 1', "notes.txt", ""],
+])("init: the type is %s beside the script %s", async (type, script, file, text) => {
+  const manifest = JSON.stringify({ scripts: { release: script } });
+  await using folder = await makeFolder({ "package.json": manifest, [file]: text });
+  await initProject(folder.folder);
+  expect(JSON.parse(await folder.read("package.json")).type).toBe(type);
 });
 
 test("init: a package whose only code is a command keeps its kind of modules", async () => {

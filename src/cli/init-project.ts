@@ -104,8 +104,9 @@ async function inspectProject(folder: string, language: "ts" | "js" | undefined)
   const names = await namesIn(folder);
   const packageText = (await textOf(folder, "package.json")) ?? "{}\n";
   const manifest = parseJson("package.json", packageText) as Manifest;
+  const scripts = Object.values(manifest.scripts ?? {});
   // The script of a command may have no extension.
-  const isNew = !("bin" in manifest || (await hasCode(folder)));
+  const isNew = !("bin" in manifest || (await hasCode(folder, scripts)));
   const typescript = language ? language === "ts" : isNew || usesTypeScript(names, manifest);
   const recordedApp = recordedModuleOf(manifest, "package.json");
   const isEsm = isNew || manifest.type === "module";
