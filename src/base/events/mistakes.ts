@@ -14,7 +14,8 @@ export type Mistake = Events["etask:code:mistake"] & {
 };
 
 const REPORTED_MAX = 1_000;
-const FRAME = /^\s+at (?:.*\()?(.+?:\d+:\d+)\)?$/;
+/** A frame with a function's name, or without one. The path may contain parentheses, too. */
+const FRAME = /^\s+at (?:async )?(?:.*? \((.+:\d+:\d+)\)|(.+:\d+:\d+))$/;
 
 const reported = new Set<string>();
 
@@ -41,12 +42,18 @@ export function warnOfMistake(mistake: Mistake): void {
   publish("etask:code:mistake", { kind, warning, ...(at !== undefined && { at }) });
 }
 
-/** The first position in a stack trace that is in the user's code, as `file:line:column`. */
+/** The position in a line of a stack trace, as `file:line:column`. Built-ins have none. */
+export function positionIn(frame: string): string | undefined {
+  const [, named, unnamed] = FRAME.exec(frame) ?? [];
+  return named ?? unnamed;
+}
+
+/** The first position in a stack trace that is in the user's code. */
 export function userLineIn(stack: string | undefined): string | undefined {
   for (const line of stack?.split("\n") ?? []) {
-    const [, position] = FRAME.exec(line) ?? [];
+    const position = positionIn(line);
     const isLibrary = !position || /^node:|[\\/]node_modules[\\/]/.test(position);
-    if (!isLibrary && !isOwnFile(position)) return position.replace(/^async /, "");
+    if (!isLibrary && !isOwnFile(position)) return position;
   }
   return undefined;
 }

@@ -146,8 +146,9 @@ function hiddenMembers(task: Members, prototypes: readonly object[]): IgnoredMem
 }
 
 function staticOptions(task: Members, prototypes: readonly object[]): IgnoredMember[] {
-  return namesIn(prototypes.map((each) => each.constructor)).flatMap((name) => {
-    const advice = adviceFor(task, name);
+  const classes = prototypes.map((each) => each.constructor);
+  return namesIn(classes).flatMap((name) => {
+    const advice = !isUsersMethod(classes, name) && adviceFor(task, name);
     if (!advice || isRead(prototypes, ANY_RECEIVER, name)) return [];
     return [{ what: `static ${name}`, advice }];
   });
@@ -155,13 +156,19 @@ function staticOptions(task: Members, prototypes: readonly object[]): IgnoredMem
 
 /** The members that have the name of another task queue's option, or an invalid `replay`. */
 function guessedNames(task: Members, prototypes: readonly object[]): IgnoredMember[] {
-  // A subclass may override the method `delay`.
-  const names = namesIn([task, ...prototypes]).filter((name) => name !== "delay");
+  const holders = [task, ...prototypes];
+  const names = namesIn(holders).filter((name) => !isUsersMethod(holders, name));
   return names.flatMap((name) => {
     const advice = name === "replay" ? adviceForReplay(task) : adviceForGuess(name);
     if (!advice || isRead(prototypes, "(?:_?this\\d*|self|that|super)", name)) return [];
     return [{ what: `the member ${name}`, advice }];
   });
+}
+
+/** Whether other code may call a member, as in `report.schedule()`. Hooks are not called so. */
+function isUsersMethod(holders: readonly object[], name: string): boolean {
+  if (KNOWN.includes(name) || name.startsWith("on")) return false;
+  return holders.some((holder) => typeof dataOf(holder, name) === "function");
 }
 
 function adviceForReplay(task: Members): string | undefined {

@@ -10,10 +10,10 @@
  * The directive's stack trace, with its async frames, shows whether etask was waiting for the code
  * that made it. That is not so outside of handlers, or in a promise that has lost its race.
  */
-import { readFileSync } from "node:fs";
-import { userLineIn, warnOfMistake } from "../../base/events/mistakes.ts";
+import { positionIn, userLineIn, warnOfMistake } from "../../base/events/mistakes.ts";
 import { isOwnFile } from "../../base/package-folder.ts";
 import { processWide } from "../../base/process/process-wide.ts";
+import { isDroppedInSource } from "./dropped-value.ts";
 
 /** Where in a workflow some code runs: in a branch of `ctx.race`, or in a try of a step. */
 interface WorkflowPlace {
@@ -44,15 +44,10 @@ interface Watch {
 }
 
 const MADE_MAX = 1_000;
-const PLACES_MAX = 1_000;
 const FRAMES_MAX = 50;
-const FRAME = /^\s+at (?:.*\(|async )?(.+?:\d+:\d+)\)?$/;
 /** The frames with which Node, Vitest, Jest and webpack evaluate a module. */
 const MODULE_LOADER =
   /node:internal\/modules\/|module-(runner|evaluator)|vite-node|requireModule|__webpack_require__/;
-/** Source text after which an expression is an argument, an item of a list, or assigned. */
-const BEFORE_KEPT_VALUE = /[,([=]\s*([\w$]+\.)?$/;
-const LINE_COMMENT = /(^|\s)\/\/.*/;
 
 const watch = processWide<Watch>("lost-directives", () => ({
   newestCall: 0,
@@ -62,7 +57,6 @@ const watch = processWide<Watch>("lost-directives", () => ({
   placeFinders: new Set(),
   taskFinders: new Set(),
 }));
-const isKeptByPlace = new Map<string, boolean>();
 
 /** Lets the workflow engine, which is on a higher floor, tell where code runs. */
 export function findPlacesWith(find: () => WorkflowPlace | undefined): void {
@@ -147,7 +141,7 @@ function warnIfLost({ name, trace, place }: Made): void {
   const isInBranch = place !== undefined && !place.call;
   if (!isInBranch && !isAwaitedByEtask(stack)) return;
   const at = userLineIn(stack);
-  if (at === undefined || isKept(at)) return;
+  if (at === undefined || !isDroppedInSource(name, stack)) return;
   const warning =
     `${name}() had no effect, and its task or step has succeeded. Write return ${name}(…), and ` +
     "pass that value on through every helper and wrapper, not inside a result. In an agent's " +
@@ -157,35 +151,8 @@ function warnIfLost({ name, trace, place }: Made): void {
 
 /** Whether etask has called the code, other than through the import of a module. */
 function isAwaitedByEtask(stack: string): boolean {
-  const frames = stack.split("\n").filter((line) => FRAME.test(line));
-  const isOwn = (frame: string) => isOwnFile(frame.replace(FRAME, "$1"));
-  const caller = frames.findIndex((frame) => isOwn(frame) || MODULE_LOADER.test(frame));
+  const frames = stack.split("\n").filter(positionIn);
+  const caller = frames.findIndex((frame) => isOwnFile(frame) || MODULE_LOADER.test(frame));
   // At index 0, etask has made the directive itself.
   return caller > 0 && !MODULE_LOADER.test(frames[caller] ?? "");
-}
-
-/**
- * Whether the directive is made for later use, as in `const later = snooze(…)` or
- * `Promise.race([work, setTimeout(ms, snooze(…))])`. It is then meant for a case that need not
- * occur, and only the source shows that.
- */
-function isKept(at: string): boolean {
-  const known = isKeptByPlace.get(at);
-  if (known !== undefined || isKeptByPlace.size >= PLACES_MAX) return known ?? true;
-  const answer = BEFORE_KEPT_VALUE.test(sourceBefore(at));
-  isKeptByPlace.set(at, answer);
-  return answer;
-}
-
-/** The source of a line up to a position, and of the line above; empty if it cannot be read. */
-function sourceBefore(at: string): string {
-  const [, file = "", line, column] = /^(.*):(\d+):(\d+)$/.exec(at) ?? [];
-  try {
-    const lines = readFileSync(file.startsWith("file:") ? new URL(file) : file, "utf8").split("\n");
-    const own = lines[Number(line) - 1]?.slice(0, Number(column) - 1);
-    const above = lines[Number(line) - 2]?.replace(LINE_COMMENT, "") ?? "";
-    return `${above}\n${own}`.slice(-200);
-  } catch {
-    return "";
-  }
 }

@@ -137,6 +137,9 @@ test("classes: members that the class uses, and real options, raise no warning",
     onFailure() {}
     onFailed() {}
     delay() {}
+    schedule() {}
+    repeat = () => {};
+    static every() {}
   }
   expect(await warningsOf(new Right({ queue: "mail", db: {} }), true)).toEqual([]);
 });

@@ -39,7 +39,8 @@ test("agents: directives in methods and beforeCall, and a later accepted call", 
   const method = (how: unknown) => {
     if (how === "throw") throw snooze("1s");
     if (how === "drop") snooze("1s");
-    return how === "return" ? snooze("1s") : how;
+    if (how === "return") return snooze("1s");
+    return how;
   };
   const options = { name: "on", drain: 0, leaseTtl: "1m", methods: { work: method } } as const;
   await using _agent = await serveAgent({ ...options, store: app.store });

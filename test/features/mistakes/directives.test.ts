@@ -89,7 +89,12 @@ test.each<[string, Run]>([
       snooze("1s");
     },
   ],
-  ["snooze", async () => ({ later: await helper() })],
+  [
+    "snooze",
+    async (ctx) => {
+      if (ctx.attempt > 0) await helper();
+    },
+  ],
   ["snooze", (ctx) => ctx.step("a", async () => void (await helper()))],
   ["snooze", async (ctx) => void (await ctx.race({ a: helper, b: () => ctx.sleep("b", "1h") }))],
 ])("dropped: %s is reported once, with its line (%#)", async (name, run) => {
@@ -139,6 +144,23 @@ test.each<[string, Run]>([
     (ctx) => {
       const later = snooze("1s");
       return ctx.attempt > 1 ? later : 1;
+    },
+  ],
+  [
+    "kept in a table",
+    (ctx) => {
+      const pauses = { busy: snooze("1s"), full: retryAt("1m") };
+      return ctx.attempt > 1 ? pauses.busy : 1;
+    },
+  ],
+  [
+    "kept from a helper, a ternary or a fallback",
+    async (ctx) => {
+      const first = await helper();
+      const second = ctx.attempt > 1 ? snooze("1m") : snooze("1s");
+      const third = ctx.headers.pause ?? snooze("1s");
+      const [fourth] = [1].map((ms) => snooze(ms));
+      return ctx.attempt > 1 ? [first, second, third, fourth] : 1;
     },
   ],
   ["the prepared loser of Promise.race", () => Promise.race([1, setTimeout(1, snooze("1s"))])],
