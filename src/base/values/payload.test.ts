@@ -4,7 +4,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { digestOf } from "./digest.ts";
 import { decodeJson, encodeJson } from "./json.ts";
-import { JSON_DEPTH_MAX, payloadOf } from "./payload.ts";
+import { JSON_DEPTH_MAX, outputOf, payloadOf } from "./payload.ts";
 
 const taken = (value: unknown, bytesMax = 262_144) =>
   payloadOf(value, { what: "input", bytesMax: { bytes: bytesMax, ceiling: 1_048_576 } });
@@ -150,4 +150,20 @@ test("payload: a value that is far too large is refused before it is read comple
   expect(read).toBeLessThan(11_000);
   expect(() => taken(new Array(2 ** 32 - 1))).toThrow(tooLarge(/more than/));
   expect(() => taken(Buffer.alloc(50_000_000))).toThrow(tooLarge(/more than/));
+});
+
+test("payload: a value that is only counted has a lower bound for its size, and fitting advice", () => {
+  const rules = { what: "result", bytesMax: { bytes: 1_000, ceiling: 2_000_000 } };
+  const points = (length: number) => Array.from({ length }, () => ({ at: [1_000.5, 48.25] }));
+  const messageFor = (length: number) => {
+    try {
+      return String(outputOf(points(length), rules));
+    } catch (error) {
+      return String(error);
+    }
+  };
+  expect(messageFor(100)).toContain(`is ${JSON.stringify(points(100)).length} bytes`);
+  const [, least] = /is at least (\d+) bytes.*raise payloadBytesMax/.exec(messageFor(80_000)) ?? [];
+  expect(Number(least) / JSON.stringify(points(80_000)).length).toSatisfy((r) => r > 0.8 && r <= 1);
+  expect(messageFor(120_000)).toMatch(/more than 2000000 bytes.*pass a reference\.$/);
 });

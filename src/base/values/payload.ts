@@ -12,7 +12,7 @@
  * becomes its fields, functions are left out, NaN and Infinity become null, and a BigInt becomes
  * its digits. Only what JSON would store without its content, such as a `Map`, is still refused.
  *
- * A value that is far too large is refused as soon as that is known, before all of it was read.
+ * A value that is too large is not copied whole, and one that is far too large is not read whole.
  */
 
 import { types } from "node:util";
@@ -60,10 +60,10 @@ export class NotJsonError extends EtaskError {
 }
 
 /**
- * The value of a field in the snooze of a call to an agent that was put off. A result with it is
- * refused. As a symbol, it survives a spread, is invisible in JSON, and costs other values no test.
+ * The field that marks the snooze of a call to an agent that was put off. A result with it is
+ * refused. It is plain data, so that every kind of copy has it too.
  */
-export const PUT_OFF_MARK: symbol = Symbol.for("etask.put-off");
+export const PUT_OFF_FIELD = "$etask.putOff";
 
 /** A payload is larger than the limit. Store it elsewhere and pass a reference. */
 export class PayloadTooLargeError extends EtaskError {
@@ -135,6 +135,7 @@ function copyOf(
   const copier = new Copier(rules, isOutput);
   const copy = copier.copy(value);
   if (copy === undefined) throw copier.notJson("undefined", "use null");
+  if (copier.isCut) throw tooLarge(rules, copier.bytesAtLeast, `at least ${copier.bytesAtLeast}`);
   if (copier.bytesAtMost > copier.bytesMax) {
     const { byteLength } = encodeJson(copy);
     if (byteLength > copier.bytesMax) throw tooLarge(rules, byteLength);
@@ -177,6 +178,11 @@ function tooLarge(rules: PayloadRules, bytes: number, size = `${bytes}`): Payloa
  * error can say its size and what would admit it.
  */
 const MEASURED_FACTOR = 4;
+/**
+ * A payload that exceeds its limit by up to this much is copied, so that the error has its exact
+ * size. Beyond that it is only counted: a copy of small arrays takes ten times their JSON.
+ */
+const COPIED_EXCESS_BYTES = 262_144;
 /** A character takes 1 to 6 bytes (`\u0000`), a number up to 25. */
 const CHARACTER_BYTES_MAX = 6;
 const NUMBER_BYTES_MAX = 25;
@@ -192,10 +198,12 @@ class Copier {
   /** The objects being copied, from the outermost to the innermost. */
   readonly #ancestors: object[] = [];
   readonly #path: (string | number)[] = [];
-  #bytesAtLeast = 0;
   readonly #giveUpAtBytes: number;
   readonly bytesMax: number;
+  bytesAtLeast = 0;
   bytesAtMost = 0;
+  /** Set once a member was left out of the copy, because the value is too large. */
+  isCut = false;
   /** One converted instance of each class, by its prototype. */
   instances: Map<object, object> | undefined;
 
@@ -213,7 +221,7 @@ class Copier {
         this.#count(value.length + 2, value.length * CHARACTER_BYTES_MAX + 2);
         return value;
       case "number":
-        this.#count(1, NUMBER_BYTES_MAX);
+        this.#count(this.isCut ? String(value).length : 1, NUMBER_BYTES_MAX);
         // JSON writes -0 as 0.
         if (Number.isFinite(value)) return value === 0 ? 0 : value;
         if (this.#isOutput) return null;
@@ -245,7 +253,6 @@ class Copier {
 
   /** Handles a function or a symbol: drops it from within an output, and refuses it elsewhere. */
   #leaveOut(value: unknown): undefined {
-    if (value === PUT_OFF_MARK) return this.#refuseWaitInResult();
     const holder = this.#ancestors.at(-1);
     if (!this.#isOutput || !holder) throw this.notJson(`a ${typeof value}`, "pass data only");
     if (!isThenable(holder)) return undefined;
@@ -254,9 +261,8 @@ class Copier {
     throw this.notJson("a promise", "await it first");
   }
 
-  #refuseWaitInResult(): undefined {
-    if (this.#rules.what !== "result") return undefined;
-    this.#path.pop();
+  #refuseWaitInResult(): void {
+    if (this.#rules.what !== "result") return;
     throw this.notJson(
       "the wait of a call that its agent has not done",
       'use ctx.run(task, input), which waits, or set ifAbsent: "fail"',
@@ -283,10 +289,13 @@ class Copier {
   #copyList(list: readonly unknown[]): unknown[] {
     // Counts commas and the nulls of holes, so that a very long list is refused before it is read.
     this.#count(Math.max(0, list.length - 1), 5 * list.length);
-    const copy: unknown[] = [];
+    // An array that grows has room for 17 items at once.
+    const copy: unknown[] = new Array(this.#keepsCopying() ? list.length : 0);
     for (let index = 0; index < list.length; index += 1) {
       this.#path.push(index);
-      copy.push(this.copy(list[index]) ?? null);
+      const isKept = this.#keepsCopying();
+      const item = this.copy(list[index]) ?? null;
+      if (isKept) copy[index] = item;
       this.#path.pop();
     }
     return copy;
@@ -306,14 +315,19 @@ class Copier {
     if (!isPlain(value)) this.#admitInstance(value);
     const copy: Record<string, unknown> = {};
     for (const key of Object.keys(value)) {
+      if (key === PUT_OFF_FIELD) {
+        this.#refuseWaitInResult();
+        continue;
+      }
       this.#path.push(key);
       if (key === "__proto__" || key === ENVELOPE_FIELD) {
         throw this.notJson("a field with a reserved name", "rename it");
       }
+      const isKept = this.#keepsCopying();
       const member = this.copy(value[key]);
       if (member !== undefined) {
         this.#count(key.length + 3, key.length * CHARACTER_BYTES_MAX + 4);
-        copy[key] = member;
+        if (isKept) copy[key] = member;
       }
       this.#path.pop();
     }
@@ -341,8 +355,14 @@ class Copier {
     return this.notJson("a circular reference", "an object must not contain itself");
   }
 
+  /** Whether the next member still goes into the copy. */
+  #keepsCopying(): boolean {
+    this.isCut = this.bytesAtLeast > this.bytesMax + COPIED_EXCESS_BYTES;
+    return !this.isCut;
+  }
+
   #count(atLeast: number, atMost: number): void {
-    this.#bytesAtLeast += atLeast;
+    this.bytesAtLeast += atLeast;
     this.bytesAtMost += atMost;
     this.#requireSpace(0);
   }
@@ -350,7 +370,7 @@ class Copier {
   /** Throws if the value, with `bytes` more, is too large to be worth reading any further. */
   #requireSpace(bytes: number): void {
     const enough = this.#giveUpAtBytes;
-    if (this.#bytesAtLeast + bytes > enough)
+    if (this.bytesAtLeast + bytes > enough)
       throw tooLarge(this.#rules, enough + 1, `more than ${enough}`);
   }
 }

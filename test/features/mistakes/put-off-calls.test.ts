@@ -113,3 +113,26 @@ test("put off: a copy of the context does not hide the call", async () => {
   await using t = await testApp({ tasks: [task], strict: true, logger: false });
   await expect(t.run(task)).rejects.toThrow("was put off");
 });
+
+const COPIES = [structuredClone, (value: unknown) => JSON.parse(JSON.stringify(value))];
+
+test.each(COPIES)("put off: a wrapper that keeps a copy of the wait waits (%#)", async (copy) => {
+  const task = format.derive({
+    name: "task",
+    async run(base, n, ctx) {
+      const returned = await base(n, ctx);
+      expect(copy(returned)).toMatchObject({ unbegun: true });
+      return returned;
+    },
+  });
+  await using t = await testApp({ tasks: [task], strict: true, logger: false });
+  const handle = await task.delay(1);
+  await t.clock.advance("1s");
+  expect(await handle.state()).toMatchObject({ state: "scheduled" });
+});
+
+test.each(COPIES)("put off: a result with a copy of the wait is refused (%#)", async (copy) => {
+  const task = taskOf(async (ctx) => ({ report: copy(await format.run(1, ctx)) }));
+  await using t = await testApp({ tasks: [task], logger: false });
+  await expect(t.run(task, 1)).rejects.toThrow(/result\.report .*the wait/);
+});
