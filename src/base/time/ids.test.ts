@@ -1,4 +1,4 @@
-import { incrementBase32 } from "ulid";
+import { decodeTime, incrementBase32 } from "ulid";
 import { expect, test } from "vitest";
 import { systemRandom } from "../values/random.ts";
 import { type Clock, systemClock } from "./clock.ts";
@@ -56,4 +56,14 @@ test("ids: within a millisecond they count up by one, as ULIDs do", () => {
   const { nextId } = setup();
   const ids = Array.from({ length: 2_000 }, () => nextId());
   expect(ids.slice(1)).toEqual(ids.slice(0, -1).map(incrementBase32));
+});
+
+test("ids: they follow a fake clock that begins at 0, or has fractions", () => {
+  const { nextId, set } = setup();
+  const ids = [0, 0, 0.25, 0.5, 1, 1_000].map((ms) => {
+    set(ms);
+    return nextId();
+  });
+  expect(ids.map(decodeTime)).toEqual([0, 0, 0, 0, 1, 1_000]);
+  expect([...new Set(ids)].sort()).toEqual(ids);
 });

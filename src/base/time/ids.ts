@@ -1,4 +1,4 @@
-import { encodeTime, incrementBase32, ulid } from "ulid";
+import { encodeTime, incrementBase32, TIME_LEN, ulid } from "ulid";
 import type { Random } from "../values/random.ts";
 import { CLOCKS_APART_MS, type Clock } from "./clock.ts";
 
@@ -14,7 +14,7 @@ const DIGITS = "0123456789ABCDEFGHJKMNPQRSTVWXYZ";
 
 /** The first 10 characters of every id that is generated at the time `ms`. */
 export function idPrefixAt(ms: number): string {
-  return encodeTime(Math.max(0, Math.floor(ms)), 10);
+  return encodeTime(Math.max(0, Math.floor(ms)), TIME_LEN);
 }
 
 /**
@@ -25,7 +25,7 @@ export function idPrefixAt(ms: number): string {
  * it back; otherwise new ones would sort after everything that other hosts create until then.
  */
 export function createIdSource(clock: Pick<Clock, "now">, random: Random): IdSource {
-  let latest = 0;
+  let latest = Number.NEGATIVE_INFINITY;
   // All but the last character, kept separately because 32 ids in a row share it.
   let stem = "";
   let last = DIGITS.length - 1;
@@ -34,10 +34,11 @@ export function createIdSource(clock: Pick<Clock, "now">, random: Random): IdSou
     if (last === 0) stem = incrementBase32(stem);
   };
   return (isWanted) => {
-    const now = clock.now();
+    const now = Math.max(0, Math.floor(clock.now()));
     if (now > latest || now < latest - CLOCKS_APART_MS) {
       latest = now;
-      const id = ulid(now, () => random.next());
+      // `ulid` would replace a time of 0 by the real time.
+      const id = idPrefixAt(now) + ulid(1, () => random.next()).slice(TIME_LEN);
       stem = id.slice(0, -1);
       last = DIGITS.indexOf(id.slice(-1));
     } else countUp();
