@@ -14,6 +14,7 @@ import { del, keyPresent, keyUnchanged, put } from "../store/part.ts";
 import { PastStore } from "../store/past-store.ts";
 import type { Entry, Revision, Store } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
+import { commitOnce } from "../task/changes/earlier-copy.ts";
 import {
   ChangedSinceError,
   type IfRevision,
@@ -49,6 +50,8 @@ export type ScheduleChanger = (
  * Reads a schedule and commits the new record that `change` returns. Starts over if the schedule
  * changes meanwhile. If `change` returns `undefined`, the record stays as it is.
  *
+ * `operator` has the options of a person's change, which is never made twice after a lost answer.
+ *
  * @throws ChangedSinceError (`CHANGED_SINCE`) when the schedule has changed since it was seen.
  * @throws ScheduleConflictError (`SCHEDULE_CONFLICT`) when it changed during each of 200 tries.
  * @throws ScheduleNotFoundError (`SCHEDULE_NOT_FOUND`) when there is none and `change` creates
@@ -59,7 +62,7 @@ export async function changeSchedule(
   { random }: Pick<Runtime, "random">,
   name: string,
   change: ScheduleChanger,
-  expected: IfRevision = {},
+  operator?: IfRevision,
 ): Promise<StoredSchedule> {
   const nonce = random.hex(8);
   const attempt = async () => {
@@ -67,7 +70,7 @@ export async function changeSchedule(
     // Our own nonce means that an earlier try was applied although it seemed to fail. That happens
     // if the store's response was lost and a run has rewritten the record since.
     if (stored?.record.nonce === nonce) return stored;
-    if (stored) await requireNotEditedSince(store, expected, stored);
+    if (stored) await requireNotEditedSince(store, operator ?? {}, stored);
     const changed = await change(stored);
     if (changed === undefined) {
       if (stored) return stored;
@@ -75,9 +78,14 @@ export async function changeSchedule(
     }
     const record: ScheduleRecord = { ...changed, nonce };
     const key = scheduleKey(name);
-    const guards = [keyUnchanged(key, stored?.revision ?? 0)];
+    const readAt = stored?.revision ?? 0;
     const writes = [put(key, encodeSchedule(record))];
-    const [result] = await store.commit([{ guards, writes, witness: key }]);
+    const part = { guards: [keyUnchanged(key, readAt)], writes, witness: key };
+    if (operator) {
+      const revision = await commitOnce(store, part, readAt, `etask schedules get ${name}`);
+      return revision === undefined ? AGAIN : { name, record, revision };
+    }
+    const [result] = await store.commit([part]);
     return result?.applied ? { name, record, revision: result.revision } : AGAIN;
   };
   return untilHeld(attempt, () => contentionError(name));

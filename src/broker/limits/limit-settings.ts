@@ -4,6 +4,7 @@ import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
 import { del, keyUnchanged, put } from "../../store/part.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { StoreBusyError } from "../../store/store-errors.ts";
+import { commitOnce } from "../../task/changes/earlier-copy.ts";
 import { type IfRevision, requireUnchanged } from "../../task/changes/if-revision.ts";
 import { heartbeatKey } from "../../task/keys/keyspace.ts";
 import { limitSettingsKey, PERMITS_RANGE } from "../../task/keys/limit-keys.ts";
@@ -48,18 +49,21 @@ export async function readLimit(store: Store, name: string): Promise<StoredLimit
  * Changes the settings of a limit: `change` returns the new ones, or `undefined` to remove them. If
  * another process writes first, `change` is called again with the newer settings.
  *
+ * `operator` has the options of a person's change, which is never made twice after a lost answer.
+ * A declaration has none: it decides anew from whatever is stored.
+ *
  * @throws what `change` throws, and ChangedSinceError (`CHANGED_SINCE`) for an old `ifRevision`.
  */
 export function changeLimit(
   store: Store,
   name: string,
   change: (before: LimitSettings | undefined) => LimitSettings | undefined,
-  options: IfRevision = {},
+  operator?: IfRevision,
 ): Promise<LimitChange> {
   const key = limitSettingsKey(name);
   const attempt = async () => {
     const { settings, revision } = await readLimit(store, name);
-    requireUnchanged(options, `Limit ${name}`, revision, "it has had its current settings");
+    requireUnchanged(operator ?? {}, `Limit ${name}`, revision, "it has had its current settings");
     const changed = change(settings);
     const next = changed && withoutEmpty(changed);
     if (JSON.stringify(next) === JSON.stringify(settings)) {
@@ -70,6 +74,11 @@ export function changeLimit(
     // reached this revision. Writing a heartbeat key in that range gets the watch there at once.
     const writes = [write, put(heartbeatKey(PERMITS_RANGE.start), encodeRecord({}))];
     const guards = [keyUnchanged(key, revision)];
+    if (operator) {
+      const part = { guards, writes };
+      const storedAt = await commitOnce(store, part, revision, `etask limits get ${name}`);
+      return storedAt === undefined ? AGAIN : { limit: name, revision: storedAt, changed: true };
+    }
     const [result] = await store.commit([{ guards, writes }]);
     return result?.applied ? { limit: name, revision: result.revision, changed: true } : AGAIN;
   };

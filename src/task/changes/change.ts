@@ -13,7 +13,7 @@ import { unusedKey } from "../keys/step-keys.ts";
 import { readTask, type StoredTask, type TaskRecords } from "../read/task-reader.ts";
 import { currentState } from "../records/current.ts";
 import type { WaitingState } from "../records/state-record.ts";
-import { revisionOfEarlierCopy } from "./earlier-copy.ts";
+import { revisionOfAnyCopy } from "./earlier-copy.ts";
 import { type IfRevision, requireUnchanged } from "./if-revision.ts";
 import { LoopHold } from "./loop-hold.ts";
 
@@ -75,13 +75,9 @@ export async function changeTask<T>(
     if (!part && confirm && !(await isCurrent(store, task))) return AGAIN;
     if (!part) return { answer, revision: task.readRevision };
     const [result] = await commitWith(store, [part], record, extras);
-    if (result?.applied) return { answer, revision: result.revision };
-    // The commit was repeated after a lost answer, so its own first try may have changed the task.
-    if (result?.resent) {
-      const span = { builtAt: task.readRevision, refusedAt: result.revision };
-      const revision = await revisionOfEarlierCopy(store, part, span);
-      if (revision !== undefined) return { answer, revision };
-    }
+    const doubt = { builtAt: task.readRevision, command: `etask tasks get ${id}` };
+    const revision = await revisionOfAnyCopy(store, part, result, doubt);
+    if (revision !== undefined) return { answer, revision };
     // If the task loops with `again()` and keeps winning this race, this pauses the loop.
     await hold.lost(task.spec);
     return AGAIN;
