@@ -91,7 +91,11 @@ import { inputOf } from "../task/read/task-payloads.ts";
 import { isBeingRemoved, readTask } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
 import { isFinal, TASK_STATES } from "../task/records/state.ts";
-import { removeTask, TooLargeForFullEtcdError } from "../task/removal/remove-task.ts";
+import {
+  refuseUnreadable,
+  removeTask,
+  TooLargeForFullEtcdError,
+} from "../task/removal/remove-task.ts";
 import { type BulkChange, changeMany } from "./change-many.ts";
 import { REPLAY } from "./replay/on-demand.ts";
 import type { ReplayedApp } from "./replay/replay.ts";
@@ -496,7 +500,11 @@ export class Tasks {
     return changeMany(this.#services, filter, { ...WAITING, act }, many);
   }
 
-  /** Removes a task that waits or has ended, or else its request. Returns whether it existed. */
+  /**
+   * Removes a task that waits or has ended, or else its request. Returns whether it existed.
+   *
+   * @throws RecordMalformedError (`RECORD_MALFORMED`) when the task is damaged.
+   */
   async remove(id: string, options?: IfRevision): Promise<boolean> {
     const { writer, order } = this.#services;
     const remove = (store: Store, found: string) => removeTask(store, found, options);
@@ -507,6 +515,7 @@ export class Tasks {
         wasStuck = true;
       });
     if (await removeStored()) return true;
+    await refuseUnreadable(writer, id);
     // A revision can only refer to a task, not to the requests that would create it.
     if (options?.ifRevision !== undefined) return false;
     if (await removeRequests(writer, id)) return true;

@@ -4,6 +4,7 @@
  * commits. Removal after the retention time reads less; see `broker/sweep-entries.ts`.
  */
 
+import { RecordMalformedError } from "../../base/errors.ts";
 import { requireKnownKeys } from "../../base/values/options.ts";
 import { PART_OPS_MAX } from "../../store/limits.ts";
 import type { Write } from "../../store/part.ts";
@@ -14,7 +15,14 @@ import type { IfRevision } from "../changes/if-revision.ts";
 import { TaskHasParentError, TaskNotFoundError, TaskRunningError } from "../failure.ts";
 import { cleanUpTrees } from "../indexes/cleanup.ts";
 import { dismissFindings, mayHaveFinding } from "../indexes/lasting-findings.ts";
-import { isBeingRemoved, readRecords, type StoredTask } from "../read/task-reader.ts";
+import { taskKey } from "../keys/keyspace.ts";
+import {
+  hasTaskEnded,
+  isBeingRemoved,
+  readRecords,
+  type StoredTask,
+  type TaskRecords,
+} from "../read/task-reader.ts";
 import { currentState, hasSteps } from "../records/current.ts";
 import { isFinal } from "../records/state.ts";
 import { removePart } from "./remove-part.ts";
@@ -81,6 +89,29 @@ export async function removeTask(
     if (error instanceof TaskNotFoundError) return false;
     throw error;
   }
+}
+
+/**
+ * For an id under which {@link removeTask} has found no task. An unreadable task cannot be removed,
+ * because only its records say which index entries, keys and permits it has.
+ *
+ * @throws RecordMalformedError (`RECORD_MALFORMED`) if there is such a task.
+ */
+export async function refuseUnreadable(store: Store, id: string): Promise<void> {
+  const records = await readRecords(store, id);
+  if (!records.unreadable) return;
+  throw new RecordMalformedError(`Task ${id} was not removed, because ${whatToDo(records)}`);
+}
+
+function whatToDo({ id, unreadable, state }: TaskRecords): string {
+  if (unreadable === "newer") return "a newer etask has written it. Remove it with that release.";
+  if (unreadable === "damaged-state")
+    return `its state is damaged. Restore the key ${taskKey(id, "state")} from a backup.`;
+  const next = hasTaskEnded({ state })
+    ? "It has ended, and is removed when its retention is over."
+    : "It fails once it is due and a worker takes it, and is removed when its retention is " +
+      "over. Start a worker for its queue. If it stays, run: etask store repair";
+  return `its stored input and options are damaged. ${next}`;
 }
 
 /** The error for a workflow that stays for now, although its removal may have begun. */
