@@ -6,8 +6,8 @@
  *
  * Only the headline is always there.
  *
- * compat(live, 0.9): the parts have no fields of their own, because 0.9 posts and rewrites only
- * these two texts. Its own have no labels, and are posted as they are.
+ * compat(live, 0.10): the parts have no fields of their own, because 0.10 posts and rewrites only
+ * these two texts. compat(data): those of 0.9.0 have no labels, and are posted as they are.
  */
 
 import { printable, shortened } from "../../base/text/printable.ts";

@@ -20,6 +20,7 @@ import { defineHalfWay060 } from "./half-way-060-tasks.ts";
 import { defineHalfWay070 } from "./half-way-070-tasks.ts";
 import { defineHalfWay080 } from "./half-way-080-tasks.ts";
 import { defineHalfWay090 } from "./half-way-090-tasks.ts";
+import { defineHalfWay0100 } from "./half-way-0100-tasks.ts";
 import { defineHalfWay } from "./half-way-tasks.ts";
 import { leftBy } from "./left-records.ts";
 
@@ -175,6 +176,12 @@ const STORES: Readonly<Record<string, Stored>> = {
     options: (did) => ({ tasks: defineHalfWay090(etask, { did, isRepaired: true }) }),
     act: async () => {},
     ends: { trip: succeeded("UNDO_FAILED") },
+  },
+  "0.10.0": {
+    write: workflowsOf("1ac0ec46"),
+    options: (did) => ({ tasks: defineHalfWay0100(etask, did) }),
+    act: async () => {},
+    ends: { letters: succeeded("noted ada,noted bob,noted cyd") },
   },
 };
 

@@ -1,11 +1,11 @@
-/** A PostgreSQL schema with version 8 of the SQL functions, as the previous release installs it. */
+/** The PostgreSQL schemas of 0.9.0, with version 8 of the SQL functions, and of its successor. */
 import { beforeAll, expect, test } from "vitest";
 import * as current from "../../../src/index.ts";
 import { FUNCTIONS_VERSION } from "../../../src/store/postgres/sql/install.ts";
 import { connect } from "../../stores/postgres/support.ts";
 import { newStoreIn, postgresForFile } from "../../support/postgres-harness.ts";
 import { PREVIOUS_RELEASE } from "../../support/releases.ts";
-import { loadRelease } from "./load-release.ts";
+import { loadRelease, type Version } from "./load-release.ts";
 
 const server = postgresForFile();
 
@@ -14,9 +14,9 @@ beforeAll(async () => {
   old = await loadRelease(PREVIOUS_RELEASE);
 });
 
-async function install() {
+async function install(release: Version = PREVIOUS_RELEASE) {
   const store = newStoreIn(server().url);
-  await (await old.createApp({ store, logger: false })).close();
+  await (await (await loadRelease(release)).createApp({ store, logger: false })).close();
   return { store, schema: new URL(store).searchParams.get("schema") };
 }
 
@@ -24,7 +24,7 @@ test.each([
   { role: "its owner", login: "admin@", version: FUNCTIONS_VERSION },
   { role: "a role that cannot upgrade it", login: "shop:shop@", version: 8 },
 ])("previous schema: $role carries out the requests that wait", async ({ login, version }) => {
-  const { store, schema } = await install();
+  const { store, schema } = await install("0.9.0");
   await server().sql(`select ${schema}.enqueue('order', '"tea"', '{"id": "paid"}');
     select ${schema}.signal('paid', 'payment', '3');
     select ${schema}.enqueue('order', '"jam"', '{"id": "dropped"}');
@@ -46,19 +46,24 @@ test.each([
   expect(await server().sql(`select ${schema}.functions_version() v`)).toEqual([{ v: version }]);
 });
 
-test("previous schema: once opened, it has the functions of a new schema", async () => {
-  const { store, schema } = await install();
-  const functionsOnceOpened = async () => {
-    await (await current.openStore(store)).close();
-    // An upgrade drops nothing, so it leaves this function, which nothing calls.
-    return server().sql(`select pg_get_functiondef(oid) from pg_proc
+const INSTALLERS = ["0.9.0", PREVIOUS_RELEASE] as const;
+
+test.each(INSTALLERS)(
+  "schema of %s: once opened, it has a new one's functions",
+  async (release) => {
+    const { store, schema } = await install(release);
+    const functionsOnceOpened = async () => {
+      await (await current.openStore(store)).close();
+      // An upgrade drops nothing, so it leaves this function, which nothing calls.
+      return server().sql(`select pg_get_functiondef(oid) from pg_proc
       where pronamespace = '${schema}'::regnamespace and proname <> 'publish_alone' order by 1`);
-  };
-  const upgraded = await functionsOnceOpened();
-  expect(upgraded).not.toEqual([]);
-  await server().sql(`drop schema ${schema} cascade`);
-  expect(upgraded).toEqual(await functionsOnceOpened());
-});
+    };
+    const upgraded = await functionsOnceOpened();
+    expect(upgraded).not.toEqual([]);
+    await server().sql(`drop schema ${schema} cascade`);
+    expect(upgraded).toEqual(await functionsOnceOpened());
+  },
+);
 
 test("previous schema: its worker carries out our cancel with tx and undo", async () => {
   const { store } = await install();
